@@ -42,5 +42,5 @@ func middleLatency(rounds []bench.Latency, figure func(bench.Latency) time.Durat
 	for i, l := range rounds {
 		values[i] = float64(figure(l))
 	}
-	return time.Duration(middle(values)).Round(10 * time.Microsecond)
+	return time.Duration(medianOf(values)).Round(10 * time.Microsecond)
 }

@@ -67,8 +67,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	return nil
 }
 
-// figures are one subject's results, one of each kind a round.
-type figures struct {
+// subjectResults are one subject's results, one of each kind a round.
+type subjectResults struct {
 	subject bench.Subject
 	appends []bench.Result
 	cycles  []bench.Result
@@ -76,8 +76,8 @@ type figures struct {
 
 func measureAll(
 	ctx context.Context, subjects []bench.Subject, w bench.Workload, rounds int, progress io.Writer,
-) ([]figures, error) {
-	all := make([]figures, len(subjects))
+) ([]subjectResults, error) {
+	all := make([]subjectResults, len(subjects))
 	for round := range rounds {
 		for i, subject := range subjects {
 			fmt.Fprintf(progress, "callers %d, round %d of %d: %s\n", w.Callers, round+1, rounds, subject.Name())

@@ -12,7 +12,7 @@ import (
 
 // printTable prints the figures of all subjects, and then how each compares
 // with each.
-func printTable(out io.Writer, w bench.Workload, rounds int, all []figures) error {
+func printTable(out io.Writer, w bench.Workload, rounds int, all []subjectResults) error {
 	fmt.Fprintf(out, "\n%d events in batches of %d, callers: %d; median of %d, events/s%s\n",
 		w.Events, w.Batch, w.Callers, rounds, describeWorkload(w))
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
@@ -76,7 +76,7 @@ func medianFigure(results []bench.Result, figure func(bench.Result) float64) flo
 	for i, r := range results {
 		values[i] = figure(r)
 	}
-	return middle(values)
+	return medianOf(values)
 }
 
 func medianLatency(results []bench.Result, figure func(bench.Result) time.Duration) time.Duration {
@@ -94,10 +94,10 @@ func formatRatio(of, to []bench.Result) string {
 	for i := range of {
 		values[i] = of[i].PerSecond() / to[i].PerSecond()
 	}
-	if r := middle(values); r < 10 {
+	if r := medianOf(values); r < 10 {
 		return fmt.Sprintf("%.2f", r)
 	}
-	return fmt.Sprintf("%.0f", middle(values))
+	return fmt.Sprintf("%.0f", medianOf(values))
 }
 
 // formatSpread returns the slowest and the fastest round; a star marks that a round
@@ -127,8 +127,8 @@ func formatRate(perSecond float64) string {
 	}
 }
 
-// middle returns the median; of an even number, the mean of the middle two.
-func middle(values []float64) float64 {
+// medianOf returns the median; of an even number, the mean of the middle two.
+func medianOf(values []float64) float64 {
 	slices.Sort(values)
 	n := len(values)
 	return (values[(n-1)/2] + values[n/2]) / 2

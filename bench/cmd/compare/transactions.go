@@ -52,13 +52,13 @@ func printTransactions(out io.Writer, work time.Duration, handlers int, subjects
 	}
 	fmt.Fprintln(table)
 	for i, s := range subjects {
-		fmt.Fprintf(table, "%s\t%s\t", s.Name(), formatRate(middle(slices.Clone(rates[i]))))
+		fmt.Fprintf(table, "%s\t%s\t", s.Name(), formatRate(medianOf(slices.Clone(rates[i]))))
 		for base := range subjects {
 			ratios := make([]float64, len(rates[i]))
 			for round := range ratios {
 				ratios[round] = rates[i][round] / rates[base][round]
 			}
-			fmt.Fprintf(table, "%.2f\t", middle(ratios))
+			fmt.Fprintf(table, "%.2f\t", medianOf(ratios))
 		}
 		fmt.Fprintln(table)
 	}
