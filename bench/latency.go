@@ -60,21 +60,21 @@ func MeasureLatency(ctx context.Context, subject Subject, p Pace) (result Latenc
 	limit := time.Duration(p.Events)*p.interval() + latencyGrace
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	paced := &paced{pace: p, began: make(map[string]time.Time)}
+	paced := &latencyRun{pace: p, began: make(map[string]time.Time)}
 	err = runWorkers(ctx, []worker{
-		func(ctx context.Context) error { return paced.produce(ctx, session) },
-		func(ctx context.Context) error { return paced.consume(ctx, session) },
+		func(ctx context.Context) error { return paced.appendAtPace(ctx, session) },
+		func(ctx context.Context) error { return paced.consumeEvents(ctx, session) },
 	})
 	if err != nil {
 		return Latency{}, err
 	}
-	return paced.result(), nil
+	return paced.summarizeLatency(), nil
 }
 
 func (p Pace) interval() time.Duration { return time.Second / time.Duration(p.PerSecond) }
 
-// paced is one latency measurement under way.
-type paced struct {
+// latencyRun is one latency measurement under way.
+type latencyRun struct {
 	pace Pace
 	late time.Duration
 
@@ -83,7 +83,7 @@ type paced struct {
 	took  []time.Duration
 }
 
-func (r *paced) produce(ctx context.Context, session Session) error {
+func (r *latencyRun) appendAtPace(ctx context.Context, session Session) error {
 	events := makeEvents(r.pace.Events)
 	start := time.Now()
 	timer := time.NewTimer(0)
@@ -109,9 +109,9 @@ func (r *paced) produce(ctx context.Context, session Session) error {
 	return nil
 }
 
-func (r *paced) consume(ctx context.Context, session Session) error {
+func (r *latencyRun) consumeEvents(ctx context.Context, session Session) error {
 	for handled := 0; handled < r.pace.Events; {
-		n, err := session.Consume(ctx, 100, r.handle)
+		n, err := session.Consume(ctx, 100, r.recordLatency)
 		if err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (r *paced) consume(ctx context.Context, session Session) error {
 	return session.Flush(ctx)
 }
 
-func (r *paced) handle(payload []byte) {
+func (r *latencyRun) recordLatency(payload []byte) {
 	now := time.Now()
 	key := normalizeJSON(payload)
 	r.mu.Lock()
@@ -130,7 +130,7 @@ func (r *paced) handle(payload []byte) {
 	}
 }
 
-func (r *paced) result() Latency {
+func (r *latencyRun) summarizeLatency() Latency {
 	p50, p99 := findPercentiles(r.took)
 	return Latency{P50: p50, P99: p99, Max: r.took[len(r.took)-1], Late: r.late}
 }

@@ -60,18 +60,18 @@ func (r Result) PerSecond() float64 { return float64(r.Events) / r.Elapsed.Secon
 
 // MeasureAppend measures appending alone.
 func MeasureAppend(ctx context.Context, subject Subject, w Workload) (Result, error) {
-	return measure(ctx, subject, &run{workload: w}, false)
+	return measureSubject(ctx, subject, &run{workload: w}, false)
 }
 
 // MeasureCycle measures append, delivery and settlement, all going on at once.
 // An event counts when it is settled.
 func MeasureCycle(ctx context.Context, subject Subject, w Workload) (Result, error) {
-	return measure(ctx, subject, &run{workload: w}, true)
+	return measureSubject(ctx, subject, &run{workload: w}, true)
 }
 
-// measure opens the subject in a directory of its own, runs it under the clock,
+// measureSubject opens the subject in a directory of its own, runs it under the clock,
 // with a consumer or without, and leaves nothing behind.
-func measure(ctx context.Context, subject Subject, r *run, cycle bool) (result Result, err error) {
+func measureSubject(ctx context.Context, subject Subject, r *run, cycle bool) (result Result, err error) {
 	if err := r.workload.validate(); err != nil {
 		return Result{}, err
 	}
@@ -96,13 +96,13 @@ func measure(ctx context.Context, subject Subject, r *run, cycle bool) (result R
 			return Result{}, err
 		}
 	}
-	if past := r.past(); past != nil {
-		if err := past.drive(cycle)(ctx, session); err != nil {
+	if past := r.newHistoryRun(); past != nil {
+		if err := past.chooseWork(cycle)(ctx, session); err != nil {
 			return Result{}, err
 		}
 	}
 	r.makeBatches()
-	return r.timed(ctx, session, r.drive(cycle))
+	return r.timeWork(ctx, session, r.chooseWork(cycle))
 }
 
 // run is one measurement under way.
@@ -118,8 +118,8 @@ type run struct {
 	latencies []time.Duration // of Append
 }
 
-// past is the run that makes the workload's history, if there is to be one.
-func (r *run) past() *run {
+// newHistoryRun returns the run that creates the history of the workload, if it has one.
+func (r *run) newHistoryRun() *run {
 	if r.workload.History == 0 {
 		return nil
 	}
@@ -133,16 +133,16 @@ func (r *run) makeBatches() {
 	r.batches = slices.Collect(slices.Chunk(makeEvents(r.workload.Events), r.workload.Batch))
 }
 
-// drive returns what the run does.
-func (r *run) drive(cycle bool) func(context.Context, Session) error {
+// chooseWork returns the function that the run times.
+func (r *run) chooseWork(cycle bool) func(context.Context, Session) error {
 	if cycle {
 		return r.fullCycle
 	}
 	return r.appendOnly
 }
 
-// timed runs drive under the workload's time limit and sums up.
-func (r *run) timed(ctx context.Context, session Session, drive func(context.Context, Session) error) (Result, error) {
+// timeWork runs drive under the workload's time limit and sums up.
+func (r *run) timeWork(ctx context.Context, session Session, drive func(context.Context, Session) error) (Result, error) {
 	logBefore, err := logPosition(ctx, session)
 	if err != nil {
 		return Result{}, err
@@ -188,7 +188,7 @@ func logPosition(ctx context.Context, session Session) (int64, error) {
 
 // appendOnly appends all batches.
 func (r *run) appendOnly(ctx context.Context, session Session) error {
-	produce := func(ctx context.Context) error { return r.produce(ctx, session, &r.through) }
+	produce := func(ctx context.Context) error { return r.appendBatches(ctx, session, &r.through) }
 	return runWorkers(ctx, slices.Repeat([]worker{produce}, r.workload.Callers))
 }
 
@@ -197,10 +197,10 @@ func (r *run) fullCycle(ctx context.Context, session Session) error {
 	waiting, stopWaiting := context.WithCancel(ctx)
 	defer stopWaiting()
 	var appended atomic.Int64
-	produce := func(ctx context.Context) error { return r.produce(ctx, session, &appended) }
+	produce := func(ctx context.Context) error { return r.appendBatches(ctx, session, &appended) }
 	consume := func(ctx context.Context) error {
 		defer context.AfterFunc(ctx, stopWaiting)() // another worker's failure ends the waiting, too
-		return r.consume(waiting, session, stopWaiting)
+		return r.consumeEvents(waiting, session, stopWaiting)
 	}
 	stages := [][]worker{{produce, consume}}
 	if r.workload.Backlog {
@@ -214,8 +214,8 @@ func (r *run) fullCycle(ctx context.Context, session Session) error {
 	return session.Flush(ctx)
 }
 
-// produce appends batches until none is left, and adds their events to appended.
-func (r *run) produce(ctx context.Context, session Session, appended *atomic.Int64) error {
+// appendBatches appends batches until none is left, and adds their events to appended.
+func (r *run) appendBatches(ctx context.Context, session Session, appended *atomic.Int64) error {
 	var latencies []time.Duration
 	defer func() {
 		r.mu.Lock()
@@ -237,9 +237,9 @@ func (r *run) produce(ctx context.Context, session Session, appended *atomic.Int
 	return ctx.Err()
 }
 
-// consume takes events until all are settled, and then calls finish, so that
+// consumeEvents takes events until all are settled, and then calls finish, so that
 // consumers which still wait for more give up.
-func (r *run) consume(ctx context.Context, session Session, finish func()) error {
+func (r *run) consumeEvents(ctx context.Context, session Session, finish func()) error {
 	handle := r.handle
 	if handle == nil {
 		handle = func([]byte) {}

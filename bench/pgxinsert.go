@@ -70,7 +70,7 @@ func (s *pgxInsertSession) Consume(ctx context.Context, limit int, handle func([
 	poll := time.NewTicker(logPoll)
 	defer poll.Stop()
 	for {
-		n, err := s.take(ctx, limit, handle)
+		n, err := s.consumeBatch(ctx, limit, handle)
 		if n > 0 || err != nil {
 			return n, err
 		}
@@ -82,7 +82,7 @@ func (s *pgxInsertSession) Consume(ctx context.Context, limit int, handle func([
 	}
 }
 
-func (s *pgxInsertSession) take(ctx context.Context, limit int, handle func([]byte)) (n int, err error) {
+func (s *pgxInsertSession) consumeBatch(ctx context.Context, limit int, handle func([]byte)) (n int, err error) {
 	rows, err := s.pool.Query(ctx, takeSome, limit)
 	if err != nil {
 		return 0, err

@@ -86,7 +86,7 @@ func (s PgxLog) Open(ctx context.Context, _ string) (Session, error) {
 type pgxLogSession struct {
 	*database
 	partitions    []logPartition
-	writes, reads turns
+	writes, reads roundRobin
 }
 
 type logPartition struct {
@@ -105,7 +105,7 @@ func (s *pgxLogSession) Append(ctx context.Context, batch []Event) error {
 		e := &batch[i]
 		times[i], ids[i], keys[i], types[i], payloads[i] = e.Time, e.ID, e.Key, e.Type, string(e.Payload)
 	}
-	n := s.writes.take()
+	n := s.writes.nextNumber()
 	p := &s.partitions[n]
 	p.write.Lock()
 	defer p.write.Unlock()
@@ -124,9 +124,9 @@ func (s *pgxLogSession) Consume(ctx context.Context, limit int, handle func([]by
 	poll := time.NewTicker(logPoll)
 	defer poll.Stop()
 	for {
-		first := s.reads.take()
+		first := s.reads.nextNumber()
 		for i := range s.partitions {
-			n, err := s.consume(ctx, (first+i)%len(s.partitions), limit, handle)
+			n, err := s.consumePartition(ctx, (first+i)%len(s.partitions), limit, handle)
 			if n > 0 || err != nil {
 				return n, err
 			}
@@ -139,8 +139,8 @@ func (s *pgxLogSession) Consume(ctx context.Context, limit int, handle func([]by
 	}
 }
 
-// consume takes a batch from one partition, unless another consumer is at it.
-func (s *pgxLogSession) consume(ctx context.Context, partition, limit int, handle func([]byte)) (n int, err error) {
+// consumePartition takes a batch from one partition, unless another consumer is at it.
+func (s *pgxLogSession) consumePartition(ctx context.Context, partition, limit int, handle func([]byte)) (n int, err error) {
 	p := &s.partitions[partition]
 	if !p.read.TryLock() {
 		return 0, nil

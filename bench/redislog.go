@@ -45,12 +45,12 @@ func (s RedisLog) Open(ctx context.Context, _ string) (Session, error) {
 type redisLogSession struct {
 	*redisDatabase
 	streams       []string
-	writes, reads turns
+	writes, reads roundRobin
 }
 
 // Append implements Session.
 func (s *redisLogSession) Append(ctx context.Context, batch []Event) error {
-	stream := s.streams[s.writes.take()]
+	stream := s.streams[s.writes.nextNumber()]
 	pipeline := s.client.Pipeline()
 	for i := range batch {
 		pipeline.XAdd(ctx, &redis.XAddArgs{Stream: stream, Values: []any{"e", batch[i].AppendRecord(nil)}})
@@ -72,7 +72,7 @@ func (s *redisLogSession) Subscribe(ctx context.Context) error {
 // Consume implements Session.
 func (s *redisLogSession) Consume(ctx context.Context, limit int, handle func([]byte)) (int, error) {
 	for {
-		stream := s.streams[s.reads.take()]
+		stream := s.streams[s.reads.nextNumber()]
 		block := redisLogBlock
 		if len(s.streams) > 1 {
 			block = -1 // do not wait: another may have some

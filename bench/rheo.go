@@ -79,7 +79,7 @@ type rheoSession struct {
 	stream *rheo.Stream
 
 	// byTurns makes each batch go to one partition, the next one each time. Otherwise each event goes to the partition of its key.
-	byTurns turns
+	byTurns roundRobin
 }
 
 // Append implements Session.
@@ -91,7 +91,7 @@ func (s *rheoSession) Append(ctx context.Context, batch []Event) error {
 	}
 	var err error
 	if s.byTurns.of > 0 {
-		_, err = s.stream.AppendTo(ctx, s.byTurns.take(), events...)
+		_, err = s.stream.AppendTo(ctx, s.byTurns.nextNumber(), events...)
 	} else {
 		_, err = s.stream.Append(ctx, events...)
 	}
@@ -119,7 +119,7 @@ func (s *rheoSession) Consume(ctx context.Context, limit int, handle func(payloa
 	return len(deliveries), errors.Join(append(results, err)...)
 }
 
-func (s *rheoSession) fetch(ctx context.Context, limit int) ([]*rheo.Delivery, error) {
+func (s *rheoSession) fetchEvents(ctx context.Context, limit int) ([]*rheo.Delivery, error) {
 	deliveries, _, err := s.store.Fetch(ctx, store.FetchRequest{
 		Stream: rheoStream, Group: rheoGroup, Consumer: "bench", Max: limit, LeaseDuration: 30 * time.Second,
 	})
@@ -128,7 +128,7 @@ func (s *rheoSession) fetch(ctx context.Context, limit int) ([]*rheo.Delivery, e
 
 // waitForEvents returns at least one event.
 func (s *rheoSession) waitForEvents(ctx context.Context, limit int) ([]*rheo.Delivery, error) {
-	deliveries, err := s.fetch(ctx, limit)
+	deliveries, err := s.fetchEvents(ctx, limit)
 	if err != nil || len(deliveries) > 0 {
 		return deliveries, err
 	}
@@ -137,7 +137,7 @@ func (s *rheoSession) waitForEvents(ctx context.Context, limit int) ([]*rheo.Del
 	poll := time.NewTicker(rheoPoll) // because a hint can be missing
 	defer poll.Stop()
 	for {
-		deliveries, err := s.fetch(ctx, limit)
+		deliveries, err := s.fetchEvents(ctx, limit)
 		if err != nil || len(deliveries) > 0 {
 			return deliveries, err
 		}
@@ -161,10 +161,10 @@ func (s *rheoSession) Close() error {
 	return nil
 }
 
-// turns returns the numbers from 0 to of-1, one after the other, again and again.
-type turns struct {
+// roundRobin returns the numbers from 0 to of-1, one after the other, again and again.
+type roundRobin struct {
 	of   int
 	next atomic.Int64
 }
 
-func (t *turns) take() int { return int(t.next.Add(1)-1) % t.of }
+func (t *roundRobin) nextNumber() int { return int(t.next.Add(1)-1) % t.of }

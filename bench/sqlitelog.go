@@ -32,7 +32,7 @@ func (s SQLiteLog) Open(ctx context.Context, dir string) (Session, error) {
 		return nil, err
 	}
 	session := &sqliteLogSession{db: db, tail: newTail()}
-	if err := session.prepare(ctx); err != nil {
+	if err := session.prepareDatabase(ctx); err != nil {
 		return nil, errors.Join(err, session.Close())
 	}
 	return session, nil
@@ -52,7 +52,7 @@ type sqliteLogSession struct {
 	read    *sql.Stmt
 }
 
-func (s *sqliteLogSession) prepare(ctx context.Context) (err error) {
+func (s *sqliteLogSession) prepareDatabase(ctx context.Context) (err error) {
 	ctx = context.WithoutCancel(ctx)
 	if s.writer, err = s.db.Conn(ctx); err != nil {
 		return err
@@ -126,7 +126,7 @@ func (s *sqliteLogSession) Consume(ctx context.Context, limit int, handle func([
 	if err != nil {
 		return 0, err
 	}
-	if err := s.handle(ctx, from, to, handle); err != nil {
+	if err := s.handleRange(ctx, from, to, handle); err != nil {
 		return 0, err
 	}
 	err = s.write(ctx, func() error {
@@ -139,7 +139,7 @@ func (s *sqliteLogSession) Consume(ctx context.Context, limit int, handle func([
 	return int(to - from + 1), nil
 }
 
-func (s *sqliteLogSession) handle(ctx context.Context, from, to uint64, handle func([]byte)) error {
+func (s *sqliteLogSession) handleRange(ctx context.Context, from, to uint64, handle func([]byte)) error {
 	rows, err := s.read.QueryContext(ctx, int64(from), int64(to))
 	if err != nil {
 		return err

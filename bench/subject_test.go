@@ -40,7 +40,7 @@ func checkCycle(t *testing.T, subject Subject, w Workload) {
 		defer mu.Unlock()
 		seen[normalizeJSON(payload)]++
 	}}
-	result, err := measure(t.Context(), subject, r, true)
+	result, err := measureSubject(t.Context(), subject, r, true)
 	if err != nil {
 		t.Fatal(err)
 	}

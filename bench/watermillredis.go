@@ -78,14 +78,14 @@ func (s *watermillRedisSession) Subscribe(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		go s.pass(ctx, messages)
+		go s.forwardMessages(ctx, messages)
 	}
 	return nil
 }
 
-// pass delivers the messages of a subscription to the consumers, and acknowledges each. So all subscriptions work, even if there are
+// forwardMessages delivers the messages of a subscription to the consumers, and acknowledges each. So all subscriptions work, even if there are
 // fewer consumers.
-func (s *watermillRedisSession) pass(ctx context.Context, messages <-chan *message.Message) {
+func (s *watermillRedisSession) forwardMessages(ctx context.Context, messages <-chan *message.Message) {
 	for m := range messages {
 		select {
 		case s.messages <- m:
