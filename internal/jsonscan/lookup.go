@@ -11,7 +11,7 @@ import (
 // repeated key the last one counts, as in every JSON database.
 func Lookup(data []byte, path []string) (raw []byte, ok bool) {
 	s := scanner{data: data}
-	s.space()
+	s.skipSpace()
 	for _, segment := range path {
 		if s.pos >= len(s.data) {
 			return nil, false
@@ -29,7 +29,7 @@ func Lookup(data []byte, path []string) (raw []byte, ok bool) {
 		}
 	}
 	start := s.pos
-	s.skip()
+	s.skipValue()
 	return data[start:s.pos], true
 }
 
@@ -39,13 +39,13 @@ func (s *scanner) seekKey(key string) bool {
 	s.pos++
 	for s.next('}') {
 		match := s.keyIs(key)
-		s.space()
+		s.skipSpace()
 		s.pos++ // the colon
-		s.space()
+		s.skipSpace()
 		if match {
 			found = s.pos
 		}
-		s.skip()
+		s.skipValue()
 	}
 	if found >= 0 {
 		s.pos = found
@@ -63,17 +63,17 @@ func (s *scanner) seekIndex(segment string) bool {
 		if i == index {
 			return true
 		}
-		s.skip()
+		s.skipValue()
 	}
 	return false
 }
 
 // next moves to the next member's start; it is false at the closing bracket.
 func (s *scanner) next(closer byte) bool {
-	s.space()
-	if s.at(',') {
+	s.skipSpace()
+	if s.isAt(',') {
 		s.pos++
-		s.space()
+		s.skipSpace()
 	}
 	return s.pos < len(s.data) && s.data[s.pos] != closer
 }
@@ -105,8 +105,8 @@ func (s *scanner) skipString() (escaped bool) {
 	return escaped
 }
 
-// skip moves behind the value at the position.
-func (s *scanner) skip() {
+// skipValue moves behind the value at the position.
+func (s *scanner) skipValue() {
 	depth := 0
 	for s.pos < len(s.data) {
 		switch s.data[s.pos] {

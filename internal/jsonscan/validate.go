@@ -23,11 +23,11 @@ var errEnd = errors.New("unexpected end of JSON")
 // no lone surrogate, numbers within the range of a float64, and [MaxDepth].
 func Validate(data []byte) error {
 	s := scanner{data: data}
-	s.space()
-	if err := s.value(0); err != nil {
+	s.skipSpace()
+	if err := s.scanValue(0); err != nil {
 		return fmt.Errorf("%w (at byte %d)", err, s.pos)
 	}
-	s.space()
+	s.skipSpace()
 	if s.pos < len(data) {
 		return fmt.Errorf("unexpected %q after the value (at byte %d)", data[s.pos], s.pos)
 	}
@@ -39,7 +39,7 @@ type scanner struct {
 	pos  int
 }
 
-func (s *scanner) space() {
+func (s *scanner) skipSpace() {
 	for s.pos < len(s.data) {
 		switch s.data[s.pos] {
 		case ' ', '\t', '\n', '\r':
@@ -50,31 +50,31 @@ func (s *scanner) space() {
 	}
 }
 
-func (s *scanner) value(depth int) error {
+func (s *scanner) scanValue(depth int) error {
 	if s.pos >= len(s.data) {
 		return errEnd
 	}
 	switch c := s.data[s.pos]; {
 	case c == '{':
-		return s.object(depth + 1)
+		return s.scanObject(depth + 1)
 	case c == '[':
-		return s.array(depth + 1)
+		return s.scanArray(depth + 1)
 	case c == '"':
-		return s.str()
+		return s.scanString()
 	case c == '-' || c >= '0' && c <= '9':
-		return s.number()
+		return s.scanNumber()
 	case c == 't':
-		return s.literal("true")
+		return s.scanLiteral("true")
 	case c == 'f':
-		return s.literal("false")
+		return s.scanLiteral("false")
 	case c == 'n':
-		return s.literal("null")
+		return s.scanLiteral("null")
 	default:
 		return fmt.Errorf("unexpected %q where a value should start", c)
 	}
 }
 
-func (s *scanner) literal(word string) error {
+func (s *scanner) scanLiteral(word string) error {
 	if len(s.data)-s.pos < len(word) || string(s.data[s.pos:s.pos+len(word)]) != word {
 		return fmt.Errorf("malformed literal, want %s", word)
 	}
@@ -82,38 +82,38 @@ func (s *scanner) literal(word string) error {
 	return nil
 }
 
-func (s *scanner) object(depth int) error {
-	return s.members(depth, '}', func() error {
+func (s *scanner) scanObject(depth int) error {
+	return s.scanMembers(depth, '}', func() error {
 		if s.pos >= len(s.data) {
 			return errEnd
 		}
 		if s.data[s.pos] != '"' {
 			return fmt.Errorf("unexpected %q where an object key should start", s.data[s.pos])
 		}
-		if err := s.str(); err != nil {
+		if err := s.scanString(); err != nil {
 			return err
 		}
-		s.space()
+		s.skipSpace()
 		if s.pos >= len(s.data) || s.data[s.pos] != ':' {
 			return errors.New("missing ':' after an object key")
 		}
 		s.pos++
-		s.space()
-		return s.value(depth)
+		s.skipSpace()
+		return s.scanValue(depth)
 	})
 }
 
-func (s *scanner) array(depth int) error {
-	return s.members(depth, ']', func() error { return s.value(depth) })
+func (s *scanner) scanArray(depth int) error {
+	return s.scanMembers(depth, ']', func() error { return s.scanValue(depth) })
 }
 
-// members scans what stands between brackets: comma-separated, none trailing.
-func (s *scanner) members(depth int, closer byte, member func() error) error {
+// scanMembers scans what stands between brackets: comma-separated, none trailing.
+func (s *scanner) scanMembers(depth int, closer byte, member func() error) error {
 	if depth > MaxDepth {
 		return fmt.Errorf("nested deeper than %d levels", MaxDepth)
 	}
 	s.pos++
-	s.space()
+	s.skipSpace()
 	if s.pos < len(s.data) && s.data[s.pos] == closer {
 		s.pos++
 		return nil
@@ -122,7 +122,7 @@ func (s *scanner) members(depth int, closer byte, member func() error) error {
 		if err := member(); err != nil {
 			return err
 		}
-		s.space()
+		s.skipSpace()
 		if s.pos >= len(s.data) {
 			return errEnd
 		}
@@ -132,14 +132,14 @@ func (s *scanner) members(depth int, closer byte, member func() error) error {
 			return nil
 		case ',':
 			s.pos++
-			s.space()
+			s.skipSpace()
 		default:
 			return fmt.Errorf("unexpected %q, want ',' or %q", s.data[s.pos], closer)
 		}
 	}
 }
 
-func (s *scanner) str() error {
+func (s *scanner) scanString() error {
 	s.pos++
 	for {
 		for s.pos < len(s.data) && plain[s.data[s.pos]] {
@@ -153,7 +153,7 @@ func (s *scanner) str() error {
 			s.pos++
 			return nil
 		case c == '\\':
-			if err := s.escape(); err != nil {
+			if err := s.scanEscape(); err != nil {
 				return err
 			}
 		case c < 0x20:
@@ -177,7 +177,7 @@ var plain = func() (table [256]bool) {
 	return table
 }()
 
-func (s *scanner) escape() error {
+func (s *scanner) scanEscape() error {
 	if s.pos+1 >= len(s.data) {
 		return errEnd
 	}
@@ -220,12 +220,12 @@ func hex4(b []byte) (rune, bool) {
 	return rune(n), err == nil
 }
 
-func (s *scanner) number() error {
+func (s *scanner) scanNumber() error {
 	start := s.pos
 	if s.data[s.pos] == '-' {
 		s.pos++
 	}
-	whole := s.digits()
+	whole := s.skipDigits()
 	if whole == 0 {
 		return errors.New("malformed number")
 	}
@@ -233,21 +233,21 @@ func (s *scanner) number() error {
 		return errors.New("number with a leading zero")
 	}
 	plain := true
-	if s.at('.') {
+	if s.isAt('.') {
 		s.pos++
 		plain = false
-		if s.digits() == 0 {
+		if s.skipDigits() == 0 {
 			return errors.New("malformed number")
 		}
 	}
 	mantissa := s.data[start:s.pos]
-	if s.at('e') || s.at('E') {
+	if s.isAt('e') || s.isAt('E') {
 		s.pos++
 		plain = false
-		if s.at('+') || s.at('-') {
+		if s.isAt('+') || s.isAt('-') {
 			s.pos++
 		}
-		if s.digits() == 0 {
+		if s.skipDigits() == 0 {
 			return errors.New("malformed number")
 		}
 	}
@@ -262,9 +262,9 @@ func (s *scanner) number() error {
 	return nil
 }
 
-func (s *scanner) at(c byte) bool { return s.pos < len(s.data) && s.data[s.pos] == c }
+func (s *scanner) isAt(c byte) bool { return s.pos < len(s.data) && s.data[s.pos] == c }
 
-func (s *scanner) digits() int {
+func (s *scanner) skipDigits() int {
 	start := s.pos
 	for s.pos < len(s.data) && s.data[s.pos] >= '0' && s.data[s.pos] <= '9' {
 		s.pos++
