@@ -48,6 +48,6 @@ func sameValue(a, b any) bool {
 		b, ok := b.([]any)
 		return ok && slices.EqualFunc(a, b, sameValue)
 	default:
-		return equal(a, b)
+		return equalScalars(a, b)
 	}
 }

@@ -31,24 +31,24 @@ type Event struct {
 // All reports whether the event meets all predicates.
 func All(where []store.Predicate, e *Event) bool {
 	for i := range where {
-		if !meets(&where[i], e) {
+		if !meetsPredicate(&where[i], e) {
 			return false
 		}
 	}
 	return true
 }
 
-func meets(p *store.Predicate, e *Event) bool {
+func meetsPredicate(p *store.Predicate, e *Event) bool {
 	value, exists := fieldValue(p, e)
 	switch p.Op {
 	case "exists":
 		return exists
 	case "!=":
-		return !exists || !equal(value, p.Values[0])
+		return !exists || !equalScalars(value, p.Values[0])
 	case "=", "in":
-		return exists && slices.ContainsFunc(p.Values, func(v any) bool { return equal(value, v) })
+		return exists && slices.ContainsFunc(p.Values, func(v any) bool { return equalScalars(value, v) })
 	}
-	order, ordered := compare(value, p.Values[0])
+	order, ordered := compareScalars(value, p.Values[0])
 	if !exists || !ordered {
 		return false
 	}
@@ -110,7 +110,7 @@ func parseScalar(raw []byte) any {
 	return json.Number(raw)
 }
 
-func equal(a, b any) bool {
+func equalScalars(a, b any) bool {
 	if a == nil || b == nil {
 		return a == nil && b == nil
 	}
@@ -118,12 +118,12 @@ func equal(a, b any) bool {
 		y, ok := b.(bool)
 		return ok && x == y
 	}
-	order, ok := compare(a, b)
+	order, ok := compareScalars(a, b)
 	return ok && order == 0
 }
 
-// compare orders two values of the same type, if the type has an order.
-func compare(a, b any) (order int, ordered bool) {
+// compareScalars orders two values of the same type, if the type has an order.
+func compareScalars(a, b any) (order int, ordered bool) {
 	switch a := a.(type) {
 	case string:
 		if b, ok := b.(string); ok {
