@@ -53,7 +53,7 @@ func (g *gate) read(r io.Reader) error {
 		if len(line) > 0 {
 			var e event
 			if line[0] == '{' && json.Unmarshal(bytes.TrimSpace(line), &e) == nil && e.Action != "" {
-				g.take(e)
+				g.handleEvent(e)
 			} else {
 				fmt.Fprintf(g.out, "%s", line)
 			}
@@ -67,11 +67,11 @@ func (g *gate) read(r io.Reader) error {
 	}
 }
 
-// take takes in one event.
-func (g *gate) take(e event) {
+// handleEvent processes one line of go test -json.
+func (g *gate) handleEvent(e event) {
 	key := testKey{e.Package, e.Test}
 	if e.Package != "" {
-		g.packages[e.Package] = g.packages[e.Package] || e.Test == "" && ends(e.Action)
+		g.packages[e.Package] = g.packages[e.Package] || e.Test == "" && isFinalAction(e.Action)
 	}
 	switch e.Action {
 	case "build-output":
@@ -79,7 +79,7 @@ func (g *gate) take(e event) {
 	case "build-fail":
 		g.broken = true
 	case "output":
-		g.keep(key, e.Output)
+		g.bufferOutput(key, e.Output)
 	case "pass", "fail", "skip":
 		if e.Test == "" {
 			g.endPackage(e)
@@ -89,12 +89,12 @@ func (g *gate) take(e event) {
 	}
 }
 
-func ends(action string) bool {
+func isFinalAction(action string) bool {
 	return action == "pass" || action == "fail" || action == "skip"
 }
 
-// keep holds output back until it is known whether the test or package failed.
-func (g *gate) keep(key testKey, output string) {
+// bufferOutput holds output back until it is known whether the test or package failed.
+func (g *gate) bufferOutput(key testKey, output string) {
 	if g.verbose {
 		fmt.Fprint(g.out, output)
 	}
@@ -106,13 +106,13 @@ func (g *gate) keep(key testKey, output string) {
 
 // endTest counts a test that has ended and shows what it printed, if it failed.
 func (g *gate) endTest(key testKey, action string) {
-	text := g.taken(key)
+	text := g.takeOutput(key)
 	switch action {
 	case "pass":
 		g.passed++
 	case "fail":
 		g.failed++
-		g.show(text)
+		g.printOutput(text)
 	case "skip":
 		g.skipped++
 		g.judgeSkip(key, skipReason(text))
@@ -121,18 +121,18 @@ func (g *gate) endTest(key testKey, action string) {
 
 // endPackage shows a package's closing line, and everything it printed if it failed.
 func (g *gate) endPackage(e event) {
-	text := g.taken(testKey{e.Package, ""})
+	text := g.takeOutput(testKey{e.Package, ""})
 	if e.Action != "fail" {
 		for line := range strings.Lines(text) {
 			if strings.HasPrefix(line, "ok") || strings.HasPrefix(line, "?") {
-				g.show(line)
+				g.printOutput(line)
 			}
 		}
 		return
 	}
 	g.broken = true
 	g.showUnended(e.Package)
-	g.show(text)
+	g.printOutput(text)
 }
 
 // showUnended shows the output of the package's tests that never came to an end.
@@ -142,7 +142,7 @@ func (g *gate) showUnended(pkg string) {
 	})
 	for _, key := range keys {
 		if key.Package == pkg {
-			g.show(g.taken(key))
+			g.printOutput(g.takeOutput(key))
 		}
 	}
 }
@@ -153,7 +153,7 @@ func (g *gate) judgeSkip(key testKey, reason string) {
 	for i := range g.allowed {
 		if a := &g.allowed[i]; a.allows(key.Package, key.Test) {
 			a.seen = true
-			g.show(fmt.Sprintf("skipped, as allowed: %s (%s)\n", named, reason))
+			g.printOutput(fmt.Sprintf("skipped, as allowed: %s (%s)\n", named, reason))
 			return
 		}
 	}
@@ -176,8 +176,8 @@ func skipReason(output string) string {
 	return strings.Join(said, " ")
 }
 
-// taken returns the output kept for key and forgets it.
-func (g *gate) taken(key testKey) string {
+// takeOutput returns the output kept for key and forgets it.
+func (g *gate) takeOutput(key testKey) string {
 	kept := g.output[key]
 	if kept == nil {
 		return ""
@@ -186,8 +186,8 @@ func (g *gate) taken(key testKey) string {
 	return kept.String()
 }
 
-// show prints text without go test's notes of what starts and pauses, unless all has been printed as it came.
-func (g *gate) show(text string) {
+// printOutput prints text without go test's notes of what starts and pauses, unless all has been printed as it came.
+func (g *gate) printOutput(text string) {
 	if g.verbose {
 		return
 	}
@@ -198,8 +198,8 @@ func (g *gate) show(text string) {
 	}
 }
 
-// finish prints what the whole run comes to and says whether it is good.
-func (g *gate) finish() bool {
+// printSummary prints the result of the whole run, and reports whether it has passed.
+func (g *gate) printSummary() bool {
 	var cut []string
 	for pkg, ended := range g.packages {
 		if !ended {
@@ -215,7 +215,7 @@ func (g *gate) finish() bool {
 		fmt.Fprintf(g.out, "unexpected skip: %s; allow it in .ci/allowed-skips with a reason, or make it run\n", skip)
 	}
 	for _, a := range g.allowed {
-		if !a.seen && g.ran(a) {
+		if !a.seen && g.ranPackageOf(a) {
 			fmt.Fprintf(g.out, "note: no test was skipped that %q allows\n", a.Package+" "+a.Test)
 		}
 	}
@@ -223,8 +223,8 @@ func (g *gate) finish() bool {
 	return g.failed == 0 && !g.broken && len(cut) == 0 && len(g.unexpected) == 0
 }
 
-// ran says whether the run had a package that the line of the list is about.
-func (g *gate) ran(a allowedSkip) bool {
+// ranPackageOf says whether the run had a package that the line of the list is about.
+func (g *gate) ranPackageOf(a allowedSkip) bool {
 	for pkg := range g.packages {
 		if a.packages.MatchString(pkg) {
 			return true

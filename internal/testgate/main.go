@@ -43,7 +43,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "testgate: %v\n", err)
 		return 2
 	}
-	if !g.finish() {
+	if !g.printSummary() {
 		return 1
 	}
 	return 0

@@ -30,14 +30,14 @@ func parseAllowedSkips(text string) ([]allowedSkip, error) {
 		}
 		allowed = append(allowed, allowedSkip{
 			Package: fields[0], Test: fields[1], Reason: reason,
-			packages: glob(fields[0]), tests: glob(fields[1]),
+			packages: compileGlob(fields[0]), tests: compileGlob(fields[1]),
 		})
 	}
 	return allowed, nil
 }
 
-// glob turns a pattern whose only wildcard is * into a regular expression for the whole text.
-func glob(pattern string) *regexp.Regexp {
+// compileGlob turns a pattern whose only wildcard is * into a regular expression for the whole text.
+func compileGlob(pattern string) *regexp.Regexp {
 	parts := strings.Split(pattern, "*")
 	for i, part := range parts {
 		parts[i] = regexp.QuoteMeta(part)
