@@ -35,13 +35,13 @@ const (
 	maxStrikes = 15
 )
 
-// A Claim is what a fetch asks of the ledger.
+// A Claim asks the ledger to lease events for one fetch.
 type Claim struct {
 	ID       uint64 // the fencing token: never used before in this ledger
 	Consumer string
-	Now      int64 // what is due is judged by it
-	Expires  int64 // of the leases given
-	Max      int   // sequences to hand out at most; below 1, Claim does nothing
+	Now      int64 // decides which events are due
+	Expires  int64 // when the new leases end
+	Max      int   // the most events to lease; below 1, Claim does nothing
 
 	// First and High are the first and the last sequence that the partition has. If First is above the next new event, the group has
 	// missed the events before it.
@@ -53,16 +53,13 @@ type Claim struct {
 	// MaxAttempts is how often an event may fail. Below 1 there is no limit.
 	MaxAttempts int
 
-	// MaxRuns holds back new events while the ledger has that many runs or
-	// more; redeliveries go on, and so the holes close. Below 1 there is no
-	// bound.
+	// MaxRuns holds back new events while the ledger has at least so many runs. Open events are still delivered again, so the
+	// number of runs can fall. Below 1 there is no limit.
 	MaxRuns int
 
 	// Ordered delivers the partition in order, one batch in flight at a time.
-	// While any lease is unexpired, Claim does nothing. Otherwise it takes open
-	// deliveries from the lowest on, and stops at the first that is not due: it
-	// holds back all that lies behind it, new events too. Those that have used
-	// up their attempts are rejected on the way.
+	// While a lease is valid, Claim does nothing. Otherwise it leases open events in order, and stops at the first event that is
+	// not due. All later events wait for it. Events that have used up their attempts are rejected on the way.
 	Ordered bool
 
 	// Alone makes Claim return one suspect and nothing else. Without it, Claim returns no suspects.
@@ -78,7 +75,7 @@ type Selection struct {
 	Ranges         []Range // ascending; they do not touch each other
 }
 
-// A Span is a range of sequences handed out alike.
+// A Span is a range of events that a claim has leased with the same attempt, reason and strikes.
 type Span struct {
 	From, To int64 // both included
 	Attempt  int   // from 1
@@ -90,15 +87,14 @@ type Span struct {
 // Len returns the number of sequences in the span.
 func (s Span) Len() int { return int(s.To - s.From + 1) }
 
-// Dead is a range of sequences rejected alike.
+// Dead is a range of events that were rejected with the same attempts and reason.
 type Dead struct {
 	From, To int64 // both included
 	Attempts int
 	Reason   string
 }
 
-// Claimed is what a Claim handed out and what it rejected, each ascending.
-// Neighbours that are alike are one entry.
+// Claimed has the events that a Claim has leased and rejected, each ascending. Neighbours in the same state are one entry.
 type Claimed struct {
 	Spans []Span
 	Dead  []Dead
@@ -122,9 +118,8 @@ func (c *Claimed) Changed() bool {
 	return len(c.Spans) > 0 || len(c.Dead) > 0 || c.Suspect || c.Missed > 0 || c.Unselected > 0 || len(c.Behind) > 0
 }
 
-// Claim hands out at most c.Max sequences: first those that are due again, the
-// lowest first, and then new events. Due are available deliveries whose time
-// has come, and leases that expired. An expired lease costs no attempt.
+// Claim leases at most c.Max events: first open events that are due, in order, and then new events. An event is due if its
+// delay is over or its lease has expired. An expired lease costs no attempt.
 //
 // Events that have used up their attempts or have [MaxStrikes] are rejected, up to [MaxDeadPerClaim].
 func (l *Ledger) Claim(c Claim) Claimed {
@@ -132,7 +127,7 @@ func (l *Ledger) Claim(c Claim) Claimed {
 	if c.Alone {
 		f.left, f.horizon = min(f.left, 1), c.Now+SuspectDelay
 	}
-	if f.left <= 0 || c.Ordered && l.runs.busy(c.Now) {
+	if f.left <= 0 || c.Ordered && l.runs.hasInFlight(c.Now) {
 		return Claimed{}
 	}
 	if c.Keys != nil {
@@ -141,8 +136,8 @@ func (l *Ledger) Claim(c Claim) Claimed {
 			return Claimed{KeyUnknown: true}
 		}
 	}
-	if f.redeliver(&l.runs) && f.left > 0 && !c.Alone {
-		f.offer(l)
+	if f.redeliverDue(&l.runs) && f.left > 0 && !c.Alone {
+		f.offerNewEvents(l)
 	}
 	f.KeyUnknown = f.keys != nil && f.keys.blind
 	return f.Claimed
@@ -151,19 +146,19 @@ func (l *Ledger) Claim(c Claim) Claimed {
 // A fetch is a claim under way.
 type fetch struct {
 	Claim
-	left     int64 // sequences that may still be handed out
+	left     int64 // sequences that may still be leased
 	deadLeft int64 // sequences that may still be rejected
-	horizon  int64 // the time up to which open events are worth a look
+	horizon  int64 // events that are due later are ignored
 	keys     *keyCount
 	Claimed
 }
 
-// redeliver hands out what is due, and reports whether new events may follow.
-func (f *fetch) redeliver(runs *runList) bool {
+// redeliverDue leases the open events that are due, and reports whether new events may follow.
+func (f *fetch) redeliverDue(runs *runList) bool {
 	if runs.due > f.horizon && f.keys == nil {
 		return !f.Ordered || runs.n == 0
 	}
-	e := runs.edit()
+	e := runs.newEditor()
 	newMayFollow := true
 	switch {
 	case f.keys != nil:
@@ -180,8 +175,8 @@ func (f *fetch) redeliver(runs *runList) bool {
 
 func (f *fetch) takeDue(e *editor) {
 	for f.left > 0 && e.nextDue(f.horizon) {
-		if f.take(e, e.cur.To) == untouched {
-			e.step()
+		if f.takeRun(e, e.cur.To) == untouched {
+			e.keepRun()
 		}
 	}
 }
@@ -189,41 +184,41 @@ func (f *fetch) takeDue(e *editor) {
 // takeInOrder reports whether it got to the end of the open runs.
 func (f *fetch) takeInOrder(e *editor) bool {
 	for e.next() {
-		if f.left == 0 || e.cur.At > f.horizon || f.take(e, e.cur.To) == untouched || f.Suspect {
+		if f.left == 0 || e.cur.At > f.horizon || f.takeRun(e, e.cur.To) == untouched || f.Suspect {
 			return false
 		}
 	}
 	return true
 }
 
-// taken says what take has done with events.
-type taken int
+// takeResult says what takeRun has done with events.
+type takeResult int
 
 const (
-	untouched   taken = iota // they stay as they are
-	leasedAgain              // this claim has leased them
-	rejected                 // they are dead letters
-	hidden                   // they are suspects that others do not see for a while
+	untouched   takeResult = iota // they stay as they are
+	leasedAgain                   // this claim has leased them
+	rejected                      // they are dead letters
+	hidden                        // they are suspects that others do not see for a while
 )
 
-// take leases, rejects or hides the editor's run up to a sequence, or the first part of that.
-func (f *fetch) take(e *editor, last int64) taken {
+// takeRun leases, rejects or hides the editor's run up to a sequence, or the first part of that.
+func (f *fetch) takeRun(e *editor, last int64) takeResult {
 	run := e.cur
 	run.To = last
 	if run.State == Leased {
 		if run.At > f.Now {
 			return untouched
 		}
-		run = run.expired()
+		run = run.afterExpiry()
 	}
 	switch isSuspect := run.Strikes >= suspectStrikes; {
 	case run.Strikes >= MaxStrikes:
-		return f.reject(e, &run, ReasonProcessEnded)
+		return f.rejectRun(e, &run, ReasonProcessEnded)
 	case f.MaxAttempts > 0 && run.Attempt >= f.MaxAttempts:
-		return f.reject(e, &run, cmp.Or(run.Reason, ReasonNoAttemptsLeft))
+		return f.rejectRun(e, &run, cmp.Or(run.Reason, ReasonNoAttemptsLeft))
 	case isSuspect && !f.Alone:
 		run.At = f.Now + SuspectDelay
-		e.turn(run.To, run)
+		e.replaceThrough(run.To, run)
 		f.Suspect = true
 		return hidden
 	case isSuspect != f.Alone:
@@ -233,13 +228,13 @@ func (f *fetch) take(e *editor, last int64) taken {
 	span := Span{
 		From: run.From, To: to, Attempt: min(run.Attempt+1, maxAttempt), Reason: run.Reason, Strikes: run.Strikes, Alone: f.Alone,
 	}
-	e.turn(to, f.lease(span))
-	f.hand(span)
+	e.replaceThrough(to, f.leaseSpan(span))
+	f.addSpan(span)
 	return leasedAgain
 }
 
-// expired returns the run as it is after its lease has ended without an answer.
-func (r *Run) expired() Run {
+// afterExpiry returns the run as it is after its lease has ended without an answer.
+func (r *Run) afterExpiry() Run {
 	strikes := strikesTogether
 	if r.Alone {
 		strikes = strikesAlone
@@ -250,19 +245,19 @@ func (r *Run) expired() Run {
 	}
 }
 
-func (f *fetch) reject(e *editor, run *Run, reason string) taken {
+func (f *fetch) rejectRun(e *editor, run *Run, reason string) takeResult {
 	if f.deadLeft == 0 {
 		return untouched
 	}
 	dead := Dead{From: run.From, To: run.From + min(run.len(), f.deadLeft) - 1, Attempts: run.Attempt, Reason: reason}
 	f.deadLeft -= dead.To - dead.From + 1
-	e.drop(dead.To)
+	e.dropThrough(dead.To)
 	f.Dead = appendDead(f.Dead, dead)
 	return rejected
 }
 
-// offer hands out new events.
-func (f *fetch) offer(l *Ledger) {
+// offerNewEvents leases new events.
+func (f *fetch) offerNewEvents(l *Ledger) {
 	if f.First-1 > l.cursor {
 		f.Missed = l.passTo(f.First - 1)
 		l.missed += f.Missed
@@ -283,7 +278,7 @@ func (f *fetch) canOffer(l *Ledger) bool {
 	return f.left > 0 && (f.MaxRuns < 1 || l.runs.n < f.MaxRuns) && (f.keys == nil || f.keys.canLookFurther())
 }
 
-// offerSelected hands out the selected events, and passes the others.
+// offerSelected leases the selected events, and passes the others.
 func (f *fetch) offerSelected(l *Ledger) {
 	if f.Selection.After > l.cursor { // the group was moved back after the events were selected
 		return
@@ -307,7 +302,7 @@ func (l *Ledger) passTo(to int64) int64 {
 	return n
 }
 
-// offerRange hands out as many events of the range as the fetch may still have.
+// offerRange leases as many events of the range as the fetch may still have.
 func (f *fetch) offerRange(l *Ledger, r Range) {
 	if f.keys != nil && !f.keys.Late {
 		f.offerByKey(l, r)
@@ -319,17 +314,17 @@ func (f *fetch) offerRange(l *Ledger, r Range) {
 func (f *fetch) offerAll(l *Ledger, r Range) {
 	span := Span{From: r.From, To: r.From + min(r.To-r.From+1, f.left) - 1, Attempt: 1}
 	l.cursor = span.To
-	run := f.lease(span)
+	run := f.leaseSpan(span)
 	l.runs.push(&run)
-	f.hand(span)
+	f.addSpan(span)
 }
 
-// lease returns the run of a span that is handed out.
-func (f *fetch) lease(s Span) Run {
-	return leased(f.ID, f.Consumer, f.Expires, s)
+// leaseSpan returns the run for a span that this fetch leases.
+func (f *fetch) leaseSpan(s Span) Run {
+	return newLeasedRun(f.ID, f.Consumer, f.Expires, s)
 }
 
-func leased(claim uint64, consumer string, expires int64, s Span) Run {
+func newLeasedRun(claim uint64, consumer string, expires int64, s Span) Run {
 	return Run{
 		From: s.From, To: s.To,
 		State: Leased, Attempt: s.Attempt, At: expires,
@@ -338,8 +333,8 @@ func leased(claim uint64, consumer string, expires int64, s Span) Run {
 	}
 }
 
-// hand adds a span to the result.
-func (f *fetch) hand(s Span) {
+// addSpan adds a span to the result.
+func (f *fetch) addSpan(s Span) {
 	f.left -= s.To - s.From + 1
 	if n := len(f.Spans); n > 0 {
 		last := &f.Spans[n-1]

@@ -112,7 +112,7 @@ func (c *keyCount) addHidden(key uint64) {
 func (f *fetch) takeByKey(e *editor) bool {
 	for e.next() {
 		if e.cur.inFlight(f.Now) {
-			e.step()
+			e.keepRun()
 			continue
 		}
 		sequence := e.cur.From
@@ -125,7 +125,7 @@ func (f *fetch) takeByKey(e *editor) bool {
 		isDue := e.cur.At <= f.horizon
 		switch {
 		case isDue && f.keys.isFree(key):
-			done = f.take(e, sequence)
+			done = f.takeRun(e, sequence)
 		case isDue:
 			f.KeyWaits = true
 		}
@@ -146,12 +146,12 @@ func (f *fetch) takeByKey(e *editor) bool {
 func (f *fetch) endOldLeases(e *editor) {
 	for len(f.keys.taken) > 0 && e.next() {
 		if e.cur.State == Available || e.cur.inFlight(f.Now) {
-			e.step()
+			e.keepRun()
 			continue
 		}
 		key, ok := f.keys.Of(e.cur.From)
 		if !ok {
-			e.turn(e.cur.From, e.cur.expired())
+			e.replaceThrough(e.cur.From, e.cur.afterExpiry())
 			continue
 		}
 		f.passBlocked(e, key)
@@ -162,10 +162,10 @@ func (f *fetch) endOldLeases(e *editor) {
 // Otherwise the consumer that had both could still renew or finish the later one.
 func (f *fetch) passBlocked(e *editor, key uint64) {
 	if e.cur.State == Leased && f.keys.taken[key] {
-		e.turn(e.cur.From, e.cur.expired())
+		e.replaceThrough(e.cur.From, e.cur.afterExpiry())
 		return
 	}
-	e.pass(e.cur.From)
+	e.keepThrough(e.cur.From)
 }
 
 // offerByKey leases the new events of a range whose key is free. The others become available, and wait behind those with the same key.

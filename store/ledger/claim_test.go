@@ -121,7 +121,7 @@ func TestClaimRejectsABoundedNumberAtOnce(t *testing.T) {
 				{From: 601, To: bound + 1, Attempts: 1, Reason: "boom"},
 			}
 			same(t, got.Dead, dead)
-			if name == "ordered" { // nothing may pass those that are left
+			if name == "ordered" { // new events must wait for the remaining open events
 				same(t, got.Spans, []ledger.Span{{From: 600, To: 600, Attempt: 1}})
 				held(t, l, ack(2, 600))
 			} else {

@@ -28,7 +28,7 @@ func (l *Ledger) UnmarshalBinary(data []byte) error {
 		return err
 	}
 	d := decoder{b: body, shift: attemptShift(data[0])}
-	decoded := d.ledger(data[0])
+	decoded := d.readLedger(data[0])
 	if d.wrong == "" && decoded.encodingVersion() != data[0] {
 		d.fail("a version that is not needed")
 	}
@@ -58,7 +58,7 @@ func open(data []byte) ([]byte, error) {
 	return data[1:end], nil
 }
 
-// A decoder reads a ledger from b. The first thing wrong sticks; from then on
+// A decoder reads a ledger from b. It keeps the first error. After an error,
 // numbers read as 0 and strings as empty.
 type decoder struct {
 	b       []byte
@@ -77,21 +77,21 @@ func (d *decoder) fail(what string) {
 	}
 }
 
-func (d *decoder) ledger(version byte) Ledger {
-	d.cursor = int64(d.uint(math.MaxInt64))
+func (d *decoder) readLedger(version byte) Ledger {
+	d.cursor = int64(d.readUint(math.MaxInt64))
 	var missed int64
 	if version == versionMissed {
-		missed = int64(d.uint(uint64(d.cursor)))
+		missed = int64(d.readUint(uint64(d.cursor)))
 	}
-	count := d.uint(uint64(len(d.b))) // each run takes a byte at least
+	count := d.readUint(uint64(len(d.b))) // each run takes a byte at least
 	l := Ledger{cursor: d.cursor, missed: missed}
 	if count > 0 {
 		l.runs.spare = make([]Run, 0, min(count, chunkRuns))
 	}
 	var before, run Run
 	for range count {
-		d.run(&run)
-		if before.continues(&run) {
+		d.readRun(&run)
+		if before.canMergeWith(&run) {
 			d.fail("two runs that are one")
 		}
 		if d.wrong != "" {
@@ -106,48 +106,48 @@ func (d *decoder) ledger(version byte) Ledger {
 	return l
 }
 
-func (d *decoder) run(run *Run) {
-	head := d.uint(maxAttempt<<d.shift | 1<<d.shift - 1)
+func (d *decoder) readRun(run *Run) {
+	head := d.readUint(maxAttempt<<d.shift | 1<<d.shift - 1)
 	*run = Run{State: Available, Attempt: int(head >> d.shift)}
 	head &= 1<<d.shift - 1
-	d.bounds(run, head)
+	d.readBounds(run, head)
 	if head&flagReason != 0 {
-		if run.Reason = d.string(); run.Reason == "" {
+		if run.Reason = d.readString(); run.Reason == "" {
 			d.fail("an empty reason")
 		}
 	}
 	if head&flagStrikes != 0 {
-		d.strikes(run, head&flagLeased != 0)
+		d.readStrikes(run, head&flagLeased != 0)
 	}
 	short := head&flagShort != 0
 	switch {
 	case head&flagLeased != 0:
-		d.leased(run, short)
+		d.readLeasedRun(run, short)
 	case !short:
-		if run.At = d.delta(d.at); run.At == 0 {
+		if run.At = d.readDelta(d.at); run.At == 0 {
 			d.fail("a time of 0 in long form")
 		}
 		d.at = run.At
 	}
 }
 
-func (d *decoder) strikes(run *Run, isLeased bool) {
-	strikes := d.uint(maxStrikes<<1 + 1)
+func (d *decoder) readStrikes(run *Run, isLeased bool) {
+	strikes := d.readUint(maxStrikes<<1 + 1)
 	run.Strikes, run.Alone = int(strikes>>1), strikes&1 != 0
 	if run.Strikes == 0 || run.Alone && !isLeased {
 		d.fail("strikes that cannot be")
 	}
 }
 
-// bounds reads where the run begins and ends.
-func (d *decoder) bounds(run *Run, head uint64) {
+// readBounds reads where the run begins and ends.
+func (d *decoder) readBounds(run *Run, head uint64) {
 	room := uint64(d.cursor - d.to) // sequences left for runs
 	gap, length := uint64(0), uint64(1)
 	if head&flagGap != 0 {
-		gap = 1 + d.uint(math.MaxInt64)
+		gap = 1 + d.readUint(math.MaxInt64)
 	}
 	if head&flagLong != 0 {
-		length = 2 + d.uint(math.MaxInt64)
+		length = 2 + d.readUint(math.MaxInt64)
 	}
 	if gap > room || length > room-gap {
 		d.fail("a run beyond the cursor")
@@ -158,15 +158,15 @@ func (d *decoder) bounds(run *Run, head uint64) {
 	d.to = run.To
 }
 
-func (d *decoder) leased(run *Run, same bool) {
+func (d *decoder) readLeasedRun(run *Run, same bool) {
 	if run.Attempt == 0 {
 		d.fail("a lease without an attempt")
 	}
-	l := d.lease(same)
+	l := d.readLease(same)
 	run.State, run.Claim, run.At, run.Consumer = Leased, l.claim, l.expires, l.consumer
 }
 
-func (d *decoder) lease(same bool) lease {
+func (d *decoder) readLease(same bool) lease {
 	r := &d.leases
 	if same {
 		if r.current == 0 {
@@ -175,41 +175,41 @@ func (d *decoder) lease(same bool) lease {
 		}
 		return *r.at(r.current - 1)
 	}
-	back := int(d.uint(uint64(min(r.n, leasesBack))))
+	back := int(d.readUint(uint64(min(r.n, leasesBack))))
 	if back == 0 {
 		return d.newLease()
 	}
 	if r.n-back == r.current-1 {
 		d.fail("the same lease in long form")
 	}
-	return *r.use(back)
+	return *r.makeCurrent(back)
 }
 
 func (d *decoder) newLease() lease {
 	var l lease
-	if claim := d.bytes(8); claim != nil {
+	if claim := d.readBytes(8); claim != nil {
 		l.claim = binary.LittleEndian.Uint64(claim)
 	}
-	l.expires = d.delta(d.leases.expires())
-	l.consumer = d.string()
-	if d.leases.back(l) > 0 {
+	l.expires = d.readDelta(d.leases.newestExpiry())
+	l.consumer = d.readString()
+	if d.leases.distanceTo(l) > 0 {
 		d.fail("a known lease in long form")
 	}
-	d.leases.introduce(l)
+	d.leases.add(l)
 	return l
 }
 
-func (d *decoder) string() string {
+func (d *decoder) readString() string {
 	known := len(d.strings.list)
-	place := int(d.uint(uint64(known) + 1))
+	place := int(d.readUint(uint64(known) + 1))
 	switch {
 	case place == 0:
 		return ""
 	case place <= known:
 		return d.strings.list[place-1]
 	}
-	s := string(d.bytes(d.uint(uint64(len(d.b)))))
-	if _, found := d.strings.place(s); found {
+	s := string(d.readBytes(d.readUint(uint64(len(d.b)))))
+	if _, found := d.strings.findNumber(s); found {
 		d.fail("a known string in long form")
 	} else {
 		d.strings.add(s)
@@ -217,7 +217,7 @@ func (d *decoder) string() string {
 	return s
 }
 
-func (d *decoder) bytes(n uint64) []byte {
+func (d *decoder) readBytes(n uint64) []byte {
 	if n > uint64(len(d.b)) {
 		d.fail("data that ends too soon")
 		return nil
@@ -227,14 +227,14 @@ func (d *decoder) bytes(n uint64) []byte {
 	return b
 }
 
-func (d *decoder) delta(from int64) int64 {
-	v := d.uint(math.MaxUint64)
+func (d *decoder) readDelta(from int64) int64 {
+	v := d.readUint(math.MaxUint64)
 	return from + (int64(v>>1) ^ -int64(v&1))
 }
 
-// uint reads a number in its shortest form, no greater than limit.
-func (d *decoder) uint(limit uint64) uint64 {
-	if len(d.b) > 0 && d.b[0] < 0x80 && uint64(d.b[0]) <= limit { // as most are
+// readUint reads a number in its shortest form, no greater than limit.
+func (d *decoder) readUint(limit uint64) uint64 {
+	if len(d.b) > 0 && d.b[0] < 0x80 && uint64(d.b[0]) <= limit { // most numbers have one byte
 		v := d.b[0]
 		d.b = d.b[1:]
 		return uint64(v)

@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// Due returns the time from which on a [Claim] may find open deliveries to hand
-// out again, or [math.MaxInt64] if none is open. A store that keeps it beside the
-// ledger can choose the partitions worth a fetch without decoding.
+// Due returns the earliest time at which a [Claim] may find an open event to lease again, or [math.MaxInt64] if none is open.
+// If a store keeps it beside the ledger, it can skip a partition without decoding the ledger.
 func (l *Ledger) Due() int64 {
 	due := int64(math.MaxInt64)
 	for i := range l.runs.chunks {
@@ -16,16 +15,16 @@ func (l *Ledger) Due() int64 {
 	return due
 }
 
-// Held returns the time up to which an ordered [Claim] hands out nothing: until
+// Held returns the time up to which an ordered [Claim] leases nothing: until
 // then a lease is unexpired, or the lowest open delivery is not due.
 func (l *Ledger) Held() int64 {
-	first := l.runs.first()
+	first := l.runs.firstRun()
 	if first == nil {
 		return math.MinInt64
 	}
 	held := first.At
 	for i := range l.runs.chunks {
-		held = max(held, l.runs.chunks[i].busy)
+		held = max(held, l.runs.chunks[i].leasedUntil)
 	}
 	return held
 }

@@ -2,11 +2,9 @@ package ledger
 
 import "math"
 
-// An editor changes a run list in one pass, from low sequences to high. What
-// it passes over it keeps; what it is told to change goes to out, which takes
-// the place of the runs read when the editor leaves their chunk. Pieces of a
-// split run that stay alike merge again as they are emitted, so callers cut
-// runs as they like.
+// An editor changes a run list in one pass, from low sequences to high. It writes the runs that it keeps or changes to out. When
+// it leaves a chunk, out replaces the runs that it has read. Neighbours in the same state merge as they are written, so callers
+// can split runs freely.
 //
 // Only close makes the last changes effective.
 type editor struct {
@@ -21,7 +19,7 @@ type editor struct {
 	out     []Run
 }
 
-func (r *runList) edit() editor {
+func (r *runList) newEditor() editor {
 	return editor{runs: r, chunk: -1, out: r.scratch[:0]}
 }
 
@@ -43,27 +41,27 @@ func (e *editor) close() {
 func (e *editor) seek(sequence int64) bool {
 	if e.chunk < 0 || sequence > e.end && e.chunk < len(e.runs.chunks)-1 {
 		e.flush()
-		e.load(e.runs.search(sequence), sequence)
+		e.load(e.runs.findChunk(sequence), sequence)
 	}
 	for e.open && e.cur.To < sequence {
-		e.step()
+		e.keepRun()
 	}
-	e.keep(sequence)
+	e.keepBefore(sequence)
 	return e.open && e.cur.From == sequence
 }
 
-// next reports whether there is a run left, moving to the next chunk if need
-// be. If not, the editor stays at the end of the last chunk.
+// next reports whether there is a run left, moving to the next chunk if
+// necessary. If not, the editor stays at the end of the last chunk.
 func (e *editor) next() bool {
 	if e.open {
 		return true
 	}
-	if e.end == math.MaxInt64 || e.runs.search(e.end+1) == len(e.runs.chunks) {
+	if e.end == math.MaxInt64 || e.runs.findChunk(e.end+1) == len(e.runs.chunks) {
 		return false
 	}
 	from := e.end + 1
 	e.flush()
-	e.load(e.runs.search(from), from)
+	e.load(e.runs.findChunk(from), from)
 	return true
 }
 
@@ -71,7 +69,7 @@ func (e *editor) next() bool {
 // where it can.
 func (e *editor) nextDue(now int64) bool {
 	for {
-		for ; e.open; e.step() {
+		for ; e.open; e.keepRun() {
 			if e.cur.At <= now {
 				return true
 			}
@@ -81,7 +79,7 @@ func (e *editor) nextDue(now int64) bool {
 		}
 		from := e.end + 1
 		e.flush()
-		i := e.runs.nextDue(e.runs.search(from), now)
+		i := e.runs.nextDue(e.runs.findChunk(from), now)
 		if i == len(e.runs.chunks) {
 			return false
 		}
@@ -89,31 +87,31 @@ func (e *editor) nextDue(now int64) bool {
 	}
 }
 
-// step keeps cur and goes on to the run after it.
-func (e *editor) step() {
-	e.emit(&e.cur)
+// keepRun keeps cur and goes on to the run after it.
+func (e *editor) keepRun() {
+	e.writeRun(&e.cur)
 	e.pos++
 	e.read()
 }
 
-// pass keeps cur, up to and including to, and goes on behind it.
-func (e *editor) pass(to int64) {
+// keepThrough keeps cur, up to and including to, and continues after it.
+func (e *editor) keepThrough(to int64) {
 	if to < e.cur.To {
-		e.keep(to + 1)
+		e.keepBefore(to + 1)
 		return
 	}
-	e.step()
+	e.keepRun()
 }
 
-// turn puts cur, up to and including to, into the state of run.
-func (e *editor) turn(to int64, run Run) {
+// replaceThrough puts cur, up to and including to, into the state of run.
+func (e *editor) replaceThrough(to int64, run Run) {
 	run.From, run.To = e.cur.From, to
-	e.emit(&run)
-	e.drop(to)
+	e.writeRun(&run)
+	e.dropThrough(to)
 }
 
-// drop takes cur, up to and including to, off the list.
-func (e *editor) drop(to int64) {
+// dropThrough takes cur, up to and including to, off the list.
+func (e *editor) dropThrough(to int64) {
 	e.changed = true
 	if to < e.cur.To {
 		e.cur.From = to + 1
@@ -123,13 +121,13 @@ func (e *editor) drop(to int64) {
 	e.read()
 }
 
-// put opens all of run in its state, whatever its sequences were.
-func (e *editor) put(run Run) {
+// overwriteRange gives all sequences of run its state. They may be open or finished before.
+func (e *editor) overwriteRange(run Run) {
 	e.seek(run.From)
 	for e.next() && e.cur.From <= run.To {
-		e.drop(min(e.cur.To, run.To))
+		e.dropThrough(min(e.cur.To, run.To))
 	}
-	e.emit(&run)
+	e.writeRun(&run)
 	e.changed = true
 }
 
@@ -142,14 +140,14 @@ func (e *editor) load(i int, sequence int64) {
 		return
 	}
 	c := &e.runs.chunks[e.chunk]
-	e.end = c.last().To
-	e.pos = c.find(sequence)
+	e.end = c.lastRun().To
+	e.pos = c.findRun(sequence)
 	if e.pos > 0 {
 		e.first = e.pos - 1
-		e.emit(&c.runs[e.first])
+		e.writeRun(&c.runs[e.first])
 	}
 	e.read()
-	e.keep(sequence)
+	e.keepBefore(sequence)
 }
 
 func (e *editor) read() {
@@ -160,19 +158,19 @@ func (e *editor) read() {
 	e.runs.work++
 }
 
-// keep emits the part of cur before sequence.
-func (e *editor) keep(sequence int64) {
+// keepBefore keeps the part of cur before sequence.
+func (e *editor) keepBefore(sequence int64) {
 	if !e.open || e.cur.From >= sequence {
 		return
 	}
 	head := e.cur
 	head.To = sequence - 1
-	e.emit(&head)
+	e.writeRun(&head)
 	e.cur.From = sequence
 }
 
-func (e *editor) emit(run *Run) {
-	if n := len(e.out); n > 0 && e.out[n-1].continues(run) {
+func (e *editor) writeRun(run *Run) {
+	if n := len(e.out); n > 0 && e.out[n-1].canMergeWith(run) {
 		e.out[n-1].To = run.To
 		return
 	}
@@ -184,13 +182,13 @@ func (e *editor) flush() {
 	if e.changed {
 		to := e.pos
 		if e.open {
-			e.emit(&e.cur)
+			e.writeRun(&e.cur)
 			to++
 		}
 		if len(e.runs.chunks) == 0 {
-			e.runs.chunks = append(e.runs.chunks, chunk{runs: e.runs.buffer()})
+			e.runs.chunks = append(e.runs.chunks, chunk{runs: e.runs.takeBuffer()})
 		}
-		e.runs.splice(e.chunk, e.first, to, e.out)
+		e.runs.replaceRuns(e.chunk, e.first, to, e.out)
 	}
 	clear(e.out)
 	e.out = e.out[:0]

@@ -29,8 +29,8 @@ import (
 // A string is 0 if empty, else its place in the order of first use, from 1; at
 // its first use its length and bytes follow.
 //
-// There is one encoding of a state. Decoding accepts no other: what can be said
-// in a shorter way must be. So a ledger has version 3 if its group has missed events, and otherwise version 2 if it has strikes.
+// There is one encoding of a state. Decoding accepts no other: it refuses data that
+// could be shorter. So a ledger has version 3 if its group has missed events, and otherwise version 2 if it has strikes.
 const (
 	versionPlain   = 1
 	versionStrikes = 2
@@ -62,7 +62,7 @@ const checksumSize = 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// A lease is what the runs that one fetch took have in common.
+// A lease has the fields that all runs of one fetch share.
 type lease struct {
 	claim    uint64
 	expires  int64
@@ -81,13 +81,13 @@ func (l *Ledger) AppendBinary(b []byte) ([]byte, error) {
 	start := len(b)
 	version := l.encodingVersion()
 	e := encoder{b: append(b, version), shift: attemptShift(version)}
-	e.uint(uint64(l.cursor))
+	e.writeUint(uint64(l.cursor))
 	if version == versionMissed {
-		e.uint(uint64(l.missed))
+		e.writeUint(uint64(l.missed))
 	}
-	e.uint(uint64(l.runs.n))
+	e.writeUint(uint64(l.runs.n))
 	for run := range l.runs.all() {
-		e.run(run)
+		e.writeRun(run)
 	}
 	return binary.LittleEndian.AppendUint32(e.b, crc32.Checksum(e.b[start:], castagnoli)), nil
 }
@@ -114,44 +114,44 @@ type encoder struct {
 	strings stringTable
 }
 
-func (e *encoder) uint(v uint64) { e.b = binary.AppendUvarint(e.b, v) }
+func (e *encoder) writeUint(v uint64) { e.b = binary.AppendUvarint(e.b, v) }
 
-func (e *encoder) delta(from, to int64) {
+func (e *encoder) writeDelta(from, to int64) {
 	d := to - from
-	e.uint(uint64(d<<1) ^ uint64(d>>63))
+	e.writeUint(uint64(d<<1) ^ uint64(d>>63))
 }
 
-func (e *encoder) string(s string) {
-	place, found := e.strings.place(s)
+func (e *encoder) writeString(s string) {
+	place, found := e.strings.findNumber(s)
 	if !found {
 		place = e.strings.add(s)
 	}
-	e.uint(uint64(place))
+	e.writeUint(uint64(place))
 	if !found {
-		e.uint(uint64(len(s)))
+		e.writeUint(uint64(len(s)))
 		e.b = append(e.b, s...)
 	}
 }
 
-func (e *encoder) run(run *Run) {
+func (e *encoder) writeRun(run *Run) {
 	gap, length := run.From-e.to-1, run.len()
-	e.uint(uint64(run.Attempt)<<e.shift | e.flags(run))
+	e.writeUint(uint64(run.Attempt)<<e.shift | e.chooseFlags(run))
 	if gap > 0 {
-		e.uint(uint64(gap) - 1)
+		e.writeUint(uint64(gap) - 1)
 	}
 	if length > 1 {
-		e.uint(uint64(length) - 2)
+		e.writeUint(uint64(length) - 2)
 	}
 	if run.Reason != "" {
-		e.string(run.Reason)
+		e.writeString(run.Reason)
 	}
 	if run.Strikes > 0 {
-		e.uint(encodeStrikes(run))
+		e.writeUint(encodeStrikes(run))
 	}
 	if run.State == Leased {
-		e.lease(lease{run.Claim, run.At, run.Consumer})
+		e.writeLease(lease{run.Claim, run.At, run.Consumer})
 	} else if run.At != 0 {
-		e.delta(e.at, run.At)
+		e.writeDelta(e.at, run.At)
 		e.at = run.At
 	}
 	e.to = run.To
@@ -165,7 +165,7 @@ func encodeStrikes(run *Run) uint64 {
 	return strikes
 }
 
-func (e *encoder) flags(run *Run) (flags uint64) {
+func (e *encoder) chooseFlags(run *Run) (flags uint64) {
 	if run.Strikes > 0 {
 		flags |= flagStrikes
 	}
@@ -180,7 +180,7 @@ func (e *encoder) flags(run *Run) (flags uint64) {
 	}
 	if run.State == Leased {
 		flags |= flagLeased
-		if e.leases.last(lease{run.Claim, run.At, run.Consumer}) {
+		if e.leases.isCurrent(lease{run.Claim, run.At, run.Consumer}) {
 			flags |= flagShort
 		}
 	} else if run.At == 0 {
@@ -189,20 +189,20 @@ func (e *encoder) flags(run *Run) (flags uint64) {
 	return flags
 }
 
-func (e *encoder) lease(l lease) {
-	if e.leases.last(l) {
+func (e *encoder) writeLease(l lease) {
+	if e.leases.isCurrent(l) {
 		return
 	}
-	back := e.leases.back(l)
-	e.uint(uint64(back))
+	back := e.leases.distanceTo(l)
+	e.writeUint(uint64(back))
 	if back > 0 {
-		e.leases.use(back)
+		e.leases.makeCurrent(back)
 		return
 	}
 	e.b = binary.LittleEndian.AppendUint64(e.b, l.claim)
-	e.delta(e.leases.expires(), l.expires)
-	e.string(l.consumer)
-	e.leases.introduce(l)
+	e.writeDelta(e.leases.newestExpiry(), l.expires)
+	e.writeString(l.consumer)
+	e.leases.add(l)
 }
 
 // recentLeases are the leases that runs may refer to.
@@ -214,13 +214,13 @@ type recentLeases struct {
 
 func (r *recentLeases) at(i int) *lease { return &r.ring[i%leasesBack] }
 
-// last reports whether l is the lease used last.
-func (r *recentLeases) last(l lease) bool {
+// isCurrent reports whether l is the lease used last.
+func (r *recentLeases) isCurrent(l lease) bool {
 	return r.current > 0 && *r.at(r.current - 1) == l
 }
 
-// back returns how many leases back l was introduced, or 0 if too many.
-func (r *recentLeases) back(l lease) int {
+// distanceTo returns how many leases back l was introduced, or 0 if too many.
+func (r *recentLeases) distanceTo(l lease) int {
 	for back := 1; back <= min(r.n, leasesBack); back++ {
 		if *r.at(r.n - back) == l {
 			return back
@@ -229,19 +229,19 @@ func (r *recentLeases) back(l lease) int {
 	return 0
 }
 
-func (r *recentLeases) use(back int) *lease {
+func (r *recentLeases) makeCurrent(back int) *lease {
 	r.current = r.n - back + 1
 	return r.at(r.n - back)
 }
 
-func (r *recentLeases) introduce(l lease) {
+func (r *recentLeases) add(l lease) {
 	*r.at(r.n) = l
 	r.n++
 	r.current = r.n
 }
 
-// expires returns the expiry of the lease introduced last.
-func (r *recentLeases) expires() int64 {
+// newestExpiry returns the expiry of the lease introduced last.
+func (r *recentLeases) newestExpiry() int64 {
 	if r.n == 0 {
 		return 0
 	}
@@ -252,12 +252,12 @@ func (r *recentLeases) expires() int64 {
 // string is 0.
 type stringTable struct {
 	list   []string
-	places map[string]int // of all, once they are more than a scan is good for
+	places map[string]int // nil while there are so few strings that a scan is faster
 }
 
 const scanStrings = 8
 
-func (t *stringTable) place(s string) (place int, found bool) {
+func (t *stringTable) findNumber(s string) (place int, found bool) {
 	if s == "" {
 		return 0, true
 	}

@@ -22,7 +22,7 @@ func Check(l *Ledger) error {
 		switch {
 		case run.From <= before.To || run.To < run.From || run.To > l.cursor:
 			return fmt.Errorf("%+v lies wrong after %+v, cursor %d", run, before, l.cursor)
-		case before.continues(&run):
+		case before.canMergeWith(&run):
 			return fmt.Errorf("%+v and %+v are not merged", before, run)
 		case run.State == Leased && run.Attempt < 1,
 			run.State == Available && (run.Attempt < 0 || run.Claim != 0 || run.Consumer != "" || run.Alone),
@@ -43,8 +43,8 @@ func (r *runList) check() error {
 		switch {
 		case len(c.runs) == 0 || len(c.runs) > chunkRuns:
 			return fmt.Errorf("chunk %d has %d runs", i, len(c.runs))
-		case c.due != exact.due || c.busy != exact.busy:
-			return fmt.Errorf("chunk %d says due %d and busy %d, not %d and %d", i, c.due, c.busy, exact.due, exact.busy)
+		case c.due != exact.due || c.leasedUntil != exact.leasedUntil:
+			return fmt.Errorf("chunk %d says due %d and busy %d, not %d and %d", i, c.due, c.leasedUntil, exact.due, exact.leasedUntil)
 		case r.due > c.due:
 			return fmt.Errorf("due %d is above chunk %d's %d", r.due, i, c.due)
 		}

@@ -5,12 +5,10 @@ import (
 	"strconv"
 )
 
-// DefaultMaxRuns is the bound on the runs of a ledger that a group uses unless
-// told otherwise; see [Claim].
+// DefaultMaxRuns is the default limit for the runs of a ledger; see [Claim].
 const DefaultMaxRuns = 10_000
 
-// A State is what an open delivery is in. Terminal deliveries have none: they
-// lie in no run.
+// State says whether an open event is leased. Finished events have no state, because they are in no run.
 type State uint8
 
 const (
@@ -49,9 +47,9 @@ func (r *Run) len() int64 { return r.To - r.From + 1 }
 // inFlight reports whether the run is leased and unexpired.
 func (r *Run) inFlight(now int64) bool { return r.State == Leased && r.At > now }
 
-// continues reports whether next begins where r ends, in the same state, so
+// canMergeWith reports whether next begins where r ends, in the same state, so
 // that the two have to be one run.
-func (r *Run) continues(next *Run) bool {
+func (r *Run) canMergeWith(next *Run) bool {
 	return r.To == next.From-1 &&
 		r.At == next.At && r.Claim == next.Claim && r.State == next.State && r.Attempt == next.Attempt &&
 		r.Consumer == next.Consumer && r.Reason == next.Reason && r.Strikes == next.Strikes && r.Alone == next.Alone
@@ -71,7 +69,7 @@ type Ledger struct {
 	runs   runList
 }
 
-// New returns a ledger that takes everything up to cursor as terminal: its
+// New returns a ledger that takes everything up to cursor as finished: its
 // frontier is cursor, and the first event that it offers is the one after. A
 // negative cursor counts as 0.
 func New(cursor int64) *Ledger {
@@ -85,9 +83,9 @@ func (l *Ledger) Cursor() int64 { return l.cursor }
 func (l *Ledger) Missed() int64 { return l.missed }
 
 // Frontier returns the highest sequence such that it and all before it are
-// terminal.
+// finished.
 func (l *Ledger) Frontier() int64 {
-	if first := l.runs.first(); first != nil {
+	if first := l.runs.firstRun(); first != nil {
 		return first.From - 1
 	}
 	return l.cursor
@@ -107,14 +105,14 @@ func (l *Ledger) All() iter.Seq[Run] {
 	}
 }
 
-// IsOpen reports whether the event was offered and is not terminal.
+// IsOpen reports whether the event was offered and is not finished.
 func (l *Ledger) IsOpen(sequence int64) bool {
-	i := l.runs.search(sequence)
+	i := l.runs.findChunk(sequence)
 	if i == len(l.runs.chunks) {
 		return false
 	}
 	c := &l.runs.chunks[i]
-	return c.runs[c.find(sequence)].From <= sequence
+	return c.runs[c.findRun(sequence)].From <= sequence
 }
 
 // OpenIn returns the open events from first to last, ascending. The ledger must not be changed meanwhile.

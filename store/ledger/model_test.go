@@ -8,7 +8,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A model is what a ledger means, at its plainest: an entry for every open
+// A model is the simplest implementation of a ledger: an entry for every open
 // sequence, changed one at a time.
 type model struct {
 	cursor int64

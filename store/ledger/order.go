@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// ascending returns the order in which n items ascend by sequence, those with
-// equal sequences in the order given; nil if that is the order they are in.
-func ascending(n int, sequence func(int) int64) []int {
+// sortIndexes returns the indexes of n items, sorted by sequence. The sort is stable. It returns nil if the items are
+// sorted already.
+func sortIndexes(n int, sequence func(int) int64) []int {
 	i := 1
 	for i < n && sequence(i-1) <= sequence(i) {
 		i++
@@ -25,8 +25,8 @@ func ascending(n int, sequence func(int) int64) []int {
 	return order
 }
 
-// visit returns the index of the i-th item in an order.
-func visit(order []int, i int) int {
+// indexAt returns the index of the i-th item in an order.
+func indexAt(order []int, i int) int {
 	if order == nil {
 		return i
 	}

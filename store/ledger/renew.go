@@ -8,9 +8,9 @@ package ledger
 // If a lease is Alone and its ref is not, the process has begun to handle other events, too, and the lease is an ordinary one.
 func (l *Ledger) Renew(refs []Ref, expires int64) []bool {
 	r := renewal{
-		edit:    l.runs.edit(),
+		edit:    l.runs.newEditor(),
 		refs:    refs,
-		order:   ascending(len(refs), func(i int) int64 { return refs[i].Sequence }),
+		order:   sortIndexes(len(refs), func(i int) int64 { return refs[i].Sequence }),
 		expires: expires,
 		held:    make([]bool, len(refs)),
 	}
@@ -33,13 +33,13 @@ type renewal struct {
 // renewFrom renews the i-th item in order, and with it those after it that
 // continue it in the same run. It returns the index of the item after them.
 func (r *renewal) renewFrom(i int) int {
-	first := r.refs[visit(r.order, i)]
-	if !r.edit.holds(first) {
+	first := r.refs[indexAt(r.order, i)]
+	if !r.edit.seekLease(first) {
 		return i + 1
 	}
 	run, to := r.edit.cur, first.Sequence
 	for ; i < len(r.refs); i++ {
-		at := visit(r.order, i)
+		at := indexAt(r.order, i)
 		ref := r.refs[at]
 		if ref.Sequence > to {
 			if ref.Sequence > to+1 || ref.Sequence > run.To || ref.Claim != first.Claim || ref.Alone != first.Alone {
@@ -50,6 +50,6 @@ func (r *renewal) renewFrom(i int) int {
 		r.held[at] = ref.Claim == first.Claim
 	}
 	run.At, run.Alone = r.expires, run.Alone && first.Alone
-	r.edit.turn(to, run)
+	r.edit.replaceThrough(to, run)
 	return i
 }

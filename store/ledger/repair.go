@@ -15,7 +15,7 @@ func (l *Ledger) RetryNow(ranges []Range) (n int64) {
 		}
 		n += to - run.From + 1
 		run.At = 0
-		e.turn(to, run)
+		e.replaceThrough(to, run)
 		return true
 	})
 	return n
@@ -27,7 +27,7 @@ func (l *Ledger) GiveUp(ranges []Range) (dead []Dead) {
 		dead = appendDead(dead, Dead{
 			From: e.cur.From, To: to, Attempts: e.cur.Attempt, Reason: cmp.Or(e.cur.Reason, ReasonGivenUp),
 		})
-		e.drop(to)
+		e.dropThrough(to)
 		return true
 	})
 	return dead
@@ -36,7 +36,7 @@ func (l *Ledger) GiveUp(ranges []Range) (dead []Dead) {
 // editWaiting calls change for each run of available events in the ranges. Change edits the run up to and including to, or returns
 // false.
 func (l *Ledger) editWaiting(ranges []Range, change func(e *editor, to int64) bool) {
-	e := l.runs.edit()
+	e := l.runs.newEditor()
 	for _, r := range ranges {
 		e.seek(max(r.From, 1))
 		for e.next() && e.cur.From <= r.To {
@@ -45,9 +45,9 @@ func (l *Ledger) editWaiting(ranges []Range, change func(e *editor, to int64) bo
 				continue
 			}
 			if to == e.cur.To {
-				e.step()
+				e.keepRun()
 			} else {
-				e.keep(to + 1)
+				e.keepBefore(to + 1)
 			}
 		}
 	}
@@ -58,11 +58,11 @@ func (l *Ledger) editWaiting(ranges []Range, change func(e *editor, to int64) bo
 // Finish ends the events of the ranges in each state, also their leases. The ranges are ascending and do not overlap. It reports whether the
 // ledger has changed.
 func (l *Ledger) Finish(ranges []Range) (changed bool) {
-	e := l.runs.edit()
+	e := l.runs.newEditor()
 	for _, r := range ranges {
 		e.seek(max(r.From, 1))
 		for e.next() && e.cur.From <= r.To {
-			e.drop(min(e.cur.To, r.To))
+			e.dropThrough(min(e.cur.To, r.To))
 			changed = true
 		}
 	}

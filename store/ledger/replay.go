@@ -14,8 +14,8 @@ type Range struct{ From, To int64 }
 // Reopen makes the sequences from..to available at once, with no attempt spent, from any state. Leases among them end.
 // It does not change sequences that were never offered.
 func (l *Ledger) Reopen(from, to int64) {
-	e := l.runs.edit()
-	l.reopen(&e, Range{from, to})
+	e := l.runs.newEditor()
+	l.reopenRange(&e, Range{from, to})
 	e.close()
 }
 
@@ -24,9 +24,9 @@ func (l *Ledger) Reopen(from, to int64) {
 // limit.
 func (l *Ledger) ReopenEach(ranges []Range, maxRuns int) error {
 	reopened := l.runs.clone()
-	e := reopened.edit()
+	e := reopened.newEditor()
 	for _, r := range ranges {
-		l.reopen(&e, r)
+		l.reopenRange(&e, r)
 	}
 	e.close()
 	if maxRuns > 0 && reopened.n > max(maxRuns, l.runs.n) {
@@ -36,14 +36,14 @@ func (l *Ledger) ReopenEach(ranges []Range, maxRuns int) error {
 	return nil
 }
 
-func (l *Ledger) reopen(e *editor, r Range) {
+func (l *Ledger) reopenRange(e *editor, r Range) {
 	if from, to := max(r.From, 1), min(r.To, l.cursor); from <= to {
-		e.put(Run{From: from, To: to, State: Available})
+		e.overwriteRange(Run{From: from, To: to, State: Available})
 	}
 }
 
 // Reset makes the ledger one that [New] returns: everything up to cursor is
-// terminal, and everything above has never been offered.
+// finished, and everything above has never been offered.
 func (l *Ledger) Reset(cursor int64) {
 	*l = *New(cursor)
 }

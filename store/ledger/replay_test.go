@@ -15,12 +15,12 @@ func TestReopenMakesARangeAvailableAfresh(t *testing.T) {
 	held(t, l, ack(1, 1, 2, 5), nack(50, "boom", 1, 4))
 	l.Reopen(2, 6)
 	want(t, l, "1/8 | 2-6 available 0 @0 | 7-8 leased 1 @10 #1 w")
-	same(t, held(t, l, ack(1, 3, 6, 7)), []bool{false, false, true}) // fenced, and one that is not
+	same(t, held(t, l, ack(1, 3, 6, 7)), []bool{false, false, true}) // the replay has ended the leases of 3 and 6, but not of 7
 	same(t, l.Claim(claim(2, 0, 9)).Spans, []ledger.Span{{From: 2, To: 6, Attempt: 1}, {From: 9, To: 12, Attempt: 1}})
 }
 
 // TestReopenNeverSkips: what lies between the frontier and the range replayed
-// is delivered as before, and so is what is appended afterwards.
+// is delivered as before, and so are events that are appended later.
 func TestReopenNeverSkips(t *testing.T) {
 	t.Parallel()
 	l := ledger.New(10)

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Record is what a [Claim] has changed, for a store that keeps a log of changes since it last wrote the ledger. It does not have the events
+// Record describes the changes of a [Claim], for a store that keeps a log of changes since it last wrote the ledger. It does not have the events
 // that the claim has rejected.
 type Record struct {
 	Claim    uint64
@@ -32,15 +32,15 @@ func (l *Ledger) Restore(r Record) error {
 	}
 	var runs []Run
 	for _, span := range r.Spans {
-		runs = append(runs, leased(r.Claim, r.Consumer, r.Expires, span))
+		runs = append(runs, newLeasedRun(r.Claim, r.Consumer, r.Expires, span))
 	}
 	for _, behind := range r.Behind {
 		runs = append(runs, Run{From: behind.From, To: behind.To, State: Available})
 	}
 	slices.SortFunc(runs, func(a, b Run) int { return cmp.Compare(a.From, b.From) })
-	e := l.runs.edit()
+	e := l.runs.newEditor()
 	for _, run := range runs {
-		e.put(run)
+		e.overwriteRange(run)
 	}
 	e.close()
 	return nil

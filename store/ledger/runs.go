@@ -11,11 +11,11 @@ import (
 // less than a microsecond, and enough that a long list has few chunks to skip.
 const chunkRuns = 64
 
-// A chunk is a stretch of the run list, never empty, with a summary.
+// A chunk is a part of the run list, never empty, with a summary.
 type chunk struct {
-	runs []Run
-	due  int64 // the least At: before it, nothing here is due
-	busy int64 // the greatest At of a lease: from then on, nothing here is in flight
+	runs        []Run
+	due         int64 // the least At: before it, nothing here is due
+	leasedUntil int64 // the greatest At of a lease: from then on, nothing here is in flight
 }
 
 func newChunk(runs []Run) chunk {
@@ -25,24 +25,24 @@ func newChunk(runs []Run) chunk {
 }
 
 func (c *chunk) summarize() {
-	c.due, c.busy = math.MaxInt64, math.MinInt64
+	c.due, c.leasedUntil = math.MaxInt64, math.MinInt64
 	for i := range c.runs {
-		c.note(&c.runs[i])
+		c.addToSummary(&c.runs[i])
 	}
 }
 
-// note takes run into the summary.
-func (c *chunk) note(run *Run) {
+// addToSummary updates due and leasedUntil for one more run.
+func (c *chunk) addToSummary(run *Run) {
 	c.due = min(c.due, run.At)
 	if run.State == Leased {
-		c.busy = max(c.busy, run.At)
+		c.leasedUntil = max(c.leasedUntil, run.At)
 	}
 }
 
-func (c *chunk) last() *Run { return &c.runs[len(c.runs)-1] }
+func (c *chunk) lastRun() *Run { return &c.runs[len(c.runs)-1] }
 
-// find returns the index of the first run that ends at sequence or after.
-func (c *chunk) find(sequence int64) int {
+// findRun returns the index of the first run that ends at sequence or after.
+func (c *chunk) findRun(sequence int64) int {
 	return sort.Search(len(c.runs), func(i int) bool { return c.runs[i].To >= sequence })
 }
 
@@ -68,7 +68,7 @@ func (r *runList) all() iter.Seq[*Run] {
 	}
 }
 
-func (r *runList) first() *Run {
+func (r *runList) firstRun() *Run {
 	if len(r.chunks) == 0 {
 		return nil
 	}
@@ -83,9 +83,9 @@ func (r *runList) clone() runList {
 	return runList{chunks: chunks, n: r.n, due: r.due}
 }
 
-// search returns the index of the first chunk that ends at sequence or after.
-func (r *runList) search(sequence int64) int {
-	return sort.Search(len(r.chunks), func(i int) bool { return r.chunks[i].last().To >= sequence })
+// findChunk returns the index of the first chunk that ends at sequence or after.
+func (r *runList) findChunk(sequence int64) int {
+	return sort.Search(len(r.chunks), func(i int) bool { return r.chunks[i].lastRun().To >= sequence })
 }
 
 // nextDue returns the index of the first chunk, from i on, in which something
@@ -106,15 +106,15 @@ func (r *runList) tightenDue() {
 	r.work += len(r.chunks)
 }
 
-// busy reports whether any lease is unexpired.
-func (r *runList) busy(now int64) bool {
-	return slices.ContainsFunc(r.chunks, func(c chunk) bool { return c.busy > now })
+// hasInFlight reports whether any lease is unexpired.
+func (r *runList) hasInFlight(now int64) bool {
+	return slices.ContainsFunc(r.chunks, func(c chunk) bool { return c.leasedUntil > now })
 }
 
 // push adds a run that comes after all others, merging it with the last.
 func (r *runList) push(run *Run) {
 	if n := len(r.chunks); n > 0 {
-		if last := r.chunks[n-1].last(); last.continues(run) {
+		if last := r.chunks[n-1].lastRun(); last.canMergeWith(run) {
 			last.To = run.To
 			return
 		}
@@ -125,19 +125,19 @@ func (r *runList) push(run *Run) {
 // add is push for a run that is known not to continue the last.
 func (r *runList) add(run *Run) {
 	if n := len(r.chunks); n == 0 || len(r.chunks[n-1].runs) >= chunkRuns {
-		r.chunks = append(r.chunks, newChunk(r.buffer()))
+		r.chunks = append(r.chunks, newChunk(r.takeBuffer()))
 	}
 	c := &r.chunks[len(r.chunks)-1]
 	c.runs = append(c.runs, *run)
-	c.note(run)
+	c.addToSummary(run)
 	r.due = min(r.due, run.At)
 	r.n++
 	r.work++
 }
 
-// splice replaces runs[from:to] of chunk i, and restores what the list promises
+// replaceRuns replaces runs[from:to] of chunk i, and restores what the list promises
 // of its chunks: none empty, none too long, none that ought to be merged.
-func (r *runList) splice(i, from, to int, with []Run) {
+func (r *runList) replaceRuns(i, from, to int, with []Run) {
 	c := &r.chunks[i]
 	r.n += len(with) - (to - from)
 	r.work += len(c.runs) + len(with)
@@ -148,22 +148,22 @@ func (r *runList) splice(i, from, to int, with []Run) {
 		r.remove(i)
 		after = i
 	case n > chunkRuns:
-		after = i + r.split(i)
+		after = i + r.splitChunk(i)
 	default:
-		c.runs = fit(c.runs)
-		r.refresh(i)
+		c.runs = shrinkBuffer(c.runs)
+		r.refreshSummary(i)
 	}
-	r.join(after)
-	r.join(i)
+	r.joinChunks(after)
+	r.joinChunks(i)
 }
 
-func (r *runList) refresh(i int) {
+func (r *runList) refreshSummary(i int) {
 	r.chunks[i].summarize()
 	r.due = min(r.due, r.chunks[i].due)
 }
 
-// split cuts chunk i into several that have room to grow, and returns how many.
-func (r *runList) split(i int) int {
+// splitChunk cuts chunk i into several that have room to grow, and returns how many.
+func (r *runList) splitChunk(i int) int {
 	var parts []chunk
 	for part := range slices.Chunk(r.chunks[i].runs, chunkRuns*3/4) {
 		c := newChunk(slices.Clone(part))
@@ -174,15 +174,15 @@ func (r *runList) split(i int) int {
 	return len(parts)
 }
 
-// join merges the runs that meet where chunk i begins, and then the two chunks
+// joinChunks merges the runs that meet where chunk i begins, and then the two chunks
 // there if both are short.
-func (r *runList) join(i int) {
+func (r *runList) joinChunks(i int) {
 	if i <= 0 || i >= len(r.chunks) {
 		return
 	}
 	left, right := &r.chunks[i-1], &r.chunks[i]
-	if left.last().continues(&right.runs[0]) {
-		left.last().To = right.runs[0].To
+	if left.lastRun().canMergeWith(&right.runs[0]) {
+		left.lastRun().To = right.runs[0].To
 		right.runs = slices.Delete(right.runs, 0, 1)
 		r.n--
 		if len(right.runs) == 0 {
@@ -213,8 +213,8 @@ func (r *runList) remove(i int) {
 // cheaper than allocating it again.
 const shortBuffer = 16
 
-// buffer returns an empty slice for a chunk at the end of the list.
-func (r *runList) buffer() []Run {
+// takeBuffer returns an empty slice for a chunk at the end of the list.
+func (r *runList) takeBuffer() []Run {
 	if len(r.chunks) > 0 {
 		return make([]Run, 0, chunkRuns)
 	}
@@ -223,8 +223,8 @@ func (r *runList) buffer() []Run {
 	return spare
 }
 
-// fit copies runs that have shrunk to a small part of their buffer out of it.
-func fit(runs []Run) []Run {
+// shrinkBuffer copies runs to a smaller buffer if they use only a small part of theirs.
+func shrinkBuffer(runs []Run) []Run {
 	if cap(runs) > shortBuffer && cap(runs) > 4*len(runs) {
 		return slices.Clone(runs)
 	}

@@ -50,25 +50,23 @@ type Settlement struct {
 // Settled is the result of a batch of settlements.
 type Settled struct {
 	Held []bool // by the index in the batch: whether the lease was held, and so is settled
-	Dead []Dead // ascending; neighbours that are alike are one entry
+	Dead []Dead // ascending; neighbours with the same attempts and reason are one entry
 }
 
-// Settle settles the deliveries of the batch that are held: leased under the
-// claim named, even if the lease has expired. Others it reports and leaves
-// alone; neither kind affects the other. A delivery settled by one item is no
-// longer held for a later one. An item whose outcome is none of the four is
-// not held.
+// Settle settles each delivery that is still leased under the claim of its item, even if the lease has expired. It reports the
+// other items as not held, and ignores them. An item is also not held if an earlier item has settled its delivery, or if its
+// outcome is unknown.
 //
 // A Nack of attempt maxAttempts or above rejects, with the same reason; if
 // maxAttempts is below 1 there is no bound.
 //
 // The batch may be in any order, and is fastest ascending. Items next to each
-// other that end a run's deliveries alike cost little more than one.
+// other with the same claim and outcome cost little more than one.
 func (l *Ledger) Settle(batch []Settlement, maxAttempts int) Settled {
-	s := settling{
-		edit:        l.runs.edit(),
+	s := settleBatch{
+		edit:        l.runs.newEditor(),
 		batch:       batch,
-		order:       ascending(len(batch), func(i int) int64 { return batch[i].Sequence }),
+		order:       sortIndexes(len(batch), func(i int) int64 { return batch[i].Sequence }),
 		maxAttempts: maxAttempts,
 		Settled:     Settled{Held: make([]bool, len(batch))},
 	}
@@ -79,8 +77,8 @@ func (l *Ledger) Settle(batch []Settlement, maxAttempts int) Settled {
 	return s.Settled
 }
 
-// A settling is a batch under way.
-type settling struct {
+// A settleBatch is one call of Settle.
+type settleBatch struct {
 	edit        editor
 	batch       []Settlement
 	order       []int // nil: the batch is in order
@@ -90,55 +88,55 @@ type settling struct {
 
 // settleFrom settles the i-th item in order, and with it those after it that
 // continue it in the same run. It returns the index of the item after them.
-func (s *settling) settleFrom(i int) int {
-	at := visit(s.order, i)
+func (s *settleBatch) settleFrom(i int) int {
+	at := indexAt(s.order, i)
 	item := &s.batch[at]
-	if item.Outcome < Ack || item.Outcome > Release || !s.edit.holds(item.Ref) {
+	if item.Outcome < Ack || item.Outcome > Release || !s.edit.seekLease(item.Ref) {
 		return i + 1
 	}
 	s.Held[at] = true
 	to := item.Sequence
 	for i++; i < len(s.batch); i++ {
-		at = visit(s.order, i)
+		at = indexAt(s.order, i)
 		after := &s.batch[at]
 		if after.Sequence == to {
-			continue // named twice: the first has it
+			continue // the batch has this event twice, and the first item settles it
 		}
-		if after.Sequence != to+1 || to == s.edit.cur.To || !after.like(item) {
+		if after.Sequence != to+1 || to == s.edit.cur.To || !after.equalExceptSequence(item) {
 			break
 		}
 		s.Held[at] = true
 		to++
 	}
-	s.apply(item, to)
+	s.settleThrough(item, to)
 	return i
 }
 
-// like reports whether two settlements differ in nothing but the sequence.
-func (a *Settlement) like(b *Settlement) bool {
+// equalExceptSequence reports whether two settlements differ in nothing but the sequence.
+func (a *Settlement) equalExceptSequence(b *Settlement) bool {
 	return a.Claim == b.Claim && a.Outcome == b.Outcome && a.NotBefore == b.NotBefore && a.Reason == b.Reason
 }
 
-// apply settles the editor's run up to and including to.
-func (s *settling) apply(item *Settlement, to int64) {
+// settleThrough settles the editor's run up to and including to.
+func (s *settleBatch) settleThrough(item *Settlement, to int64) {
 	run := &s.edit.cur
 	spent := s.maxAttempts > 0 && run.Attempt >= s.maxAttempts
 	switch {
 	case item.Outcome == Ack:
-		s.edit.drop(to)
+		s.edit.dropThrough(to)
 	case item.Outcome == Release:
-		s.edit.turn(to, Run{
+		s.edit.replaceThrough(to, Run{
 			State: Available, Attempt: run.Attempt - 1, At: item.NotBefore, Reason: run.Reason, Strikes: run.Strikes,
 		})
 	case item.Outcome == Nack && !spent:
-		s.edit.turn(to, Run{State: Available, Attempt: run.Attempt, At: item.NotBefore, Reason: item.Reason})
+		s.edit.replaceThrough(to, Run{State: Available, Attempt: run.Attempt, At: item.NotBefore, Reason: item.Reason})
 	default:
 		s.Dead = appendDead(s.Dead, Dead{From: run.From, To: to, Attempts: run.Attempt, Reason: item.Reason})
-		s.edit.drop(to)
+		s.edit.dropThrough(to)
 	}
 }
 
-// holds moves to the delivery named, and reports whether it is held.
-func (e *editor) holds(ref Ref) bool {
+// seekLease moves to the delivery named, and reports whether it is held.
+func (e *editor) seekLease(ref Ref) bool {
 	return e.seek(ref.Sequence) && e.cur.State == Leased && e.cur.Claim == ref.Claim
 }
