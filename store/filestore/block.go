@@ -98,8 +98,8 @@ func (b *block) findOffset(n int64) (at offset, err error) {
 	return at, nil
 }
 
-// slice returns the bytes of the events from first to last, which the block must have.
-func (b *block) slice(first, last int64) (blockPiece, error) {
+// sliceEvents returns the bytes of the events from first to last, which the block must have.
+func (b *block) sliceEvents(first, last int64) (blockPiece, error) {
 	from, to := offset{}, offset{len(b.heads), len(b.payloads)}
 	var err error
 	if first > b.first {
@@ -118,7 +118,7 @@ func (b *block) slice(first, last int64) (blockPiece, error) {
 // decodeEvents fills in the events from first to last, which the block must have. Place returns the memory of each event. The
 // events share no memory with the block.
 func (b *block) decodeEvents(first, last int64, stream string, partition int, place func(sequence int64) *rheo.Event) error {
-	piece, err := b.slice(first, last)
+	piece, err := b.sliceEvents(first, last)
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (s *Store) Indexed(stream string, partition int) int64 {
 	return ids.indexed
 }
 
-// CountKeys returns how many entries the buckets of the database have, without those that have their sizes for other reasons.
+// CountKeys returns how many entries each bucket of the database has. It adds up the buckets of all partitions.
 func (s *Store) CountKeys() map[string]int {
 	keys := make(map[string]int)
 	_ = s.directory().db.view(func(tx *bbolt.Tx) error {

@@ -15,7 +15,7 @@ import (
 // Fetch implements [rheo.Store]. It changes the ledgers at once, and returns when the claims log has the changes. If events have
 // become dead letters, it returns when those are on disk. After an error they stay dead letters, and a later call writes them.
 func (f *fileStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
-	deliveries, report, err := f.fetch(ctx, r)
+	deliveries, report, err := f.fetchWithMissing(ctx, r)
 	if err != nil {
 		return nil, report, err
 	}
@@ -23,8 +23,8 @@ func (f *fileStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.De
 	return deliveries, report, err
 }
 
-// fetch also returns deliveries without an event: the log no longer has it, or it was erased.
-func (f *fileStore) fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+// fetchWithMissing also returns deliveries without an event: the log no longer has it, or it was erased.
+func (f *fileStore) fetchWithMissing(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	d, err := f.beginCall(ctx)
 	if err != nil {
 		return nil, store.FetchReport{}, err

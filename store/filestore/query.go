@@ -196,7 +196,7 @@ func (p *partition) readKeys(db *database, r store.Range) ([]string, error) {
 	first := r.To + 1 // of those that the log has
 	err := p.readBlocks(db, r.From, r.To, false, func(b *block, from, to int64) (bool, error) {
 		first = min(first, from)
-		piece, err := b.slice(from, to)
+		piece, err := b.sliceEvents(from, to)
 		if err != nil {
 			return false, err
 		}
@@ -225,7 +225,7 @@ func (p *partition) scanEvents(db *database, first, last int64) iter.Seq2[*rheo.
 	return func(yield func(*rheo.Event, error) bool) {
 		var e rheo.Event
 		err := p.readBlocks(db, first, last, false, func(b *block, from, to int64) (bool, error) {
-			piece, err := b.slice(from, to)
+			piece, err := b.sliceEvents(from, to)
 			if err != nil {
 				return false, err
 			}

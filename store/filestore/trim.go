@@ -163,7 +163,7 @@ func (b *batch) keepNeeded(p *partition, log *bbolt.Bucket, r store.Range) error
 		if sequence < block.first {
 			return errMissing
 		}
-		event, err := block.slice(sequence, sequence)
+		event, err := block.sliceEvents(sequence, sequence)
 		if err != nil {
 			return err
 		}
