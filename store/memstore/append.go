@@ -40,7 +40,7 @@ func (m *memStore) Append(ctx context.Context, r store.AppendRequest, events []r
 	stored = make([]rheo.Event, len(events))
 	for i := range events {
 		var duplicate bool
-		if stored[i], duplicate = s.partitions[events[i].Partition].append(&events[i]); duplicate {
+		if stored[i], duplicate = s.partitions[events[i].Partition].appendEvent(&events[i]); duplicate {
 			duplicates++
 		}
 	}
@@ -83,8 +83,8 @@ func (p *partition) checkDuplicate(e *rheo.Event) error {
 	return nil
 }
 
-// append adds an event, or returns the one that the partition has with the same ID.
-func (p *partition) append(e *rheo.Event) (stored rheo.Event, duplicate bool) {
+// appendEvent adds an event, or returns the one that the partition has with the same ID.
+func (p *partition) appendEvent(e *rheo.Event) (stored rheo.Event, duplicate bool) {
 	if sequence, exists := p.sequences[e.ID]; exists {
 		return storekit.CloneEvent(p.viewLocked().event(sequence)), true
 	}

@@ -47,7 +47,7 @@ func (pr *progress) claimEvents(fetch *storekit.Fetch, p *partition, now time.Ti
 	defer pr.mu.Unlock()
 	v := p.view()
 	selection, err := fetch.SelectEvents(pr.ledger.Cursor(), v.last(), func(first, last int64) iter.Seq2[*rheo.Event, error] {
-		return v.walk(first, last, false)
+		return v.walkEvents(first, last, false)
 	})
 	if err != nil {
 		return ledger.Claimed{}, err

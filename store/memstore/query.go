@@ -43,7 +43,7 @@ func (s source) Last(_ context.Context, partition int) (int64, error) {
 }
 
 func (s source) Walk(_ context.Context, partition int, first, last int64, descending bool) iter.Seq2[*rheo.Event, error] {
-	return s.partitions[partition].view().walk(first, last, descending)
+	return s.partitions[partition].view().walkEvents(first, last, descending)
 }
 
 func (s source) Locate(_ context.Context, partition int, id string) (sequence int64, ok bool, err error) {

@@ -150,8 +150,8 @@ func (v view) event(sequence int64) *rheo.Event {
 	return &v.rest[i%chunkSize]
 }
 
-// walk yields the events with first <= sequence <= last that the log has.
-func (v view) walk(first, last int64, descending bool) iter.Seq2[*rheo.Event, error] {
+// walkEvents yields the events with first <= sequence <= last that the log has.
+func (v view) walkEvents(first, last int64, descending bool) iter.Seq2[*rheo.Event, error] {
 	return func(yield func(*rheo.Event, error) bool) {
 		first := max(first, v.first)
 		for offset := range last - first + 1 {
@@ -169,7 +169,7 @@ func (v view) walk(first, last int64, descending bool) iter.Seq2[*rheo.Event, er
 // walkKept yields events that the log has, or that were removed and a group still needs.
 func (p *partition) walkKept(v view, first, last int64) iter.Seq2[*rheo.Event, error] {
 	if first >= v.first {
-		return v.walk(first, last, false)
+		return v.walkEvents(first, last, false)
 	}
 	return func(yield func(*rheo.Event, error) bool) {
 		for sequence := first; sequence <= last; sequence++ {

@@ -19,7 +19,7 @@ func (m *memStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error)
 	info := s.info()
 	through, count := storekit.PlanTrim(r, info.First, info.Last)
 	for p := range through {
-		s.partitions[p].trim(through[p], s.findNeeded(p, through[p]))
+		s.partitions[p].trimThrough(through[p], s.findNeeded(p, through[p]))
 		s.dropKept(s.partitions[p])
 	}
 	return count, nil
@@ -43,8 +43,8 @@ func (s *stream) findNeeded(partition int, through int64) map[int64]bool {
 	return needed
 }
 
-// trim removes the events up to a sequence, and keeps copies of those that a group needs.
-func (p *partition) trim(through int64, needed map[int64]bool) {
+// trimThrough removes the events up to a sequence, and keeps copies of those that a group needs.
+func (p *partition) trimThrough(through int64, needed map[int64]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	v := p.viewLocked()
@@ -97,17 +97,17 @@ func (m *memStore) Erase(ctx context.Context, r store.EraseRequest) (erased int6
 		return 0, err
 	}
 	for p, ranges := range r.Ranges {
-		erased += s.partitions[p].erase(ranges)
+		erased += s.partitions[p].eraseRanges(ranges)
 		s.groups.Range(func(_, g any) bool {
-			g.(*group).progress[p].finish(ranges)
+			g.(*group).progress[p].finishRanges(ranges)
 			return true
 		})
 	}
 	return erased, nil
 }
 
-// erase removes the content of events, and returns of how many.
-func (p *partition) erase(ranges []store.Range) (erased int64) {
+// eraseRanges removes the content of events, and returns of how many.
+func (p *partition) eraseRanges(ranges []store.Range) (erased int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.chunks = slices.Clone(p.chunks)
@@ -133,8 +133,8 @@ func (p *partition) erase(ranges []store.Range) (erased int64) {
 	return erased
 }
 
-// finish ends the events in the ranges, and removes their dead letters.
-func (pr *progress) finish(ranges []store.Range) {
+// finishRanges ends the events in the ranges, and removes their dead letters.
+func (pr *progress) finishRanges(ranges []store.Range) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
 	pr.ledger.Finish(storekit.LedgerRanges(ranges))
