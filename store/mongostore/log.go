@@ -184,7 +184,7 @@ func (m *mongoStore) loadCommits(ctx context.Context, s *stream, ranges []eventR
 	return m.readCommits(ctx, s, ranges, nil)
 }
 
-// readCommits reads the commits of the ranges from the database, and returns them together with those that are known.
+// readCommits reads the commits of the ranges from the database, and returns them together with the known commits.
 func (m *mongoStore) readCommits(ctx context.Context, s *stream, ranges []eventRange, known []*commit) (loadedCommits, error) {
 	erasedAt := s.erasedAt.Load()
 	found, err := m.findCommits(ctx, s, ranges)

@@ -73,8 +73,8 @@ func (m *mongoStore) newStream(d *streamDocument) *stream {
 	return s
 }
 
-// update takes over what the document of the stream says.
-func (s *stream) update(d *streamDocument) error {
+// applyDocument takes over what the document of the stream says.
+func (s *stream) applyDocument(d *streamDocument) error {
 	config := rheo.StreamConfig{Partitions: d.Partitions}
 	if d.Config != "" {
 		if err := json.Unmarshal([]byte(d.Config), &config); err != nil {
@@ -83,7 +83,7 @@ func (s *stream) update(d *streamDocument) error {
 	}
 	s.config.Store(&config)
 	for p := range s.firsts {
-		if first := d.First[strconv.Itoa(p)]; raise(&s.firsts[p], first) {
+		if first := d.First[strconv.Itoa(p)]; raiseTo(&s.firsts[p], first) {
 			s.trims.Add(1)
 			s.setLast(p, first-1)
 		}
@@ -95,13 +95,13 @@ func (s *stream) update(d *streamDocument) error {
 
 // noteErased removes the events of the stream from the cache if some were erased since it was last called.
 func (s *stream) noteErased(at int64) {
-	if raise(&s.erasedAt, at) {
+	if raiseTo(&s.erasedAt, at) {
 		s.commits.removeStream(s.log)
 	}
 }
 
-// raise sets a number unless it is higher already, and reports whether it has changed.
-func raise(number *atomic.Int64, to int64) bool {
+// raiseTo sets a number unless it is higher already, and reports whether it has changed.
+func raiseTo(number *atomic.Int64, to int64) bool {
 	for known := number.Load(); known < to; known = number.Load() {
 		if number.CompareAndSwap(known, to) {
 			return true
@@ -140,7 +140,7 @@ func (s *stream) first(partition int) int64 { return s.firsts[partition].Load() 
 func (s *stream) last(partition int) int64 { return s.lasts[partition].Load() }
 
 // setLast notes that the partition has had an event with this sequence.
-func (s *stream) setLast(partition int, sequence int64) { raise(&s.lasts[partition], sequence) }
+func (s *stream) setLast(partition int, sequence int64) { raiseTo(&s.lasts[partition], sequence) }
 
 // forgetLog drops what we know about the log of the stream, because it has been replaced, for example by a backup.
 func (s *stream) forgetLog() {
@@ -183,7 +183,7 @@ func (m *mongoStore) cacheStream(d *streamDocument) (*stream, error) {
 		s = m.newStream(d) // the other one was deleted
 		m.streams.Store(d.Name, s)
 	}
-	err := s.update(d)
+	err := s.applyDocument(d)
 	return s, err
 }
 

@@ -75,7 +75,7 @@ func (m *mongoStore) setFirsts(ctx context.Context, s *stream, through []int64) 
 		return m.forgetStream(s.log)
 	}
 	for p := range through {
-		if raise(&s.firsts[p], through[p]+1) {
+		if raiseTo(&s.firsts[p], through[p]+1) {
 			s.trims.Add(1)
 		}
 	}
