@@ -88,12 +88,12 @@ func (e *newEvent) uniqueKey() eventKey {
 	return eventKey{e.call.columns.partition[e.row], e.call.columns.id[e.row]}
 }
 
-// content returns the event without its stream and sequence.
-func (e *newEvent) content() rheo.Event { return e.call.columns.eventAt(e.row) }
+// toEvent returns the event without its stream and sequence.
+func (e *newEvent) toEvent() rheo.Event { return e.call.columns.eventAt(e.row) }
 
 // checkDuplicate returns [rheo.ErrConflict] if an event with the same ID has another content.
 func (e *newEvent) checkDuplicate(first rheo.Event) error {
-	given := e.content()
+	given := e.toEvent()
 	return storekit.CheckDuplicate(&first, &given)
 }
 
@@ -106,7 +106,7 @@ func (c *appendCall) storedEvents(events []rheo.Event) (stored []rheo.Event, dup
 			stored[i] = storekit.CloneEvent(e.existing)
 			duplicates++
 		case e.call != c || e.row != i:
-			stored[i] = e.content()
+			stored[i] = e.toEvent()
 			stored[i].Stream, stored[i].Sequence = events[i].Stream, e.sequence
 			duplicates++
 		default:
@@ -131,7 +131,7 @@ func collectEvents(calls []*appendCall) ([]*newEvent, error) {
 			e := &all[len(unique)]
 			*e = newEvent{call: c, row: row}
 			if first, exists := byKey[e.uniqueKey()]; exists {
-				if err := e.checkDuplicate(first.content()); err != nil {
+				if err := e.checkDuplicate(first.toEvent()); err != nil {
 					return nil, err
 				}
 				e = first

@@ -64,7 +64,7 @@ func (f *fetchCall) run(ctx context.Context) ([]*rheo.Delivery, error) {
 	if deliveries, err := f.fetchCached(ctx); err != nil || f.hasResult(deliveries) {
 		return deliveries, err
 	}
-	for partitions := f.partitions(); len(partitions) > 0; {
+	for partitions := f.selectPartitions(); len(partitions) > 0; {
 		due, err := f.findDue(ctx, partitions)
 		if err != nil || len(due.rows) == 0 {
 			return nil, err
@@ -87,8 +87,8 @@ func (f *fetchCall) run(ctx context.Context) ([]*rheo.Delivery, error) {
 // maxDue is the number of partitions that a fetch looks at together.
 const maxDue = 64
 
-// partitions returns the partitions that the request selects.
-func (f *fetchCall) partitions() []int {
+// selectPartitions returns the partitions that the request selects.
+func (f *fetchCall) selectPartitions() []int {
 	if len(f.request.Partitions) > 0 {
 		return f.request.Partitions
 	}

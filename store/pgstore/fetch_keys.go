@@ -42,7 +42,7 @@ func (f *fetchCall) checkKeys(ctx context.Context, deliveries []*rheo.Delivery) 
 		f.group.learnKeys(d.Lease.Partition, d.Lease.Sequence, d.Key)
 	}
 	release := func(ctx context.Context, r store.SettleRequest) ([]error, error) {
-		results, err := f.settle(ctx, f.group, r, true)
+		results, err := f.settleLeases(ctx, f.group, r, true)
 		f.notifyWatchers(r.Stream) // another fetch may have left an earlier event with the same key because of the lease
 		return results, err
 	}

@@ -15,15 +15,15 @@ func (p *pgStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	if err != nil {
 		return nil, err
 	}
-	results, err := p.settle(ctx, g, r, false)
+	results, err := p.settleLeases(ctx, g, r, false)
 	if err == nil && storekit.MakesAvailable(r.Settlements) {
 		p.notifyWatchers(r.Stream)
 	}
 	return results, err
 }
 
-// settle ends leases. If flushLater is true, a crash of the server may lose that.
-func (p *pgStore) settle(ctx context.Context, g *group, r store.SettleRequest, flushLater bool) ([]error, error) {
+// settleLeases ends leases. If flushLater is true, a crash of the server may lose that.
+func (p *pgStore) settleLeases(ctx context.Context, g *group, r store.SettleRequest, flushLater bool) ([]error, error) {
 	now, err := p.settleTime(ctx, r)
 	if err != nil {
 		return nil, err
