@@ -133,7 +133,7 @@ func (s source) Walk(ctx context.Context, partition int, first, last int64, desc
 				first = end + 1
 			}
 			first = max(first, page.first)
-			size.adapt(bytes)
+			size.adaptTo(bytes)
 		}
 		if err != nil {
 			yield(nil, err)
@@ -149,8 +149,8 @@ const firstPage = 128
 
 func newPageSize() pageSize { return pageSize{firstPage} }
 
-// adapt chooses the next page, after one with so many bytes.
-func (p *pageSize) adapt(bytes int) {
+// adaptTo chooses the next page, after one with so many bytes.
+func (p *pageSize) adaptTo(bytes int) {
 	const shortest, longest, fewBytes, manyBytes = 16, 1024, 128 << 10, 1 << 20
 	switch {
 	case bytes < fewBytes:

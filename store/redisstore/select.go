@@ -46,7 +46,7 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 		for _, entry := range entries {
 			sequence, text := splitEntry(entry)
 			bytes += len(text)
-			if sequence == 0 || sequence > next.cursor && !f.selects(p, sequence, text) {
+			if sequence == 0 || sequence > next.cursor && !f.matchesFilter(p, sequence, text) {
 				continue
 			}
 			s.sequences, s.texts = append(s.sequences, sequence), append(s.texts, text)
@@ -60,13 +60,13 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 		}
 		last, _ := splitEntry(entries[len(entries)-1])
 		from = last + 1
-		size.adapt(bytes)
+		size.adaptTo(bytes)
 	}
 	return s, nil
 }
 
-// selects reports whether the filter selects an event. It selects events that it cannot read, so that somebody notices them.
-func (f *fetch) selects(p part, sequence int64, text string) bool {
+// matchesFilter reports whether the filter selects an event. It selects events that it cannot read, so that somebody notices them.
+func (f *fetch) matchesFilter(p part, sequence int64, text string) bool {
 	e := rheo.Event{Stream: p.name, Partition: p.number, Sequence: sequence}
 	return decodeEvent(&e, text) != nil || storekit.Match(f.request.Where, &e)
 }

@@ -38,7 +38,7 @@ local function find_suspect()
   end
 end
 
--- lease_again leases the events that were taken. It notes those that are no longer in the log as missing.
+-- lease_again leases the events that were taken. If the log no longer has an event, it notes it as missing.
 local function lease_again()
   local sequences, entries, out = {}, {}, {}
   for i, event in ipairs(again) do

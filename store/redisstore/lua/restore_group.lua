@@ -28,7 +28,7 @@ end
 call('XGROUP', 'CREATE', log, group, position, 'MKSTREAM')
 set_position(log, group, position)
 call('HSET', state, 'position', position, 'waits', NEVER, 'lapses', NEVER, 'suspects', NEVER)
--- Dead letters after the position are delivered again, except for those that are no longer part of the partition.
+-- Dead letters after the position are delivered again, unless the partition no longer has their events.
 call('ZREMRANGEBYSCORE', dead, max(position + 1, oldest), '+inf')
 call('UNLINK', reasons, batches, strikes, keys)
 return {1, tonumber(position)}

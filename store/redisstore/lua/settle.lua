@@ -91,7 +91,7 @@ local function finish_events(sequences, attempts, reason)
   remove_fields(reasons, retried)
 end
 
--- await_retry makes events wait for the next attempt. It returns those that are no longer in the log: they are finished.
+-- await_retry makes events wait for the next attempt. It returns the sequences that the log no longer has: they are finished.
 local function await_retry(sequences, attempts, delay)
   if #sequences == 0 then
     return {}
