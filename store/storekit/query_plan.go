@@ -111,31 +111,31 @@ func (q *QueryPlan) limitTimestamp(p *store.Predicate) bool {
 	}
 	switch p.Op {
 	case "=":
-		q.Since, q.Before = latest(q.Since, first), earliest(q.Before, next)
+		q.Since, q.Before = laterOf(q.Since, first), earlierOf(q.Before, next)
 	case ">":
-		q.Since = latest(q.Since, next)
+		q.Since = laterOf(q.Since, next)
 	case ">=":
-		q.Since = latest(q.Since, first)
+		q.Since = laterOf(q.Since, first)
 	case "<":
-		q.Before = earliest(q.Before, first)
+		q.Before = earlierOf(q.Before, first)
 	case "<=":
-		q.Before = earliest(q.Before, next)
+		q.Before = earlierOf(q.Before, next)
 	default:
 		return false
 	}
 	return true
 }
 
-// latest returns the later of two times, of which a may be zero.
-func latest(a, b time.Time) time.Time {
+// laterOf returns the later of two times, of which a may be zero.
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}
 	return b
 }
 
-// earliest returns the earlier of two times, of which a may be zero.
-func earliest(a, b time.Time) time.Time {
+// earlierOf returns the earlier of two times, of which a may be zero.
+func earlierOf(a, b time.Time) time.Time {
 	if !a.IsZero() && a.Before(b) {
 		return a
 	}
