@@ -17,7 +17,7 @@ func keyCases() []testCase {
 		{name: "an event that fails holds up only its key", run: failureHoldsKey},
 		{name: "a dead letter lets its key continue", run: deadLetterFreesKey},
 		{name: "a suspect holds up only its key", run: suspectHoldsKey},
-		{name: "an event whose process ends each time does not hold up its key for ever", run: spentEventFreesKey},
+		{name: "an event whose process ends each time does not hold up its key forever", run: spentEventFreesKey},
 		{name: "a later event in flight holds up an earlier one of its key", run: laterEventHoldsKey},
 		{name: "a process that has lost an event of a key cannot keep the next one", run: lostKeyStaysLost},
 		{name: "a process that has lost a suspect cannot finish the next event of its key", run: lostSuspectStaysLost},
@@ -308,11 +308,11 @@ func keysFinishedInOrder(s *subject) {
 			if err != nil {
 				return err
 			}
-			if err := w.begin(i, deliveries); err != nil {
+			if err := w.beginEvents(i, deliveries); err != nil {
 				return err
 			}
 			failed := min(rng.IntN(20), len(deliveries)) // the handler of this event fails, and the later ones are retried with it
-			if err := w.end(deliveries, failed); err != nil {
+			if err := w.settleEvents(deliveries, failed); err != nil {
 				return err
 			}
 		}
@@ -336,7 +336,7 @@ func (w *keyedWork) isLeft() bool {
 	return w.left > 0
 }
 
-func (w *keyedWork) begin(consumer int, deliveries []*rheo.Delivery) error {
+func (w *keyedWork) beginEvents(consumer int, deliveries []*rheo.Delivery) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, d := range deliveries {
@@ -348,8 +348,8 @@ func (w *keyedWork) begin(consumer int, deliveries []*rheo.Delivery) error {
 	return nil
 }
 
-// end acknowledges the first events, and retries the others.
-func (w *keyedWork) end(deliveries []*rheo.Delivery, done int) error {
+// settleEvents acknowledges the first events, and retries the others.
+func (w *keyedWork) settleEvents(deliveries []*rheo.Delivery, done int) error {
 	w.mu.Lock()
 	for i, d := range deliveries {
 		delete(w.working, d.Key)

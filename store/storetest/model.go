@@ -145,7 +145,7 @@ func (m *model) addGroup(name string, c rheo.GroupConfig) {
 	m.createGroup(name, c)
 	g := &modelGroup{name: name, config: c, maxAttempts: c.MaxAttempts}
 	g.ordered, g.keyed = c.Ordering == rheo.OrderingPartition, c.Ordering == rheo.OrderingKey
-	g.begin(m.logs)
+	g.resetProgress(m.logs)
 	m.groups = append(m.groups, g)
 }
 

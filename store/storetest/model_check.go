@@ -24,14 +24,14 @@ func (m *model) checkGroup(g *modelGroup) {
 		got := info.Partitions[p]
 		got.OldestUnfinished = time.Time{}
 		part.learnPassed(&m.logs[p], got.Last-(got.Unfinished-got.InFlight-got.Retrying), g.keyed)
-		want := part.describe(p, &m.logs[p], got.Retrying, now)
+		want := part.expectInfo(p, &m.logs[p], got.Retrying, now)
 		if g.keyed && got != want {
 			m.forgetPassed(g, p)
-			want = part.describe(p, &m.logs[p], got.Retrying, now)
+			want = part.expectInfo(p, &m.logs[p], got.Retrying, now)
 		}
 		for len(part.ahead) > 0 && got != want {
 			part.ahead = part.ahead[1:]
-			want = part.describe(p, &m.logs[p], got.Retrying, now)
+			want = part.expectInfo(p, &m.logs[p], got.Retrying, now)
 		}
 		equal(m.subject, "group "+g.name, got, want)
 	}
@@ -61,8 +61,8 @@ func (m *model) forgetPassed(g *modelGroup, p int) {
 	})
 }
 
-// describe returns what the store must say of the partition. It may count events that the next fetch makes dead letters as retrying.
-func (p *modelPartition) describe(number int, log *modelLog, gotRetrying int64, now time.Time) rheo.PartitionInfo {
+// expectInfo returns what the store must say of the partition. It may count events that the next fetch makes dead letters as retrying.
+func (p *modelPartition) expectInfo(number int, log *modelLog, gotRetrying int64, now time.Time) rheo.PartitionInfo {
 	retrying, spent, inFlight := int64(len(p.ahead)), int64(0), int64(0)
 	for _, e := range p.events {
 		switch {

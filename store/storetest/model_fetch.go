@@ -195,7 +195,7 @@ func (m *model) recordDelivery(g *modelGroup, d *rheo.Delivery, duration time.Du
 		part.events[d.Sequence] = e
 	}
 	for g.keyed && part.cursor < d.Sequence-1 {
-		part.pass(part.cursor+1, &m.logs[d.Partition])
+		part.passEvent(part.cursor+1, &m.logs[d.Partition])
 	}
 	part.cursor = max(part.cursor, d.Sequence)
 	e.endLease(m.clock.Now())

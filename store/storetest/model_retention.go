@@ -113,7 +113,7 @@ func (m *model) replaceGroup(g *modelGroup) {
 	m.Helper()
 	m.deleteGroup(g.name)
 	m.createGroup(g.name, g.config)
-	g.begin(m.logs)
+	g.resetProgress(m.logs)
 }
 
 // replaceStream deletes the stream and creates it again with the same groups.
@@ -125,12 +125,12 @@ func (m *model) replaceStream() {
 	m.logs = newModelLogs()
 	for _, g := range m.groups {
 		m.createGroup(g.name, g.config)
-		g.begin(m.logs)
+		g.resetProgress(m.logs)
 	}
 }
 
-// begin forgets the progress of the group. It keeps the deliveries, whose leases are lost.
-func (g *modelGroup) begin(logs []modelLog) {
+// resetProgress forgets the progress of the group. It keeps the deliveries, whose leases are lost.
+func (g *modelGroup) resetProgress(logs []modelLog) {
 	g.partitions = nil
 	for _, l := range logs {
 		p := &modelPartition{cursor: l.first - 1, events: make(map[int64]*modelEvent)}
@@ -145,15 +145,15 @@ func (g *modelGroup) begin(logs []modelLog) {
 // nobody else knows. If the group is keyed, it may also have passed events that wait behind others with the same key.
 func (p *modelPartition) learnPassed(l *modelLog, cursor int64, keyed bool) {
 	for p.cursor < cursor && keyed {
-		p.pass(p.cursor+1, l)
+		p.passEvent(p.cursor+1, l)
 	}
 	for p.cursor < cursor && l.erased[p.cursor+1] {
 		p.cursor++
 	}
 }
 
-// pass moves the group beyond an event that it has not had, and that waits for a first attempt, unless the log does not have it.
-func (p *modelPartition) pass(sequence int64, l *modelLog) {
+// passEvent moves the group beyond an event that it has not had, and that waits for a first attempt, unless the log does not have it.
+func (p *modelPartition) passEvent(sequence int64, l *modelLog) {
 	p.cursor = sequence
 	if l.has(sequence) {
 		p.events[sequence] = &modelEvent{}
