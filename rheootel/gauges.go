@@ -30,7 +30,7 @@ type gauges struct {
 }
 
 func newGauges(meter metric.Meter) gauges {
-	m := maker{meter}
+	m := instrumentFactory{meter}
 	return gauges{
 		consumerInFlight:  m.newGauge("rheo.consumer.in_flight", "{event}", "Events that this process holds"),
 		unfinished:        m.newGauge("rheo.group.unfinished", "{event}", "Events that the group still has to handle"),
@@ -43,7 +43,7 @@ func newGauges(meter metric.Meter) gauges {
 	}
 }
 
-func (g *gauges) list() []metric.Observable {
+func (g *gauges) listInstruments() []metric.Observable {
 	return []metric.Observable{
 		g.consumerInFlight, g.unfinished, g.inFlight, g.retrying, g.deadLetters, g.lag, g.blockedPartitions, g.oldestUnfinished,
 	}
@@ -78,7 +78,7 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 			failures = append(failures, o.observeGroup(ctx, to, &g, group))
 		}
 		return errors.Join(failures...)
-	}, g.list()...)
+	}, g.listInstruments()...)
 	if err != nil {
 		return nil, fmt.Errorf("rheootel: register gauges: %w", err)
 	}

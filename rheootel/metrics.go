@@ -22,7 +22,7 @@ type metrics struct {
 }
 
 func newMetrics(meter metric.Meter) metrics {
-	m := maker{meter}
+	m := instrumentFactory{meter}
 	return metrics{
 		eventsAppended:     m.newCounter("rheo.events.appended", "{event}", "Events appended outside of your transactions"),
 		eventsAppendedTx:   m.newCounter("rheo.events.appended_tx", "{event}", "Events appended in your transactions"),
@@ -41,33 +41,33 @@ func newMetrics(meter metric.Meter) metrics {
 	}
 }
 
-// maker creates instruments. If that fails, it reports the error to OpenTelemetry and returns an instrument that can be used.
-type maker struct{ meter metric.Meter }
+// instrumentFactory creates instruments. If that fails, it reports the error to OpenTelemetry and returns an instrument that can be used.
+type instrumentFactory struct{ meter metric.Meter }
 
-func (m maker) newCounter(name, unit, description string) metric.Int64Counter {
+func (m instrumentFactory) newCounter(name, unit, description string) metric.Int64Counter {
 	made, err := m.meter.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(description))
 	return checkMade[metric.Int64Counter](made, err, noop.Int64Counter{})
 }
 
-func (m maker) newUpDownCounter(name, unit, description string) metric.Int64UpDownCounter {
+func (m instrumentFactory) newUpDownCounter(name, unit, description string) metric.Int64UpDownCounter {
 	made, err := m.meter.Int64UpDownCounter(name, metric.WithUnit(unit), metric.WithDescription(description))
 	return checkMade[metric.Int64UpDownCounter](made, err, noop.Int64UpDownCounter{})
 }
 
 // newHistogram chooses limits from 10µs, for a store in memory, to a minute, for slow handlers.
-func (m maker) newHistogram(name, description string) metric.Float64Histogram {
+func (m instrumentFactory) newHistogram(name, description string) metric.Float64Histogram {
 	made, err := m.meter.Float64Histogram(name, metric.WithUnit("s"), metric.WithDescription(description),
 		metric.WithExplicitBucketBoundaries(
 			0.00001, 0.0001, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60))
 	return checkMade[metric.Float64Histogram](made, err, noop.Float64Histogram{})
 }
 
-func (m maker) newGauge(name, unit, description string) metric.Int64ObservableGauge {
+func (m instrumentFactory) newGauge(name, unit, description string) metric.Int64ObservableGauge {
 	made, err := m.meter.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(description))
 	return checkMade[metric.Int64ObservableGauge](made, err, noop.Int64ObservableGauge{})
 }
 
-func (m maker) newSecondsGauge(name, description string) metric.Float64ObservableGauge {
+func (m instrumentFactory) newSecondsGauge(name, description string) metric.Float64ObservableGauge {
 	made, err := m.meter.Float64ObservableGauge(name, metric.WithUnit("s"), metric.WithDescription(description))
 	return checkMade[metric.Float64ObservableGauge](made, err, noop.Float64ObservableGauge{})
 }
