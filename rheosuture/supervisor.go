@@ -51,11 +51,11 @@ func New(options *Options) *Supervisor {
 	o.StopTimeout = cmp.Or(o.StopTimeout, 30*time.Second)
 	o.FailureBackoff = cmp.Or(o.FailureBackoff, 15*time.Second)
 	s := &Supervisor{options: o, services: make(map[*rheo.Consumer]*service)}
-	s.root = suture.New("rheo consumers", s.spec(o.StopTimeout+time.Second))
+	s.root = suture.New("rheo consumers", s.newSpec(o.StopTimeout+time.Second))
 	return s
 }
 
-func (s *Supervisor) spec(timeout time.Duration) suture.Spec {
+func (s *Supervisor) newSpec(timeout time.Duration) suture.Spec {
 	return suture.Spec{
 		Timeout:        timeout,
 		FailureBackoff: s.options.FailureBackoff,
@@ -77,10 +77,10 @@ func (s *Supervisor) Start(consumer *rheo.Consumer) error {
 	if s.services[consumer] != nil {
 		return fmt.Errorf("%w: the consumer was started already", rheo.ErrInvalid)
 	}
-	service := &service{consumer: consumer, onEnd: func() { s.forget(consumer) }}
+	service := &service{consumer: consumer, onEnd: func() { s.removeConsumer(consumer) }}
 	// Each consumer has a supervisor of its own. So if one keeps failing, only this one pauses.
 	health := consumer.Health()
-	own := suture.New(health.Stream+"/"+health.Group, s.spec(s.options.StopTimeout))
+	own := suture.New(health.Stream+"/"+health.Group, s.newSpec(s.options.StopTimeout))
 	own.Add(service)
 	service.token = s.root.Add(own)
 	if service.token == (suture.ServiceToken{}) {
@@ -122,8 +122,8 @@ func (s *Supervisor) Consumers() []*rheo.Consumer {
 	return slices.Collect(maps.Keys(s.services))
 }
 
-// forget removes a consumer that has ended and will not be started again.
-func (s *Supervisor) forget(consumer *rheo.Consumer) {
+// removeConsumer removes a consumer that has ended and will not be started again.
+func (s *Supervisor) removeConsumer(consumer *rheo.Consumer) {
 	s.mu.Lock()
 	service := s.services[consumer]
 	delete(s.services, consumer)
