@@ -14,8 +14,8 @@ import (
 // errNacked is the reason of a nack that gave none.
 var errNacked = errors.New("nacked")
 
-// held is the event behind a message, and what its nack means if the handler has chosen that.
-type held struct {
+// heldEvent is the event behind a message, and what its nack means if the handler has chosen that.
+type heldEvent struct {
 	delivery *rheo.Delivery
 
 	mu   sync.Mutex
@@ -24,7 +24,7 @@ type held struct {
 
 type heldKey struct{}
 
-func newMessage(ctx context.Context, h *held) (*message.Message, error) {
+func newMessage(ctx context.Context, h *heldEvent) (*message.Message, error) {
 	payload, err := decodePayload(h.delivery.Payload, h.delivery.Metadata[MetadataEncoding])
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func newMessage(ctx context.Context, h *held) (*message.Message, error) {
 // Delivery returns the event behind the message that has this context, with its attempt, partition, sequence and key. It returns nil if
 // the message does not come from a [Subscriber]. Do not settle the delivery: acknowledge or nack the message.
 func Delivery(ctx context.Context) *rheo.Delivery {
-	if h, ok := ctx.Value(heldKey{}).(*held); ok {
+	if h, ok := ctx.Value(heldKey{}).(*heldEvent); ok {
 		return h.delivery
 	}
 	return nil
@@ -67,7 +67,7 @@ func reasonFor(err error) error {
 }
 
 func nackWith(msg *message.Message, outcome error) bool {
-	h, ours := msg.Context().Value(heldKey{}).(*held)
+	h, ours := msg.Context().Value(heldKey{}).(*heldEvent)
 	if ours {
 		h.mu.Lock()
 		h.nack = outcome
@@ -77,7 +77,7 @@ func nackWith(msg *message.Message, outcome error) bool {
 }
 
 // nackOutcome returns what the nack of the message means: what its handler has chosen, or else the result of otherwise.
-func (h *held) nackOutcome(otherwise func(*rheo.Delivery) error) error {
+func (h *heldEvent) nackOutcome(otherwise func(*rheo.Delivery) error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.nack != nil {

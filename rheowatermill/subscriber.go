@@ -70,7 +70,7 @@ func NewSubscriber(client *rheo.Client, config SubscriberConfig) *Subscriber {
 	return s
 }
 
-func (c *SubscriberConfig) check() error {
+func (c *SubscriberConfig) validate() error {
 	switch {
 	case c.Prefetch < 1 || c.Prefetch > maxPrefetch:
 		return fmt.Errorf("%w: SubscriberConfig.Prefetch is %d, must be 1 to %d", rheo.ErrInvalid, c.Prefetch, maxPrefetch)
@@ -88,7 +88,7 @@ func (s *Subscriber) SubscribeInitialize(topic string) error {
 }
 
 func (s *Subscriber) ensureGroup(ctx context.Context, topic string) (*rheo.Group, error) {
-	if err := s.config.check(); err != nil {
+	if err := s.config.validate(); err != nil {
 		return nil, err
 	}
 	if s.config.ExistingTopics {

@@ -68,10 +68,10 @@ func (s *subscription) receive(ctx context.Context) {
 // passMessage passes a message to the subscriber, and settles it as the subscriber says.
 func (s *subscription) passMessage(ctx context.Context, d *rheo.Delivery) {
 	leased := s.receiver.Context(ctx, d)
-	h := &held{delivery: d}
+	h := &heldEvent{delivery: d}
 	msg, err := newMessage(leased, h)
 	if err != nil {
-		s.settle(ctx, rheo.Reject(err), d)
+		s.settleEvents(ctx, rheo.Reject(err), d)
 		return
 	}
 	if leased.Err() != nil { // another consumer has got the event, or ctx has ended
@@ -92,7 +92,7 @@ func (s *subscription) passMessage(ctx context.Context, d *rheo.Delivery) {
 	case <-msg.Acked():
 		s.acknowledged <- d
 	case <-msg.Nacked():
-		s.settle(ctx, h.nackOutcome(s.config.OnNack), d)
+		s.settleEvents(ctx, h.nackOutcome(s.config.OnNack), d)
 	default:
 	}
 }
@@ -103,12 +103,12 @@ func (s *subscription) settleAcknowledged(ctx context.Context) {
 		for len(s.acknowledged) > 0 && len(batch) < maxPrefetch {
 			batch = append(batch, <-s.acknowledged)
 		}
-		s.settle(ctx, nil, batch...)
+		s.settleEvents(ctx, nil, batch...)
 	}
 }
 
-// settle settles events also if ctx has ended.
-func (s *subscription) settle(ctx context.Context, outcome error, deliveries ...*rheo.Delivery) {
+// settleEvents settles events also if ctx has ended.
+func (s *subscription) settleEvents(ctx context.Context, outcome error, deliveries ...*rheo.Delivery) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.config.CloseTimeout)
 	defer cancel()
 	if err := s.receiver.Settle(ctx, outcome, deliveries...); err != nil && !errors.Is(err, rheo.ErrStaleLease) {
