@@ -165,7 +165,7 @@ func (c *Client) forgetRun(r *run) (unused *maintenance) {
 	defer c.mu.Unlock()
 	delete(c.running, r)
 	c.turn.removeRun(r)
-	c.outages.forget(r)
+	c.outages.removeRun(r)
 	if len(c.running) == 0 {
 		unused, c.maintenance = c.maintenance, nil
 	}

@@ -156,7 +156,7 @@ func (r *consumerRun) callBatchHandler(ctx context.Context, batch []*heldLease) 
 func (r *consumerRun) decisionsFor(ctx context.Context, batch []*heldLease, errs []error) []decision {
 	decisions := make([]decision, len(batch))
 	for i, l := range batch {
-		decisions[i] = r.decide(ctx, errs[i], l)
+		decisions[i] = r.decideOutcome(ctx, errs[i], l)
 	}
 	return decisions
 }

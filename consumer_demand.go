@@ -35,15 +35,15 @@ func newDemand(o *ConsumerOptions, low chan<- struct{}) *demand {
 // add notes that events wait for a handler.
 func (d *demand) add(events int) { d.held.Add(int64(events)) }
 
-// begin notes that a handler has got events.
-func (d *demand) begin(events int) {
+// beginHandling notes that a handler has got events.
+func (d *demand) beginHandling(events int) {
 	if events > d.size {
 		d.drop(events - d.size)
 	}
 }
 
-// end notes that the handler has returned.
-func (d *demand) end(events int) { d.drop(min(events, d.size)) }
+// endHandling notes that the handler has returned.
+func (d *demand) endHandling(events int) { d.drop(min(events, d.size)) }
 
 func (d *demand) drop(events int) {
 	if d.held.Add(-int64(events)) < d.enough.Load() {

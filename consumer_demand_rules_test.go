@@ -12,11 +12,11 @@ func demandOf(o ConsumerOptions, events int, each time.Duration) *demand {
 	d := newDemand(&o, make(chan struct{}, 1))
 	for range events {
 		d.add(1)
-		d.begin(1)
+		d.beginHandling(1)
 		d.addWorking(1)
 		time.Sleep(each)
 		d.returned.Add(1)
-		d.end(1)
+		d.endHandling(1)
 		d.addWorking(-1)
 	}
 	return d
@@ -70,11 +70,11 @@ func TestDemandWaitsForHalf(t *testing.T) {
 			if n := d.countWanted(0); n != 0 || len(low) != 0 {
 				t.Errorf("wants %d events after %d of 11", n, handled)
 			}
-			d.begin(1)
+			d.beginHandling(1)
 			d.addWorking(1)
 			time.Sleep(10 * time.Millisecond)
 			d.returned.Add(1)
-			d.end(1)
+			d.endHandling(1)
 			d.addWorking(-1)
 		}
 		if n := d.countWanted(0); n != 5 || len(low) != 1 {

@@ -41,9 +41,9 @@ type pause struct {
 	retriedAll time.Time // when all events of the group were made due
 }
 
-// configure sets how many failures are needed. In an ordered group a partition stands still behind the first event that fails, so retries
+// setThreshold sets how many failures are needed. In an ordered group a partition stands still behind the first event that fails, so retries
 // count, too, and five for each partition are enough.
-func (p *pause) configure(ordered bool, partitions int) {
+func (p *pause) setThreshold(ordered bool, partitions int) {
 	if p == nil {
 		return
 	}

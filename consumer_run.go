@@ -158,11 +158,11 @@ func (r *consumerRun) callHandler(ctx context.Context, l *heldLease) (decided de
 		if v := recover(); v != nil {
 			err = &panicError{value: v}
 			r.report.handlerPanicked(ctx, &l.event, err, debug.Stack())
-			decided = r.decide(ctx, err, l)
+			decided = r.decideOutcome(ctx, err, l)
 		}
 	}()
 	err = r.handler(ctx, l.delivery)
-	return r.decide(ctx, err, l), err
+	return r.decideOutcome(ctx, err, l), err
 }
 
 // panicError is the error of a handler that panicked.

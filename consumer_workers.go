@@ -64,12 +64,12 @@ func (r *consumerRun) startWorker(handling context.Context) {
 		}()
 		for leases := r.takeNext(ready); leases != nil; leases = r.takeNext(ready) {
 			w.taken = leases
-			r.demand.begin(len(leases))
+			r.demand.beginHandling(len(leases))
 			handle(w, leases)
 			if w.wasReplaced() {
 				return
 			}
-			r.demand.end(len(leases))
+			r.demand.endHandling(len(leases))
 			w.taken = nil
 		}
 	}()
@@ -128,7 +128,7 @@ func (w *worker) checkTime() {
 		w.startTimer(returnTime)
 	default:
 		w.isReplaced = true
-		w.run.demand.end(len(w.taken))
+		w.run.demand.endHandling(len(w.taken))
 		w.run.demand.addWorking(-1)
 		w.run.retryHanging(w.handling, w.leases)
 		w.run.settler.releaseUnstarted(w.taken) // nobody else would handle the rest
@@ -160,9 +160,9 @@ func (e *overtimeError) Error() string {
 
 func (e *overtimeError) Unwrap() error { return context.DeadlineExceeded }
 
-// decide returns how to settle an event whose handler has returned err. If the handler was interrupted because the consumer stops,
+// decideOutcome returns how to settle an event whose handler has returned err. If the handler was interrupted because the consumer stops,
 // the attempt does not count.
-func (r *consumerRun) decide(ctx context.Context, err error, l *heldLease) decision {
+func (r *consumerRun) decideOutcome(ctx context.Context, err error, l *heldLease) decision {
 	d := decisionFor(err, l, r.retryDelays())
 	cause := context.Cause(ctx)
 	isInterrupted := errors.Is(cause, errInterrupted) || r.isStopping() && errors.Is(err, context.Canceled)

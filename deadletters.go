@@ -45,7 +45,7 @@ func (g *Group) deadLetters(ctx context.Context, filter Filter) iter.Seq2[DeadLe
 			var page []DeadLetter
 			page, err = g.stream.client.store.DeadLetters(ctx, g.stream.name, g.name, last, pageSize)
 			for i := range page {
-				if matches(where, &page[i].Event) && !yield(page[i], nil) {
+				if meetsAll(where, &page[i].Event) && !yield(page[i], nil) {
 					return
 				}
 			}

@@ -54,7 +54,7 @@ func (g *Group) keptEvents(ctx context.Context, filter Filter) iter.Seq2[Event, 
 		}
 		where, _ := filter.parse() // deadLetters has returned the error
 		for event, err := range g.pendingEvents(ctx) {
-			if (err != nil || matches(where, &event.Event)) && !yield(event.Event, err) {
+			if (err != nil || meetsAll(where, &event.Event)) && !yield(event.Event, err) {
 				return
 			}
 		}

@@ -87,8 +87,8 @@ func (f *Filter) parse() ([]store.Predicate, error) {
 	return where, nil
 }
 
-// matches reports whether the event meets all predicates.
-func matches(where []store.Predicate, e *Event) bool {
+// meetsAll reports whether the event meets all predicates.
+func meetsAll(where []store.Predicate, e *Event) bool {
 	return match.All(where, (*match.Event)(e))
 }
 

@@ -34,7 +34,7 @@ func startMaintenance(ctx context.Context, c *Client) *maintenance {
 	m := &maintenance{client: c, cancel: cancel, joined: make(chan struct{}, 1)}
 	m.done.Go(func() { m.run(ctx) })
 	if finder, ok := c.ownStore.(store.DueFinder); ok {
-		m.done.Go(func() { m.lookForEvents(ctx, finder) })
+		m.done.Go(func() { m.pollIdleGroups(ctx, finder) })
 	}
 	return m
 }
@@ -56,7 +56,7 @@ func (m *maintenance) run(ctx context.Context) {
 			keepAlive.Reset(0)
 		case <-keepAlive.C:
 			groups := m.client.listRunning()
-			m.call(ctx, func(ctx context.Context) error { return m.client.store.KeepAlive(ctx, groups) })
+			m.callStore(ctx, func(ctx context.Context) error { return m.client.store.KeepAlive(ctx, groups) })
 			keepAlive.Reset(keepAliveInterval)
 		case <-trim.C:
 			trim.Reset(m.trimStreams(ctx))
@@ -76,7 +76,7 @@ func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
 		return keepAliveInterval
 	}
 	var infos []StreamInfo
-	m.call(ctx, func(ctx context.Context) (err error) {
+	m.callStore(ctx, func(ctx context.Context) (err error) {
 		infos, err = m.client.store.Streams(ctx, names...)
 		return err
 	})
@@ -85,7 +85,7 @@ func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
 		if infos[i].Config.hasLimits() {
 			wait = trimInterval
 		}
-		m.call(ctx, func(ctx context.Context) error {
+		m.callStore(ctx, func(ctx context.Context) error {
 			removed, err := m.client.Stream(infos[i].Name).trimOld(ctx, &infos[i], func(took time.Duration) {
 				const share = 4 // so that it uses at most a fifth of the time
 				waitUnlessEnded(share*took, ctx.Done())
@@ -102,8 +102,8 @@ func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
 	return backoff{min: wait, max: wait}.delay(1)
 }
 
-// call makes a call to the store. The next round tries again. If the store cannot be reached, the consumers report it.
-func (m *maintenance) call(ctx context.Context, call func(context.Context) error) {
+// callStore makes a call to the store. The next round tries again. If the store cannot be reached, the consumers report it.
+func (m *maintenance) callStore(ctx context.Context, call func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
 	err := call(ctx)

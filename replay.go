@@ -36,7 +36,7 @@ func (g *Group) replayEvents(ctx context.Context, filter Filter) (int64, error) 
 		if err != nil {
 			return 0, err
 		}
-		if matches(own, &event) {
+		if meetsAll(own, &event) {
 			selected[event.Partition] = store.ExtendRanges(selected[event.Partition], event.Sequence)
 		}
 	}

@@ -105,7 +105,7 @@ func (r *run) readConfig(ctx context.Context) error {
 		if err == nil {
 			r.descriptions.recordSuccess(ctx)
 			r.config.Store(&info.Config)
-			r.pause.configure(info.Config.Ordering == OrderingPartition, len(info.Partitions))
+			r.pause.setThreshold(info.Config.Ordering == OrderingPartition, len(info.Partitions))
 			r.partitionCount = cmp.Or(len(r.partitions), len(info.Partitions))
 			r.recordBlocked(ctx, info.Partitions)
 			return checkPartitions("ConsumerOptions.Partitions", r.partitions, len(info.Partitions))

@@ -72,7 +72,7 @@ func (o *outage) recordFailure(ctx context.Context, operation string, err error)
 	defer o.mu.Unlock()
 	if o.last.IsZero() {
 		o.failing = make(map[string]time.Time)
-		o.run.client.outages.begin(ctx, o.run, operation, err)
+		o.run.client.outages.noteFailure(ctx, o.run, operation, err)
 		o.run.report.sendNotice(ctx, observe.StoreUnavailable, err)
 	}
 	o.last = time.Now()
@@ -93,7 +93,7 @@ func (o *outage) recordSuccess(ctx context.Context, operation string) {
 	}
 	if len(o.failing) == 0 && time.Since(o.last) >= 5*time.Second {
 		o.last = time.Time{}
-		o.run.client.outages.end(ctx, o.run)
+		o.run.client.outages.noteSuccess(ctx, o.run)
 		o.run.report.sendNotice(ctx, observe.StoreAvailable, nil)
 	}
 }
@@ -106,7 +106,7 @@ type outageLog struct {
 	runs   map[*run]bool // those for which the store fails
 }
 
-func (l *outageLog) begin(ctx context.Context, r *run, operation string, err error) {
+func (l *outageLog) noteFailure(ctx context.Context, r *run, operation string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.runs) == 0 {
@@ -117,7 +117,7 @@ func (l *outageLog) begin(ctx context.Context, r *run, operation string, err err
 	l.runs[r] = true
 }
 
-func (l *outageLog) end(ctx context.Context, r *run) {
+func (l *outageLog) noteSuccess(ctx context.Context, r *run) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.runs, r)
@@ -126,8 +126,8 @@ func (l *outageLog) end(ctx context.Context, r *run) {
 	}
 }
 
-// forget removes a run that ends while the store fails.
-func (l *outageLog) forget(r *run) {
+// removeRun removes a run that ends while the store fails.
+func (l *outageLog) removeRun(r *run) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.runs, r)

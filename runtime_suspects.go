@@ -66,8 +66,8 @@ func (t *suspectTurn) endFetch(r *run) {
 	t.fetching[r] = false
 }
 
-// take reports whether the run may handle a suspect now. If not, it must ask again.
-func (t *suspectTurn) take(r *run) (ok bool) {
+// tryAcquire reports whether the run may handle a suspect now. If not, it must ask again.
+func (t *suspectTurn) tryAcquire(r *run) (ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.holder == nil {
@@ -111,7 +111,7 @@ func (r *run) takeTurn(to dispatcher) (ok bool) {
 		case !to.hasFreeHandler():
 			r.client.turn.giveBack(r) // this may take long, so other runs go on
 			r.waitForFreed(time.Second)
-		case r.client.turn.take(r):
+		case r.client.turn.tryAcquire(r):
 			return true
 		default:
 			r.waitForFreed(turnInterval)

@@ -119,7 +119,7 @@ func (t *tail) readNew(ctx context.Context) (left bool, err error) {
 func (t *tail) yieldPage(partition int, page []Event) bool {
 	for i := range page {
 		t.after[partition] = page[i].Sequence
-		if !matches(t.where, &page[i]) {
+		if !meetsAll(t.where, &page[i]) {
 			continue
 		}
 		*t.at = positionAfter(t.after)

@@ -97,7 +97,7 @@ func (s *Stream) findOld(ctx context.Context, info *StreamInfo, until []int64) (
 	return old, nil
 }
 
-// findOlder returns the last event of a partition before the first one that is not older than t. It looks no further than until.
+// findOlder returns the sequence up to which all events of a partition are older than t. It looks no further than until.
 func (s *Stream) findOlder(ctx context.Context, partition int, t time.Time, until int64) (int64, error) {
 	found, _, err := s.client.store.Query(ctx, store.QueryRequest{
 		Stream: s.name,

@@ -15,8 +15,8 @@ type idSource struct {
 	last atomic.Uint64 // the time in the latest, see ticks
 }
 
-// ticks are what a UUIDv7 counts time in: 4096 to the millisecond.
-func ticks(at time.Time) uint64 {
+// toUUIDTicks are what a UUIDv7 counts time in: 4096 to the millisecond.
+func toUUIDTicks(at time.Time) uint64 {
 	ns := at.UnixNano()
 	ms := ns / int64(time.Millisecond)
 	return uint64(ms<<12 | (ns%int64(time.Millisecond))<<12/int64(time.Millisecond)) //nolint:gosec // it wraps far outside the years that fit
@@ -26,7 +26,7 @@ func ticks(at time.Time) uint64 {
 // in any order. A clock that was set back by more than a second is followed.
 func (s *idSource) next(now time.Time) string {
 	const second = 1000 << 12
-	at := ticks(now)
+	at := toUUIDTicks(now)
 	for {
 		last, mine := s.last.Load(), at
 		if last >= at && last-at < second {

@@ -8,10 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// lookForEvents looks for events of all groups whose consumers wait, with one call for all of them. So hundreds of idle groups cost the
-// database next to nothing. Hints make consumers fetch at once. This finds what no hint tells of: a retry or a lease of another process that
-// is over, or an event whose hint was lost.
-func (m *maintenance) lookForEvents(ctx context.Context, finder store.DueFinder) {
+// pollIdleGroups looks for events of all groups whose consumers wait, with one call for all of them. So hundreds of idle groups cost the
+// database next to nothing. Hints make consumers fetch at once. Polling finds the rest: a retry that is due, an expired lease of
+// another process, or an event whose hint was lost.
+func (m *maintenance) pollIdleGroups(ctx context.Context, finder store.DueFinder) {
 	tick := time.NewTicker(pollInterval(m.client.store))
 	defer tick.Stop()
 	for {
