@@ -19,7 +19,7 @@ func (c *consumption) waitUntilFinished(ctx context.Context, group *rheo.Group, 
 	for {
 		info, err := group.Info(ctx) // the consumer itself reports errors
 		if err == nil && !slices.ContainsFunc(info.Partitions, func(p rheo.PartitionInfo) bool {
-			return p.Unfinished > 0 && reports.concerns(p.Partition)
+			return p.Unfinished > 0 && reports.includesPartition(p.Partition)
 		}) {
 			return true
 		}
@@ -40,7 +40,7 @@ type waitReports struct {
 	last       string
 }
 
-func (w *waitReports) concerns(partition int) bool {
+func (w *waitReports) includesPartition(partition int) bool {
 	return len(w.partitions) == 0 || slices.Contains(w.partitions, partition)
 }
 
@@ -68,9 +68,9 @@ func (w *waitReports) describeWait(ctx context.Context, group *rheo.Group) (text
 	var next, other *rheo.PendingEvent
 	for event, err := range group.Pending(ctx) {
 		switch {
-		case err != nil || event.Until.IsZero() && w.concerns(event.Partition):
+		case err != nil || event.Until.IsZero() && w.includesPartition(event.Partition):
 			return "", time.Time{}
-		case !w.concerns(event.Partition):
+		case !w.includesPartition(event.Partition):
 		case event.Consumer != "":
 			held++
 			other = &event
