@@ -198,7 +198,7 @@ type RepairRequest struct {
 type RepairAction string
 
 const (
-	// Replay delivers events again, starting with attempt 1, also those that are finished. It ends their leases and removes their
+	// Replay delivers events again, starting with attempt 1, even if they are finished. It ends their leases and removes their
 	// dead letters. It does not change events that the group has never had: they are still to come.
 	Replay RepairAction = "replay"
 	// Redrive does the same, but only for events that are dead letters now.

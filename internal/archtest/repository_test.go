@@ -73,7 +73,7 @@ func findFiles(t *testing.T, root string, want func(name string) bool) []string 
 	return found
 }
 
-// readSources parses every Go file under root, whatever its build constraints.
+// readSources parses every Go file under root. It ignores build constraints.
 func readSources(t *testing.T, root string) []sourceFile {
 	t.Helper()
 	var sources []sourceFile

@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/examples/internal/demo"
 )
 
-// Output is what a program under test has printed.
+// Output collects the text that a program under test prints.
 type Output struct {
 	mu      sync.Mutex
 	written bytes.Buffer
