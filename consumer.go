@@ -33,6 +33,9 @@ type ConsumerOptions struct {
 	// StopTimeout gives handlers that still work time to finish when Run stops. Then their contexts end. Default: 20s, which fits
 	// into the 30s that Kubernetes allows.
 	StopTimeout time.Duration
+	// RateLimit is the largest number of events that this process handles in a second, retries included. Set it if the handler calls a
+	// service with a quota. It can be less than 1. The events of a tenth of a second may come together. Default: no limit.
+	RateLimit float64
 	// IgnoreOutages turns off the protection of your events when a service that the handler needs is down. Without it, a consumer
 	// whose last 20 new events have all failed pauses, tries a few events from time to time, and goes on when one succeeds. Default:
 	// false.
@@ -141,6 +144,9 @@ func (c *Consumer) checkOptions(o *ConsumerOptions) error {
 		if d.value < 0 {
 			return invalidf("ConsumerOptions."+d.field, "is %v, must not be negative", d.value)
 		}
+	}
+	if isValid := o.RateLimit == 0 || o.RateLimit == -1 || o.RateLimit >= minRate; !isValid {
+		return invalidf("ConsumerOptions.RateLimit", "is %v, must be at least %.5f, or 0 for no limit", o.RateLimit, minRate)
 	}
 	if err := checkRange("ConsumerOptions.Concurrency", int64(o.Concurrency), 1, store.MaxBatch); err != nil {
 		return err

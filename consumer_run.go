@@ -35,6 +35,11 @@ func newConsumerRun(r *run, c *Consumer, o *ConsumerOptions) *consumerRun {
 		overtime: &overtimeError{limit: o.HandlerTimeout}, gaveUp: make(chan struct{}),
 		queue: make(chan []*heldLease, o.MaxInFlight), demand: newDemand(o, r.leases.freed),
 	}
+	if o.RateLimit > 0 {
+		r.rate.perSecond = o.RateLimit
+		// If events piled up while the handlers are stuck, they would all be handled at once afterwards.
+		cr.demand.limit = min(o.MaxInFlight, cr.demand.countNeeded()+r.rate.maxFetch())
+	}
 	if c.batchHandler != nil {
 		cr.collector = &collector{handler: c.batchHandler, size: o.BatchSize, wait: o.BatchWait, ready: make(chan []*heldLease)}
 	}
@@ -98,11 +103,7 @@ func (r *consumerRun) hasFreeHandler() bool { return r.demand.hasFreeHandler() }
 
 // dispatch implements [dispatcher]. The queue has room for all events that may be in flight.
 func (r *consumerRun) dispatch(batches [][]*heldLease) {
-	events := 0
-	for _, batch := range batches {
-		events += len(batch)
-	}
-	r.demand.add(events)
+	r.demand.add(countLeases(batches))
 	for _, batch := range batches {
 		r.queue <- batch
 	}

@@ -76,6 +76,10 @@ type GroupInfo struct {
 	OldestUnfinished time.Time `json:"oldest_unfinished,omitzero"`
 	// Missed is the number of events that were removed before the group could read them; see [StreamConfig].AbandonedAfter.
 	Missed int64 `json:"missed,omitempty"`
+	// Paused is the reason that was given to [Group.Pause]. It is empty if the group is not paused.
+	Paused string `json:"paused,omitempty"`
+	// PausedUntil is the end of the pause. It is zero if there is no pause, or if it lasts until [Group.Resume].
+	PausedUntil time.Time `json:"paused_until,omitzero"`
 	// Idle is the time since the store has last heard of a consumer of the group. While one runs, it is at most a few minutes.
 	Idle time.Duration `json:"idle"`
 	// Lag is the sum of the partitions' lag.

@@ -129,6 +129,14 @@ func (s *observedStore) DeleteGroup(ctx context.Context, stream, name string) er
 	return err
 }
 
+func (s *observedStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	operation := observe.Operation{Name: "store.pause_group", Stream: stream, Group: name}
+	_, err := observeCall(ctx, s, operation, noResult(func(ctx context.Context) error {
+		return s.Store.PauseGroup(ctx, stream, name, reason, until)
+	}), nil)
+	return err
+}
+
 func (s *observedStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
 	operation := observe.Operation{Name: "store.keep_alive", Count: len(groups)}
 	_, err := observeCall(ctx, s, operation, noResult(func(ctx context.Context) error { return s.Store.KeepAlive(ctx, groups) }), nil)

@@ -37,6 +37,7 @@ type run struct {
 	renewer   *renewer
 	batches   map[int]*orderedBatch // the last of each partition, if the group is ordered; only the fetch loop uses it
 	blocked   blockedPartitions     // only the fetch loop uses it
+	rate      rateLimit             // only the fetch loop uses it
 	isWaiting atomic.Bool           // for events
 	// keyWaits is true if the last fetch has left an event because another with the same key is not finished.
 	keyWaits atomic.Bool
@@ -108,6 +109,9 @@ func (r *run) readConfig(ctx context.Context) error {
 			r.pause.setThreshold(info.Config.Ordering == OrderingPartition, len(info.Partitions))
 			r.partitionCount = cmp.Or(len(r.partitions), len(info.Partitions))
 			r.recordBlocked(ctx, info.Partitions)
+			if info.Paused != "" {
+				r.report.logger.WarnContext(ctx, "the group is paused, and gets no events until the pause ends", "reason", info.Paused)
+			}
 			return checkPartitions("ConsumerOptions.Partitions", r.partitions, len(info.Partitions))
 		}
 		if isPermanent(err) {

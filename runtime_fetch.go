@@ -36,8 +36,12 @@ func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
 			}
 			continue
 		}
+		if wait := time.Until(r.rate.nextFetch); wait > 0 {
+			r.waitFor(wait)
+			continue
+		}
 		r.lookAtGroup(ctx)
-		demand := to.countWanted()
+		demand := min(to.countWanted(), r.rate.maxFetch())
 		if demand == 0 || r.renewer.isBehind() {
 			r.waitForRoom()
 			continue
@@ -52,6 +56,7 @@ func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
 		case report.SuspectDue:
 			r.handleSuspects(ctx, to)
 		case len(batches) > 0:
+			r.rate.recordFetch(asked, batches)
 			to.dispatch(batches)
 		case report.Skipped > 0: // there may be more behind them
 		default:

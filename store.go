@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"context"
+	"time"
 
 	"github.com/rheo-go/rheo/store"
 )
@@ -70,6 +71,9 @@ type Store interface {
 	EnsureGroup(ctx context.Context, stream, name string, config GroupConfig, after []int64) error
 	// DeleteGroup removes a group with its progress and its dead letters. All other calls on it return [ErrNotFound].
 	DeleteGroup(ctx context.Context, stream, name string) error
+	// PauseGroup pauses a group until the given time, or without an end if it is zero. An empty reason ends the pause. During the
+	// pause, Fetch leases nothing, in any process. All other calls work as usual, and keep the pause. See storekit.Pause.
+	PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error
 	// KeepAlive notes that consumers of these groups are running now. It ignores groups that do not exist.
 	KeepAlive(ctx context.Context, groups []store.GroupName) error
 	// Groups describes the named groups of a stream, or all if there are no names, sorted by name. It leaves out names that do

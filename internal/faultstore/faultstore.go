@@ -36,6 +36,7 @@ const (
 	DeleteStream Op = "store.delete_stream"
 	Trim         Op = "store.trim"
 	Erase        Op = "store.erase"
+	PauseGroup   Op = "store.pause_group"
 	DeleteGroup  Op = "store.delete_group"
 	KeepAlive    Op = "store.keep_alive"
 )

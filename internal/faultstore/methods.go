@@ -3,6 +3,7 @@ package faultstore
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -174,4 +175,11 @@ func (s *Store) DeleteGroup(ctx context.Context, stream, name string) error {
 // KeepAlive implements [rheo.Store].
 func (s *Store) KeepAlive(ctx context.Context, groups []store.GroupName) error {
 	return s.do(ctx, &Call{Op: KeepAlive}, func(ctx context.Context, _ *Call) error { return s.inner.KeepAlive(ctx, groups) })
+}
+
+// PauseGroup implements [rheo.Store].
+func (s *Store) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	return s.do(ctx, &Call{Op: PauseGroup}, func(ctx context.Context, _ *Call) error {
+		return s.inner.PauseGroup(ctx, stream, name, reason, until)
+	})
 }

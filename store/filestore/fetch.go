@@ -40,6 +40,9 @@ func (f *fileStore) fetchWithMissing(ctx context.Context, r store.FetchRequest) 
 		}
 	}
 	now := d.currentTime()
+	if g.settings.Load().pause.IsActive(now) {
+		return nil, store.FetchReport{}, nil
+	}
 	c := &fetchCall{dir: d, group: g, fetch: storekit.NewFetch(r, g.plan(), now), consumer: r.Consumer, now: now, alone: r.Alone}
 	deliveries, err := c.run(ctx)
 	return deliveries, c.fetch.Report(), err

@@ -30,12 +30,14 @@ type group struct {
 // groupSettings has the configuration of a group, and what follows from it.
 type groupSettings struct {
 	config rheo.GroupConfig
+	pause  storekit.Pause
 	plan   storekit.Group
 }
 
 // storedGroup is the configuration of a group in the database.
 type storedGroup struct {
 	rheo.GroupConfig
+	storekit.Pause
 	SeenAt time.Time `json:"seen_at"`
 }
 
@@ -51,7 +53,7 @@ func newGroup(number uint32, s *stream, name string, stored storedGroup, created
 
 func (g *group) setConfig(stored storedGroup) {
 	c := stored.GroupConfig
-	g.settings.Store(&groupSettings{c, storekit.NewGroup(g.name, len(g.stream.partitions), c)})
+	g.settings.Store(&groupSettings{c, stored.Pause, storekit.NewGroup(g.name, len(g.stream.partitions), c)})
 	g.seenAt.Store(stored.SeenAt.UnixMicro())
 }
 
@@ -109,7 +111,7 @@ func (f *fileStore) EnsureGroup(ctx context.Context, stream, name string, wanted
 			if err != nil {
 				return err
 			}
-			return b.createGroup(s, name, storedGroup{config, now}, after)
+			return b.createGroup(s, name, storedGroup{GroupConfig: config, SeenAt: now}, after)
 		}
 		return b.changeGroup(existing, wanted)
 	})
@@ -168,6 +170,31 @@ func (b *batch) writeGroup(g *group, stored storedGroup) error {
 		return b.failAll(err)
 	}
 	return nil
+}
+
+// PauseGroup implements [rheo.Store].
+func (f *fileStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	d, err := f.beginCall(ctx)
+	if err != nil {
+		return err
+	}
+	defer f.endCall()
+	g, err := d.findGroup(stream, name)
+	if err != nil {
+		return err
+	}
+	return d.committer.commit(ctx, 0, func(b *batch) error {
+		if err := g.checkExists(); err != nil {
+			return err
+		}
+		stored, err := b.readGroup(g)
+		if err != nil {
+			return err
+		}
+		stored.Pause = storekit.NewPause(reason, until)
+		b.wakes = append(b.wakes, g.stream.watchers)
+		return b.replaceGroup(g, stored)
+	})
 }
 
 // KeepAlive implements [rheo.Store].
@@ -255,6 +282,7 @@ func (g *group) describeGroup(db *database, now time.Time) (rheo.GroupInfo, erro
 		Stream: g.stream.name, Name: g.name, Config: g.settings.Load().config, CreatedAt: g.createdAt, DeadLetters: g.deadLetters.Load(),
 		Idle: now.Sub(timeOf(g.seenAt.Load())),
 	}
+	g.settings.Load().pause.AddTo(&info, now)
 	for _, pr := range g.progress {
 		partition := pr.describePartition(now)
 		if partition.Lag > 0 {

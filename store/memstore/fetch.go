@@ -18,6 +18,9 @@ func (m *memStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Del
 		return nil, store.FetchReport{}, err
 	}
 	now := m.now()
+	if g.isPaused(now) {
+		return nil, store.FetchReport{}, nil
+	}
 	fetch := storekit.NewFetch(r, g.settings(), now)
 	var deliveries []*rheo.Delivery
 	for _, p := range fetch.Order(g.turn.Add(1)) {

@@ -23,6 +23,7 @@ type group struct {
 
 	mu     sync.Mutex
 	config rheo.GroupConfig
+	pause  storekit.Pause
 	seenAt time.Time // when a consumer was last heard of
 }
 
@@ -83,6 +84,25 @@ func (m *memStore) DeleteGroup(ctx context.Context, stream, name string) error {
 	return nil
 }
 
+// PauseGroup implements [rheo.Store].
+func (m *memStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	s, g, err := m.findGroup(ctx, stream, name)
+	if err != nil {
+		return err
+	}
+	g.mu.Lock()
+	g.pause = storekit.NewPause(reason, until)
+	g.mu.Unlock()
+	s.watchers.Wake()
+	return nil
+}
+
+func (g *group) isPaused(now time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.pause.IsActive(now)
+}
+
 // KeepAlive implements [rheo.Store].
 func (m *memStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
 	for _, name := range groups {
@@ -120,6 +140,7 @@ func (m *memStore) Groups(ctx context.Context, stream string, names ...string) (
 func (s *stream) describeGroup(g *group, now time.Time) rheo.GroupInfo {
 	g.mu.Lock()
 	info := rheo.GroupInfo{Stream: s.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, Idle: now.Sub(g.seenAt)}
+	g.pause.AddTo(&info, now)
 	g.mu.Unlock()
 	for p, progress := range g.progress {
 		partition, dead := progress.describePartition(s.partitions[p], now)

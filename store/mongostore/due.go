@@ -73,7 +73,7 @@ func (m *mongoStore) findDueLedgers(ctx context.Context, parts map[string]*group
 		ids = append(ids, id)
 	}
 	var ledgers []*ledgerDocument
-	fields := bson.D{{Key: "data", Value: 1}, {Key: "erased_at", Value: 1}}
+	fields := bson.D{{Key: "data", Value: 1}, {Key: "erased_at", Value: 1}, {Key: "pause", Value: 1}}
 	cursor, err := m.collections.ledgers.Find(ctx, withID(ids), options.Find().SetProjection(fields).SetBatchSize(int32(len(ids))+1))
 	if err == nil {
 		err = cursor.All(ctx, &ledgers)
@@ -92,6 +92,7 @@ func (m *mongoStore) findDueLedgers(ctx context.Context, parts map[string]*group
 		s := part.group.stream
 		s.noteErased(d.ErasedAt)
 		switch {
+		case d.Pause.IsActive(now):
 		case part.group.plan.Ordered && l.Held() > now.UnixMicro():
 		case l.Due() <= now.UnixMicro() || part.cursor < s.last(part.partition):
 			due = append(due, part)

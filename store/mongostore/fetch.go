@@ -91,6 +91,10 @@ func (m *mongoStore) claimEvents(ctx context.Context, g *group, r store.FetchReq
 	for _, d := range ledgers {
 		g.stream.noteErased(d.ErasedAt)
 	}
+	ledgers = slices.DeleteFunc(ledgers, func(d *ledgerDocument) bool { return d.Pause.IsActive(now) })
+	if len(ledgers) == 0 {
+		return &claims{fetch: storekit.NewFetch(r, g.plan, now)}, nil
+	}
 	if len(r.Where) > 0 {
 		return m.claimSelected(ctx, g, r, now, ledgers)
 	}

@@ -211,6 +211,23 @@ func (m *mongoStore) createGroup(
 	return true, nil
 }
 
+// PauseGroup implements [rheo.Store].
+func (m *mongoStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	ctx, err := m.begin(ctx)
+	if err != nil {
+		return err
+	}
+	g, err := m.group(ctx, stream, name)
+	if err != nil {
+		return err
+	}
+	defer m.hubs.Stream(stream).Wake()
+	return m.updateLedgers(ctx, g, g.allPartitions(), func(u *ledgerUpdate) (bool, error) {
+		u.new.Pause = storekit.NewPause(reason, until)
+		return u.new.Pause != u.old.Pause, nil
+	})
+}
+
 // KeepAlive implements [rheo.Store].
 func (m *mongoStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
 	ctx, err := m.begin(ctx)
@@ -321,6 +338,7 @@ func (m *mongoStore) describeGroup(ctx context.Context, g *group, ledgers []*led
 		}
 		info.Partitions = append(info.Partitions, partition)
 		info.DeadLetters += d.Letters
+		d.Pause.AddTo(&info, now)
 	}
 	commits, err := m.loadCommits(ctx, g.stream, oldest)
 	if err != nil {

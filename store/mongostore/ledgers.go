@@ -39,6 +39,8 @@ type ledgerDocument struct {
 
 	// ErasedAt is streamDocument.ErasedAt. Each fetch reads the ledger, and so learns that its process must forget events.
 	ErasedAt int64 `bson:"erased_at,omitempty"`
+	// Pause is the pause of the group. It is here for the same reason.
+	Pause storekit.Pause `bson:"pause"`
 }
 
 // maxVersionsBefore is the number of versions in ledgerDocument.Before.

@@ -135,6 +135,9 @@ func (f *fetchCall) findDue(ctx context.Context, partitions []int) (due dueLedge
 	if !start.found {
 		return due, f.dropGroup(g)
 	}
+	if start.pause.IsActive(start.now) {
+		return dueLedgers{}, nil
+	}
 	due.now = start.now
 	g.lastLook.setNow()
 	for i := range due.rows {
@@ -147,6 +150,7 @@ func (f *fetchCall) findDue(ctx context.Context, partitions []int) (due dueLedge
 type fetchStart struct {
 	found bool // the group exists
 	now   time.Time
+	pause storekit.Pause // without its reason
 }
 
 // queueStart queues the first statement of a fetch. If the stream has pending events, it is added to pending.
@@ -154,7 +158,7 @@ func (f *fetchCall) queueStart(batch *pgx.Batch, start *fetchStart, pending *[]i
 	sent := time.Now()
 	var micros int64
 	var isPending bool
-	scan := scanRow(&start.found, nil, &micros, &isPending)
+	scan := scanRow(&start.found, nil, &micros, &isPending, &start.pause.Until)
 	batch.Queue(f.sql("fetch_begin"), f.group.id, f.group.name, f.clock.nowParameter()).QueryRow(func(row pgx.Row) error {
 		err := scan(row)
 		if start.found {
@@ -298,7 +302,7 @@ func (g *group) latestLedger(row *ledgerRow, changes uint64) (u *ledgerUpdate, o
 }
 
 // writeClaims writes the ledgers and reads the claimed events, in one round trip. It leaves out partitions whose ledger another
-// process has changed or locked.
+// process has changed or locked. If the group was paused meanwhile, it writes nothing.
 func (f *fetchCall) writeClaims(ctx context.Context, fetch *storekit.Fetch, all []claimed) ([]*rheo.Delivery, error) {
 	slices.SortFunc(all, func(a, b claimed) int { return a.partition - b.partition }) // all processes lock rows in this order
 	updates := make([]*ledgerUpdate, len(all))
@@ -308,7 +312,7 @@ func (f *fetchCall) writeClaims(ctx context.Context, fetch *storekit.Fetch, all 
 	err := f.writeUpdates(ctx, f.group, updates, func(batch *pgx.Batch) {
 		batch.Queue(f.sql("settings"), canFlushLater(all))
 		for _, u := range updates {
-			f.queueUpdate(batch, "ledger_update_unlocked", f.group, u)
+			f.queueUpdate(batch, "ledger_update_unlocked", f.group, u, fetch.Now().UnixMicro())
 		}
 		for i := range all {
 			f.queueEvents(batch, &all[i])

@@ -54,6 +54,9 @@ func (f *fetchCall) fetchUnderLock(
 			f.queueTake(batch, g, partitions, &acked)
 		}
 	}, func(batch *pgx.Batch) (err error) {
+		if start.pause.IsActive(start.now) {
+			rows = nil
+		}
 		fetch = storekit.NewFetch(f.request, g.plan, start.now)
 		isLeftOut := func(l *ledger.Ledger) bool { return !takes && l.HasExpired(start.now.UnixMicro()) }
 		if updates, err = newUpdates(rows, acked, isLeftOut); err != nil {

@@ -56,7 +56,8 @@ func (p *pgStore) EnsureGroup(ctx context.Context, streamName, name string, want
 		if err != nil {
 			return err
 		}
-		merged, err := storekit.MergeGroupConfig(&stored, wanted)
+		merged := stored
+		merged.GroupConfig, err = storekit.MergeGroupConfig(&stored.GroupConfig, wanted)
 		if err != nil || reflect.DeepEqual(merged, stored) {
 			return err
 		}
@@ -68,12 +69,12 @@ func (p *pgStore) EnsureGroup(ctx context.Context, streamName, name string, want
 }
 
 // decodeGroupConfig reads the configuration of a group. Fields that an older version has not written get their defaults.
-func decodeGroupConfig(encoded []byte) (rheo.GroupConfig, error) {
-	var config rheo.GroupConfig
+func decodeGroupConfig(encoded []byte) (config storekit.StoredGroup, err error) {
 	if err := json.Unmarshal(encoded, &config); err != nil {
 		return config, fmt.Errorf("%w: cannot decode the configuration of the group: %w", rheo.ErrRefused, err)
 	}
-	return storekit.MergeGroupConfig(nil, config)
+	config.GroupConfig, err = storekit.MergeGroupConfig(nil, config.GroupConfig)
+	return config, err
 }
 
 // findGroup returns the group. It asks the database only the first time.
@@ -102,7 +103,7 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 	if err != nil {
 		return nil, err
 	}
-	g.plan = storekit.NewGroup(name, s.partitions, config)
+	g.plan = storekit.NewGroup(name, s.partitions, config.GroupConfig)
 	for partition := range s.partitions {
 		g.ledgers = append(g.ledgers, newCachedLedger(partition))
 	}
@@ -128,6 +129,26 @@ func (p *pgStore) explainMissing(ctx context.Context, s *stream, err error) erro
 		return missing
 	}
 	return err
+}
+
+// PauseGroup implements [rheo.Store].
+func (p *pgStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	s, err := p.findStream(ctx, stream)
+	if err != nil {
+		return err
+	}
+	var found bool
+	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("group_pause"), s.id, name, encodeConfig(storekit.NewPause(reason, until))).QueryRow(scanRow(&found, nil))
+	})
+	if err != nil {
+		return err
+	}
+	if !found {
+		return p.explainMissing(ctx, s, storekit.ErrNoGroup)
+	}
+	p.notifyWatchers(stream)
+	return nil
 }
 
 // KeepAlive implements [rheo.Store]. If another process has locked a group to do the same, it leaves the group out.
@@ -214,9 +235,11 @@ func readGroupInfos(s *stream, infos *[]rheo.GroupInfo) func(pgx.Rows) error {
 				if err != nil {
 					return err
 				}
+				now := time.UnixMicro(r.now)
 				*infos = append(*infos, rheo.GroupInfo{
-					Stream: s.name, Name: r.name, Config: config, CreatedAt: r.createdAt.UTC(), Idle: max(0, time.UnixMicro(r.now).Sub(r.seenAt)),
+					Stream: s.name, Name: r.name, Config: config.GroupConfig, CreatedAt: r.createdAt.UTC(), Idle: max(0, now.Sub(r.seenAt)),
 				})
+				config.AddTo(&(*infos)[n], now)
 			}
 			info := &(*infos)[len(*infos)-1]
 			info.DeadLetters += r.dead

@@ -188,14 +188,14 @@ func (p *pgStore) updateLocked(ctx context.Context, c ledgerChange, partitions [
 }
 
 // queueUpdate queues a statement that writes a ledger, and statements for its dead letters.
-func (p *pgStore) queueUpdate(batch *pgx.Batch, statement string, g *group, u *ledgerUpdate) {
+func (p *pgStore) queueUpdate(batch *pgx.Batch, statement string, g *group, u *ledgerUpdate, more ...any) {
 	encoded, _ := u.ledger.MarshalBinary() // it never fails
 	held := int64(math.MinInt64)
 	if g.plan.Ordered {
 		held = u.ledger.Held()
 	}
-	batch.Queue(p.sql(statement), g.id, u.partition, u.oldVersion, u.newVersion,
-		u.ledger.Cursor(), u.ledger.Frontier(), u.ledger.Due(), held, encoded).QueryRow(scanRow(&u.written, nil))
+	arguments := []any{g.id, u.partition, u.oldVersion, u.newVersion, u.ledger.Cursor(), u.ledger.Frontier(), u.ledger.Due(), held, encoded}
+	batch.Queue(p.sql(statement), append(arguments, more...)...).QueryRow(scanRow(&u.written, nil))
 	if len(u.acked) > 0 {
 		batch.Queue(p.sql("acked_remove"), u.acked)
 	}

@@ -345,6 +345,7 @@ func (rs *redisStore) describeGroup(ctx context.Context, g *group) (rheo.GroupIn
 			return info, err
 		}
 		info.Partitions = append(info.Partitions, partition)
+		addPause(&info, c.reply.([]any)[12:])
 		n := leadingIntegers(c.reply)
 		info.DeadLetters += n[8]
 		if p == 0 {
@@ -362,7 +363,7 @@ func (rs *redisStore) describePartition(
 ) (info rheo.PartitionInfo, err error) {
 	list, _ := reply.([]any)
 	n := leadingIntegers(reply)
-	if len(n) != 11 || len(list) != 12 {
+	if len(n) != 11 || len(list) != 15 {
 		return info, describeGroupScript.unexpectedReply()
 	}
 	last, position, cursor, frontier := n[0], n[1], n[2], n[3]

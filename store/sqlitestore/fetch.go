@@ -66,7 +66,7 @@ func (g *group) duePartitions(ctx context.Context, from *session, wanted []int, 
 			due = append(due, p)
 		}
 		return nil
-	}, until.UnixMicro(), g.id)
+	}, until.UnixMicro(), until.UnixMicro(), g.id)
 	if err == nil && !exists {
 		g.outdated.Store(true)
 		err = g.stream.explainNoGroup(ctx, from)
@@ -117,7 +117,7 @@ func (f *fetchCall) run(ctx context.Context, tx *transaction, now time.Time) err
 
 func (f *fetchCall) claimEvents(ctx context.Context, tx *transaction, partition int, now time.Time) error {
 	l, err := tx.loadLedger(ctx, f.group, partition)
-	if err != nil {
+	if err != nil || now.UnixMicro() < l.pausedUntil {
 		return err
 	}
 	ends, err := tx.loadPartition(ctx, f.group.stream, partition)

@@ -20,7 +20,8 @@ type group struct {
 	name       string
 	stream     *stream
 	config     rheo.GroupConfig
-	configText string // as it is in the database
+	pause      storekit.Pause
+	configText string // config and pause, as they are in the database
 	plan       storekit.Group
 	createdAt  time.Time
 	seenAt     time.Time // when a consumer was last heard of
@@ -44,7 +45,7 @@ func (s *sqliteStore) EnsureGroup(ctx context.Context, stream, name string, want
 		return err
 	}
 	if existing != nil { // look first, because the write lock is expensive
-		if text, err := mergeGroupConfig(&existing.config, wanted); err != nil || text == existing.configText {
+		if text, err := mergeGroupConfig(existing, wanted); err != nil || text == existing.configText {
 			return err
 		}
 	}
@@ -56,7 +57,7 @@ func (s *sqliteStore) EnsureGroup(ctx context.Context, stream, name string, want
 		if existing == nil {
 			return s.createGroup(ctx, tx, st, name, wanted, after)
 		}
-		text, err := mergeGroupConfig(&existing.config, wanted)
+		text, err := mergeGroupConfig(existing, wanted)
 		if err != nil {
 			return err
 		}
@@ -65,13 +66,18 @@ func (s *sqliteStore) EnsureGroup(ctx context.Context, stream, name string, want
 	})
 }
 
-// mergeGroupConfig returns the configuration of a group after EnsureGroup, as the database keeps it.
-func mergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (string, error) {
-	merged, err := storekit.MergeGroupConfig(existing, wanted)
+// mergeGroupConfig returns the configuration of a group after EnsureGroup, as the database keeps it. Existing is nil for a new group.
+func mergeGroupConfig(existing *group, wanted rheo.GroupConfig) (string, error) {
+	var config *rheo.GroupConfig
+	var pause storekit.Pause
+	if existing != nil {
+		config, pause = &existing.config, existing.pause
+	}
+	merged, err := storekit.MergeGroupConfig(config, wanted)
 	if err != nil {
 		return "", err
 	}
-	text, err := json.Marshal(merged)
+	text, err := json.Marshal(storekit.StoredGroup{GroupConfig: merged, Pause: pause})
 	return string(text), err
 }
 
@@ -123,14 +129,16 @@ func (s *stream) readGroups(ctx context.Context, from *session, statement string
 			id: id, name: name, stream: s, configText: config,
 			createdAt: time.UnixMicro(createdAt).UTC(), seenAt: time.UnixMicro(seenAt).UTC(),
 		}
-		if err := json.Unmarshal([]byte(config), &g.config); err != nil {
+		var stored storekit.StoredGroup
+		if err := json.Unmarshal([]byte(config), &stored); err != nil {
 			return fmt.Errorf("%w: the configuration of group %q in the database is not valid: %w", rheo.ErrRefused, name, err)
 		}
 		var err error
 		// A group of an earlier version does not have every field.
-		if g.config, err = storekit.MergeGroupConfig(nil, g.config); err != nil {
+		if g.config, err = storekit.MergeGroupConfig(nil, stored.GroupConfig); err != nil {
 			return err
 		}
+		g.pause = stored.Pause
 		g.plan = storekit.NewGroup(name, s.config.Partitions, g.config)
 		g.keys = make([]storekit.KeyMemory, s.config.Partitions)
 		all = append(all, g)
@@ -185,6 +193,30 @@ func (s *stream) explainNoGroup(ctx context.Context, from *session) error {
 	return storekit.ErrNoGroup
 }
 
+// PauseGroup implements [rheo.Store].
+func (s *sqliteStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	st, err := s.readStream(ctx, stream)
+	if err != nil {
+		return err
+	}
+	return s.write(ctx, func(ctx context.Context, tx *transaction) error {
+		g, err := findGroup(ctx, tx.session, st, name)
+		if err != nil {
+			return err
+		}
+		if g == nil {
+			return storekit.ErrNoGroup
+		}
+		text, err := json.Marshal(storekit.StoredGroup{GroupConfig: g.config, Pause: storekit.NewPause(reason, until)})
+		if err != nil {
+			return err
+		}
+		s.signalAvailable(tx, st)
+		_, err = tx.write(ctx, "configure-group", string(text), g.id)
+		return err
+	})
+}
+
 // KeepAlive implements [rheo.Store].
 func (s *sqliteStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
 	if _, err := s.loadCatalog(ctx); err != nil {
@@ -213,13 +245,14 @@ func (s *sqliteStore) FindDue(ctx context.Context, groups []store.GroupName) (du
 	}
 	var name store.GroupName
 	var isDue bool
+	now := s.now().UnixMicro()
 	due = slices.Clone(groups) // groups that do not exist count as due
 	err = s.session.queryRows(ctx, "due-groups", []any{&name.Stream, &name.Group, &isDue}, func() error {
 		if !isDue {
 			due = slices.DeleteFunc(due, func(other store.GroupName) bool { return other == name })
 		}
 		return nil
-	}, s.now().UnixMicro(), joinNames(groups))
+	}, now, now, joinNames(groups))
 	return due, err
 }
 
@@ -248,6 +281,7 @@ func (s *sqliteStore) Groups(ctx context.Context, stream string, names ...string
 
 func (g *group) describeGroup(ctx context.Context, from *session, now time.Time) (rheo.GroupInfo, error) {
 	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, Idle: now.Sub(g.seenAt)}
+	g.pause.AddTo(&info, now)
 	var partition int
 	var cursor, first, last int64
 	var state []byte

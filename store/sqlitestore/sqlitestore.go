@@ -1,5 +1,5 @@
 // Package sqlitestore keeps events in your SQLite database, beside your own tables. It works with every driver for database/sql,
-// and needs SQLite 3.35 or later.
+// and needs SQLite 3.38 or later.
 //
 //	db, err := sql.Open("sqlite", "file:shop.db?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_txlock=immediate")
 //	...

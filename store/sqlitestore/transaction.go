@@ -80,8 +80,9 @@ func (t *transaction) loadPartitions(ctx context.Context, s *stream) ([]*partiti
 // openLedger is a ledger that the transaction may change. Call markChanged after a change.
 type openLedger struct {
 	*ledger.Ledger
-	revision int64 // of the row in the database; another one with each change
-	changed  bool
+	revision    int64 // of the row in the database; another one with each change
+	changed     bool
+	pausedUntil int64 // the end of the group's pause; see storekit.Pause
 }
 
 // loadLedger returns the ledger of a group in a partition.
@@ -95,7 +96,8 @@ func (t *transaction) loadLedger(ctx context.Context, g *group, partition int) (
 	var cursor int64
 	var state []byte // NULL if the cached ledger is still valid
 	var reconfigured bool
-	found, err := t.queryRow(ctx, "ledger", []any{&l.revision, &cursor, &state, &reconfigured}, cached.revision, g.configText, g.id, partition)
+	columns := []any{&l.revision, &cursor, &state, &reconfigured, &l.pausedUntil}
+	found, err := t.queryRow(ctx, "ledger", columns, cached.revision, g.configText, g.id, partition)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +134,7 @@ func decodeLedger(state []byte, cursor int64, partition int) (*ledger.Ledger, er
 func (t *transaction) replaceLedger(g *group, partition int, by *ledger.Ledger) {
 	key := ledgerKey{g.id, partition}
 	t.cache.remove(key)
-	t.ledgers[key] = &openLedger{Ledger: by}
+	t.ledgers[key] = &openLedger{Ledger: by, pausedUntil: g.pause.Until}
 	t.markChanged(t.ledgers[key])
 }
 

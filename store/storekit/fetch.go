@@ -48,6 +48,9 @@ func (f *Fetch) Order(turn uint64) []int {
 // Claim returns the claim that all leases of this fetch have.
 func (f *Fetch) Claim() uint64 { return f.claim }
 
+// Now returns the time of the fetch.
+func (f *Fetch) Now() time.Time { return f.now }
+
 // Expires returns when the leases of this fetch expire.
 func (f *Fetch) Expires() time.Time { return f.now.Add(f.request.LeaseDuration) }
 

@@ -96,6 +96,9 @@ func clientGroupCalls() []call {
 			_, err := groupIn(s, stream, group).Replay(ctx, sequencesFrom(1))
 			return err
 		}},
+		{"Resume", aGroup, func(ctx context.Context, s rheo.Store, stream, group string) error {
+			return groupIn(s, stream, group).Resume(ctx)
+		}},
 		{"Seek", aGroup, func(ctx context.Context, s rheo.Store, stream, group string) error {
 			return groupIn(s, stream, group).Seek(ctx, rheo.Beginning)
 		}},

@@ -22,6 +22,7 @@ func notifyCases() []testCase {
 func dueCases() []testCase {
 	return addNeed(dueFinder, []testCase{
 		{name: "FindDue names the groups for which a fetch finds something", run: findDueGroups},
+		{name: "FindDue leaves out a group while it is paused", run: pausedGroupIsNotDue},
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 func sharingCases() []testCase {
 	return addNeed(shared, []testCase{
+		{name: "the next fetch of another process sees a pause", run: othersSeePause},
 		{name: "a process reads what another process has written", run: processesReadEachOther},
 		{name: "two processes append without gaps", run: processesAppend},
 		{name: "two processes never get the same event", run: processesShareEvents},

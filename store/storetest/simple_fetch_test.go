@@ -37,6 +37,9 @@ func (b *simpleStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 		return nil, store.FetchReport{}, err
 	}
 	defer b.mu.Unlock()
+	if g.pause.IsActive(b.now()) && !b.has("a fetch ignores a pause") {
+		return nil, store.FetchReport{}, nil
+	}
 	partitions := r.Partitions
 	if len(partitions) == 0 || b.has("a fetch ignores its partitions") {
 		partitions = nil

@@ -14,6 +14,7 @@ import (
 
 type simpleGroup struct {
 	config    rheo.GroupConfig
+	pause     storekit.Pause
 	createdAt time.Time
 	seenAt    time.Time
 	missed    []int64 // by partition
@@ -55,6 +56,9 @@ func (g *simpleGroup) restart(b *simpleStore) {
 	if b.has("the configuration is forgotten") {
 		g.config.MaxRetryDelay = time.Hour
 	}
+	if b.has("a pause is forgotten") {
+		g.pause = storekit.Pause{}
+	}
 	if b.has("a seek is forgotten") {
 		g.cursor = slices.Clone(g.start)
 	}
@@ -70,6 +74,9 @@ func (b *simpleStore) EnsureGroup(ctx context.Context, stream, name string, c rh
 	if g := s.groups[name]; g != nil && !again && !(b.has("a new group is created again") && g.createdAt.Equal(b.now())) {
 		if b.has("another configuration is ignored") {
 			return nil
+		}
+		if b.has("EnsureGroup ends a pause") {
+			g.pause = storekit.Pause{}
 		}
 		merged, err := storekit.MergeGroupConfig(&g.config, c)
 		if err == nil {
@@ -136,6 +143,7 @@ func (b *simpleStore) describeGroup(s *simpleStream, name string) rheo.GroupInfo
 	info := rheo.GroupInfo{
 		Stream: s.name, Name: name, Config: g.config, CreatedAt: g.createdAt, Idle: b.now().Sub(g.seenAt), DeadLetters: int64(len(g.deadPlaces())),
 	}
+	g.pause.AddTo(&info, b.now())
 	for p := range s.log {
 		info.Partitions = append(info.Partitions, b.describePartition(s, g, p))
 	}
@@ -249,7 +257,7 @@ func (b *simpleStore) FindDue(_ context.Context, groups []store.GroupName) (due 
 }
 
 func (b *simpleStore) isDue(s *simpleStream, g *simpleGroup) bool {
-	if b.has("FindDue does not see retries") {
+	if b.has("FindDue does not see retries") || g.pause.IsActive(b.now()) {
 		return false
 	}
 	for p := range s.log {
@@ -270,4 +278,17 @@ func (b *simpleStore) isDue(s *simpleStream, g *simpleGroup) bool {
 		}
 	}
 	return false
+}
+
+func (b *simpleStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	_, g, err := b.lock(ctx, stream, name)
+	if err != nil {
+		return err
+	}
+	defer b.mu.Unlock()
+	if b.has("a pause never ends") {
+		until = time.Time{}
+	}
+	g.pause = storekit.NewPause(reason, until)
+	return nil
 }

@@ -159,6 +159,7 @@ func allGroups() []group {
 		{"keys", keyCases()},
 		{"fairness", fairnessCases()},
 		{"replay", replayCases()},
+		{"pause", pauseCases()},
 		{"seek", seekCases()},
 		{"deadletters", deadLetterCases()},
 		{"pending", pendingCases()},

@@ -5,5 +5,6 @@ LEFT JOIN {streams} s ON s.name = n.stream
 LEFT JOIN {groups} g ON g.stream_id = s.id AND g.name = n.name
 WHERE g.id IS NULL
    OR EXISTS (SELECT FROM {pending} w WHERE w.stream_id = s.id)
-   OR EXISTS (SELECT FROM {ledgers} l JOIN {partitions} p ON p.stream_id = s.id AND p.partition = l.partition
+   OR coalesce((g.config ->> 'paused_until')::bigint, 0) <= t.now
+  AND EXISTS (SELECT FROM {ledgers} l JOIN {partitions} p ON p.stream_id = s.id AND p.partition = l.partition
               WHERE l.group_id = g.id AND l.held <= t.now AND (l.due <= t.now OR l.cursor < p.high))

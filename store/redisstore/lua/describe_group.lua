@@ -3,8 +3,8 @@
 -- ARGV: group, time in tests
 -- Returns the partition's last sequence; the group's position, cursor and frontier; how many events are pending, and how many of
 -- them wait for a retry; how many leases have expired, and up to which sequence they were counted, or 0 if all were; the number
--- of dead letters; how many events the group has missed; for how many ms nobody has said that the group has consumers; and the timestamp
--- of the event that follows the frontier, or ''.
+-- of dead letters; how many events the group has missed; for how many ms nobody has said that the group has consumers; the timestamp
+-- of the event that follows the frontier, or ''; the reason and the end of the last pause; and the time in ms.
 local meta, log, state, dead = unpack(KEYS)
 local group = ARGV[1]
 local ends = call('HMGET', meta, 'high', 'first')
@@ -12,7 +12,7 @@ if not ends[1] then
   return missing_key('LOSTMETA', meta)
 end
 local high, oldest = tonumber(ends[1]), tonumber(ends[2] or 1)
-local saved = call('HMGET', state, 'position', 'cursor', 'lapses', 'missed', 'seen')
+local saved = call('HMGET', state, 'position', 'cursor', 'lapses', 'missed', 'seen', 'paused', 'paused_until')
 if not saved[1] then
   return missing_key('LOSTGROUP', state)
 end
@@ -42,4 +42,5 @@ if frontier < high then
 end
 return {
   high, position, cursor, frontier, total, waiting, expired, counted, call('ZCARD', dead), missed, now - (saved[5] or now), since,
+  saved[6] or '', saved[7] or '0', now,
 }

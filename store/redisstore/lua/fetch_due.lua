@@ -30,9 +30,12 @@ if not ends[1] then
   return missing_key('LOSTMETA', meta)
 end
 local high, oldest = tonumber(ends[1]), tonumber(ends[2] or 1)
-local saved = call('HMGET', state, 'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind')
+local saved = call('HMGET', state, 'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until')
 if not saved[1] then
   return missing_key('LOSTGROUP', state)
+end
+if is_paused(saved[9], now) then
+  return {expires, {}, {}, {}, {}, 0, 0, 0, 0}
 end
 local position, cursor, waits, lapses = tonumber(saved[1]), tonumber(saved[2]), tonumber(saved[3]), tonumber(saved[4])
 local ordered, sweep, suspects = saved[5] == '1', tonumber(saved[6]), tonumber(saved[7] or NEVER)

@@ -14,10 +14,10 @@ end
 for i = 1, #KEYS / 3 do
   local meta, log, state = unpack(KEYS, 3 * i - 2, 3 * i)
   local high = tonumber(call('HGET', meta, 'high') or NEVER)
-  local saved = call('HMGET', state, 'position', 'waits', 'lapses', 'suspects', 'behind')
+  local saved = call('HMGET', state, 'position', 'waits', 'lapses', 'suspects', 'behind', 'paused_until')
   local has_new = tonumber(saved[1] or -1) < high
-  if has_new or saved[5] == '1' or tonumber(saved[4] or NEVER) <= now
-    or min(tonumber(saved[2]), tonumber(saved[3])) <= now and is_any_due(log, ARGV[i + 1]) then
+  if not is_paused(saved[6], now) and (has_new or saved[5] == '1' or tonumber(saved[4] or NEVER) <= now
+    or min(tonumber(saved[2]), tonumber(saved[3])) <= now and is_any_due(log, ARGV[i + 1])) then
     due[#due + 1] = i
   end
 end

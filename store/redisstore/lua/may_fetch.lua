@@ -5,11 +5,14 @@ local high = tonumber(call('HGET', KEYS[1], 'high'))
 if not high then
   return missing_key('LOSTMETA', KEYS[1])
 end
-local state = call('HMGET', KEYS[2], 'position', 'waits', 'lapses', 'ordered', 'suspects', 'behind')
+local state = call('HMGET', KEYS[2], 'position', 'waits', 'lapses', 'ordered', 'suspects', 'behind', 'paused_until')
 if not state[1] then
   return missing_key('LOSTGROUP', KEYS[2])
 end
 local now = current_time(ARGV[1])
+if is_paused(state[7], now) then
+  return 0
+end
 local suspects, lapses = tonumber(state[5] or NEVER), tonumber(state[3])
 if ARGV[2] == '1' then
   return (suspects < NEVER or lapses <= now) and 1 or 0

@@ -23,6 +23,8 @@
 --   ordered           1 if the events of the partition are in order, 'key' if those of each key are, 'max <n>' if n events of a key may be in
 --                     flight, or 0
 --   behind            1 if events may wait for others with the same key; fetch_keys.lua explains it
+--   paused            the reason of a pause
+--   paused_until      the end of the pause, in µs
 --
 -- An erased event is no longer in the log. A sorted set has its timestamp, ID and type, in the form of an event without a key, metadata and
 -- payload, and a hash has its ID and sequence.
@@ -46,6 +48,11 @@ local PAGE = 1000              -- the largest number of entries in one command
 -- format_integer is needed because tostring rounds large numbers.
 local function format_integer(n)
   return string.format('%.0f', n)
+end
+
+-- is_paused needs the field paused_until of a group, and the time in ms.
+local function is_paused(paused_until, now)
+  return paused_until and now < floor(paused_until / 1000)
 end
 
 local function server_time()

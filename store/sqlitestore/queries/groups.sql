@@ -19,7 +19,7 @@ INSERT INTO {ledgers} (group_id, partition, log, start, cursor, revision, due, s
 VALUES (?, ?, ?, ?, ?, 1, 9223372036854775807, x'');
 
 -- name: ledger
-SELECT l.revision, l.cursor, CASE WHEN l.revision = ? THEN NULL ELSE l.state END, g.config <> ?
+SELECT l.revision, l.cursor, CASE WHEN l.revision = ? THEN NULL ELSE l.state END, g.config <> ?, coalesce(g.config ->> 'paused_until', 0)
   FROM {ledgers} l JOIN {groups} g ON g.id = l.group_id WHERE l.group_id = ? AND l.partition = ?;
 
 -- name: set-ledger
@@ -30,12 +30,13 @@ SELECT l.partition, l.cursor, l.state, p.low, p.high
   FROM {ledgers} l JOIN {partitions} p ON p.log = l.log WHERE l.group_id = ? ORDER BY l.partition;
 
 -- name: due-partitions
-SELECT l.partition, l.due <= ? OR l.cursor < p.high AS is_due, max(l.cursor, p.low - 1), p.high
-  FROM {ledgers} l JOIN {partitions} p ON p.log = l.log
+SELECT l.partition, (l.due <= ? OR l.cursor < p.high) AND coalesce(g.config ->> 'paused_until', 0) <= ? AS is_due,
+       max(l.cursor, p.low - 1), p.high
+  FROM {ledgers} l JOIN {partitions} p ON p.log = l.log JOIN {groups} g ON g.id = l.group_id
  WHERE l.group_id = ? AND (is_due OR l.partition = 0);
 
 -- name: due-groups
-SELECT s.name, g.name, EXISTS (
+SELECT s.name, g.name, coalesce(g.config ->> 'paused_until', 0) <= ? AND EXISTS (
     SELECT 1 FROM {ledgers} l JOIN {partitions} p ON p.log = l.log WHERE l.group_id = g.id AND (l.due <= ? OR l.cursor < p.high))
   FROM {groups} g JOIN {streams} s ON s.id = g.stream_id
  WHERE instr(?, char(10) || s.name || char(9) || g.name || char(10)) > 0;

@@ -67,6 +67,7 @@ func (a *app) newConsumeCommand() *cobra.Command {
 	flags.BoolVar(&o.untilEmpty, "until-empty", false, "stop when the group has finished all events")
 	addInt(cmd, &o.limit, "limit", 0, 1, math.MaxInt, "stop after so many events")
 	addInt(cmd, &o.consumer.Concurrency, "concurrency", 1, 1, store.MaxBatch, "how many events to handle at the same time")
+	cmd.Flags().Float64Var(&o.consumer.RateLimit, "rate-limit", 0, "handle at most `N` events in a second (default no limit)")
 	addInt(cmd, &o.consumer.BatchSize, "batch-size", 0, 1, store.MaxBatch, "with --exec, run the command for up to so many events at once")
 	addInt(cmd, &o.consumer.MaxInFlight, "max-in-flight", 0, 1, 2*store.MaxBatch,
 		"how many events this process may hold (default 100, or fewer with --exec)")

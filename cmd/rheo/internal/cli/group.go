@@ -13,8 +13,9 @@ import (
 )
 
 func (a *app) newGroupCommand() *cobra.Command {
-	return newParentCommand("group", "Create, list, describe, move and delete groups",
-		a.newGroupCreateCommand(), a.newGroupListCommand(), a.newGroupInfoCommand(), a.newGroupSeekCommand(), a.newGroupDeleteCommand())
+	return newParentCommand("group", "Create, list, describe, pause, move and delete groups",
+		a.newGroupCreateCommand(), a.newGroupListCommand(), a.newGroupInfoCommand(), a.newGroupPauseCommand(),
+		a.newGroupResumeCommand(), a.newGroupSeekCommand(), a.newGroupDeleteCommand())
 }
 
 const groupCreateHelp = `Creates a group: a reader of the stream that remembers which events it has
@@ -96,7 +97,7 @@ func (a *app) newGroupListCommand() *cobra.Command {
 				t.add(g.Name, formatNumber(g.Unfinished), formatNumber(g.InFlight), formatNumber(g.Retrying), formatNumber(g.DeadLetters),
 					formatTime(g.CreatedAt))
 			}
-			return t.print(a.stdout)
+			return errors.Join(t.print(a.stdout), a.printPauses(groups...))
 		})
 	})
 }
@@ -144,6 +145,9 @@ func (a *app) describeGroup(g *rheo.GroupInfo) error {
 		g.Config.Ordering,
 		countOf(g.Unfinished, "event"), formatNumber(g.InFlight), formatNumber(g.Retrying), countOf(g.DeadLetters, "dead letter"),
 	); err != nil {
+		return err
+	}
+	if err := a.printPauses(*g); err != nil {
 		return err
 	}
 	if g.Missed > 0 {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -39,7 +40,7 @@ func (a *app) newLagCommand() *cobra.Command {
 					t.add(g.Stream, g.Name, formatNumber(g.Unfinished), formatNumber(g.InFlight), formatNumber(g.Retrying),
 						formatAge(g.OldestUnfinished), formatNumber(g.Lag), formatNumber(g.DeadLetters))
 				}
-				return t.print(a.stdout)
+				return errors.Join(t.print(a.stdout), a.printPauses(groups...))
 			})
 		})
 	cmd.Long = lagHelp
@@ -84,5 +85,5 @@ func (a *app) printGroupLag(ctx context.Context, group *rheo.Group) error {
 	}
 	t.add("all", formatNumber(info.Unfinished), formatNumber(info.InFlight), formatNumber(info.Retrying),
 		formatAge(info.OldestUnfinished), formatNumber(info.Lag))
-	return t.print(a.stdout)
+	return errors.Join(t.print(a.stdout), a.printPauses(info))
 }

@@ -1,0 +1,43 @@
+package rheo
+
+import (
+	"context"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// Pause stops the delivery of events to this group, in all processes. Use it while you repair something that the handler needs.
+// Consumers keep running, and finish the events that they have fetched already. To wait for that, watch [GroupInfo].InFlight.
+//
+// The pause ends at the time until, by the clock of the store. If until is zero, it lasts until you call [Group.Resume]. A second
+// pause replaces the first. People who look at the group see the reason. If it is empty, Pause returns [ErrInvalid].
+func (g *Group) Pause(ctx context.Context, reason string, until time.Time) error {
+	err := checkPause(reason, until)
+	if err == nil {
+		err = g.storePause(ctx, reason, until)
+	}
+	return g.wrapError("pause", err)
+}
+
+// Resume ends a pause. If the group is not paused, it does nothing.
+func (g *Group) Resume(ctx context.Context) error {
+	return g.wrapError("resume", g.storePause(ctx, "", time.Time{}))
+}
+
+func (g *Group) storePause(ctx context.Context, reason string, until time.Time) error {
+	if err := g.checkCall(ctx); err != nil {
+		return err
+	}
+	return g.stream.client.store.PauseGroup(ctx, g.stream.name, g.name, reason, until)
+}
+
+func checkPause(reason string, until time.Time) error {
+	if reason == "" {
+		return invalidf("reason", "is empty; tell your colleagues why the group is paused")
+	}
+	if checkTimestamp(until) != nil {
+		return invalidf("until", "must lie in the years 1 to 9999; for a pause without an end, pass the zero time")
+	}
+	return checkText("reason", reason, store.MaxReasonBytes)
+}
