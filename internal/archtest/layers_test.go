@@ -68,7 +68,7 @@ var mayImport = map[layer][]layer{
 	store:       {core, contract, ledger, kit, internal},
 	internal:    {core, contract, ledger, kit, internal},
 	integration: {core, contract, kit},
-	command:     {core, contract, store, integration},
+	command:     {core, contract, suite, store, integration}, // rheo prove runs the suite
 	example:     {core, contract, store, integration},
 	bench:       {core, contract, ledger, kit, internal, suite, store, integration},
 }

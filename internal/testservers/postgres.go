@@ -26,6 +26,7 @@ type Cluster struct {
 	bin     string // where its programs are
 	dir     string // of the data, the socket and the log
 	port    int
+	extra   []string  // settings of one test
 	server  *exec.Cmd // nil while it is down
 	exited  chan struct{}
 
@@ -54,10 +55,10 @@ func Postgres(tb testing.TB) *Cluster {
 	return shared.cluster
 }
 
-// OwnPostgres returns a cluster for one test, which may kill it.
-func OwnPostgres(tb testing.TB) *Cluster {
+// OwnPostgres returns a cluster for one test, which may kill it. Settings such as "fsync=on" replace the usual ones.
+func OwnPostgres(tb testing.TB, settings ...string) *Cluster {
 	tb.Helper()
-	c, err := create(tb.Context())
+	c, err := create(tb.Context(), settings...)
 	if err != nil {
 		unavailable(tb, fmt.Errorf("cannot start PostgreSQL: %w", err))
 	}
@@ -77,12 +78,12 @@ func open(ctx context.Context) (*Cluster, error) {
 	return &Cluster{given: u}, nil
 }
 
-func create(ctx context.Context) (*Cluster, error) {
+func create(ctx context.Context, settings ...string) (*Cluster, error) {
 	postgres, err := program("postgres", "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin", "/opt/homebrew/bin")
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{bin: filepath.Dir(postgres)}
+	c := &Cluster{bin: filepath.Dir(postgres), extra: settings}
 	if c.account, err = serverAccount(); err != nil {
 		return nil, err
 	}
@@ -133,7 +134,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	}
 	settings = append(settings, settingsForSpeed()...)
 	args := []string{"-D", c.data()}
-	for _, s := range settings {
+	for _, s := range append(settings, c.extra...) {
 		args = append(args, "-c", s)
 	}
 	server := c.account.command(context.WithoutCancel(ctx), c.dir, filepath.Join(c.bin, "postgres"), args...)

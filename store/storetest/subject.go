@@ -21,7 +21,8 @@ import (
 // subject is the store of one case, with methods for what most cases do. A method fails the test if the call fails, so use it
 // only on the goroutine of the test. Methods whose name begins with "try" return the error, and can be used on any goroutine.
 type subject struct {
-	*testing.T
+	reporter
+	T      *testing.T // for the functions of config; nil in RunCase
 	config Config
 	store  rheo.Store
 	client *rheo.Client
@@ -32,11 +33,25 @@ type subject struct {
 	ctx    context.Context //nolint:containedctx // testing.T has one, too, but without a deadline
 }
 
+// reporter is the part of [testing.T] that cases use.
+type reporter interface {
+	Name() string
+	Helper()
+	Cleanup(f func())
+	Logf(format string, args ...any)
+	Errorf(format string, args ...any)
+	Fatal(args ...any)
+	Fatalf(format string, args ...any)
+	Skipf(format string, args ...any)
+}
+
+const defaultTimeout = 2 * time.Minute
+
 func openSubject(t *testing.T, c Config) *subject {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(c.Timeout, 2*time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(c.Timeout, defaultTimeout))
 	t.Cleanup(cancel)
-	s := &subject{T: t, config: c, clock: NewClock(), filled: make(map[int]int64), ctx: ctx}
+	s := &subject{reporter: t, T: t, config: c, clock: NewClock(), filled: make(map[int]int64), ctx: ctx}
 	s.useStore(c.Open(t, s.clock))
 	t.Cleanup(func() { s.closeStore(s.store) })
 	s.noError(s.tryEnsureSchema(s.store))

@@ -84,7 +84,7 @@ var (
 	atomicAppend  = ability{"atomic_append", func(s *subject) bool { return s.guarantees().AtomicAppend }}
 	durable       = ability{"durable", func(s *subject) bool { return s.guarantees().Durable }}
 	shared        = ability{"shared", func(s *subject) bool { return s.config.Join != nil || s.guarantees().Shared }}
-	transactions  = ability{"transactions", func(s *subject) bool { return s.guarantees().Transactions }}
+	transactions  = ability{"transactions", func(s *subject) bool { return s.config.BeginTx != nil || s.guarantees().Transactions }}
 	notifier      = ability{"store.Notifier", func(s *subject) bool { return hasInterface[store.Notifier](s.store) }}
 	dueFinder     = ability{"store.DueFinder", func(s *subject) bool { return hasInterface[store.DueFinder](s.store) }}
 	removableRows = ability{"data that others can change", func(s *subject) bool { return s.config.RemoveRows != nil }}

@@ -1,0 +1,149 @@
+package storetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Target tells [RunCase] how to open a store.
+type Target struct {
+	// Open returns a store that uses the clock. Each call must open the same data, which has no streams when the case begins.
+	Open func(clock *Clock) rheo.Store
+	// BeginTx begins a transaction in the database of the store. If it is nil or returns [rheo.ErrUnsupported], cases that need a
+	// transaction are skipped.
+	BeginTx func(ctx context.Context) (Transaction, error)
+	// OneProcess says that the data cannot be open twice at the same time.
+	OneProcess bool
+	// OneWriter and Scale have the same meaning as in [Config].
+	OneWriter bool
+	Scale     float64
+}
+
+// ErrSkipped means that a case needs an ability that the store does not have.
+var ErrSkipped = errors.New("skipped")
+
+// RunCase runs one of the [Cases] in a program that is not a test, such as rheo prove. In tests, use [Run].
+//
+// It returns nil if the store keeps the promise, [ErrSkipped] if the case does not apply, and otherwise what went wrong. The case fails
+// when ctx ends, or after two minutes. Its streams stay in the store.
+func RunCase(ctx context.Context, name string, target Target) error {
+	for _, g := range allGroups() {
+		for _, tc := range g.cases {
+			if g.name+"/"+tc.name == name {
+				return target.runCase(ctx, name, tc)
+			}
+		}
+	}
+	return fmt.Errorf("%w: the suite has no case %q", rheo.ErrInvalid, name)
+}
+
+func (t Target) runCase(ctx context.Context, name string, tc testCase) error {
+	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
+	defer cancel()
+	r := &recorder{name: strings.ReplaceAll(name, " ", "_")}
+	s := &subject{reporter: r, clock: NewClock(), filled: make(map[int]int64), ctx: ctx}
+	s.config = t.configFor(s)
+	s.runInGoroutine(func() {
+		s.useStore(t.Open(s.clock))
+		s.Cleanup(func() { s.closeStore(s.store) })
+		s.noError(s.tryEnsureSchema(s.store))
+		s.skipWithout(tc.needs)
+		tc.run(s)
+	})
+	cancel() // package testing also ends the context first
+	for _, cleanup := range slices.Backward(r.cleanups) {
+		s.runInGoroutine(cleanup)
+	}
+	if len(r.failures) > 0 {
+		return errors.New(strings.Join(append(r.failures, r.log...), "\n"))
+	}
+	return r.skipped
+}
+
+// configFor returns a configuration whose functions report to s, and not to a test.
+func (t Target) configFor(s *subject) Config {
+	c := Config{OneWriter: t.OneWriter, Scale: t.Scale}
+	c.Reopen = func(_ *testing.T, old rheo.Store, _ storekit.Clock) rheo.Store {
+		s.closeStore(old)
+		return t.Open(s.clock)
+	}
+	if !t.OneProcess {
+		c.Join = func(*testing.T, rheo.Store, storekit.Clock) rheo.Store { return t.Open(s.clock) }
+	}
+	c.BeginTx = func(*testing.T, rheo.Store) Transaction {
+		tx, err := Transaction{}, rheo.ErrUnsupported
+		if t.BeginTx != nil {
+			tx, err = t.BeginTx(s.Context())
+		}
+		if errors.Is(err, rheo.ErrUnsupported) {
+			s.Skipf("the store does not have %s", transactions.name)
+		}
+		s.noError(err)
+		return tx
+	}
+	return c
+}
+
+// runInGoroutine calls f and waits for it. Fatalf and Skipf end the goroutine that calls them, so f needs its own.
+func (s *subject) runInGoroutine(f func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer s.recoverPanic()
+		f()
+	}()
+	<-done
+}
+
+// recorder is a reporter that keeps the outcome of a case.
+type recorder struct {
+	name string
+
+	mu            sync.Mutex
+	cleanups      []func()
+	log, failures []string
+	skipped       error
+}
+
+func (r *recorder) Name() string { return r.name }
+
+func (*recorder) Helper() {}
+
+func (r *recorder) Cleanup(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cleanups = append(r.cleanups, f)
+}
+
+func (r *recorder) Logf(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.log = append(r.log, fmt.Sprintf(format, args...))
+}
+
+func (r *recorder) Errorf(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failures = append(r.failures, fmt.Sprintf(format, args...))
+}
+
+func (r *recorder) Fatal(args ...any) { r.Fatalf("%s", fmt.Sprint(args...)) }
+
+func (r *recorder) Fatalf(format string, args ...any) {
+	r.Errorf(format, args...)
+	runtime.Goexit()
+}
+
+func (r *recorder) Skipf(format string, args ...any) {
+	r.skipped = fmt.Errorf("%w: %s", ErrSkipped, fmt.Sprintf(format, args...))
+	runtime.Goexit()
+}
