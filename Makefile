@@ -77,7 +77,7 @@ fuzz: ## run every fuzz test for FUZZTIME (10s)
 
 .PHONY: chaos
 chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres or redis, SEED=1
-	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 15m -run '^TestChaos$$' . \
+	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos$$' . \
 		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED)
 
 .PHONY: soak

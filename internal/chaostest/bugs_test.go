@@ -1,6 +1,7 @@
 package chaostest_test
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -12,21 +13,26 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// bug is something that a store does wrong in the group billing. It has one of the two functions.
+// bug is something that a store does wrong in the group billing. It has one of the three functions.
 type bug struct {
 	found string // what a campaign says about it
+	store string // default: the file store
+	// configure changes the groups.
+	configure func(*rheo.GroupConfig)
 	// fetch changes what was fetched.
 	fetch func(ctx context.Context, s *buggyStore, deliveries []*rheo.Delivery) ([]*rheo.Delivery, error)
 	// settle changes how an event is settled. If it returns false, the lease stays, although the store says otherwise.
 	settle func(s *buggyStore, settlement *store.Settlement) bool
 }
 
-// ignoresKeys is a bug of the configuration: the group does not keep the order of keys.
-const ignoresKeys = "ignores keys"
-
 var bugs = map[string]bug{
-	ignoresKeys:    {found: "was finished before"},
-	"skips events": {found: "no handler has succeeded", fetch: skipEvents},
+	"ignores keys": {found: "was finished before", configure: limitPerKey(0)},
+	"passes an event that waits for its retry": {found: "was finished before", configure: limitPerKey(1)},
+	"gives a key to two processes":             {found: "two processes had", store: sqliteStore, configure: limitPerKey(0)},
+	"leaves out the first event of a key":      {found: "was handled before", fetch: leaveOutFirst},
+	"handles the events of a key side by side": {found: "was handled before", fetch: changeKeys(func(d *rheo.Delivery) string { return d.ID })},
+	"goes on after an event has failed":        {found: "was finished before", fetch: changeKeys(func(d *rheo.Delivery) string { return d.Key + d.Type })},
+	"skips events":                             {found: "no handler has succeeded", fetch: skipEvents},
 	"delivers events twice": {found: "it was delivered again", fetch: func(
 		_ context.Context, s *buggyStore, deliveries []*rheo.Delivery,
 	) ([]*rheo.Delivery, error) {
@@ -63,6 +69,32 @@ var bugs = map[string]bug{
 	"counts interrupted attempts":      {found: "it was delivered with attempt", settle: confuse(store.Release, store.Retry)},
 	"gives events up too early":        {found: "is a dead letter after 1 attempts", settle: confuse(store.Retry, store.Reject)},
 	"finishes events that have failed": {found: "is no dead letter", settle: confuse(store.Retry, store.Acknowledge)},
+}
+
+// limitPerKey makes the groups count the leases of a key, and keep no order.
+func limitPerKey(n int) func(*rheo.GroupConfig) {
+	return func(c *rheo.GroupConfig) { c.Ordering, c.MaxPerKey = rheo.OrderingNone, n }
+}
+
+// changeKeys hides from the consumer which events of a fetch belong together.
+func changeKeys(keyOf func(*rheo.Delivery) string) func(context.Context, *buggyStore, []*rheo.Delivery) ([]*rheo.Delivery, error) {
+	return func(_ context.Context, _ *buggyStore, deliveries []*rheo.Delivery) ([]*rheo.Delivery, error) {
+		for _, d := range deliveries {
+			d.Key = keyOf(d)
+		}
+		return deliveries, nil
+	}
+}
+
+// leaveOutFirst gives the first event of a fetch back, if the fetch has a later one with the same key.
+func leaveOutFirst(ctx context.Context, s *buggyStore, deliveries []*rheo.Delivery) ([]*rheo.Delivery, error) {
+	first, others := deliveries[0], deliveries[1:]
+	release := store.Settlement{Lease: first.Lease, Outcome: store.Release}
+	if !slices.ContainsFunc(others, func(d *rheo.Delivery) bool { return d.Key == first.Key }) || !s.isFirst(&release) {
+		return deliveries, nil
+	}
+	_, err := s.Store.Settle(ctx, store.SettleRequest{Stream: streamName, Group: groups[0], Settlements: []store.Settlement{release}})
+	return others, err
 }
 
 // skipEvents acknowledges some events that nobody has handled.
@@ -158,7 +190,7 @@ func TestPlantedBugs(t *testing.T) {
 	for name, b := range bugs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := runCampaign(t, fileStore, 1, 1000, name, 5*time.Minute)
+			err := runCampaign(t, cmp.Or(b.store, fileStore), 1, 1000, name, 5*time.Minute)
 			if err == nil || !strings.Contains(err.Error(), b.found) {
 				t.Errorf("the campaign has found %v, want %q", err, b.found)
 			}

@@ -62,8 +62,8 @@ func (c *campaign) createGroups(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if c.Bug == ignoresKeys {
-		c.plan.limits.group.Ordering = rheo.OrderingNone
+	if configure := bugs[c.Bug].configure; configure != nil {
+		configure(&c.plan.limits.group)
 	}
 	stream, err := rheo.New(s, nil).EnsureStream(ctx, streamName, &rheo.StreamConfig{Partitions: 4})
 	for _, name := range groups {

@@ -31,7 +31,7 @@ var (
 
 func TestChaos(t *testing.T) {
 	t.Parallel()
-	const limit = 10 * time.Minute
+	limit := 10*time.Minute + time.Duration(*eventsFlag)*2*time.Millisecond
 	seed := cmp.Or(*seedFlag, 1+rand.Uint64N(1_000_000))
 	t.Logf("STORE=%s %v", *storeFlag, newPlan(seed, *eventsFlag))
 	start := time.Now()

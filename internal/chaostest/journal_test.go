@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo/store"
 )
@@ -25,6 +26,7 @@ type entry struct {
 	Sequence  uint32
 	Attempt   uint32 // of leased
 	Until     int64  // when the lease ends unless it is renewed, in microseconds; so each delivery of an event has another one
+	At        int64  // when the entry was made, in microseconds
 }
 
 // What an entry says.
@@ -43,6 +45,7 @@ func codeOf(o store.Outcome) uint8 { return uint8(slices.Index(outcomes, o)) }
 func newEntry(what uint8, group string, l *store.Lease) entry {
 	return entry{
 		What: what, Group: uint8(slices.Index(groups, group)), Partition: uint8(l.Partition), Sequence: uint32(l.Sequence), Until: l.ExpiresAt.UnixMicro(),
+		At: time.Now().UnixMicro(),
 	}
 }
 

@@ -23,13 +23,21 @@ type place struct {
 
 // delivery has what the journals say about one lease.
 type delivery struct {
-	journal     int   // of which process
-	from, until int64 // the time of the lease when it was new, in microseconds
-	attempt     int
-	succeeded   bool // the handler has returned nil
-	hasExited   bool // the handler has ended the process
-	asked       [4]bool
-	stored      [4]bool // the store has confirmed the outcome; see codeOf
+	journal             int   // of which process
+	from, until         int64 // the time of the lease when it was new, in microseconds
+	heldFrom, heldUntil int64 // between these times, the process has had the lease for certain
+	attempt             int
+	succeededAt         int64 // when the handler has returned nil, or 0
+	hasExited           bool  // the handler has ended the process
+	asked               [4]bool
+	stored              [4]bool // the store has confirmed the outcome; see codeOf
+}
+
+// String describes a delivery in a line of its own.
+func (d *delivery) String() string {
+	clock := func(micros int64) string { return time.UnixMicro(micros).Format("04:05.000") }
+	return fmt.Sprintf("\n\tjournal %d, attempt %d, leased at %s, held from %s to %s; of %v asked %v, stored %v",
+		d.journal, d.attempt, clock(d.from), clock(d.heldFrom), clock(d.heldUntil), outcomes, d.asked, d.stored)
 }
 
 // judge compares what has happened with what should have happened.
@@ -61,15 +69,19 @@ func (c *campaign) judge(t *testing.T) (err error) {
 		for _, e := range events {
 			history := histories[place{uint8(number), uint8(e.Partition), uint32(e.Sequence)}]
 			if err := c.checkHistory(history, dead[e.ID]); err != nil {
-				faults = append(faults, fmt.Errorf("%s: event %s, which %s: %w", name, e.ID, e.Type, err))
+				faults = append(faults, fmt.Errorf("%s: event %s, which %s: %w %v", name, e.ID, e.Type, err, history))
 			}
 		}
 	}
-	deliveries := 0
+	deliveries, late := 0, 0
 	for _, history := range histories {
 		deliveries += len(history)
+		for i, d := range history[1:] {
+			late += count(history[i].succeededAt > d.heldFrom)
+		}
 	}
 	t.Logf("%d processes, %d deliveries, %d events, %d of them poison", len(journals), deliveries, c.Events, len(c.plan.poison))
+	t.Logf("%d handlers have ended after their event was delivered again", late)
 	return shorten(faults)
 }
 
@@ -100,7 +112,7 @@ func (c *campaign) readHistories(journals []string) (map[place][]*delivery, erro
 			at := lease{place{e.Group, e.Partition, e.Sequence}, e.Until}
 			if e.What == leased {
 				from := e.Until - c.plan.limits.lease.Microseconds()
-				deliveries[at] = &delivery{journal: number, from: from, until: e.Until, attempt: int(e.Attempt)}
+				deliveries[at] = &delivery{journal: number, from: from, until: e.Until, heldFrom: e.At, heldUntil: e.Until, attempt: int(e.Attempt)}
 				histories[at.place] = append(histories[at.place], deliveries[at])
 				continue
 			}
@@ -116,11 +128,12 @@ func (c *campaign) readHistories(journals []string) (map[place][]*delivery, erro
 func (d *delivery) add(e *entry) {
 	switch e.What {
 	case succeeded:
-		d.succeeded = true
+		d.succeededAt = e.At
 	case exiting:
 		d.hasExited = true
 	case settling:
 		d.asked[e.Outcome] = true
+		d.heldUntil = min(d.heldUntil, e.At)
 	case settled:
 		d.stored[e.Outcome] = true
 	}
@@ -189,38 +202,6 @@ func (c *campaign) checkLetter(g *rheo.Group, letter *rheo.DeadLetter) error {
 	return nil
 }
 
-// checkKeys returns what is wrong with the order in which the events of each key were delivered. Events are in the order of the log.
-func (c *campaign) checkKeys(group string, events []rheo.Event, historyOf func(*rheo.Event) []*delivery) error {
-	const rounding = int64(2 * time.Millisecond / time.Microsecond)
-	type keyedDelivery struct {
-		*delivery
-		event *rheo.Event
-	}
-	byKey := make(map[string][]keyedDelivery)
-	for i := range events {
-		for _, d := range historyOf(&events[i]) {
-			byKey[events[i].Key] = append(byKey[events[i].Key], keyedDelivery{d, &events[i]})
-		}
-	}
-	var faults []error
-	for key, all := range byKey {
-		slices.SortStableFunc(all, func(a, b keyedDelivery) int { return cmp.Compare(a.from, b.from) })
-		var finished keyedDelivery // the latest event of the key that was acknowledged
-		for i, d := range all {
-			if finished.event != nil && d.event.Sequence < finished.event.Sequence && d.from > finished.from+rounding {
-				faults = append(faults, fmt.Errorf("%s: event %s of %s was finished before event %s", group, finished.event.ID, key, d.event.ID))
-			}
-			if i > 0 && all[i-1].journal != d.journal && c.overlaps(all[i-1].delivery, d.delivery) {
-				faults = append(faults, fmt.Errorf("%s: two processes had events %s and %s of %s at once", group, all[i-1].event.ID, d.event.ID, key))
-			}
-			if d.stored[codeOf(store.Acknowledge)] && (finished.event == nil || d.event.Sequence > finished.event.Sequence) {
-				finished = d
-			}
-		}
-	}
-	return shorten(faults)
-}
-
 // checkHistory returns what is wrong with the deliveries of an event.
 func (c *campaign) checkHistory(history []*delivery, isDead bool) error {
 	const mostExits = 6 // four are enough, unless a process that gets no time has lost the lease before
@@ -234,11 +215,11 @@ func (c *campaign) checkHistory(history []*delivery, isDead bool) error {
 			return errors.New("it was delivered again before its lease was over")
 		case d.attempt < 1+stored || d.attempt > 1+asked:
 			return fmt.Errorf("it was delivered with attempt %d after %d to %d failures", d.attempt, stored, asked)
-		case d.asked[codeOf(store.Acknowledge)] && !d.succeeded:
+		case d.asked[codeOf(store.Acknowledge)] && d.succeededAt == 0:
 			return errors.New("it was acknowledged, although its handler has not succeeded")
 		}
 		before = d
-		successes += count(d.succeeded)
+		successes += count(d.succeededAt > 0)
 		exitCount += count(d.hasExited)
 		asked += count(d.asked[codeOf(store.Retry)])
 		stored += count(d.stored[codeOf(store.Retry)])
