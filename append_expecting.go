@@ -17,8 +17,8 @@ import (
 // [ErrConflict] and stores nothing: read and decide again. Events of other keys do not matter. After any other error, append the returned events
 // again: they have IDs, so they are stored once.
 //
-// It reads the events of the partition after last, so it is fast for keys that have changed lately. If many processes append to the same
-// partition at once, they make each other try again. More partitions help.
+// Create the stream with [StreamConfig].IndexKeys. Without the index, each call reads all events of the partition after last. If many
+// processes append to the same partition at once, they make each other try again. More partitions help.
 func (s *Stream) AppendExpecting(ctx context.Context, key string, last int64, events ...Event) ([]Event, error) {
 	stored, err := s.observeAppend(ctx, observe.OperationAppend, events, func(ctx context.Context, metadata map[string]string) ([]Event, int, error) {
 		keyed := slices.Clone(events)

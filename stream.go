@@ -30,6 +30,9 @@ type StreamConfig struct {
 	// AbandonedAfter lets MaxAge and MaxEvents ignore a group that has had no consumer for this long, so that a forgotten group cannot fill
 	// your disk. If it returns, it misses the removed events: its first consumer logs how many. At least 10m. Default: never.
 	AbandonedAfter time.Duration `json:"abandoned_after,omitempty"`
+	// IndexKeys keeps an index by key. Then a query for up to 100 keys, and [Stream.AppendExpecting], read only the events of those keys. Set it
+	// if you load an account or an order from its events. Appends become slower. It cannot be changed later. Default: off.
+	IndexKeys bool `json:"index_keys,omitempty"`
 }
 
 // StreamInfo describes a stream.

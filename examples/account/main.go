@@ -64,7 +64,7 @@ func main() {
 
 func run(ctx context.Context) error {
 	client := rheo.New(memstore.New(nil), nil)
-	stream, err := client.EnsureStream(ctx, "accounts", nil)
+	stream, err := client.EnsureStream(ctx, "accounts", &rheo.StreamConfig{IndexKeys: true})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package sqlitetest_test
 
 import (
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -54,4 +56,50 @@ func TestTimeBounds(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A query by key searches the index for that key. Streams without IndexKeys add nothing to the index.
+func TestKeyIndex(t *testing.T) {
+	t.Parallel()
+	db, faults := openFaulty(t, newPath(t))
+	client, _ := newClient(t, db)
+	ctx := t.Context()
+	for name, indexKeys := range map[string]bool{"plain": false, "accounts": true} {
+		stream, err := client.EnsureStream(ctx, name, &rheo.StreamConfig{IndexKeys: indexKeys})
+		if err == nil {
+			_, err = stream.Append(ctx, rheo.Event{Key: "a"}, rheo.Event{Key: "b"})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var indexed int
+	if err := db.QueryRow("SELECT sum(is_indexed) FROM rheo_events").Scan(&indexed); err != nil || indexed != 2 {
+		t.Errorf("the index has %d events, %v; want 2", indexed, err)
+	}
+	var last atomic.Value
+	faults.observe(func(query string, _ bool) error {
+		if strings.HasPrefix(query, "SELECT place, id") {
+			last.Store(query)
+		}
+		return nil
+	})
+	check := func(want string, err error) {
+		t.Helper()
+		query := last.Swap("").(string)
+		var plan string
+		if err == nil {
+			err = db.QueryRow("EXPLAIN QUERY PLAN "+query, make([]any, strings.Count(query, "?"))...).Scan(new(int), new(int), new(int), &plan)
+		}
+		if err != nil || !strings.Contains(plan, want) {
+			t.Errorf("the plan of %s is %q, %v; want %s", query, plan, err, want)
+		}
+	}
+	accounts := client.Stream("accounts")
+	_, err := rheo.Collect(accounts.Query(ctx, rheo.Filter{Keys: []string{"a"}}, nil))
+	check("(stream_id=? AND key=? AND rowid>? AND rowid<?)", err)
+	_, err = rheo.Collect(accounts.Query(ctx, rheo.Filter{Keys: []string{"a", "b"}}, &rheo.QueryOptions{ByTime: true}))
+	check("(stream_id=? AND key=?)", err)
+	_, err = accounts.AppendExpecting(ctx, "c", 0, rheo.Event{})
+	check("(stream_id=? AND key=? AND rowid>? AND rowid<?)", err)
 }

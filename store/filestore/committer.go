@@ -244,6 +244,9 @@ func (b *batch) writeChanges() (changed bool, err error) {
 		if err := b.writeEvents(p); err != nil {
 			return false, b.failAll(err)
 		}
+		if err := b.indexKeys(p); err != nil {
+			return false, b.failAll(err)
+		}
 		if err := b.indexOlderIDs(p); err != nil {
 			return false, b.failAll(err)
 		}

@@ -72,18 +72,14 @@ func (b *batch) eraseFromLog(p *partition, r store.Range) (erased int64, err err
 	if err != nil {
 		return 0, err
 	}
+	if err := b.unindexKeys(p, bucket, r); err != nil {
+		return 0, err
+	}
 	isErased := func(sequence int64) bool { return sequence >= r.From && sequence <= r.To }
 	for at := r.From; at <= r.To; {
-		k, v := bucket.Cursor().Seek(sequenceKey(at))
-		if k == nil {
-			return 0, errMissing
-		}
-		old, err := parseBlock(p.events, k, v)
+		old, err := p.findBlock(bucket, at)
 		if err != nil {
 			return 0, err
-		}
-		if at < old.first {
-			return 0, errMissing
 		}
 		at = old.last + 1
 		events, n, err := old.eraseEvents(isErased)
@@ -93,7 +89,7 @@ func (b *batch) eraseFromLog(p *partition, r store.Range) (erased int64, err err
 		if n == 0 {
 			continue
 		}
-		key := bytes.Clone(k)
+		key := sequenceKey(old.last)
 		w := blockWriter{
 			name: p.events, memory: b.memory, count: int(old.last - old.first + 1), size: events.len(), newest: old.newest,
 			pieces: []blockPiece{events},

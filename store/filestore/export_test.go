@@ -61,6 +61,8 @@ func (s *Store) CountKeys() map[string]int {
 				name = []byte("events")
 			} else if name[0] == indexLetter && len(name) == 9 {
 				name = []byte("index")
+			} else if name[0] == keysLetter && len(name) == 9 {
+				name = []byte("keys")
 			}
 			return b.ForEach(func(_, _ []byte) error {
 				keys[string(name)]++

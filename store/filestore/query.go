@@ -78,13 +78,18 @@ func (f *fileStore) Query(ctx context.Context, r store.QueryRequest) (events []r
 		return nil, false, err
 	}
 	since := int64(math.MinInt64)
-	if t := storekit.PlanQuery(r, len(s.partitions)).Since; !t.IsZero() {
-		since = t.UnixMicro()
+	plan := storekit.PlanQuery(r, len(s.partitions))
+	if !plan.Since.IsZero() {
+		since = plan.Since.UnixMicro()
 	}
-	return storekit.Query(ctx, source{s, d.db, since}, r, len(s.partitions))
+	all := source{s, d.db, since}
+	if keys := plan.Keys(); keys != nil && s.config.Load().IndexKeys {
+		return storekit.Query(ctx, storekit.OnlyKeys(all, keys), r, len(s.partitions))
+	}
+	return storekit.Query(ctx, all, r, len(s.partitions))
 }
 
-// source implements [storekit.Source].
+// source implements [storekit.KeySource].
 type source struct {
 	*stream
 	db    *database
@@ -102,6 +107,19 @@ func (s source) Walk(ctx context.Context, partition int, first, last int64, desc
 func (s source) Locate(_ context.Context, partition int, id string) (sequence int64, ok bool, err error) {
 	sequences, _, err := s.partitions[partition].findStoredIDs(s.db, []string{id})
 	return sequences[0], true, err
+}
+
+// findBlock returns the block with an event that the log must have.
+func (p *partition) findBlock(log *bbolt.Bucket, sequence int64) (block, error) {
+	k, v := log.Cursor().Seek(sequenceKey(sequence))
+	if k == nil {
+		return block{}, errMissing
+	}
+	b, err := parseBlock(p.events, k, v)
+	if err == nil && sequence < b.first {
+		err = errMissing
+	}
+	return b, err
 }
 
 // readBlocks calls f with each block that has some of the events between first and last, and with the first and the last of these events.

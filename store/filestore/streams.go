@@ -29,6 +29,7 @@ import (
 //	e, stream, partition  last sequence of a block    block of events: see block.go      last sequence
 //	                      0 (one byte)                first sequence, if not 1
 //	i, stream, partition  greatest ID of a leaf       leaf of the index: see idindex.go
+//	k, stream, partition  key, sequence               nothing: see query_keys.go
 var (
 	metaBucket        = []byte("meta")
 	streamsBucket     = []byte("streams")
@@ -42,6 +43,7 @@ var (
 const (
 	eventsLetter = 'e'
 	indexLetter  = 'i'
+	keysLetter   = 'k'
 )
 
 func bucketName(letter byte, stream, partition uint32) []byte {
@@ -82,6 +84,7 @@ type partition struct {
 	number int
 	events []byte       // the bucket of the log
 	index  []byte       // the bucket of the index by ID
+	keys   []byte       // the bucket of the index by key; nil without IndexKeys
 	first  atomic.Int64 // the sequence of the first event; all before it were removed
 	last   atomic.Int64 // the sequence of the last event on disk
 	ids    recentIDs
@@ -101,6 +104,9 @@ func newStream(number uint32, name string, config rheo.StreamConfig, createdAt t
 			events: bucketName(eventsLetter, number, uint32(n)),
 			index:  bucketName(indexLetter, number, uint32(n)),
 			ids:    newRecentIDs(config.Partitions),
+		}
+		if config.IndexKeys {
+			p.keys = bucketName(keysLetter, number, uint32(n))
 		}
 		p.setFirst(1)
 		s.partitions = append(s.partitions, p)
@@ -193,6 +199,11 @@ func (b *batch) writeStream(s *stream, config rheo.StreamConfig) error {
 func (p *partition) createBuckets(tx *bbolt.Tx) error {
 	if _, err := tx.CreateBucket(p.events); err != nil {
 		return err
+	}
+	if p.keys != nil {
+		if _, err := tx.CreateBucket(p.keys); err != nil {
+			return err
+		}
 	}
 	index, err := tx.CreateBucket(p.index)
 	if err != nil {

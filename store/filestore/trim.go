@@ -71,6 +71,9 @@ func (b *batch) trimPartition(p *partition, through int64) error {
 	if err := b.keepNeeded(p, bucket, store.Range{From: p.nextFirst, To: through}); err != nil {
 		return err
 	}
+	if err := b.unindexKeys(p, bucket, store.Range{From: p.nextFirst, To: through}); err != nil {
+		return err
+	}
 	ids, err := p.removeBlocks(bucket, through)
 	if err != nil {
 		return err
@@ -152,16 +155,9 @@ func (b *batch) keepNeeded(p *partition, log *bbolt.Bucket, r store.Range) error
 		return err
 	}
 	for _, sequence := range needed {
-		k, v := log.Cursor().Seek(sequenceKey(sequence))
-		if k == nil {
-			return errMissing
-		}
-		block, err := parseBlock(p.events, k, v)
+		block, err := p.findBlock(log, sequence)
 		if err != nil {
 			return err
-		}
-		if sequence < block.first {
-			return errMissing
 		}
 		event, err := block.sliceEvents(sequence, sequence)
 		if err != nil {

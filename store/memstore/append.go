@@ -97,6 +97,7 @@ func (p *partition) appendEvent(e *rheo.Event) (stored rheo.Event, duplicate boo
 	own.Sequence = int64(last*chunkSize + len(p.chunks[last]) + 1)
 	p.chunks[last] = append(p.chunks[last], own)
 	p.sequences[e.ID] = own.Sequence
+	p.keys.add(&own)
 	stored = *e
 	stored.Sequence = own.Sequence
 	return stored, false

@@ -32,10 +32,15 @@ func (m *memStore) Query(ctx context.Context, r store.QueryRequest) (events []rh
 	if err != nil {
 		return nil, false, err
 	}
-	return storekit.Query(ctx, source{s}, r, len(s.partitions))
+	var from storekit.Source = source{s}
+	plan := storekit.PlanQuery(r, len(s.partitions))
+	if keys := plan.Keys(); keys != nil && s.partitions[0].keys != nil {
+		from = storekit.OnlyKeys(source{s}, keys)
+	}
+	return storekit.Query(ctx, from, r, len(s.partitions))
 }
 
-// source implements [storekit.Source].
+// source implements [storekit.KeySource].
 type source struct{ *stream }
 
 func (s source) Last(_ context.Context, partition int) (int64, error) {

@@ -34,7 +34,7 @@ func (m *memStore) EnsureStream(ctx context.Context, name string, wanted rheo.St
 	}
 	s := &stream{name: name, config: config, createdAt: m.now()}
 	for p := range config.Partitions {
-		s.partitions = append(s.partitions, newPartition(p))
+		s.partitions = append(s.partitions, newPartition(p, config.IndexKeys))
 	}
 	if existing, exists := m.streams.LoadOrStore(name, s); exists {
 		return existing.(*stream).changeConfig(wanted)
@@ -109,11 +109,16 @@ type partition struct {
 	first     int64                // the sequence of the first event
 	chunks    [][]rheo.Event       // all full but the last; nil if all of their events were removed
 	sequences map[string]int64     // by ID
+	keys      keyIndex             // nil without IndexKeys
 	kept      map[int64]rheo.Event // removed events that a group still needs
 }
 
-func newPartition(number int) *partition {
-	return &partition{number: number, first: 1, sequences: make(map[string]int64), kept: make(map[int64]rheo.Event)}
+func newPartition(number int, indexKeys bool) *partition {
+	p := &partition{number: number, first: 1, sequences: make(map[string]int64), kept: make(map[int64]rheo.Event)}
+	if indexKeys {
+		p.keys = make(keyIndex)
+	}
+	return p
 }
 
 // view is a partition as it was at one moment.

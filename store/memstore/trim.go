@@ -51,6 +51,7 @@ func (p *partition) trimThrough(through int64, needed map[int64]bool) {
 	for ; p.first <= through; p.first++ {
 		e := v.event(p.first)
 		delete(p.sequences, e.ID)
+		p.keys.remove(e)
 		if needed[p.first] && e.Payload != nil {
 			p.kept[p.first] = *e
 		}
@@ -126,6 +127,7 @@ func (p *partition) eraseRanges(ranges []store.Range) (erased int64) {
 			copied[chunk] = true
 		}
 		if e := &p.chunks[chunk][i]; e.Payload != nil {
+			p.keys.remove(e)
 			e.Key, e.Metadata, e.Payload = "", nil, nil
 			erased++
 		}

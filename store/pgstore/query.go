@@ -33,7 +33,7 @@ func (p *pgStore) Query(ctx context.Context, r store.QueryRequest) (events []rhe
 		return nil, false, err
 	}
 	plan := storekit.PlanQuery(r, s.partitions)
-	q := query{QueryPlan: plan, db: p, stream: s, where: translateQuery(&plan)}
+	q := query{QueryPlan: plan, db: p, stream: s, where: translateQuery(&plan), byKey: s.indexKeys && plan.Keys() != nil}
 	if r.ByTime {
 		events, err = q.byTime(ctx)
 	} else {
@@ -54,6 +54,7 @@ type query struct {
 	db     *pgStore
 	stream *stream
 	where  where
+	byKey  bool // whether it uses the index by key
 }
 
 // span is the part of a partition that is still to be read.
@@ -71,7 +72,11 @@ func (q *query) bySequence(ctx context.Context) (events []rheo.Event, err error)
 			spans = append(spans, span{partition, first, last})
 		}
 	}
-	for width := 1; len(spans) > 0 && len(events) <= q.Request.Limit; width *= 2 {
+	width := 1
+	if q.byKey {
+		width = len(spans) // most partitions have no event of the keys
+	}
+	for ; len(spans) > 0 && len(events) <= q.Request.Limit; width = min(2*width, len(spans)) {
 		limit := q.Request.Limit + 1 - len(events)
 		found, err := q.readSpans(ctx, spans[:min(width, len(spans))], limit)
 		if err != nil {
@@ -127,7 +132,11 @@ func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rhe
 
 // queueStatement queues the statement of the query with these conditions.
 func (q *query) queueStatement(batch *pgx.Batch, w *where, order string, limit int, into *[]rheo.Event) {
-	w.addCondition("e.stream_id = %s::bigint AND e.payload IS NOT NULL", q.stream.id) // without a payload, an event was erased
+	column := "e.stream_id"
+	if q.byKey {
+		column = "e.indexed_stream"
+	}
+	w.addCondition(column+" = %s::bigint AND e.payload IS NOT NULL", q.stream.id) // without a payload, an event was erased
 	statement := fmt.Sprintf("%s WHERE %s ORDER BY %s LIMIT %s::bigint", q.db.sql("query"), w.sql, order, w.addArgument(limit))
 	batch.Queue(statement, w.arguments...).Query(readEvents(q.stream.name, into))
 }

@@ -2,6 +2,7 @@ package pgstore_test
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -86,3 +87,61 @@ func (q *lastQuery) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.Trac
 }
 
 func (q *lastQuery) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+// A query by key reads only the rows of that key, also if the statistics of the table do not know the stream yet.
+func TestKeyIndex(t *testing.T) {
+	t.Parallel()
+	last := new(lastQuery)
+	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) {
+		c.ConnConfig.Tracer = last
+	})
+	ctx := t.Context()
+	events := make([]rheo.Event, 2000)
+	for i := range events {
+		events[i].Key = strconv.Itoa(i % 400)
+	}
+	for _, indexKeys := range []bool{false, true} {
+		if _, err := d.pool.Exec(ctx, "ANALYZE rheo_events"); err != nil {
+			t.Fatal(err)
+		}
+		stream, err := rheo.New(d.store, nil).EnsureStream(ctx, strconv.FormatBool(indexKeys), &rheo.StreamConfig{IndexKeys: indexKeys})
+		if err == nil {
+			_, err = stream.Append(ctx, events...)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		check := func(call string, ofKey int, err error) {
+			t.Helper()
+			if read := last.countRows(t, d.pool); err != nil || (read == ofKey) != indexKeys {
+				t.Errorf("with IndexKeys %v, %s reads %d rows for %d events, and returns %v", indexKeys, call, read, ofKey, err)
+			}
+		}
+		for _, o := range []rheo.QueryOptions{{}, {Descending: true}, {ByTime: true}} {
+			_, err = rheo.Collect(stream.Query(ctx, rheo.Filter{Keys: []string{"7"}}, &o))
+			check("Query", 5, err)
+		}
+		_, err = stream.AppendExpecting(ctx, "new", 0, rheo.Event{})
+		check("AppendExpecting", 0, err)
+	}
+}
+
+// countRows runs the query again, and returns how many rows it reads from the table.
+func (q *lastQuery) countRows(t *testing.T, pool *pgxpool.Pool) (read int) {
+	t.Helper()
+	type node struct {
+		Table   string  `json:"Relation Name"`
+		Rows    float64 `json:"Actual Rows"`
+		Removed float64 `json:"Rows Removed by Filter"`
+		Plans   []node
+	}
+	var explained []struct{ Plan node }
+	if err := pool.QueryRow(t.Context(), "EXPLAIN (ANALYZE, FORMAT JSON) "+q.sql, q.arguments...).Scan(&explained); err != nil {
+		t.Fatal(err)
+	}
+	scan := explained[0].Plan
+	for scan.Table == "" {
+		scan = scan.Plans[0]
+	}
+	return int(scan.Rows + scan.Removed)
+}

@@ -109,6 +109,8 @@ func (w *where) compareText(p *store.Predicate, column string) {
 	case decided:
 	case p.Op == "exists":
 		w.addCondition(column + " <> ''")
+	case p.Op == "in" && len(values) == 1: // with ANY, PostgreSQL would sort what an index has in order
+		w.addCondition(column+" = %s::text", values[0])
 	case p.Op == "in":
 		w.addCondition(column+" = ANY (%s::text[])", values)
 	default:

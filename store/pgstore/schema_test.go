@@ -58,7 +58,7 @@ func TestMigrations(t *testing.T) {
 	url := testservers.Postgres(t).Database(t)
 	options := pgstore.Options{Prefix: `odd "schema.x_`, PayloadIndex: true}
 	names := applyMigrations(t, url, options, 100)
-	if want := []string{"0001_log", "0002_groups", "0003_views", "0004_group_config", "0005_conflicts", "0006_strikes", "0007_acked", "0008_retention", "payload_index"}; !slices.Equal(names, want) {
+	if want := []string{"0001_log", "0002_groups", "0003_views", "0004_group_config", "0005_conflicts", "0006_strikes", "0007_acked", "0008_retention", "0009_key_index", "payload_index"}; !slices.Equal(names, want) {
 		t.Errorf("the migrations are %q, want %q", names, want)
 	}
 	s := newStore(t, newPool(t, url, nil), options)

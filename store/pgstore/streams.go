@@ -17,6 +17,7 @@ type stream struct {
 	id         int64
 	name       string
 	partitions int
+	indexKeys  bool
 
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
@@ -113,8 +114,9 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	}
 	s := &stream{name: name}
 	var found bool
+	var encoded []byte
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("stream_find"), name).QueryRow(scanRow(&found, &s.id, &s.partitions, nil))
+		batch.Queue(p.sql("stream_find"), name).QueryRow(scanRow(&found, &s.id, &s.partitions, &encoded))
 	})
 	if err != nil {
 		return nil, err
@@ -122,6 +124,11 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	if !found {
 		return nil, storekit.ErrNoStream
 	}
+	config, err := decodeStreamConfig(encoded, s.partitions)
+	if err != nil {
+		return nil, err
+	}
+	s.indexKeys = config.IndexKeys
 	s.last = make([]atomic.Int64, s.partitions)
 	s.appends = p.newCombiner(s)
 	for range s.partitions {

@@ -9,7 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-var appendScript = loadScript("append", "find_ids")
+var appendScript = loadScript("append", "find_ids", "key_index")
 
 // partitionAppend is the part of an append that goes to one partition.
 type partitionAppend struct {
@@ -191,7 +191,7 @@ func (rs *redisStore) newAppendCall(a *partitionAppend, r store.AppendRequest, e
 		args[options+i] = encodeEvent(&events[place])
 	}
 	keys := a.part.keys()
-	return newCall(appendScript, []string{keys.meta, keys.log, keys.ids[0], keys.ids[1], keys.late, keys.erased, keys.erasedIDs}, args...)
+	return newCall(appendScript, []string{keys.meta, keys.log, keys.ids[0], keys.ids[1], keys.late, keys.erased, keys.erasedIDs, keys.byKey}, args...)
 }
 
 // hasRisingTimestamps reports whether no event has an earlier timestamp than the one before it.

@@ -38,19 +38,20 @@ type partitionKeys struct {
 	foreign   string    // stream of entries that others had added to the log
 	erased    string    // sorted set: what is left of erased events, by sequence
 	erasedIDs string    // hash: ID of an erased event → sequence
+	byKey     string    // sorted set: the index by key; key_index.lua explains it
 }
 
 func (rs *redisStore) partitionKeys(stream string, partition int) partitionKeys {
 	base := rs.options.Prefix + ":{" + escapeName(stream) + ":" + strconv.Itoa(partition) + "}:"
 	return partitionKeys{
 		base: base, meta: base + "meta", log: base + "log", late: base + "late", ids: [2]string{base + "ids:0", base + "ids:1"},
-		foreign: base + "foreign", erased: base + "erased", erasedIDs: base + "erased:ids",
+		foreign: base + "foreign", erased: base + "erased", erasedIDs: base + "erased:ids", byKey: base + "bykey",
 	}
 }
 
 // withGroups returns the keys that scripts need which change the log: groups.lua explains it.
 func (p *partitionKeys) withGroups(names []string) []string {
-	keys := []string{p.meta, p.log, p.erased, p.erasedIDs}
+	keys := []string{p.meta, p.log, p.erased, p.erasedIDs, p.byKey}
 	for _, name := range names {
 		group := p.forGroup(name)
 		keys = append(keys, group.own()...)

@@ -2,6 +2,7 @@ package redisstore
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"math"
 	"slices"
@@ -91,7 +92,14 @@ func (rs *redisStore) Query(ctx context.Context, r store.QueryRequest) (events [
 		return nil, false, err
 	}
 	n := len(s.partitions)
-	return storekit.Query(ctx, source{rs, s, storekit.PlanQuery(r, n).Since}, r, n)
+	plan := storekit.PlanQuery(r, n)
+	all := source{rs, s, plan.Since}
+	if s.config.IndexKeys && plan.Keys() != nil {
+		if events, more, err := all.queryKeys(ctx, &plan); !errors.Is(err, errNoIndex) {
+			return events, more, err
+		}
+	}
+	return storekit.Query(ctx, all, r, n)
 }
 
 // source implements [storekit.Source].

@@ -63,6 +63,47 @@ func TestQueryByTime(t *testing.T) {
 	}
 }
 
+// A query by key reads only the events of that key. The index shrinks with the log, and queries work without it if Redis loses it.
+func TestKeyIndex(t *testing.T) {
+	t.Parallel()
+	s := openSubject(t, newClient(t, testservers.OwnRedis(t).URL()), redisstore.Options{WithoutBlockingReads: true})
+	ctx := t.Context()
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(s.client.EnsureStream(ctx, "orders", &rheo.StreamConfig{IndexKeys: true, MaxEvents: 401}))
+	events := newEvents(2000)
+	for i := range events {
+		events[i].Key = strconv.Itoa(i % 400)
+	}
+	s.appendEvents(t, events...)
+	expectEvents := func(want int) {
+		t.Helper()
+		if found, err := rheo.Collect(s.orders.Query(ctx, rheo.Filter{Keys: []string{"7"}}, nil)); len(found) != want || err != nil {
+			t.Errorf("the key has %d events, %v; want %d", len(found), err, want)
+		}
+	}
+	before := s.sentBytes(t)
+	expectEvents(5)
+	must(s.orders.AppendExpecting(ctx, "new", 0, rheo.Event{}))
+	if sent := s.sentBytes(t) - before; sent > 5000 { // the log has 200 kB
+		t.Errorf("the server has sent %d bytes for 5 events", sent)
+	}
+
+	must(s.orders.Trim(ctx))
+	must(s.orders.Erase(ctx, rheo.Filter{Keys: []string{"new"}}))
+	if members := s.do(t, "zcard", s.key("bykey")); members != int64(400+1) { // one is always there
+		t.Errorf("the index has %v members for 400 events", members)
+	}
+
+	s.do(t, "del", s.key("bykey"))
+	s.appendEvents(t, rheo.Event{Key: "7"})
+	expectEvents(2)
+}
+
 // sentBytes returns how many bytes the server has sent to all clients.
 func (s *subject) sentBytes(t *testing.T) int {
 	t.Helper()

@@ -91,7 +91,7 @@ func (rs *redisStore) createStream(ctx context.Context, name string, wanted rheo
 	calls := make([]*call, config.Partitions)
 	for p := range calls {
 		keys := rs.partitionKeys(name, p)
-		calls[p] = newCall(createPartitionScript, []string{keys.meta, keys.log}, rs.testTime())
+		calls[p] = newCall(createPartitionScript, []string{keys.meta, keys.log, keys.byKey}, rs.testTime(), config.IndexKeys)
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		return "", err

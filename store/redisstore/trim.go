@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	trimScript  = loadScript("trim", "groups")
-	eraseScript = loadScript("erase", "groups")
+	trimScript  = loadScript("trim", "groups", "key_index")
+	eraseScript = loadScript("erase", "groups", "key_index")
 )
 
 // Trim implements [rheo.Store]. One run of the script removes a limited number of events.

@@ -158,6 +158,10 @@ func (a *appendCall) insertAdded(ctx context.Context, tx *transaction) (inserted
 // insertRows returns how many of the rows had a new ID.
 func (a *appendCall) insertRows(ctx context.Context, tx *transaction, rows []int) (inserted int64, err error) {
 	const columns = 9
+	names := batchNames
+	if a.stream.config.IndexKeys {
+		names = indexedBatchNames
+	}
 	args := make([]any, 0, columns*min(len(rows), batchSizes[0]))
 	for _, size := range batchSizes {
 		for ; len(rows) >= size; rows = rows[size:] {
@@ -167,7 +171,7 @@ func (a *appendCall) insertRows(ctx context.Context, tx *transaction, rows []int
 				args = append(args, a.stream.placeOf(r.partition, a.sequences[i]), a.stream.id, a.stream.logOf(r.partition),
 					r.id, r.timestamp, r.key, r.class, r.metadata, r.payload)
 			}
-			n, err := tx.write(ctx, batchNames[size], args...)
+			n, err := tx.write(ctx, names[size], args...)
 			if err != nil {
 				return inserted, err
 			}

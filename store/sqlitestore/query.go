@@ -30,6 +30,9 @@ func (s *sqliteStore) Query(ctx context.Context, r store.QueryRequest) (events [
 	}
 	plan := storekit.PlanQuery(r, st.config.Partitions)
 	src := &source{stream: st, session: s.session, condition: newCondition(&plan), chunkSize: maxChunk}
+	if src.byKey = st.config.IndexKeys && plan.Keys() != nil; src.byKey {
+		src.condition.add("stream_id = ?", st.id)
+	}
 	if r.ByTime {
 		return src.queryByTime(ctx, &plan)
 	}
@@ -50,6 +53,7 @@ type source struct {
 	stream     *stream
 	session    *session
 	condition  *condition
+	byKey      bool             // whether it uses the index by key
 	chunkSize  int              // the number of events that Walk reads with one statement
 	partitions []partition      // only for queries that are not by time
 	limits     map[int]interval // by partition, where the events of the wanted time are; nil if that is not known
@@ -60,7 +64,7 @@ type interval struct{ first, last int64 }
 
 // limitPlaces finds the events of the wanted time in the index by timestamp, if they are few.
 func (s *source) limitPlaces(ctx context.Context, plan *storekit.QueryPlan) error {
-	if plan.Since.IsZero() && plan.Before.IsZero() {
+	if s.byKey || plan.Since.IsZero() && plan.Before.IsZero() {
 		return nil
 	}
 	since, before := int64(math.MinInt64), int64(math.MaxInt64)
@@ -139,9 +143,13 @@ func (s *source) Walk(ctx context.Context, partition int, first, last int64, des
 
 // readChunk reads up to limit events. The text where ends with ORDER BY.
 func (s *source) readChunk(ctx context.Context, where string, args []any, limit int) ([]rheo.Event, error) {
+	statement := "events"
+	if s.byKey {
+		statement = "events-by-key"
+	}
 	reader := newEventReader(s.stream)
 	var events []rheo.Event
-	err := s.session.queryText(ctx, s.session.texts["events"]+" "+where+" LIMIT ?", reader.dest, func() error {
+	err := s.session.queryText(ctx, s.session.texts[statement]+" "+where+" LIMIT ?", reader.dest, func() error {
 		e, err := reader.decode()
 		events = append(events, e)
 		return err

@@ -19,12 +19,16 @@ var migration2 string
 //go:embed migrations/0003_retention.sql
 var migration3 string
 
+//go:embed migrations/0004_key_index.sql
+var migration4 string
+
 // migrations has all steps from an empty database to the schema of this version of Rheo. The first step makes version 1 of the
 // schema, and so on. Each step also records its version.
 var migrations = []struct{ name, text string }{
 	{"0001_log_and_groups", migration1},
 	{"0002_group_config", migration2},
 	{"0003_retention", migration3},
+	{"0004_key_index", migration4},
 }
 
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Of the options, only the

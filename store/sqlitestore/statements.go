@@ -32,23 +32,28 @@ func newStatements(prefix string) statements {
 			s[name] = addPrefix(prefix, strings.TrimSuffix(strings.TrimSpace(text), ";"))
 		}
 	}
-	s.addBatches()
+	s.addBatches(batchNames)
+	s.addBatches(indexedBatchNames)
 	return s
 }
 
 // batchSizes has the numbers of rows for which there is a statement that inserts so many events. It is descending.
 var batchSizes = []int{50, 10, 1}
 
-var batchNames = map[int]string{50: "insert-events-50", 10: "insert-events-10", 1: "insert-events-1"}
+// The names of these statements, for streams without and with IndexKeys.
+var (
+	batchNames        = map[int]string{50: "insert-events-50", 10: "insert-events-10", 1: "insert-events"}
+	indexedBatchNames = map[int]string{50: "insert-indexed-events-50", 10: "insert-indexed-events-10", 1: "insert-indexed-events"}
+)
 
 // addBatches makes statements that insert several events from the one that inserts a single event.
-func (s statements) addBatches() {
-	single := s["insert-events"]
+func (s statements) addBatches(names map[int]string) {
+	single := s[names[1]]
 	start := strings.Index(single, "(?")
 	end := start + strings.Index(single[start:], ")") + 1
 	row := single[start:end]
 	for _, n := range batchSizes {
-		s[batchNames[n]] = single[:start] + strings.Repeat(row+", ", n-1) + single[start:]
+		s[names[n]] = single[:start] + strings.Repeat(row+", ", n-1) + single[start:]
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 type stream struct {
 	id        int64
 	name      string
-	config    rheo.StreamConfig // as it was when the row was read; only Partitions never changes
+	config    rheo.StreamConfig // as it was when the row was read; only Partitions and IndexKeys never change
 	firstLog  int64
 	createdAt time.Time
 

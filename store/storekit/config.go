@@ -10,14 +10,17 @@ import (
 )
 
 // MergeStreamConfig returns the configuration of a stream after EnsureStream. Existing is nil if the stream is new. Fields of wanted that are
-// zero keep their value. It returns [rheo.ErrConflict] if wanted has another number of partitions.
+// zero keep their value. It returns [rheo.ErrConflict] if wanted has another number of partitions, or an index that the stream lacks.
 func MergeStreamConfig(existing *rheo.StreamConfig, wanted rheo.StreamConfig) (rheo.StreamConfig, error) {
 	var merged rheo.StreamConfig
 	if existing == nil {
-		merged.Partitions = cmp.Or(wanted.Partitions, 1)
+		merged.Partitions, merged.IndexKeys = cmp.Or(wanted.Partitions, 1), wanted.IndexKeys
 	} else {
 		merged = *existing
 		if err := keepSetting("stream", "Partitions", existing.Partitions, wanted.Partitions); err != nil {
+			return merged, err
+		}
+		if err := keepSetting("stream", "IndexKeys", existing.IndexKeys, wanted.IndexKeys); err != nil {
 			return merged, err
 		}
 	}

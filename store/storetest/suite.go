@@ -149,6 +149,7 @@ func allGroups() []group {
 		{"json", jsonCases()},
 		{"query", queryCases()},
 		{"paging", pagingCases()},
+		{"index", indexCases()},
 		{"groups", groupCases()},
 		{"leases", leaseCases()},
 		{"strikes", strikeCases()},

@@ -13,6 +13,7 @@ func transactionCases() []testCase {
 	return addNeed(transactions, []testCase{
 		{name: "events are in the log if the transaction commits", run: appendInTransaction},
 		{name: "events of a transaction keep their order, and duplicates are dropped", run: batchInTransaction},
+		{name: "events of a transaction are in the index by key", run: indexInTransaction},
 		{name: "an open transaction delays nobody", run: openTransaction},
 		{name: "an acknowledgement counts if the transaction commits", run: ackInTransaction},
 		{name: "a lost lease is refused in a transaction", run: lostLeaseInTransaction},

@@ -1,10 +1,10 @@
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload
 FROM (
-    (SELECT e.* FROM {events} e
+    (SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload FROM {events} e
      WHERE e.stream_id = $1::bigint AND e.partition = $2::integer AND e.sequence > $3::bigint AND e.payload IS NOT NULL
      ORDER BY e.sequence LIMIT $4::bigint)
     UNION ALL
-    (SELECT k.* FROM {kept} k
+    (SELECT k.sequence, k.ts, k.partition, k.id, k.key, k.type, k.metadata, k.payload FROM {kept} k
      WHERE k.stream_id = $1::bigint AND k.partition = $2::integer AND k.sequence > $3::bigint
      ORDER BY k.sequence LIMIT $4::bigint)
 ) e

@@ -3,7 +3,7 @@ WITH created AS (
     VALUES ($1::text, $2::integer, $3::text::jsonb,
             coalesce(to_timestamp($4::bigint / 1000000) + ($4::bigint % 1000000) * interval '1 microsecond', clock_timestamp()))
     ON CONFLICT (name) DO NOTHING
-    RETURNING id
+    RETURNING id, CASE WHEN (config ->> 'index_keys')::boolean THEN id END AS indexed_stream
 )
-INSERT INTO {partitions} (stream_id, partition)
-SELECT created.id, n FROM created, generate_series(0, $2::integer - 1) AS n
+INSERT INTO {partitions} (stream_id, partition, indexed_stream)
+SELECT created.id, n, created.indexed_stream FROM created, generate_series(0, $2::integer - 1) AS n

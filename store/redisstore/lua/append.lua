@@ -1,5 +1,5 @@
 -- Appends a batch of events to a partition: all of them in a row, or none.
--- KEYS: metadata, log, the two hashes of IDs, late batches, erased events, IDs of erased events
+-- KEYS: metadata, log, the two hashes of IDs, late batches, erased events, IDs of erased events, index by key
 -- ARGV: time in tests; idempotency window in ms; expected last sequence, or ''; 1 if each timestamp is the same as the one before
 --       or later; 1 if the IDs are ascending UUIDv7s; and then the events, all with different IDs
 -- Returns the last sequence before the append; and place in the batch, sequence and entry of each event that the partition
@@ -14,7 +14,7 @@
 --   first and its last.
 -- - All other IDs are in a hash. There are two hashes. After each idempotency window the older one is emptied and gets the new
 --   IDs.
-local meta, log, late, erased, erased_ids = KEYS[1], KEYS[2], KEYS[5], KEYS[6], KEYS[7]
+local meta, log, late, erased, erased_ids, by_key = KEYS[1], KEYS[2], KEYS[5], KEYS[6], KEYS[7], KEYS[8]
 local argv = ARGV
 local OPTIONS = 5     -- arguments before the events
 local MAX_AHEAD = 1000 -- ms; an ID from further in the future must not become the highest, or all others would be late for long
@@ -211,6 +211,16 @@ if ordered_times then
   latest = timestamp_of(argv[OPTIONS + last_place])
 end
 
+if call('EXISTS', by_key) == 1 then
+  local members, sequence = {}, base
+  for i = 1, n do
+    if not held[i] then
+      sequence = sequence + 1
+      add_member(members, argv[OPTIONS + i], sequence)
+    end
+  end
+  index_members(by_key, members)
+end
 if all_late then
   call('ZADD', late, 0, encode_late_batch(id_at(1), id_at(n), base + 1, n))
   call('ZREMRANGEBYLEX', late, '-', '(' .. uuid_prefix(max(0, now - 2 * window)))

@@ -1,8 +1,11 @@
 -- Creates a partition if it does not exist. If the partition has lost its metadata but not its log, the new metadata continues
 -- where the log ends.
--- KEYS: metadata, log
--- ARGV: time in tests
-local meta, log = unpack(KEYS)
+-- KEYS: metadata, log, index by key
+-- ARGV: time in tests; 1 if the stream has IndexKeys
+local meta, log, by_key = unpack(KEYS)
+if ARGV[2] == '1' and call('XLEN', log) == 0 then
+  call('ZADD', by_key, 0, '') -- see key_index.lua
+end
 if call('EXISTS', meta) == 1 then
   return 0
 end

@@ -1,10 +1,10 @@
 -- Removes the key, the metadata and the payload of events, and finishes the events for all groups.
--- KEYS: metadata, log, erased events, IDs of erased events, and six keys of each group
+-- KEYS: metadata, log, erased events, IDs of erased events, index by key, and six keys of each group
 -- ARGV: the number of ranges, the first and last sequence of each range, and the names of all groups
 -- Returns the number of events that had content. Or it returns names of groups; see groups.lua.
 --
 -- Redis cannot change an entry of a stream. So the entry is removed, and what is left of the event is kept beside the log.
-local meta, log, erased, erased_ids = unpack(KEYS, 1, 4)
+local meta, log, erased, erased_ids, by_key = unpack(KEYS, 1, 5)
 local ranges = tonumber(ARGV[1])
 
 local ends = call('HMGET', meta, 'high', 'first')
@@ -12,7 +12,7 @@ if not ends[1] then
   return missing_key('LOSTMETA', meta)
 end
 local oldest = tonumber(ends[2] or 1)
-local groups, others = read_groups(log, 5, 2 + 2 * ranges)
+local groups, others = read_groups(log, 6, 2 + 2 * ranges)
 if #others > 0 then
   return others
 end
@@ -36,6 +36,7 @@ local function erase_events(first, last)
     end
     if #entry_ids > 0 then
       call('XDEL', log, unpack(entry_ids)) -- first, because a server that is out of memory refuses a script that begins with ZADD
+      unindex_entries(by_key, entries)
       count = count + #entry_ids
     end
     if #events > 0 then

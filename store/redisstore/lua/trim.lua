@@ -1,11 +1,11 @@
 -- Removes the oldest events of a partition.
--- KEYS: metadata, log, erased events, IDs of erased events, and six keys of each group
+-- KEYS: metadata, log, erased events, IDs of erased events, index by key, and six keys of each group
 -- ARGV: the last sequence to remove, and the names of all groups
 -- Returns how many events it has removed, and the first sequence of the partition. Or it returns names of groups; see groups.lua.
 --
 -- Redis cannot deliver an event that is not in its stream. So if an event is a dead letter, or if a group has begun and not finished it, its
 -- entry stays there until no group needs it any more. The metadata has the sequence of the partition's first event. Entries before it do not count.
-local meta, log, erased, erased_ids = unpack(KEYS, 1, 4)
+local meta, log, erased, erased_ids, by_key = unpack(KEYS, 1, 5)
 local through = tonumber(ARGV[1])
 local MOST = PAGE        -- events that one run removes, because other clients wait meanwhile
 local MOST_CHECKS = 1000 -- kept entries that one run looks at, times the number of groups
@@ -14,7 +14,7 @@ local saved = call('HMGET', meta, 'high', 'first', 'kept')
 if not saved[1] then
   return missing_key('LOSTMETA', meta)
 end
-local groups, others = read_groups(log, 5, 2)
+local groups, others = read_groups(log, 6, 2)
 if #others > 0 then
   return others
 end
@@ -60,6 +60,9 @@ end
 
 local function remove_events()
   local needed = find_needed()
+  if call('EXISTS', by_key) == 1 then
+    unindex_entries(by_key, call('XRANGE', log, first, last))
+  end
   if not needed and not kept then
     call('XTRIM', log, 'MINID', last + 1)
   else

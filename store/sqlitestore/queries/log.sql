@@ -32,6 +32,10 @@ SELECT place FROM {events} WHERE id = ? AND log = ?;
 INSERT INTO {events} (place, stream_id, log, id, timestamp, key, type, metadata, payload) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)
 ON CONFLICT (id, log) DO NOTHING;
 
+-- name: insert-indexed-events
+INSERT INTO {events} (place, stream_id, log, id, timestamp, key, type, metadata, payload, is_indexed) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, 1)
+ON CONFLICT (id, log) DO NOTHING;
+
 -- name: delete-events
 DELETE FROM {events} WHERE place > ? AND place < ?;
 
@@ -59,6 +63,9 @@ PRAGMA data_version;
 
 -- name: events
 SELECT place, id, timestamp, key, type, metadata, payload FROM {events} WHERE
+
+-- name: events-by-key
+SELECT place, id, timestamp, key, type, metadata, payload FROM {events} INDEXED BY {events_by_key} WHERE is_indexed = 1 AND
 
 -- name: places-between
 SELECT min(place), max(place), count(*)

@@ -32,12 +32,16 @@ Events with the same key are in the same partition. A group with --ordering
 partition handles one event of each partition at a time, so it needs several.
 Other groups do not. The number of partitions cannot be changed later.
 
+With --index-keys, a query by key reads only the events of that key. Appends
+become slower. You cannot add the index later.
+
 --max-age and --max-events remove old events in small steps while consumers run.
 Events that a group has not finished stay, unless the group has had no consumer
 for the time --abandoned-after. To remove a limit, give it the value none.`
 	cmd.Example = `  rheo stream create orders --partitions 16 --max-age 30d
   rheo stream create orders --max-events none`
 	addInt(cmd, &config.Partitions, "partitions", 0, 1, store.MaxPartitions, "how many partitions (default 1)")
+	cmd.Flags().BoolVar(&config.IndexKeys, "index-keys", false, "keep an index by key")
 	addAge(cmd, &config.MaxAge, time.Second, "max-age", "keep events for so long, such as 12h or 30d (default: forever)")
 	addCount(cmd, &config.MaxEvents, "max-events", "keep so many events (default: all)")
 	addAge(cmd, &config.AbandonedAfter, 10*time.Minute, "abandoned-after", "ignore groups that had no consumer for so long (default: never)")
@@ -49,7 +53,11 @@ func (a *app) createStream(ctx context.Context, c *connection, name string, conf
 	existed := err == nil
 	stream, err := c.EnsureStream(ctx, name, config)
 	if errors.Is(err, rheo.ErrConflict) {
-		return withAdvice(err, "Choose another name, or leave out --partitions to use the stream as it is.")
+		flag := "--partitions"
+		if config.Partitions == 0 || config.Partitions == before.Config.Partitions {
+			flag = "--index-keys"
+		}
+		return withAdvice(err, "Choose another name, or leave out %s to use the stream as it is.", flag)
 	}
 	if err != nil {
 		return err
@@ -101,6 +109,11 @@ func (a *app) newStreamInfoCommand() *cobra.Command {
 			}
 			if limits := describeLimits(&info.Config); limits != "" {
 				if err := a.printText("%s", limits); err != nil {
+					return err
+				}
+			}
+			if info.Config.IndexKeys {
+				if err := a.printText("has an index by key"); err != nil {
 					return err
 				}
 			}

@@ -1,0 +1,156 @@
+package filestore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+	"go.etcd.io/bbolt"
+)
+
+// encodeKeyEntry returns the entry of an event in the index by key. The entries of a key are neighbours, in the order of the log. Their
+// values have only a checksum.
+func encodeKeyEntry(key string, sequence int64) []byte {
+	entry := make([]byte, 0, binary.MaxVarintLen16+len(key)+sequenceSize)
+	return binary.BigEndian.AppendUint64(appendString(entry, key), uint64(sequence))
+}
+
+// appendKeyEntries adds the entries of the events that have a key. Heads has the events of the range.
+func appendKeyEntries(entries [][]byte, heads []byte, r store.Range) ([][]byte, error) {
+	reader := eventReader{heads: string(heads)}
+	for sequence := r.From; sequence <= r.To; sequence++ {
+		if key := reader.readKey(); key != "" {
+			entries = append(entries, encodeKeyEntry(key, sequence))
+		}
+	}
+	if reader.bad {
+		return nil, errMalformed
+	}
+	return entries, nil
+}
+
+// indexKeys adds the staged events of a partition to its index by key, if it has one.
+func (b *batch) indexKeys(p *partition) error {
+	if p.keys == nil {
+		return nil
+	}
+	index, err := findBucket(b.tx, p.keys)
+	if err != nil {
+		return err
+	}
+	var entries [][]byte
+	r := store.Range{To: p.last.Load()}
+	for _, events := range p.staged {
+		r = store.Range{From: r.To + 1, To: r.To + int64(len(events.ends))}
+		if entries, err = appendKeyEntries(entries, events.heads, r); err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(entries, bytes.Compare) // bbolt moves all later entries of a page for each new one
+	for _, entry := range entries {
+		if err := index.Put(entry, seal(p.keys, entry, nil)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unindexKeys removes events from the index by key, if the partition has one. The log must still have them.
+func (b *batch) unindexKeys(p *partition, log *bbolt.Bucket, r store.Range) error {
+	if p.keys == nil {
+		return nil
+	}
+	index, err := findBucket(b.tx, p.keys)
+	if err != nil {
+		return err
+	}
+	var entries [][]byte
+	for at := r.From; at <= r.To; {
+		block, err := p.findBlock(log, at)
+		if err != nil {
+			return err
+		}
+		to := min(r.To, block.last)
+		piece, err := block.sliceEvents(at, to)
+		if err != nil {
+			return err
+		}
+		if entries, err = appendKeyEntries(entries, piece.heads, store.Range{From: at, To: to}); err != nil {
+			return err
+		}
+		at = to + 1
+	}
+	for _, entry := range entries {
+		if err := index.Delete(entry); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s source) LocateKeys(ctx context.Context, partition int, lookup storekit.KeyLookup) (sequences []int64, err error) {
+	p := s.partitions[partition]
+	err = s.db.view(func(tx *bbolt.Tx) error {
+		index, err := findBucket(tx, p.keys)
+		if err != nil {
+			return err
+		}
+		for _, key := range lookup.Keys {
+			found, err := p.locateKey(index.Cursor(), key, &lookup)
+			if err != nil {
+				return err
+			}
+			sequences = append(sequences, found...)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, cmp.Or(s.checkExists(), s.db.damageError(err, "the index by key of stream %q, partition %d", s.name, partition))
+	}
+	return sequences, ctx.Err()
+}
+
+// locateKey also checks the entries on both sides of the result, because a damaged entry may look like one of another key.
+func (p *partition) locateKey(cursor *bbolt.Cursor, key string, lookup *storekit.KeyLookup) (sequences []int64, err error) {
+	from, end := encodeKeyEntry(key, lookup.First), encodeKeyEntry(key, lookup.Last+1)
+	var k, v []byte
+	advance := cursor.Next
+	if lookup.Descending {
+		advance = cursor.Prev
+		if k, v, err = seekChecked(cursor, end); k == nil {
+			k, v = cursor.Last()
+		}
+	} else if k, _, err = seekChecked(cursor, from); k == nil {
+		k, v = cursor.Last()
+	} else if k, v = cursor.Prev(); k == nil {
+		k, v = cursor.First()
+	}
+	for step := 0; err == nil && k != nil && len(sequences) < lookup.Limit; step++ {
+		if _, err := unseal(p.keys, k, v); err != nil {
+			return nil, err
+		}
+		if bytes.Compare(k, from) >= 0 && bytes.Compare(k, end) < 0 {
+			sequences = append(sequences, int64(binary.BigEndian.Uint64(k[len(k)-sequenceSize:])))
+		} else if step > 0 {
+			break
+		}
+		k, v = advance()
+	}
+	return sequences, err
+}
+
+func (s source) ReadEach(_ context.Context, partition int, sequences []int64) (events []rheo.Event, err error) {
+	for _, sequence := range sequences {
+		found, err := s.partitions[partition].readEvents(s.db, sequence, sequence)
+		if err != nil {
+			return nil, err
+		}
+		events = append(events, found...)
+	}
+	return events, nil
+}

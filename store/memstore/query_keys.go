@@ -1,0 +1,59 @@
+package memstore
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// keyIndex has the sequences of each key in a partition, ascending. A nil index stays empty.
+type keyIndex map[string][]int64
+
+func (x keyIndex) add(e *rheo.Event) {
+	if x != nil && e.Key != "" {
+		x[e.Key] = append(x[e.Key], e.Sequence)
+	}
+}
+
+func (x keyIndex) remove(e *rheo.Event) {
+	sequences := x[e.Key]
+	switch i, found := slices.BinarySearch(sequences, e.Sequence); {
+	case !found:
+	case len(sequences) == 1:
+		delete(x, e.Key)
+	case i == 0: // the usual case needs no copy
+		x[e.Key] = sequences[1:]
+	default:
+		x[e.Key] = slices.Delete(sequences, i, i+1)
+	}
+}
+
+func (s source) LocateKeys(_ context.Context, partition int, lookup storekit.KeyLookup) (sequences []int64, err error) {
+	p := s.partitions[partition]
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	for _, key := range lookup.Keys {
+		from, _ := slices.BinarySearch(p.keys[key], lookup.First)
+		to, _ := slices.BinarySearch(p.keys[key], lookup.Last+1)
+		if lookup.Descending {
+			from = max(from, to-lookup.Limit)
+		} else {
+			to = min(to, from+lookup.Limit)
+		}
+		sequences = append(sequences, p.keys[key][from:to]...)
+	}
+	return sequences, nil
+}
+
+func (s source) ReadEach(_ context.Context, partition int, sequences []int64) ([]rheo.Event, error) {
+	v := s.partitions[partition].view()
+	events := make([]rheo.Event, 0, len(sequences))
+	for _, sequence := range sequences {
+		if sequence >= v.first {
+			events = append(events, *v.event(sequence))
+		}
+	}
+	return events, nil
+}

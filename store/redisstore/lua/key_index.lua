@@ -1,0 +1,32 @@
+-- Keeps the index by key of a partition. It is a sorted set with a member for each event that has a key: the key, a zero byte, and the
+-- sequence in 16 digits. All scores are 0, so Redis sorts the members as text.
+--
+-- The set is created with the partition, and has the empty text as a member so that it never disappears. Scripts change it only if it
+-- exists. So an index is either complete or missing, also after Redis has evicted it. If it is missing, queries read the log.
+
+-- add_member adds the member of an event to a list, if the event has a key.
+local function add_member(members, event, sequence)
+  local key = string.match(event, '^-?%d+%z[^%z]*%z([^%z]+%z)')
+  members[#members + 1] = key and key .. string.format('%016.0f', sequence)
+end
+
+local function index_members(by_key, members)
+  for first = 1, #members, PAGE do
+    local arguments = {}
+    for i = first, min(#members, first + PAGE - 1) do
+      arguments[#arguments + 1], arguments[#arguments + 2] = '0', members[i]
+    end
+    call('ZADD', by_key, unpack(arguments))
+  end
+end
+
+-- unindex_entries removes up to PAGE entries of the log from the index.
+local function unindex_entries(by_key, entries)
+  local members = {}
+  for _, entry in ipairs(entries) do
+    add_member(members, fields_of(entry) or '', sequence_of(entry[1]))
+  end
+  if #members > 0 then
+    call('ZREM', by_key, unpack(members))
+  end
+end
