@@ -2,7 +2,6 @@ package chaostest_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -116,14 +115,8 @@ func (c *campaign) superviseProcess(ctx context.Context, number int) error {
 	for lives := 0; ctx.Err() == nil; lives++ {
 		a := c.assignment
 		a.Process, a.Lives = number, lives
-		text, err := json.Marshal(a)
+		cmd, err := a.start(ctx, log)
 		if err != nil {
-			return err
-		}
-		cmd := exec.CommandContext(ctx, os.Args[0])
-		cmd.Env = append(os.Environ(), processVariable+"="+string(text))
-		cmd.Stderr = log
-		if err := cmd.Start(); err != nil {
 			return err
 		}
 		c.setRunning(number, cmd)

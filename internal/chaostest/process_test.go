@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -29,6 +30,7 @@ type assignment struct {
 	Events, Processes int    // of the campaign
 	Process, Lives    int    // see createJournal
 	Bug               string // of the store; see bugs
+	IsSteady          bool   // the process runs only handleSteadily
 	Deadline          time.Time
 }
 
@@ -46,6 +48,18 @@ type process struct {
 	plan    *plan
 	journal *journal
 	stream  *rheo.Stream
+}
+
+// start starts a process, which ends with ctx.
+func (a *assignment) start(ctx context.Context, log *os.File) (*exec.Cmd, error) {
+	text, err := json.Marshal(a)
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, os.Args[0])
+	cmd.Env = append(os.Environ(), processVariable+"="+string(text))
+	cmd.Stderr = log
+	return cmd, cmd.Start()
 }
 
 // runAssignment returns the exit code.
@@ -92,6 +106,9 @@ func (a *assignment) run(ctx context.Context) (isFinished bool, err error) {
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)), ProcessName: fmt.Sprintf("%d-%d", a.Process, a.Lives),
 	})
 	p.stream = client.Stream(streamName)
+	if a.IsSteady {
+		return false, rheo.NewConsumer(p.stream.Group(groups[0]), p.handleSteadily, nil).Run(ctx)
+	}
 	return p.work(ctx)
 }
 
@@ -139,12 +156,19 @@ func (p *process) waitForEnd(ctx context.Context) bool {
 	}
 }
 
-// appendEvents goes on where an earlier process was killed. It appends the last batch again, because that may not be complete.
+// appendEvents appends all events, also if the store does not answer in time.
 func (p *process) appendEvents(ctx context.Context) error {
-	const size = 500
-	if p.Process != 0 {
-		return nil
+	for p.Process == 0 && ctx.Err() == nil {
+		if err := p.appendMissing(ctx); !errors.Is(err, rheo.ErrAmbiguous) && !errors.Is(err, rheo.ErrUnavailable) {
+			return err
+		}
 	}
+	return nil
+}
+
+// appendMissing goes on where an earlier process was killed. It appends the last batch again, because that may not be complete.
+func (p *process) appendMissing(ctx context.Context) error {
+	const size = 500
 	info, err := p.stream.Info(ctx)
 	for first := int(info.Events) / size * size; err == nil && first < p.Events; first += size {
 		batch := make([]rheo.Event, 0, size)

@@ -31,19 +31,19 @@ const (
 )
 
 // newPlace returns where the store of a campaign is: a directory, a file or a URL. It starts a server if the store needs one.
-func newPlace(t *testing.T, kind string) string {
-	t.Helper()
+func newPlace(tb testing.TB, kind string) string {
+	tb.Helper()
 	switch kind {
 	case fileStore:
-		return t.TempDir()
+		return tb.TempDir()
 	case sqliteStore:
-		return filepath.Join(t.TempDir(), "rheo.db")
+		return filepath.Join(tb.TempDir(), "rheo.db")
 	case postgresStore:
-		return testservers.Postgres(t).Database(t)
+		return testservers.Postgres(tb).Database(tb)
 	case redisStore:
-		return testservers.OwnRedis(t).URL()
+		return testservers.OwnRedis(tb).URL()
 	}
-	t.Fatalf("STORE is %q, must be %s, %s, %s or %s", kind, fileStore, sqliteStore, postgresStore, redisStore)
+	tb.Fatalf("STORE is %q, must be %s, %s, %s or %s", kind, fileStore, sqliteStore, postgresStore, redisStore)
 	return ""
 }
 
