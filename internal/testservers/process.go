@@ -1,6 +1,7 @@
 package testservers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,10 +79,11 @@ var keepers struct {
 }
 
 // keep starts the shell that cleans dir up when this process ends: it kills what
-// the files named *.pid in it name, and removes it.
+// the files named *.pid and *.kill in it name, and removes it.
 func keep(dir string) error {
 	const script = `cat >/dev/null
 for f in "$1"/*.pid "$1"/*/postmaster.pid; do [ -f "$f" ] && kill -QUIT "$(head -n 1 "$f")" 2>/dev/null; done
+for f in "$1"/*.kill; do [ -f "$f" ] && kill -KILL "$(cat "$f")" 2>/dev/null; done
 for i in 1 2 3 4 5 6 7 8 9 10; do rm -rf "$1" 2>/dev/null; [ -e "$1" ] || exit 0; sleep 0.1; done`
 	cmd := exec.Command("sh", "-c", script, "sh", dir) //nolint:noctx // it outlives every context
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -183,9 +185,6 @@ func program(name string, places ...string) (string, error) {
 			return matches[len(matches)-1], nil
 		}
 	}
-	debian := name
-	if name == "postgres" {
-		debian = "postgresql"
-	}
-	return "", fmt.Errorf("%s is not installed (Debian: apt-get install %s)", name, debian)
+	debian := map[string]string{"postgres": "postgresql", "mariadbd": "mariadb-server", "libgalera_smm.so": "galera-4"}
+	return "", fmt.Errorf("%s is not installed (Debian: apt-get install %s)", name, cmp.Or(debian[name], name))
 }

@@ -54,9 +54,12 @@ func (p *Proxy) URL(tb testing.TB, server string) string {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	u.Host = p.listener.Addr().String()
+	u.Host = p.Address()
 	return u.String()
 }
+
+// Address returns the host and the port of the proxy.
+func (p *Proxy) Address() string { return p.listener.Addr().String() }
 
 // Trips is how often, so far, a client has sent something after it had received
 // something: its round trips.

@@ -1,0 +1,213 @@
+package testservers
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// MySQLServer is a server of MariaDB or MySQL with its data. Its user root has no password.
+type MySQLServer struct {
+	mu       sync.Mutex
+	account  account
+	program  string
+	isOracle bool   // MySQL, not MariaDB
+	dir      string // of the data, the socket and the log
+	port     int
+	settings []string
+	server   *exec.Cmd // nil while it is down
+	exited   chan struct{}
+
+	databases atomic.Int64
+}
+
+var sharedMySQL struct {
+	sync.Once
+	server *MySQLServer
+	err    error
+}
+
+// MySQL returns the server of this process, which starts for the first test that asks. It is MariaDB, unless RHEO_TEST_MYSQLD is the path
+// of MySQL's program mysqld.
+func MySQL(tb testing.TB) *MySQLServer {
+	tb.Helper()
+	sharedMySQL.Do(func() { sharedMySQL.server, sharedMySQL.err = startMySQL(tb.Context(), nil) })
+	if sharedMySQL.err != nil {
+		unavailable(tb, sharedMySQL.err)
+	}
+	return sharedMySQL.server
+}
+
+// OwnMySQL returns a server for one test, which may kill it. The settings are options of its command line.
+func OwnMySQL(tb testing.TB, settings ...string) *MySQLServer {
+	tb.Helper()
+	s, err := startMySQL(tb.Context(), settings)
+	if err != nil {
+		unavailable(tb, err)
+	}
+	tb.Cleanup(func() { s.Kill(tb) })
+	return s
+}
+
+func startMySQL(ctx context.Context, settings []string) (*MySQLServer, error) {
+	s, err := newMySQL(os.Getenv("RHEO_TEST_MYSQLD"))
+	if err != nil {
+		return nil, err
+	}
+	s.settings = settings
+	if err := s.createData(ctx); err != nil {
+		return nil, err
+	}
+	return s, s.startServer(ctx)
+}
+
+// newMySQL returns a server without data. If mysqld is empty, it is MariaDB.
+func newMySQL(mysqld string) (s *MySQLServer, err error) {
+	s = &MySQLServer{program: mysqld, isOracle: mysqld != ""}
+	if !s.isOracle {
+		if s.program, err = program("mariadbd", "/usr/sbin", "/opt/homebrew/bin"); err != nil {
+			return nil, err
+		}
+	}
+	if s.account, err = serverAccount(); err != nil {
+		return nil, err
+	}
+	if s.port, err = freePort(); err != nil {
+		return nil, err
+	}
+	if s.dir, err = s.account.temporary("rheo-mysql-"); err != nil {
+		return nil, err
+	}
+	return s, keep(s.dir)
+}
+
+// listArguments returns the settings of a small production machine, and more.
+func (s *MySQLServer) listArguments(more ...string) []string {
+	args := []string{"--no-defaults", "--datadir=" + filepath.Join(s.dir, "data"), "--tmpdir=" + s.dir, "--innodb-buffer-pool-size=256M"}
+	if s.isOracle {
+		args = append(args, "--loose-mysqlx=OFF")
+	}
+	if slices.Contains(settingsForSpeed(), "fsync=off") {
+		args = append(args, "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--loose-debug-no-sync", "--performance-schema=OFF")
+	}
+	return append(args, more...)
+}
+
+func (s *MySQLServer) createData(ctx context.Context) error {
+	name, args := "mariadb-install-db", s.listArguments("--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve")
+	if s.isOracle {
+		name, args = s.program, s.listArguments("--initialize-insecure")
+	}
+	if out, err := s.account.command(ctx, s.dir, name, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", name, err, out)
+	}
+	return nil
+}
+
+func (s *MySQLServer) startServer(ctx context.Context, more ...string) error {
+	logFile := filepath.Join(s.dir, "log")
+	args := s.listArguments("--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.port), "--socket="+s.Socket(), "--log-error="+logFile,
+		"--max-connections=300")
+	server := s.account.command(context.WithoutCancel(ctx), s.dir, s.program, slices.Concat(args, s.settings, more)...)
+	if err := server.Start(); err != nil {
+		return err
+	}
+	// The keeper kills the process that this file names. An orderly shutdown would take seconds.
+	killFile := filepath.Join(s.dir, "server.kill")
+	err := os.WriteFile(killFile, []byte(strconv.Itoa(server.Process.Pid)), 0o600)
+	exited := make(chan struct{})
+	starting, giveUp := context.WithCancel(ctx)
+	servers.Go(func() {
+		_ = server.Wait()
+		_ = os.Remove(killFile)
+		giveUp()
+		close(exited)
+	})
+	s.server, s.exited = server, exited
+	if err = cmp.Or(err, await(starting, 2*time.Minute, func() error { return s.checkReady(starting) })); err != nil {
+		text, _ := os.ReadFile(logFile)
+		return fmt.Errorf("%s did not start: %w\n%s", s.program, err, text)
+	}
+	return nil
+}
+
+func (s *MySQLServer) checkReady(ctx context.Context) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", s.Socket()) // much cheaper than to start the client
+	if err != nil {
+		return err
+	}
+	_ = conn.Close()
+	_, err = s.RunSQL(ctx, "SELECT COUNT(*) FROM mysql.db") // a node refuses to read tables until it has joined its cluster
+	return err
+}
+
+// RunSQL runs statements with the program mariadb, and returns their rows.
+func (s *MySQLServer) RunSQL(ctx context.Context, statements string) (string, error) {
+	client := exec.CommandContext(ctx, "mariadb", "--no-defaults", "--socket="+s.Socket(), "--user=root", "--skip-ssl", "--skip-column-names")
+	client.Stdin = strings.NewReader(statements)
+	out, err := client.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("mariadb: %w: %s", err, out)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// Address returns the host and the port of the server.
+func (s *MySQLServer) Address() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port)) }
+
+// Socket returns the path of the server's Unix socket.
+func (s *MySQLServer) Socket() string { return filepath.Join(s.dir, "socket") }
+
+// CreateDatabase creates a database for the test, and returns its name.
+func (s *MySQLServer) CreateDatabase(tb testing.TB) string {
+	tb.Helper()
+	name := fmt.Sprintf("test_%d_%d", s.port, s.databases.Add(1))
+	if _, err := s.RunSQL(tb.Context(), "CREATE DATABASE "+name); err != nil {
+		tb.Fatal(err)
+	}
+	return name
+}
+
+// DSN returns the connection string of a database, for the driver.
+func (s *MySQLServer) DSN(database string) string { return "root@tcp(" + s.Address() + ")/" + database }
+
+// URL returns the URL of a database, for the command line tool.
+func (s *MySQLServer) URL(database string) string {
+	return "mysql://root@" + s.Address() + "/" + database
+}
+
+// Kill ends the server with SIGKILL.
+func (s *MySQLServer) Kill(tb testing.TB) {
+	tb.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.server != nil {
+		_ = s.server.Process.Kill() // it may have ended by itself
+		<-s.exited
+		s.server = nil
+	}
+}
+
+// Restart starts the server again after Kill, with the same port and data.
+func (s *MySQLServer) Restart(tb testing.TB) {
+	tb.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.server != nil {
+		return
+	}
+	if err := s.startServer(context.WithoutCancel(tb.Context())); err != nil {
+		tb.Fatal(err)
+	}
+}
