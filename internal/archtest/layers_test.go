@@ -33,6 +33,7 @@ var layers = map[string]layer{
 	"store/memstore":    store,
 	"store/filestore":   store,
 	"store/sqlitestore": store,
+	"store/mysqlstore":  store,
 	"store/pgstore":     store,
 	"store/mongostore":  store,
 	"store/redisstore":  store,

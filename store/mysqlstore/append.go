@@ -1,0 +1,168 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// appendCall is one call of Append.
+type appendCall struct {
+	events   []*rheo.Event // copies, because the append may go on after the context of the caller has ended
+	expected map[int]int64
+	stored   eventsByID // the result; calls that run together share it
+}
+
+// Append implements [rheo.Store]. Calls that arrive together share a transaction.
+func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
+	copies, size := make([]rheo.Event, len(events)), storekit.Size{Events: len(events)}
+	for i := range events {
+		copies[i] = storekit.CloneEvent(&events[i])
+		size.Bytes += eventSize(&events[i])
+	}
+	call := &appendCall{events: pointersTo(copies), expected: r.Expected}
+	err = m.withStream(ctx, r.Stream, func(s *stream) (err error) {
+		switch {
+		case len(events) == 0:
+		case len(r.Expected) > 0:
+			err = m.appendCalls(ctx, s, []*appendCall{call})
+		default:
+			_, err = s.combinerFor(call.events).Do(ctx, call, size)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	m.watcher.wakeStream(r.Stream)
+	stored = slices.Clone(events)
+	for i, e := range call.events {
+		if first := call.stored[uniqueIDOf(e)]; first == e {
+			stored[i].Sequence = e.Sequence
+		} else {
+			stored[i] = storekit.CloneEvent(first)
+			duplicates++
+		}
+	}
+	return stored, duplicates, nil
+}
+
+func (m *mysqlStore) newCombiner(s *stream) *storekit.Combiner[*appendCall] {
+	return &storekit.Combiner[*appendCall]{
+		Life: &m.life,
+		Run:  func(ctx context.Context, calls []*appendCall) error { return m.appendCalls(ctx, s, calls) },
+	}
+}
+
+// combinerFor returns the combiner for these events. Large appends to different partitions run at the same time.
+func (s *stream) combinerFor(events []*rheo.Event) *storekit.Combiner[*appendCall] {
+	const large = 32
+	if len(events) >= large {
+		if partitions := partitionsOf(events); len(partitions) == 1 && partitions[0] < s.partitions {
+			return s.largeAppends[partitions[0]]
+		}
+	}
+	return s.appends
+}
+
+// appendCalls appends the events of all calls in one transaction. Only a call that runs alone can expect sequences.
+func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*appendCall) (err error) {
+	all := &appendCall{expected: calls[0].expected}
+	for _, c := range calls {
+		all.events = append(all.events, c.events...)
+	}
+	mustCheck := len(all.expected) > 0 || s.checkDuplicatesFirst.Add(-1) >= 0
+	if !mustCheck {
+		err = m.runTransaction(ctx, anyLevel, func(q *session) error { return s.appendNew(ctx, q, all) })
+		if mustCheck = errorCode(err) == codeDuplicate; mustCheck {
+			const checks = 32 // a program that repeats one append often repeats the next ones, too
+			s.checkDuplicatesFirst.Store(checks)
+		}
+	}
+	if mustCheck {
+		err = m.runTransaction(ctx, anyLevel, func(q *session) error { return s.appendAfterCheck(ctx, q, all) })
+	}
+	for _, c := range calls {
+		c.stored = all.stored
+	}
+	return err
+}
+
+// appendNew assumes that the log has none of the IDs. Otherwise its unique index refuses the events.
+func (s *stream) appendNew(ctx context.Context, q *session, c *appendCall) error {
+	c.stored = make(eventsByID, len(c.events))
+	added, _, err := c.stored.addNew(c.events)
+	if err != nil {
+		return err
+	}
+	partitions := partitionsOf(added)
+	if len(partitions) == 1 {
+		return s.extendPartition(ctx, q, added)
+	}
+	last, err := s.lockPartitions(ctx, q, partitions)
+	if err != nil {
+		return err
+	}
+	return s.extendLocked(ctx, q, added, last)
+}
+
+// appendAfterCheck locks the partitions, and finds out which events they have.
+func (s *stream) appendAfterCheck(ctx context.Context, q *session, c *appendCall) error {
+	last, err := s.lockPartitions(ctx, q, partitionsOf(c.events))
+	if err != nil {
+		return err
+	}
+	if c.stored, err = s.readByID(ctx, q, "events-by-id", c.events); err != nil {
+		return err
+	}
+	added, _, err := c.stored.addNew(c.events)
+	if err != nil {
+		return err
+	}
+	for _, partition := range partitionsOf(added) {
+		if want, ok := c.expected[partition]; ok && want != last[partition] {
+			return storekit.UnexpectedLast(partition, want, last[partition])
+		}
+	}
+	return s.extendLocked(ctx, q, added, last)
+}
+
+// extendPartition gives sequences to events of one partition, and inserts them. It needs one round trip less than a lock and extendLocked.
+func (s *stream) extendPartition(ctx context.Context, q *session, events []*rheo.Event) error {
+	result, err := q.execStatement(ctx, q.store.newStatement("reserve-sequences", s.id, events[0].Partition, len(events)))
+	if err != nil {
+		return err
+	}
+	if n, err := result.RowsAffected(); err != nil || n == 0 {
+		return cmp.Or(err, storekit.ErrNoStream)
+	}
+	last, err := result.LastInsertId()
+	if err != nil {
+		return err
+	}
+	for i, e := range events {
+		e.Sequence = last - int64(len(events)-1-i)
+	}
+	return s.insertEvents(ctx, q, "insert-events", events)
+}
+
+// extendLocked gives sequences to events, and inserts them. Last is the result of lockPartitions.
+func (s *stream) extendLocked(ctx context.Context, q *session, events []*rheo.Event, last map[int]int64) error {
+	if len(events) == 0 {
+		return nil
+	}
+	for _, e := range events {
+		last[e.Partition]++
+		e.Sequence = last[e.Partition]
+	}
+	if err := s.insertEvents(ctx, q, "insert-events", events); err != nil {
+		return err
+	}
+	partitions := partitionsOf(events)
+	_, err := q.exec(ctx, "set-last", s.id, commaList(partitions), byPartition(partitions, func(i int) any { return last[partitions[i]] }))
+	return err
+}

@@ -1,0 +1,129 @@
+package mysqlstore_test
+
+import (
+	"database/sql"
+	"flag"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/mysqlstore"
+	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/storetest"
+)
+
+var wholeSuite = flag.Bool("whole", false, "run the whole conformance suite with each connection string, and on Galera")
+
+// dataTables has all tables except the list of migrations.
+var dataTables = []string{"streams", "partitions", "events", "kept", "pending", "groups", "ledgers", "rejected", "deleted"}
+
+// emptySchemas lends each case of the suite tables that no other case uses at the same time. Most cases take less time than it takes
+// to create the tables, so the next case gets them again.
+type emptySchemas struct {
+	db      *sql.DB
+	free    chan string // prefixes
+	created atomic.Int64
+}
+
+func (e *emptySchemas) borrow(t *testing.T) (prefix string) {
+	t.Helper()
+	select {
+	case prefix = <-e.free:
+	default:
+		prefix = fmt.Sprintf("t%d_", e.created.Add(1))
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			return // it may have left a lock
+		}
+		for _, table := range dataTables {
+			execSQL(t, e.db, "/*M! SET STATEMENT wsrep_sync_wait=3 FOR */ DELETE FROM "+prefix+table)
+		}
+		e.free <- prefix
+	})
+	return prefix
+}
+
+// libraryTx is a transaction as a library wraps it. The store then sends the values as parameters.
+type libraryTx struct{ *sql.Tx }
+
+// newSuite returns the configuration of the suite for one database. If there are several pools, further processes use the other ones.
+func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
+	db := pools[0]
+	schemas := &emptySchemas{db: db, free: make(chan string, len(storetest.Cases()))}
+	var prefixes sync.Map // by store, to open the same tables again
+	var joined atomic.Int64
+	open := func(db *sql.DB, prefix string, clock storekit.Clock) rheo.Store {
+		s := mysqlstore.New(db, &mysqlstore.Options{Prefix: prefix, Clock: clock})
+		prefixes.Store(s, prefix)
+		return s
+	}
+	join := func(_ *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
+		prefix, _ := prefixes.Load(s)
+		others := pools[min(1, len(pools)-1):]
+		return open(others[int(joined.Add(1))%len(others)], prefix.(string), clock)
+	}
+	return storetest.Config{
+		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
+			t.Helper()
+			return open(db, schemas.borrow(t), clock)
+		},
+		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
+			t.Helper()
+			noError(t, s.(*mysqlstore.Store).Close())
+			return join(t, s, clock)
+		},
+		Join: join,
+		BeginTx: func(t *testing.T, _ rheo.Store) storetest.Transaction {
+			t.Helper()
+			tx := beginTx(t, db)
+			var executor mysqlstore.SQLExecutor = tx
+			if wrapsTx {
+				executor = libraryTx{tx}
+			}
+			return storetest.Transaction{Tx: mysqlstore.SQLTx(executor), Commit: tx.Commit, Rollback: tx.Rollback}
+		},
+		RemoveRows: func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
+			t.Helper()
+			prefix, _ := prefixes.Load(s)
+			listed := strings.ReplaceAll(strings.Trim(fmt.Sprint(sequences), "[]"), " ", ",")
+			execSQL(t, db, fmt.Sprintf("DELETE e FROM %[1]sevents e JOIN %[1]sstreams s ON s.id = e.stream_id "+
+				"WHERE s.name = ? AND e.part = ? AND e.seq IN (%[2]s)", prefix, listed), stream, partition)
+		},
+	}
+}
+
+// runGroups runs these groups of cases, or everything with the flag -whole.
+func runGroups(t *testing.T, config storetest.Config, groups ...string) {
+	t.Helper()
+	if *wholeSuite {
+		storetest.RunModel(t, config)
+	} else {
+		config.Groups, config.Scale = groups, 0.3
+	}
+	storetest.Run(t, config)
+}
+
+func TestConformance(t *testing.T) {
+	config := newSuite(false, openPool(t, newDatabase(t)))
+	storetest.Run(t, config)
+	storetest.RunModel(t, config)
+}
+
+// connectionStrings has parameters that change what statements or their values mean.
+var connectionStrings = map[string]string{
+	"lenient": "?charset=latin1&clientFoundRows=true&sql_mode=''&parseTime=true&loc=Asia%2FTokyo&time_zone='-08:00'",
+	"strict": "?charset=utf8mb3&interpolateParams=true&multiStatements=true&auto_increment_increment=7" +
+		"&sql_mode='ANSI,TRADITIONAL,ONLY_FULL_GROUP_BY,NO_BACKSLASH_ESCAPES,NO_AUTO_VALUE_ON_ZERO,HIGH_NOT_PRECEDENCE'",
+}
+
+func TestConformanceWithConnectionStrings(t *testing.T) {
+	for name, parameters := range connectionStrings {
+		t.Run(name, func(t *testing.T) {
+			runGroups(t, newSuite(true, openPool(t, newDatabase(t)+parameters)), "json", "erase", "due", "sharing", "transactions")
+		})
+	}
+}

@@ -1,0 +1,223 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// session runs statements: on any connection of the pool, on one connection, or in your transaction.
+type session struct {
+	store          *mysqlStore
+	conn           SQLExecutor // nil for the pool
+	inTransaction  bool
+	usesParameters bool
+	tag            string // a comment in each statement, by which killAbandoned finds it
+	isBroken       bool   // the connection must not return to the pool
+}
+
+// exec runs a named statement, and returns the number of rows that it has changed.
+func (q *session) exec(ctx context.Context, name string, args ...any) (int64, error) {
+	result, err := q.execStatement(ctx, q.store.newStatement(name, args...))
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+// execInRanges runs a statement whose arguments are an ID and a condition on part and seq.
+func (q *session) execInRanges(ctx context.Context, name string, id int64, ranges map[int][]store.Range) (changed int64, err error) {
+	for _, condition := range matchRanges(ranges) {
+		n, err := q.exec(ctx, name, id, condition)
+		if err != nil {
+			return 0, err
+		}
+		changed += n
+	}
+	return changed, nil
+}
+
+func (q *session) execStatement(ctx context.Context, statement clause) (result sql.Result, err error) {
+	does := writing
+	if q.inTransaction {
+		does = reading // nothing changes before the commit
+	}
+	err = q.sendStatement(ctx, statement, does, func(conn SQLExecutor, text string, parameters []any) (err error) {
+		result, err = conn.ExecContext(ctx, text, parameters...)
+		return err
+	})
+	return result, err
+}
+
+// scanner reads the present row into a value.
+type scanner[T any] func(*sql.Rows, *T) error
+
+func scanNumber(rows *sql.Rows, n *int64) error { return rows.Scan(n) }
+
+// queryRows runs a named statement, and returns its rows.
+func queryRows[T any](ctx context.Context, q *session, scan scanner[T], name string, args ...any) (all []T, err error) {
+	err = q.sendStatement(ctx, q.store.newStatement(name, args...), reading, func(conn SQLExecutor, text string, parameters []any) (err error) {
+		all, err = scanRows(ctx, conn, scan, text, parameters)
+		return err
+	})
+	return all, err
+}
+
+// queryInRanges is like execInRanges, for a statement that returns rows.
+func queryInRanges[T any](ctx context.Context, q *session, scan scanner[T], name string, id int64, ranges map[int][]store.Range) (all []T, err error) {
+	for _, condition := range matchRanges(ranges) {
+		rows, err := queryRows(ctx, q, scan, name, id, condition)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, rows...)
+	}
+	return all, nil
+}
+
+func scanRows[T any](ctx context.Context, conn SQLExecutor, scan scanner[T], text string, parameters []any) (all []T, err error) {
+	rows, err := conn.QueryContext(ctx, text, parameters...)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = rows.Close() }() // Err returns its error
+	var empty T
+	for rows.Next() {
+		all = append(all, empty)
+		if err := scan(rows, &all[len(all)-1]); err != nil {
+			return nil, err
+		}
+	}
+	return all, rows.Err()
+}
+
+// sendStatement encodes a statement, calls send, and turns the error into one of package rheo.
+func (q *session) sendStatement(ctx context.Context, statement clause, does intent, send func(SQLExecutor, string, []any) error) error {
+	if q.conn == nil {
+		return q.store.withRetries(ctx, func(q *session) error { return q.sendStatement(ctx, statement, does, send) })
+	}
+	server, err := q.store.findServer(ctx, q.conn)
+	if err != nil {
+		return err
+	}
+	e := encoder{text: []byte(server.prefix + q.tag), usesParameters: q.usesParameters}
+	e.writeArgument(statement)
+	if size := len(e.text) + e.parameterBytes; size > server.maxStatement { // the server would close the connection
+		return fmt.Errorf("%w: a statement has %d bytes, which is too large for the server; raise max_allowed_packet, and restart your program",
+			rheo.ErrRefused, size)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	err = send(q.conn, string(e.text), e.parameters)
+	if err != nil && q.tag != "" && errorCode(err) == 0 {
+		q.isBroken = true
+		q.store.life.Go(func() { q.store.killAbandoned(q.tag) })
+	}
+	return storeError(ctx, err, does)
+}
+
+// killAbandoned ends a statement for whose answer nobody waits. When a context ends, the driver only closes the connection. A server
+// that waits for a row does not notice that, and keeps the other locks of the transaction for up to 50 seconds.
+func (m *mysqlStore) killAbandoned(tag string) {
+	ctx, cancel := context.WithTimeout(m.life.Context(), 5*time.Second)
+	defer cancel()
+	_ = m.withConn(ctx, "", func(q *session) error { // if this fails, the statement ends later
+		ids, err := queryRows(ctx, q, scanNumber, "find-abandoned", tag)
+		for _, id := range ids {
+			_, err = q.exec(ctx, "kill", id)
+		}
+		return err
+	})
+}
+
+// withConn calls run with one connection of the pool.
+func (m *mysqlStore) withConn(ctx context.Context, tag string, run func(*session) error) error {
+	conn, err := m.db.Conn(ctx)
+	if err != nil {
+		return storeError(ctx, err, reading)
+	}
+	defer func() { _ = conn.Close() }() // it fails only if the connection is closed already
+	q := &session{store: m, conn: conn, tag: tag}
+	err = run(q)
+	if q.isBroken || needsOtherServer(err) {
+		_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // makes the pool close it
+	}
+	return err
+}
+
+// withRetries is like withConn. It calls run again after a deadlock, a lock timeout, or a conflict with another node of a cluster.
+func (m *mysqlStore) withRetries(ctx context.Context, run func(*session) error) error {
+	const maxTries = 100
+	for try := 1; ; try++ {
+		err := m.withConn(ctx, "/* rheo "+strconv.FormatUint(rand.Uint64(), 36)+" */ ", run)
+		if !canRetry(err) || try == maxTries {
+			return err
+		}
+		select {
+		case <-time.After(rand.N(time.Duration(try) * time.Millisecond)):
+		case <-ctx.Done():
+			return storeError(ctx, ctx.Err(), reading)
+		}
+	}
+}
+
+// isolation is the isolation level that a transaction needs.
+type isolation int
+
+const (
+	// anyLevel saves a round trip. The transaction must lock before it reads, because its first read may make a snapshot.
+	anyLevel isolation = iota
+	// readCommitted does not lock the gaps between rows, into which others insert.
+	readCommitted
+)
+
+// runTransaction calls run in a transaction, and commits if it returns no error. It may call run several times.
+//
+// It does not use sql.Tx: its commit cannot be interrupted, and on Galera the first statement needs the prefix of the server.
+func (m *mysqlStore) runTransaction(ctx context.Context, level isolation, run func(*session) error) error {
+	return m.withRetries(ctx, func(q *session) error {
+		err := q.beginTransaction(ctx, level)
+		if err == nil {
+			err = run(q)
+		}
+		if err == nil {
+			err = q.controlTransaction(ctx, "commit", writing)
+		}
+		if err != nil && !q.isBroken {
+			q.isBroken = q.controlTransaction(ctx, "rollback", reading) != nil
+		}
+		return err
+	})
+}
+
+func (q *session) beginTransaction(ctx context.Context, level isolation) error {
+	server, err := q.store.findServer(ctx, q.conn)
+	if err != nil {
+		return err
+	}
+	if level == readCommitted || server.isSerializable {
+		if err := q.controlTransaction(ctx, "read-committed", reading); err != nil {
+			return err
+		}
+	}
+	q.inTransaction = true
+	_, err = q.exec(ctx, "begin")
+	return err
+}
+
+// controlTransaction runs a statement that reads no rows and waits for none, so that it needs neither a prefix nor a tag.
+func (q *session) controlTransaction(ctx context.Context, name string, does intent) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	_, err := q.conn.ExecContext(ctx, q.store.statements[name])
+	return storeError(ctx, err, does)
+}

@@ -1,0 +1,61 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// addDeadLetters adds a dead letter for each event that the ledgers have rejected.
+func (g *group) addDeadLetters(ctx context.Context, q *session, updates []*ledgerUpdate) error {
+	var rows []clause
+	for _, u := range updates {
+		for _, d := range u.dead {
+			for sequence := d.From; sequence <= d.To; sequence++ {
+				rows = append(rows, newRow(g.id, u.partition, sequence, d.Attempts, d.Reason, q.store.nowInSQL()))
+			}
+		}
+	}
+	for some := range splitBySize(rows, func(clause) int { return store.MaxReasonBytes }) {
+		if _, err := q.exec(ctx, "add-dead-letters", commaList(some)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DeadLetters implements [rheo.Store].
+func (m *mysqlStore) DeadLetters(ctx context.Context, stream, name string, after *rheo.DeadLetter, limit int) ([]rheo.DeadLetter, error) {
+	g, err := m.readGroup(ctx, stream, name)
+	if err != nil {
+		return nil, err
+	}
+	after = cmp.Or(after, &rheo.DeadLetter{})
+	letters, err := queryRows(ctx, m.pool, func(rows *sql.Rows, d *rheo.DeadLetter) error {
+		var failedAt int64
+		err := rows.Scan(&d.Partition, &d.Sequence, &d.Attempts, &d.Reason, &failedAt)
+		d.Stream, d.FailedAt = stream, time.UnixMicro(failedAt).UTC()
+		return err
+	}, "dead-letters", g.id, after.Partition, after.Sequence, limit)
+	if err != nil {
+		return nil, err
+	}
+	places := make([]place, len(letters))
+	for i := range letters {
+		places[i] = place{letters[i].Partition, letters[i].Sequence}
+	}
+	events, err := g.stream.readPlaces(ctx, m.pool, places)
+	if err != nil {
+		return nil, err
+	}
+	for i, p := range places {
+		if e := events[p]; e != nil {
+			letters[i].Event = *e
+		}
+	}
+	return letters, nil
+}

@@ -1,0 +1,131 @@
+package mysqlstore
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// DeleteStream implements [rheo.Store]. One transaction deletes the rows that other calls need. Then DeleteStream removes the events and
+// dead letters in small steps.
+func (m *mysqlStore) DeleteStream(ctx context.Context, name string) error {
+	s, err := m.readStream(ctx, name)
+	if errors.Is(err, storekit.ErrNoStream) {
+		_ = m.removeDeleted(ctx, math.MaxInt) // somebody may repeat a deletion that was interrupted
+	}
+	if err != nil {
+		return err
+	}
+	var ids []int64
+	err = m.changeStream(ctx, s, func(q *session) error {
+		groups, err := queryRows(ctx, q, scanGroup, "list-groups", s.id)
+		if err != nil {
+			return err
+		}
+		ids = []int64{s.id}
+		for i := range groups {
+			ids = append(ids, groups[i].id)
+			if err := q.deleteGroup(ctx, groups[i].id); err != nil {
+				return err
+			}
+		}
+		return q.execEach(ctx, s.id, "delete-partitions", "delete-stream", "note-deleted")
+	})
+	if err != nil {
+		return err
+	}
+	m.streams.Delete(name)
+	return m.finishDeletion(ctx, ids...)
+}
+
+// DeleteGroup implements [rheo.Store].
+func (m *mysqlStore) DeleteGroup(ctx context.Context, streamName, name string) error {
+	s, err := m.readStream(ctx, streamName)
+	if err != nil {
+		return err
+	}
+	var row *groupRow
+	err = m.changeStream(ctx, s, func(q *session) (err error) {
+		if row, err = s.readGroupRow(ctx, q, name); err != nil {
+			return err
+		}
+		return q.deleteGroup(ctx, row.id)
+	})
+	if err != nil {
+		return err
+	}
+	s.groups.Delete(name)
+	return m.finishDeletion(ctx, row.id)
+}
+
+func (q *session) deleteGroup(ctx context.Context, id int64) error {
+	return q.execEach(ctx, id, "delete-ledgers", "delete-group", "note-deleted")
+}
+
+// execEach runs statements whose only argument is an ID.
+func (q *session) execEach(ctx context.Context, id int64, statements ...string) error {
+	for _, statement := range statements {
+		if _, err := q.exec(ctx, statement, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stepsForOthers limits how long a call works on deletions that others have begun.
+const stepsForOthers = 20
+
+func (m *mysqlStore) finishDeletion(ctx context.Context, ids ...int64) error {
+	if err := m.removeRows(ctx, ids, math.MaxInt); err != nil {
+		return partlyDone("it is deleted, but some of its data is left; the next deletion or Trim removes it", err)
+	}
+	_ = m.removeDeleted(ctx, stepsForOthers) // the next call continues
+	return nil
+}
+
+// removeDeleted removes what any deleted stream or group has left, in at most so many steps.
+func (m *mysqlStore) removeDeleted(ctx context.Context, steps int) error {
+	ids, err := queryRows(ctx, m.pool, scanNumber, "list-deleted")
+	if err != nil {
+		return err
+	}
+	if err := m.removeRows(ctx, ids, steps); err != nil {
+		return err
+	}
+	// A transaction that has appended events can commit after their stream was deleted.
+	arrivals, err := queryRows(ctx, m.pool, scanNumber, "pending-without-stream", maxMoved)
+	if err != nil || len(arrivals) == 0 {
+		return err
+	}
+	return m.runTransaction(ctx, readCommitted, func(q *session) error { return q.removePending(ctx, arrivals) })
+}
+
+// removeRows removes the events and dead letters of deleted streams and groups, in at most so many steps.
+func (m *mysqlStore) removeRows(ctx context.Context, ids []int64, steps int) error {
+	for ; len(ids) > 0 && steps > 0; steps-- {
+		var isDone bool
+		err := m.runTransaction(ctx, readCommitted, func(q *session) (err error) {
+			isDone, err = q.removeSomeRows(ctx, ids[0])
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if isDone {
+			ids = ids[1:]
+		}
+	}
+	return nil
+}
+
+func (q *session) removeSomeRows(ctx context.Context, id int64) (isDone bool, err error) {
+	const limit = 2000
+	for _, statement := range []string{"remove-deleted-events", "remove-deleted-kept", "remove-deleted-letters"} {
+		if n, err := q.exec(ctx, statement, id, limit); err != nil || n == limit {
+			return false, err
+		}
+	}
+	return true, q.execEach(ctx, id, "forget-deleted")
+}

@@ -1,0 +1,137 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/rheo-go/rheo"
+)
+
+// intent says what it means if a connection is lost before the answer arrives.
+type intent int
+
+const (
+	reading intent = iota // nothing has changed
+	writing               // the change may have happened
+)
+
+// The error codes of MySQL and MariaDB that matter here.
+const (
+	codeRowChanged         = 1020
+	codeDiskFull           = 1021
+	codeTooManyConnections = 1040
+	codeDatabaseDenied     = 1044
+	codeLoginDenied        = 1045
+	codeNoDatabaseSelected = 1046
+	codeNodeNotReady       = 1047 // Galera
+	codeNoDatabase         = 1049
+	codeShutdown           = 1053
+	codeNoColumn           = 1054
+	codeDuplicate          = 1062
+	codeTableFull          = 1114
+	codeTableDenied        = 1142
+	codeNoTable            = 1146
+	codeReadTimeout        = 1159
+	codeCommitFailed       = 1180
+	codeUserConnections    = 1203
+	codeLockTimeout        = 1205
+	codeDeadlock           = 1213 // also a conflict between nodes of Galera
+	codeUserLimit          = 1226
+	codeReadOnlyOption     = 1290
+	codeInterrupted        = 1317
+	codeTableChanged       = 1412
+	codeReadOnlyTx         = 1792
+	codeReadOnlyMode       = 1836
+	codeKilled             = 1927 // MariaDB
+	codeStatementTimeout   = 1969 // MariaDB
+	codeQueryTimeout       = 3024 // MySQL
+	codeIdleTimeout        = 4031 // MySQL
+)
+
+// errorCode returns the code of an error that the server has sent, or 0.
+func errorCode(err error) uint16 {
+	if err == nil {
+		return 0
+	}
+	var server *mysql.MySQLError
+	if errors.As(err, &server) {
+		return server.Number
+	}
+	return 0
+}
+
+// storeError turns an error of the driver into one of package rheo.
+func storeError(ctx context.Context, err error, does intent) error {
+	switch code := errorCode(err); {
+	case err == nil, errors.Is(err, rheo.ErrRefused): // Rheo could not read a value of the database
+		return err
+	case errors.Is(err, sql.ErrTxDone):
+		return fmt.Errorf("%w: the transaction has ended: %w", rheo.ErrInvalid, err)
+	case err.Error() == "sql: database is closed": // database/sql does not export it
+		return fmt.Errorf("%w: your pool is closed: %w", rheo.ErrClosed, err)
+	case errors.Is(err, mysql.ErrPktTooLarge):
+		return fmt.Errorf("%w: raise maxAllowedPacket in the connection string: %w", rheo.ErrRefused, err)
+	case code != 0 && !isInterruption(code):
+		return serverError(err, code)
+	case does == writing && !errors.Is(err, driver.ErrBadConn): // with ErrBadConn, the driver has sent nothing
+		return fmt.Errorf("%w: MySQL did not confirm the change; repeat the call to find out: %w", rheo.ErrAmbiguous, err)
+	case ctx.Err() != nil:
+		return fmt.Errorf("the context ended before MySQL answered: %w", ctx.Err())
+	}
+	return fmt.Errorf("%w: cannot reach MySQL: %w", rheo.ErrUnavailable, err)
+}
+
+// isInterruption reports whether an error of the server leaves open if a change was stored.
+func isInterruption(code uint16) bool {
+	switch code {
+	case codeShutdown, codeReadTimeout, codeCommitFailed, codeInterrupted, codeKilled, codeStatementTimeout, codeIdleTimeout:
+		return true
+	}
+	return false
+}
+
+// serverError is for errors with which the server has changed nothing.
+func serverError(err error, code uint16) error {
+	switch code {
+	case codeNoDatabase, codeNoDatabaseSelected:
+		return fmt.Errorf("%w: the database does not exist; create it, or correct the connection string: %w", rheo.ErrRefused, err)
+	case codeNoTable, codeNoColumn:
+		return fmt.Errorf("%w: the database does not have Rheo's schema, or an old version of it; call EnsureSchema or run rheo migrate: %w",
+			rheo.ErrRefused, err)
+	case codeDatabaseDenied, codeTableDenied:
+		return fmt.Errorf("%w: the database user needs another permission: %w", rheo.ErrRefused, err)
+	case codeLoginDenied:
+		return fmt.Errorf("%w: MySQL refuses the login; check the user and the password: %w", rheo.ErrRefused, err)
+	case codeDiskFull, codeTableFull, codeTooManyConnections, codeUserConnections, codeUserLimit, codeQueryTimeout:
+		return fmt.Errorf("%w: MySQL cannot do this now: %w", rheo.ErrUnavailable, err)
+	}
+	switch {
+	case canRetry(err):
+		return fmt.Errorf("%w: another transaction was in the way; roll back yours if you have one, and try again: %w", rheo.ErrUnavailable, err)
+	case needsOtherServer(err):
+		return fmt.Errorf("%w: the server is read-only, or has lost its cluster: %w", rheo.ErrUnavailable, err)
+	}
+	return fmt.Errorf("%w: %w", rheo.ErrRefused, err)
+}
+
+// canRetry reports whether the same transaction can succeed if it begins again.
+func canRetry(err error) bool {
+	code := errorCode(err)
+	return code == codeDeadlock || code == codeLockTimeout || code == codeRowChanged || code == codeTableChanged
+}
+
+// needsOtherServer reports whether a new connection may help, because it reaches another server after a failover.
+func needsOtherServer(err error) bool {
+	code := errorCode(err)
+	return code == codeReadOnlyOption || code == codeReadOnlyTx || code == codeReadOnlyMode || code == codeNodeNotReady
+}
+
+// partlyDone returns the error of a call that has failed after it had changed something.
+func partlyDone(what string, err error) error {
+	return fmt.Errorf("%w: %s: %w", rheo.ErrAmbiguous, what, err)
+}

@@ -1,0 +1,158 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// place is the position of an event in a stream.
+type place struct {
+	partition int
+	sequence  int64
+}
+
+func scanPlace(rows *sql.Rows, p *place) error { return rows.Scan(&p.partition, &p.sequence) }
+
+// rangesOf returns the ranges of places, which are ascending in each partition.
+func rangesOf(places []place) map[int][]store.Range {
+	ranges := make(map[int][]store.Range)
+	for _, p := range places {
+		ranges[p.partition] = store.ExtendRanges(ranges[p.partition], p.sequence)
+	}
+	return ranges
+}
+
+// scanEvent reads the columns part, seq, ts, id, event_key, type, metadata and payload.
+func (s *stream) scanEvent(rows *sql.Rows, e *rheo.Event) error {
+	var partition, micros int64
+	var metadata []byte
+	if err := rows.Scan(&partition, &e.Sequence, &micros, &e.ID, &e.Key, &e.Type, &metadata, (*[]byte)(&e.Payload)); err != nil {
+		return err
+	}
+	e.Stream, e.Partition, e.Timestamp = s.name, int(partition), time.UnixMicro(micros).UTC()
+	if metadata == nil {
+		return nil
+	}
+	if err := json.Unmarshal(metadata, &e.Metadata); err != nil {
+		return fmt.Errorf("%w: the metadata of event %q is damaged; restore the database from a backup: %w", rheo.ErrRefused, e.ID, err)
+	}
+	return nil
+}
+
+// insertEvents runs a statement that inserts events. If an event has no sequence, it inserts NULL.
+func (s *stream) insertEvents(ctx context.Context, q *session, statement string, events []*rheo.Event) error {
+	for some := range splitBySize(events, eventSize) {
+		rows := make([]clause, len(some))
+		for i, e := range some {
+			var sequence, metadata any
+			if e.Sequence > 0 {
+				sequence = e.Sequence
+			}
+			if len(e.Metadata) > 0 {
+				metadata = encodeJSON(e.Metadata)
+			}
+			rows[i] = newRow(s.id, e.Partition, sequence, e.Timestamp.UnixMicro(), e.ID, e.Key, e.Type, metadata, []byte(e.Payload))
+		}
+		if _, err := q.exec(ctx, statement, commaList(rows)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func eventSize(e *rheo.Event) int {
+	size := len(e.ID) + len(e.Key) + len(e.Type) + len(e.Payload)
+	for name, value := range e.Metadata {
+		size += len(name) + len(value)
+	}
+	return size
+}
+
+// readPlaces returns the events at the places, also old events that were kept for a group. The places are ascending in each partition.
+func (s *stream) readPlaces(ctx context.Context, q *session, places []place) (map[place]*rheo.Event, error) {
+	found := make(map[place]*rheo.Event, len(places))
+	missing := slices.Clone(places)
+	for _, statement := range []string{"read-events", "read-kept"} { // Trim moves events in this direction
+		events, err := queryInRanges(ctx, q, s.scanEvent, statement, s.id, rangesOf(missing))
+		if err != nil {
+			return nil, err
+		}
+		for i := range events {
+			found[place{events[i].Partition, events[i].Sequence}] = &events[i]
+		}
+		missing = slices.DeleteFunc(missing, func(p place) bool { return found[p] != nil })
+	}
+	return found, nil
+}
+
+// eventsByID has the first event with each ID in each partition.
+type eventsByID map[uniqueID]*rheo.Event
+
+type uniqueID struct {
+	partition int
+	id        string
+}
+
+func uniqueIDOf(e *rheo.Event) uniqueID { return uniqueID{e.Partition, e.ID} }
+
+// readByID runs a statement that finds events with the same IDs as the given ones.
+func (s *stream) readByID(ctx context.Context, q *session, statement string, events []*rheo.Event) (eventsByID, error) {
+	known := make(eventsByID, len(events))
+	for some := range slices.Chunk(events, maxListed) {
+		ids := make([]string, len(some))
+		for i, e := range some {
+			ids[i] = e.ID
+		}
+		found, err := queryRows(ctx, q, s.scanEvent, statement, s.id, commaList(ids))
+		if err != nil {
+			return nil, err
+		}
+		for i := range found {
+			if id := uniqueIDOf(&found[i]); known[id] == nil {
+				known[id] = &found[i]
+			}
+		}
+	}
+	return known, nil
+}
+
+// addNew adds the events whose IDs are new, and returns them. It also returns the events that differ from the first one with their ID. If
+// there are any, the error is [rheo.ErrConflict].
+func (known eventsByID) addNew(events []*rheo.Event) (added, conflicting []*rheo.Event, err error) {
+	for _, e := range events {
+		if first := known[uniqueIDOf(e)]; first == nil {
+			known[uniqueIDOf(e)] = e
+			added = append(added, e)
+		} else if conflict := storekit.CheckDuplicate(first, e); conflict != nil {
+			conflicting, err = append(conflicting, e), cmp.Or(err, conflict)
+		}
+	}
+	return added, conflicting, err
+}
+
+func pointersTo(events []rheo.Event) []*rheo.Event {
+	pointers := make([]*rheo.Event, len(events))
+	for i := range events {
+		pointers[i] = &events[i]
+	}
+	return pointers
+}
+
+// partitionsOf returns the partitions of the events, ascending.
+func partitionsOf(events []*rheo.Event) []int {
+	partitions := make([]int, len(events))
+	for i, e := range events {
+		partitions[i] = e.Partition
+	}
+	slices.Sort(partitions)
+	return slices.Compact(partitions)
+}

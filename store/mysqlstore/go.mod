@@ -1,0 +1,13 @@
+module github.com/rheo-go/rheo/store/mysqlstore
+
+go 1.25.0
+
+require (
+	github.com/go-sql-driver/mysql v1.11.0
+	github.com/rheo-go/rheo v0.0.0
+	go.uber.org/goleak v1.3.0
+)
+
+require filippo.io/edwards25519 v1.2.0 // indirect
+
+replace github.com/rheo-go/rheo => ../..

@@ -1,0 +1,303 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// group has what the calls of this process share of a group.
+type group struct {
+	id      int64
+	stream  *stream
+	name    string
+	row     atomic.Pointer[groupRow] // as it was read last
+	ledgers []cachedLedger           // by partition
+	writes  atomic.Uint64            // how often this process has written one of the ledgers
+	turn    atomic.Uint64            // how often this process has fetched
+}
+
+// groupRow is a group as the database has it.
+type groupRow struct {
+	id      int64
+	config  storekit.StoredGroup
+	encoded []byte // the configuration
+}
+
+func scanGroup(rows *sql.Rows, r *groupRow) error {
+	if err := rows.Scan(&r.id, &r.encoded); err != nil {
+		return err
+	}
+	return r.decode()
+}
+
+func (r *groupRow) decode() error { return decodeConfig(r.encoded, &r.config) }
+
+func (s *stream) readGroupRow(ctx context.Context, q *session, name string) (*groupRow, error) {
+	rows, err := queryRows(ctx, q, scanGroup, "find-group", s.id, name)
+	if err != nil || len(rows) == 0 {
+		return nil, cmp.Or(err, storekit.ErrNoGroup)
+	}
+	return &rows[0], nil
+}
+
+// writeGroupRow writes the configuration. The transaction has locked the stream.
+func (q *session) writeGroupRow(ctx context.Context, row *groupRow) error {
+	_, err := q.exec(ctx, "configure-group", row.id, encodeJSON(row.config), row.config.Pause.Until)
+	return err
+}
+
+func (s *stream) newGroup(name string, row *groupRow) *group {
+	g := &group{id: row.id, stream: s, name: name, ledgers: make([]cachedLedger, s.partitions)}
+	g.row.Store(row)
+	for i := range g.ledgers {
+		g.ledgers[i].mutex = storekit.NewMutex()
+	}
+	return g
+}
+
+// currentPlan returns the settings of the group as they were read last. Each fetch reads them.
+func (g *group) currentPlan() storekit.Group {
+	return storekit.NewGroup(g.name, g.stream.partitions, g.row.Load().config.GroupConfig)
+}
+
+// readGroup asks the database for a group and its stream.
+func (m *mysqlStore) readGroup(ctx context.Context, streamName, name string) (*group, error) {
+	s, err := m.readStream(ctx, streamName)
+	if err != nil {
+		return nil, err
+	}
+	row, err := s.readGroupRow(ctx, m.pool, name)
+	if errors.Is(err, storekit.ErrNoGroup) {
+		s.groups.Delete(name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	g := s.refreshGroup(name, row)
+	if g == nil {
+		g = s.newGroup(name, row)
+		s.groups.Store(name, g)
+	}
+	return g, nil
+}
+
+// refreshGroup gives a cached group its new configuration, and returns it. It returns nil if the cache does not have the group.
+func (s *stream) refreshGroup(name string, row *groupRow) *group {
+	cached, _ := s.groups.Load(name)
+	g, _ := cached.(*group)
+	if g == nil || g.id != row.id {
+		return nil
+	}
+	g.row.Store(row)
+	return g
+}
+
+// withGroup calls use with the cached group. If there is none, or if use finds that it was deleted, it calls read first.
+func (m *mysqlStore) withGroup(
+	ctx context.Context, streamName, name string, read func(ctx context.Context, stream, name string) (*group, error), use func(*group) error,
+) error {
+	if err := m.beginCall(ctx); err != nil {
+		return err
+	}
+	if s := m.cachedStream(streamName); s != nil {
+		if g, ok := s.groups.Load(name); ok {
+			if err := use(g.(*group)); !errors.Is(err, rheo.ErrNotFound) {
+				return err
+			}
+		}
+	}
+	g, err := read(ctx, streamName, name)
+	if err != nil {
+		return err
+	}
+	return use(g)
+}
+
+// EnsureGroup implements [rheo.Store].
+func (m *mysqlStore) EnsureGroup(ctx context.Context, streamName, name string, wanted rheo.GroupConfig, after []int64) error {
+	s, err := m.readStream(ctx, streamName)
+	if err != nil {
+		return err
+	}
+	err = m.changeStream(ctx, s, func(q *session) error {
+		row, err := s.readGroupRow(ctx, q, name)
+		if errors.Is(err, storekit.ErrNoGroup) {
+			return s.createGroup(ctx, q, name, wanted, after)
+		}
+		if err != nil {
+			return err
+		}
+		if row.config.GroupConfig, err = storekit.MergeGroupConfig(&row.config.GroupConfig, wanted); err != nil {
+			return err
+		}
+		return q.writeGroupRow(ctx, row)
+	})
+	s.groups.Delete(name) // it may have the old configuration
+	return err
+}
+
+func (s *stream) createGroup(ctx context.Context, q *session, name string, wanted rheo.GroupConfig, after []int64) error {
+	config, err := storekit.MergeGroupConfig(nil, wanted)
+	if err != nil {
+		return err
+	}
+	cursors, err := s.findCursors(ctx, q, after)
+	if err != nil {
+		return err
+	}
+	id := storekit.RandomVersion()
+	if _, err := q.exec(ctx, "create-group", id, s.id, name, encodeJSON(config), q.store.nowInSQL()); err != nil {
+		return err
+	}
+	ledgers := make([]clause, len(cursors))
+	for partition, cursor := range cursors {
+		ledgers[partition] = newRow(id, partition, storekit.RandomVersion(), cursor, cursor, "")
+	}
+	_, err = q.exec(ctx, "create-ledgers", commaList(ledgers))
+	return err
+}
+
+// findCursors returns the cursors of a group that continues after these sequences, or with the first events that the log still has.
+func (s *stream) findCursors(ctx context.Context, q *session, after []int64) ([]int64, error) {
+	first, _, err := s.readPartitions(ctx, q)
+	if err != nil || len(after) != len(first) { // the sequences are for a deleted stream with the same name
+		return nil, cmp.Or(err, storekit.ErrNoStream)
+	}
+	cursors := make([]int64, len(first))
+	for partition := range cursors {
+		cursors[partition] = max(after[partition], first[partition]-1)
+	}
+	return cursors, nil
+}
+
+// PauseGroup implements [rheo.Store].
+func (m *mysqlStore) PauseGroup(ctx context.Context, streamName, name, reason string, until time.Time) error {
+	s, err := m.readStream(ctx, streamName)
+	if err != nil {
+		return err
+	}
+	return m.changeStream(ctx, s, func(q *session) error {
+		row, err := s.readGroupRow(ctx, q, name)
+		if err != nil {
+			return err
+		}
+		row.config.Pause = storekit.NewPause(reason, until)
+		return q.writeGroupRow(ctx, row)
+	})
+}
+
+// KeepAlive implements [rheo.Store].
+func (m *mysqlStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
+	if err := m.beginCall(ctx); err != nil || len(groups) == 0 {
+		return err
+	}
+	streams, pairs := listNames(groups)
+	ids, err := queryRows(ctx, m.pool, scanNumber, "find-groups", streams, pairs) // an UPDATE with a join would lock the streams
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	_, err = m.pool.exec(ctx, "keep-alive", commaList(ids), m.nowInSQL())
+	return err
+}
+
+// FindDue implements [store.DueFinder].
+func (m *mysqlStore) FindDue(ctx context.Context, groups []store.GroupName) ([]store.GroupName, error) {
+	if err := m.beginCall(ctx); err != nil || len(groups) == 0 {
+		return nil, err
+	}
+	streams, pairs := listNames(groups)
+	now := m.nowInSQL()
+	idle, err := queryRows(ctx, m.pool, func(rows *sql.Rows, g *store.GroupName) error {
+		return rows.Scan(&g.Stream, &g.Group)
+	}, "idle-groups", streams, pairs, now, m.newStatement("is-due", now, 0))
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Clone(groups), func(g store.GroupName) bool { return slices.Contains(idle, g) }), nil
+}
+
+// listNames returns the names of the streams, and the pairs of stream and group.
+func listNames(groups []store.GroupName) (streams, pairs list) {
+	names, rows := make([]string, len(groups)), make([]clause, len(groups))
+	for i, g := range groups {
+		names[i], rows[i] = g.Stream, newRow(g.Stream, g.Group)
+	}
+	slices.Sort(names)
+	return commaList(slices.Compact(names)), commaList(rows)
+}
+
+// progressRow describes a group in one partition.
+type progressRow struct {
+	ledgerRow
+	first, last            int64
+	group                  groupRow
+	name                   string
+	createdAt, seenAt, now int64
+	oldestUnfinished       sql.NullInt64
+	deadLetters            int64
+}
+
+func scanProgress(rows *sql.Rows, r *progressRow) error {
+	return rows.Scan(&r.partition, &r.version, &r.cursor, &r.encoded, &r.first, &r.last, &r.group.id, &r.name, &r.group.encoded,
+		&r.createdAt, &r.seenAt, &r.now, &r.oldestUnfinished, &r.deadLetters)
+}
+
+// Groups implements [rheo.Store].
+func (m *mysqlStore) Groups(ctx context.Context, streamName string, names ...string) (infos []rheo.GroupInfo, err error) {
+	s, err := m.readStream(ctx, streamName)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := queryRows(ctx, m.pool, scanProgress, "groups", s.id, matchNames(names), m.nowInSQL())
+	if err != nil {
+		return nil, err
+	}
+	// The server would sort the ledgers in a table on disk.
+	slices.SortFunc(rows, func(a, b progressRow) int { return cmp.Or(cmp.Compare(a.name, b.name), a.partition-b.partition) })
+	for ofGroup := range slices.Chunk(rows, s.partitions) {
+		info, err := s.describeGroup(ofGroup)
+		if err != nil {
+			return nil, err
+		}
+		infos = append(infos, info)
+	}
+	return infos, nil
+}
+
+func (s *stream) describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
+	head := rows[0]
+	if err := head.group.decode(); err != nil {
+		return rheo.GroupInfo{}, err
+	}
+	s.refreshGroup(head.name, &head.group)
+	now := time.UnixMicro(head.now)
+	info := rheo.GroupInfo{
+		Stream: s.name, Name: head.name, Config: head.group.config.GroupConfig,
+		CreatedAt: time.UnixMicro(head.createdAt).UTC(), Idle: max(0, now.Sub(time.UnixMicro(head.seenAt))),
+	}
+	for i := range rows {
+		r := &rows[i]
+		l, err := r.decode()
+		if err != nil {
+			return rheo.GroupInfo{}, err
+		}
+		partition := storekit.PartitionInfo(r.partition, l, r.first, r.last, 0, now)
+		if partition.Lag > 0 && r.oldestUnfinished.Valid {
+			partition.OldestUnfinished = time.UnixMicro(r.oldestUnfinished.Int64).UTC()
+		}
+		info.Partitions = append(info.Partitions, partition)
+		info.DeadLetters += r.deadLetters
+	}
+	head.group.config.Pause.AddTo(&info, now)
+	storekit.SumPartitions(&info)
+	return info, nil
+}

@@ -1,0 +1,124 @@
+// Package mysqlstore keeps events in your MySQL or MariaDB database, beside your own tables. It needs MySQL 8.0.16 or MariaDB 10.6, or
+// later, and the driver github.com/go-sql-driver/mysql. It also works on a Galera cluster.
+//
+//	db, err := sql.Open("mysql", "app@tcp(localhost)/shop")
+//	...
+//	store := mysqlstore.New(db, nil)
+//	err = store.EnsureSchema(ctx)
+//	...
+//	client := rheo.New(store, nil)
+//
+// # Transactions
+//
+// You can append and acknowledge events in your own transaction:
+//
+//	err = orders.AppendTx(ctx, mysqlstore.SQLTx(tx), placed)
+//
+// The guide docs/guides/mysql.md is about the settings of your pool and server, and about what to watch in the database.
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Options configures a [Store].
+type Options struct {
+	// Prefix begins the name of every table. It has up to 40 lowercase letters, digits and underscores. Default: "rheo_".
+	Prefix string
+	// PollInterval is the time after which consumers look for new events even if there was no hint. Default: 1s.
+	PollInterval time.Duration
+	// WatchInterval is how often the store looks whether another process has appended events, with one statement for all consumers. While
+	// nothing happens, it looks up to ten times less often. -1 turns it off, and then consumers find those events after PollInterval.
+	// Default: 10ms.
+	WatchInterval time.Duration
+	// Clock is for the conformance suite. Default: the clock of the database.
+	Clock storekit.Clock
+}
+
+func (o *Options) withDefaults() Options {
+	var c Options
+	if o != nil {
+		c = *o
+	}
+	c.Prefix = cmp.Or(c.Prefix, "rheo_")
+	c.WatchInterval = cmp.Or(c.WatchInterval, 10*time.Millisecond)
+	return c
+}
+
+// Store keeps events in MySQL or MariaDB. Pass it to [rheo.New]. It is safe for concurrent use.
+type Store struct {
+	backend
+	mysql *mysqlStore
+}
+
+// backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
+type backend interface {
+	rheo.Store
+	store.Notifier
+	store.DueFinder
+	store.DropNotifier
+}
+
+// New returns a store that uses your pool. It does not connect, and it never closes the pool.
+//
+// By default, database/sql keeps only two connections open between calls. Raise that with db.SetMaxIdleConns.
+func New(db *sql.DB, options *Options) *Store {
+	m := &mysqlStore{db: db, options: options.withDefaults()}
+	m.pool = &session{store: m}
+	m.clock.Override = m.options.Clock
+	m.statements = loadStatements(m.options.Prefix)
+	m.err = checkPrefix(m.options.Prefix)
+	if db == nil {
+		m.err = fmt.Errorf("%w: the database must not be nil", rheo.ErrInvalid)
+	}
+	return &Store{backend: m, mysql: m}
+}
+
+// Close stops looking for new events. Call it when all consumers have stopped. The pool stays open.
+func (s *Store) Close() error {
+	s.mysql.life.Close()
+	return nil
+}
+
+// mysqlStore implements [rheo.Store]. ADR 0022 explains its design.
+//
+// Transactions lock rows in this order: the stream, ledgers by group and partition, partitions.
+type mysqlStore struct {
+	db         *sql.DB
+	pool       *session // runs each statement as a transaction of its own
+	options    Options
+	statements map[string]string
+	err        error // what is wrong with the arguments of New; each call returns it
+	clock      storekit.DatabaseClock
+	life       storekit.Lifetime
+
+	server  atomic.Pointer[server] // nil before the first statement
+	streams sync.Map               // name → *stream
+	watcher watcher
+
+	reportDropped atomic.Pointer[func(context.Context, store.DroppedEvent)]
+}
+
+// beginCall returns why no call can begin, if so.
+func (m *mysqlStore) beginCall(ctx context.Context) error {
+	return cmp.Or(m.err, m.life.Begin(ctx))
+}
+
+// Capabilities implements [rheo.Store].
+func (m *mysqlStore) Capabilities() store.Capabilities {
+	return store.Capabilities{
+		Guarantees: store.Guarantees{Durable: true, Shared: true, Transactions: true, AtomicAppend: true},
+		Mechanisms: []string{"compare and swap", "polling"},
+		Timing:     store.Timing{PollInterval: m.options.PollInterval},
+	}
+}

@@ -1,0 +1,75 @@
+-- name: find-group
+SELECT id, config FROM {groups} WHERE stream_id = $1 AND name = $2;
+
+-- name: list-groups
+SELECT id, config FROM {groups} WHERE stream_id = $1 ORDER BY id;
+
+-- name: create-group
+INSERT INTO {groups} (id, stream_id, name, config, created_at, seen_at) VALUES ($1, $2, $3, $4, $5, $5);
+
+-- name: create-ledgers
+INSERT INTO {ledgers} (group_id, part, version, cursor_seq, frontier, ledger) VALUES $1;
+
+-- name: configure-group
+UPDATE {groups} SET config = $2, paused_until = $3 WHERE id = $1;
+
+-- name: find-groups
+SELECT g.id FROM {streams} s STRAIGHT_JOIN {groups} g ON g.stream_id = s.id WHERE s.name IN ($1) AND (s.name, g.name) IN ($2);
+
+-- name: keep-alive
+UPDATE {groups} FORCE INDEX (PRIMARY) SET seen_at = $2 WHERE id IN ($1);
+
+-- name: groups
+SELECT l.part, l.version, l.cursor_seq, l.ledger, p.first_seq, p.last_seq, g.id, g.name, g.config, g.created_at, g.seen_at, $3,
+       (SELECT e.ts FROM {events} e WHERE e.stream_id = $1 AND e.part = l.part
+        AND e.seq = IF(l.frontier < l.cursor_seq, l.frontier + 1, GREATEST(l.frontier + 1, p.first_seq))),
+       (SELECT COUNT(*) FROM {rejected} d WHERE d.group_id = g.id AND d.part = l.part)
+FROM {groups} g
+STRAIGHT_JOIN {ledgers} l ON l.group_id = g.id
+STRAIGHT_JOIN {partitions} p ON p.stream_id = $1 AND p.part = l.part
+WHERE g.stream_id = $1 AND $2;
+
+-- name: is-due
+-- A condition on a ledger l and its partition p. $1 is the time, and $2 is how far to look ahead for suspects.
+l.held_until <= $1 + $2 AND (l.due_at <= $1 + $2 OR $2 = 0 AND l.cursor_seq < p.last_seq);
+
+-- name: idle-groups
+SELECT s.name, g.name
+FROM {streams} s STRAIGHT_JOIN {groups} g ON g.stream_id = s.id
+WHERE s.name IN ($1) AND (s.name, g.name) IN ($2)
+  AND NOT EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
+  AND (g.paused_until > $3 OR (
+      SELECT 1 FROM {ledgers} l STRAIGHT_JOIN {partitions} p ON p.part = l.part
+      WHERE l.group_id = g.id AND p.stream_id = s.id AND $4 LIMIT 1) IS NULL);
+
+-- name: due-ledgers
+-- Partition 0 is always in the result, and has what concerns the whole group. $4 is is-due.
+-- Large ledgers are left out, because the process has probably cached them.
+SELECT l.part, l.version, l.cursor_seq, IF(LENGTH(l.ledger) <= 4096, l.ledger, NULL), p.first_seq, p.last_seq,
+       $4, $3, IF(l.part = 0, (SELECT config FROM {groups} WHERE id = $2), NULL), EXISTS (SELECT 1 FROM {pending} WHERE stream_id = $1)
+FROM {ledgers} l STRAIGHT_JOIN {partitions} p ON p.stream_id = $1 AND p.part = l.part
+WHERE l.group_id = $2 AND (l.part = 0 OR $4);
+
+-- name: open-ledgers
+SELECT part, version, cursor_seq, ledger FROM {ledgers} WHERE group_id = $1 AND part >= $2 AND frontier < cursor_seq ORDER BY part;
+
+-- name: lock-ledgers
+SELECT part, version, cursor_seq, ledger FROM {ledgers} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE;
+
+-- name: swap-ledgers
+-- Each row gets a new version. So it counts as affected, whatever clientFoundRows says.
+UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = $4, cursor_seq = $5, frontier = $6, due_at = $7, held_until = $8, ledger = $9
+WHERE group_id = $1 AND part IN ($2) AND version = $3;
+
+-- name: add-dead-letters
+REPLACE INTO {rejected} (group_id, part, seq, attempts, reason, failed_at) VALUES $1;
+
+-- name: remove-dead-letters
+DELETE d FROM {rejected} d FORCE INDEX (PRIMARY) WHERE group_id = $1 AND ($2);
+
+-- name: dead-letters-in
+SELECT part, seq FROM {rejected} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND ($2) ORDER BY part, seq;
+
+-- name: dead-letters
+SELECT part, seq, attempts, reason, failed_at FROM {rejected} FORCE INDEX (PRIMARY)
+WHERE group_id = $1 AND (part > $2 OR part = $2 AND seq > $3) ORDER BY part, seq LIMIT $4;

@@ -1,0 +1,84 @@
+-- name: find-stream
+SELECT s.id, s.config, EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id) FROM {streams} s WHERE s.name = $1;
+
+-- name: create-stream
+INSERT INTO {streams} (id, name, config, created_at) VALUES ($1, $2, $3, $4);
+
+-- name: create-partitions
+INSERT INTO {partitions} (stream_id, part) VALUES $1;
+
+-- name: configure-stream
+UPDATE {streams} SET config = $3, changes = changes + 1 WHERE id = $1 AND config = $2;
+
+-- name: lock-stream
+-- Other nodes of a Galera cluster notice a change, but no SELECT FOR UPDATE.
+UPDATE {streams} SET changes = changes + 1 WHERE id = $1;
+
+-- name: streams
+SELECT s.name, s.config, s.created_at, p.first_seq, p.last_seq, p.part = 0 AND EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
+FROM {streams} s STRAIGHT_JOIN {partitions} p ON p.stream_id = s.id
+WHERE $1
+ORDER BY s.name, p.part;
+
+-- name: count-changes
+SELECT s.name, s.changes + (SELECT SUM(p.last_seq) FROM {partitions} p WHERE p.stream_id = s.id),
+       EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
+FROM {streams} s WHERE s.name IN ($1);
+
+-- name: partitions
+SELECT part, first_seq, last_seq FROM {partitions} WHERE stream_id = $1 ORDER BY part;
+
+-- name: lock-partitions
+SELECT part, first_seq, last_seq FROM {partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE;
+
+-- name: reserve-sequences
+-- The reply has the argument of LAST_INSERT_ID, which saves a SELECT.
+UPDATE {partitions} SET last_seq = LAST_INSERT_ID(last_seq + $3) WHERE stream_id = $1 AND part = $2;
+
+-- name: set-last
+UPDATE {partitions} FORCE INDEX (PRIMARY) SET last_seq = $3 WHERE stream_id = $1 AND part IN ($2);
+
+-- name: insert-events
+INSERT INTO {events} (stream_id, part, seq, ts, id, event_key, type, metadata, payload) VALUES $1;
+
+-- name: events-by-id
+SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (by_id) WHERE stream_id = $1 AND id IN ($2);
+
+-- name: read
+(SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (PRIMARY)
+ WHERE stream_id = $1 AND part = $2 AND seq > $3 AND payload IS NOT NULL ORDER BY seq LIMIT $4)
+UNION ALL
+(SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {kept} FORCE INDEX (PRIMARY)
+ WHERE stream_id = $1 AND part = $2 AND seq > $3 ORDER BY seq LIMIT $4);
+
+-- name: read-events
+SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+
+-- name: read-kept
+SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+
+-- name: read-keys
+SELECT part, seq, event_key FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2)
+UNION ALL
+SELECT part, seq, event_key FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+
+-- name: query
+SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX ($2)
+WHERE stream_id = $1 AND payload IS NOT NULL AND $3 ORDER BY $4 LIMIT $5;
+
+-- name: insert-pending
+INSERT INTO {pending} (stream_id, part, arrival, ts, id, event_key, type, metadata, payload) VALUES $1;
+
+-- name: events-and-pending-by-id
+SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (by_id) WHERE stream_id = $1 AND id IN ($2)
+UNION ALL
+SELECT part, 0, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (by_id) WHERE stream_id = $1 AND id IN ($2);
+
+-- name: read-pending
+-- It locks nothing, because it would wait for open transactions.
+SELECT part, arrival, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (by_stream)
+WHERE stream_id = $1 ORDER BY arrival LIMIT $2;
+
+-- name: remove-pending
+-- With WHERE arrival IN (...), the server may scan the table, and wait for the rows of open transactions.
+DELETE w FROM ($1) moved STRAIGHT_JOIN {pending} w FORCE INDEX (PRIMARY) ON w.arrival = moved.arrival;

@@ -1,0 +1,62 @@
+-- name: needed-events
+-- One statement reads both, so that it cannot miss an event that is just becoming a dead letter.
+SELECT d.seq, NULL FROM {groups} g STRAIGHT_JOIN {rejected} d ON d.group_id = g.id
+WHERE g.stream_id = $1 AND d.part = $2 AND d.seq BETWEEN $3 AND $4
+UNION ALL
+SELECT 0, l.ledger FROM {groups} g STRAIGHT_JOIN {ledgers} l ON l.group_id = g.id
+WHERE g.stream_id = $1 AND l.part = $2 AND l.frontier < $4 AND l.frontier < l.cursor_seq;
+
+-- name: keep-events
+REPLACE INTO {kept} (stream_id, part, seq, ts, id, event_key, type, metadata, payload)
+SELECT stream_id, part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (PRIMARY)
+WHERE stream_id = $1 AND ($2) AND payload IS NOT NULL;
+
+-- name: remove-events
+DELETE e FROM {events} e FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+
+-- name: set-first
+UPDATE {partitions} FORCE INDEX (PRIMARY) SET first_seq = $3 WHERE stream_id = $1 AND part IN ($2);
+
+-- name: kept-events
+SELECT part, seq FROM {kept} FORCE INDEX (PRIMARY)
+WHERE stream_id = $1 AND (part > $2 OR part = $2 AND seq > $3) ORDER BY part, seq LIMIT $4;
+
+-- name: remove-kept
+DELETE k FROM {kept} k FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+
+-- name: erase-events
+UPDATE {events} FORCE INDEX (PRIMARY) SET event_key = x'', metadata = NULL, payload = NULL
+WHERE stream_id = $1 AND ($2) AND payload IS NOT NULL;
+
+-- name: delete-stream
+DELETE FROM {streams} WHERE id = $1;
+
+-- name: delete-partitions
+DELETE p FROM {partitions} p FORCE INDEX (PRIMARY) WHERE stream_id = $1;
+
+-- name: delete-group
+DELETE FROM {groups} WHERE id = $1;
+
+-- name: delete-ledgers
+DELETE l FROM {ledgers} l FORCE INDEX (PRIMARY) WHERE group_id = $1;
+
+-- name: note-deleted
+INSERT INTO {deleted} (id) VALUES ($1);
+
+-- name: list-deleted
+SELECT id FROM {deleted};
+
+-- name: remove-deleted-events
+DELETE FROM {events} WHERE stream_id = $1 ORDER BY part, seq LIMIT $2;
+
+-- name: remove-deleted-kept
+DELETE FROM {kept} WHERE stream_id = $1 ORDER BY part, seq LIMIT $2;
+
+-- name: remove-deleted-letters
+DELETE FROM {rejected} WHERE group_id = $1 ORDER BY part, seq LIMIT $2;
+
+-- name: forget-deleted
+DELETE FROM {deleted} WHERE id = $1;
+
+-- name: pending-without-stream
+SELECT w.arrival FROM {pending} w LEFT JOIN {streams} s ON s.id = w.stream_id WHERE s.id IS NULL LIMIT $1;

@@ -1,0 +1,84 @@
+package mysqlstore
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// translateOrder returns the order of a query, and the condition for events that follow the page before. It does not compare rows, as in
+// (part, seq) > (1, 2), because the server would use no index for that.
+func translateOrder(r *store.QueryRequest) (order, following clause) {
+	columns, condition := "part ASC, seq ASC", "part > $1 OR part = $1 AND seq > $2"
+	if r.ByTime {
+		columns, condition = "ts ASC, "+columns, "ts > $3 OR ts = $3 AND ("+condition+")"
+	}
+	if r.Descending {
+		columns, condition = strings.ReplaceAll(columns, "ASC", "DESC"), strings.ReplaceAll(condition, ">", "<")
+	}
+	if r.AfterSequence == 0 {
+		condition = "TRUE"
+	}
+	return newClause(columns), newClause(condition, r.AfterPartition, r.AfterSequence, r.AfterTime.UnixMicro())
+}
+
+// translateQuery returns the part of a query that the server checks. It may select too many events, but never too few.
+func translateQuery(plan *storekit.QueryPlan) list {
+	where := []clause{newClause("part IN ($1) AND seq > $2 AND seq <= $3", commaList(plan.Partitions), plan.After, plan.Until)}
+	if !plan.Since.IsZero() {
+		where = append(where, newClause("ts >= $1", plan.Since.UnixMicro()))
+	}
+	if !plan.Before.IsZero() {
+		where = append(where, newClause("ts < $1", plan.Before.UnixMicro()))
+	}
+	for _, p := range plan.Where {
+		if p.Op != "=" && p.Op != "in" {
+			continue
+		}
+		switch p.Field {
+		case "id", "type":
+			where = append(where, matchText(p.Field, p.Values))
+		case "key":
+			where = append(where, matchText("event_key", p.Values))
+		case "metadata", "payload":
+			where = append(where, matchContained(p.Field, p.Values))
+		}
+	}
+	return joinList(" AND ", where)
+}
+
+// matchText selects rows whose column has one of the values. A text equals no value of another type.
+func matchText(column string, values []any) clause {
+	var texts []string
+	for _, value := range values {
+		if text, ok := value.(string); ok {
+			texts = append(texts, text)
+		}
+	}
+	if len(texts) == 0 {
+		return newClause("FALSE")
+	}
+	return newClause(column+" IN ($1)", commaList(texts))
+}
+
+// matchContained selects rows whose JSON contains one of the values anywhere. If the JSON has a backslash, it may write the value in another
+// way. The JSON functions of the server would lose events: they round large numbers, and give up on deep documents.
+func matchContained(column string, values []any) clause {
+	const maxValues = 10
+	if len(values) > maxValues {
+		return newClause("TRUE")
+	}
+	contains := "LOCATE($1, " + column + ") > 0"
+	either := []clause{newClause(contains, `\`)}
+	for _, value := range values {
+		switch value.(type) {
+		case string, bool:
+			either = append(either, newClause(contains, fmt.Sprint(value)))
+		default: // a number can be written in several ways
+			return newClause("TRUE")
+		}
+	}
+	return newClause("($1)", joinList(" OR ", either))
+}

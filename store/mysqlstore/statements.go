@@ -1,0 +1,217 @@
+package mysqlstore
+
+import (
+	"embed"
+	"encoding/base64"
+	"encoding/hex"
+	"fmt"
+	"iter"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+//go:embed queries migrations
+var sqlFiles embed.FS
+
+var (
+	validPrefix = regexp.MustCompile(`^[a-z0-9_]{1,40}$`)
+	commentLine = regexp.MustCompile(`(?m)^--.*\n`)
+)
+
+func checkPrefix(prefix string) error {
+	if !validPrefix.MatchString(prefix) {
+		return fmt.Errorf("%w: Options.Prefix is %q, must have up to 40 lowercase letters, digits and underscores", rheo.ErrInvalid, prefix)
+	}
+	return nil
+}
+
+// readSQLFiles yields the name and the text of each file in a folder. It replaces each {name} by the quoted name of a table or view.
+func readSQLFiles(folder, prefix string) iter.Seq2[string, string] {
+	return func(yield func(name, text string) bool) {
+		names := strings.NewReplacer("{", "`"+prefix, "}", "`")
+		files, _ := sqlFiles.ReadDir(folder) // embedded files cannot fail
+		for _, file := range files {
+			text, _ := sqlFiles.ReadFile(folder + "/" + file.Name())
+			if !yield(strings.TrimSuffix(file.Name(), ".sql"), names.Replace(string(text))) {
+				return
+			}
+		}
+	}
+}
+
+// loadStatements returns the SQL of queries/ by the name above each statement.
+func loadStatements(prefix string) map[string]string {
+	statements := make(map[string]string)
+	for _, file := range readSQLFiles("queries", prefix) {
+		for _, section := range strings.Split(file, "-- name: ")[1:] {
+			name, text, _ := strings.Cut(section, "\n")
+			statements[name] = strings.TrimSuffix(strings.TrimSpace(commentLine.ReplaceAllString(text, "")), ";")
+		}
+	}
+	return statements
+}
+
+// clause is a statement, or a part of one. In its text, $1 to $9 stand for the arguments. An argument is nil, an int, an int64, a string,
+// a []byte, a list or another clause. The text never comes from a user.
+type clause struct {
+	text string
+	args []any
+}
+
+func newClause(text string, args ...any) clause { return clause{text, args} }
+
+func (m *mysqlStore) newStatement(name string, args ...any) clause {
+	return clause{m.statements[name], args}
+}
+
+// list has arguments with a separator between them.
+type list struct {
+	separator string
+	items     []any
+}
+
+func joinList[T any](separator string, items []T) list {
+	l := list{separator, make([]any, len(items))}
+	for i := range items {
+		l.items[i] = items[i]
+	}
+	return l
+}
+
+func commaList[T any](items []T) list { return joinList(",", items) }
+
+// newRow returns the values in parentheses.
+func newRow(values ...any) clause { return newClause("($1)", list{",", values}) }
+
+// matchNames returns a condition that selects rows by their name, or all rows if there are no names.
+func matchNames(names []string) clause {
+	if len(names) == 0 {
+		return newClause("TRUE")
+	}
+	return newClause("name IN ($1)", commaList(names))
+}
+
+// byPartition returns an expression that has the value with index i in the row of partitions[i].
+func byPartition(partitions []int, value func(i int) any) any {
+	if len(partitions) == 1 {
+		return value(0)
+	}
+	cases := make([]clause, len(partitions))
+	for i, partition := range partitions {
+		cases[i] = newClause("WHEN $1 THEN $2", partition, value(i))
+	}
+	return newClause("CASE part $1 END", joinList(" ", cases))
+}
+
+// maxListed limits the values or ranges in a condition. With many more, the server no longer looks them up in an index one by one.
+const maxListed = 500
+
+// matchRanges returns conditions that together select the ranges of each partition, in order. Run a statement for each.
+func matchRanges(ranges map[int][]store.Range) (conditions []list) {
+	var all []clause
+	for _, partition := range slices.Sorted(maps.Keys(ranges)) {
+		for _, r := range ranges[partition] {
+			all = append(all, newClause("part = $1 AND seq BETWEEN $2 AND $3", partition, r.From, r.To))
+		}
+	}
+	for some := range slices.Chunk(all, maxListed) {
+		conditions = append(conditions, joinList(" OR ", some))
+	}
+	return conditions
+}
+
+// splitBySize yields parts of items that are small enough for one statement each. An item that is too large has a part of its own.
+func splitBySize[T any](items []T, size func(T) int) iter.Seq[[]T] {
+	const maxItems, maxBytes = 1000, 1 << 20
+	return func(yield func([]T) bool) {
+		for rest := items; len(rest) > 0; {
+			n, total := 1, size(rest[0])
+			for ; n < min(len(rest), maxItems); n++ {
+				if total += size(rest[n]); total > maxBytes {
+					break
+				}
+			}
+			if !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
+}
+
+// encoder writes the arguments of a statement into its text. So the statement takes one round trip and need not be prepared. Texts become
+// hexadecimal or Base64, which need no escapes and mean the same in every character set and SQL mode.
+type encoder struct {
+	text []byte
+	// If usesParameters is true, the text gets question marks, and parameters gets the values.
+	usesParameters bool
+	parameters     []any
+	parameterBytes int
+}
+
+func (e *encoder) writeArgument(argument any) {
+	switch a := argument.(type) {
+	case clause:
+		text := a.text
+		for i := strings.IndexByte(text, '$'); i >= 0; i = strings.IndexByte(text, '$') {
+			e.text = append(e.text, text[:i]...)
+			e.writeArgument(a.args[text[i+1]-'1'])
+			text = text[i+2:]
+		}
+		e.text = append(e.text, text...)
+	case list:
+		for i, item := range a.items {
+			if i > 0 {
+				e.text = append(e.text, a.separator...)
+			}
+			e.writeArgument(item)
+		}
+	case int:
+		e.writeNumber(int64(a))
+	case int64:
+		e.writeNumber(a)
+	case string:
+		e.writeBytes([]byte(a))
+	case []byte:
+		e.writeBytes(a)
+	case nil:
+		if e.usesParameters {
+			e.writeParameter("FROM_BASE64(?)", nil) // the same text as with a value
+		} else {
+			e.text = append(e.text, "NULL"...)
+		}
+	default:
+		panic(fmt.Sprintf("mysqlstore: a statement cannot have a %T", a))
+	}
+}
+
+func (e *encoder) writeNumber(n int64) {
+	if e.usesParameters {
+		e.writeParameter("?", n)
+	} else {
+		e.text = strconv.AppendInt(e.text, n, 10)
+	}
+}
+
+func (e *encoder) writeBytes(b []byte) {
+	const maxHex = 64 << 10 // the server decodes hexadecimal faster, but Base64 lets larger values fit into a statement
+	switch {
+	case e.usesParameters:
+		e.writeParameter("FROM_BASE64(?)", base64.StdEncoding.EncodeToString(b))
+		e.parameterBytes += base64.StdEncoding.EncodedLen(len(b))
+	case len(b) > maxHex:
+		e.text = append(base64.StdEncoding.AppendEncode(append(e.text, "FROM_BASE64('"...), b), "')"...)
+	default:
+		e.text = append(hex.AppendEncode(append(e.text, "x'"...), b), '\'')
+	}
+}
+
+func (e *encoder) writeParameter(placeholder string, value any) {
+	e.text, e.parameters = append(e.text, placeholder...), append(e.parameters, value)
+}

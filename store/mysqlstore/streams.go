@@ -1,0 +1,268 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// stream has what never changes of a stream, and what the calls of this process share.
+type stream struct {
+	id         int64
+	name       string
+	partitions int
+	groups     sync.Map // name → *group
+
+	appends      *storekit.Combiner[*appendCall]
+	largeAppends []*storekit.Combiner[*appendCall] // by partition
+	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
+	checkDuplicatesFirst atomic.Int64
+	lastKept             atomic.Pointer[place] // after which removeKept continues
+}
+
+// streamRow is a stream as the database has it.
+type streamRow struct {
+	id         int64
+	config     rheo.StreamConfig
+	encoded    []byte // the configuration
+	hasPending bool
+}
+
+func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, error) {
+	if err := q.store.beginCall(ctx); err != nil {
+		return streamRow{}, err
+	}
+	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *streamRow) error { return rows.Scan(&r.id, &r.encoded, &r.hasPending) }, "find-stream", name)
+	if err != nil || len(rows) == 0 {
+		return streamRow{}, cmp.Or(err, storekit.ErrNoStream)
+	}
+	err = decodeConfig(rows[0].encoded, &rows[0].config)
+	return rows[0], err
+}
+
+func encodeJSON(value any) []byte {
+	encoded, err := json.Marshal(value)
+	if err != nil {
+		panic(err) // Rheo has checked the values
+	}
+	return encoded
+}
+
+func decodeConfig(encoded []byte, config any) error {
+	if err := json.Unmarshal(encoded, config); err != nil {
+		return fmt.Errorf("%w: cannot decode the configuration: %w", rheo.ErrRefused, err)
+	}
+	return nil
+}
+
+// readStream asks the database for a stream. Afterwards, its log has the events of all transactions that had committed.
+func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, error) {
+	row, err := m.pool.readStreamRow(ctx, name)
+	if errors.Is(err, storekit.ErrNoStream) {
+		m.streams.Delete(name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s := m.cacheStream(name, row)
+	if row.hasPending {
+		err = m.sequencePending(ctx, s)
+	}
+	return s, err
+}
+
+func (m *mysqlStore) cacheStream(name string, row streamRow) *stream {
+	if s := m.cachedStream(name); s != nil && s.id == row.id {
+		return s
+	}
+	s := &stream{id: row.id, name: name, partitions: row.config.Partitions}
+	s.appends = m.newCombiner(s)
+	for range s.partitions {
+		s.largeAppends = append(s.largeAppends, m.newCombiner(s))
+	}
+	m.streams.Store(name, s)
+	return s
+}
+
+// cachedStream returns the stream that had this name when the database was last asked, or nil.
+func (m *mysqlStore) cachedStream(name string) *stream {
+	cached, _ := m.streams.Load(name)
+	s, _ := cached.(*stream)
+	return s
+}
+
+// withStream calls use with the cached stream. If there is none, or if use finds that it was deleted, it asks the database first.
+func (m *mysqlStore) withStream(ctx context.Context, name string, use func(*stream) error) error {
+	if err := m.beginCall(ctx); err != nil {
+		return err
+	}
+	if s := m.cachedStream(name); s != nil {
+		if err := use(s); !errors.Is(err, rheo.ErrNotFound) {
+			return err
+		}
+	}
+	s, err := m.readStream(ctx, name)
+	if err != nil {
+		return err
+	}
+	return use(s)
+}
+
+// changeStream calls change in a transaction that has locked the stream, and then wakes the consumers of all processes. It is for rare
+// changes, which take turns. Appends, fetches and settles do not need this lock.
+func (m *mysqlStore) changeStream(ctx context.Context, s *stream, change func(*session) error) error {
+	err := m.runTransaction(ctx, readCommitted, func(q *session) error {
+		if n, err := q.exec(ctx, "lock-stream", s.id); err != nil || n == 0 {
+			return cmp.Or(err, storekit.ErrNoStream)
+		}
+		return change(q)
+	})
+	if err == nil {
+		m.watcher.wakeStream(s.name)
+	}
+	return err
+}
+
+// EnsureStream implements [rheo.Store].
+func (m *mysqlStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
+	for {
+		row, err := m.pool.readStreamRow(ctx, name)
+		if errors.Is(err, storekit.ErrNoStream) {
+			if err := m.createStream(ctx, name, wanted); errorCode(err) != codeDuplicate {
+				return err
+			}
+			continue // another process was faster
+		}
+		if err != nil {
+			return err
+		}
+		merged, err := storekit.MergeStreamConfig(&row.config, wanted)
+		if err != nil || merged == row.config {
+			return err
+		}
+		if n, err := m.pool.exec(ctx, "configure-stream", row.id, row.encoded, encodeJSON(merged)); err != nil || n > 0 {
+			return err
+		}
+	}
+}
+
+func (m *mysqlStore) createStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
+	config, err := storekit.MergeStreamConfig(nil, wanted)
+	if err != nil {
+		return err
+	}
+	id := storekit.RandomVersion()
+	partitions := make([]clause, config.Partitions)
+	for partition := range partitions {
+		partitions[partition] = newRow(id, partition)
+	}
+	return m.runTransaction(ctx, anyLevel, func(q *session) error {
+		if _, err := q.exec(ctx, "create-stream", id, name, encodeJSON(config), m.nowInSQL()); err != nil {
+			return err
+		}
+		_, err := q.exec(ctx, "create-partitions", commaList(partitions))
+		return err
+	})
+}
+
+// Streams implements [rheo.Store].
+func (m *mysqlStore) Streams(ctx context.Context, names ...string) ([]rheo.StreamInfo, error) {
+	if err := m.beginCall(ctx); err != nil {
+		return nil, err
+	}
+	infos, pending, err := m.describeStreams(ctx, names)
+	if err != nil || len(pending) == 0 {
+		return infos, err
+	}
+	for _, name := range pending {
+		if _, err := m.readStream(ctx, name); err != nil && !errors.Is(err, storekit.ErrNoStream) {
+			return nil, err
+		}
+	}
+	infos, _, err = m.describeStreams(ctx, names)
+	return infos, err
+}
+
+// describeStreams also returns the names of the streams that have pending events.
+func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos []rheo.StreamInfo, pending []string, err error) {
+	type row struct {
+		name                   string
+		config                 []byte
+		createdAt, first, last int64
+		hasPending             bool
+	}
+	rows, err := queryRows(ctx, m.pool, func(rows *sql.Rows, r *row) error {
+		return rows.Scan(&r.name, &r.config, &r.createdAt, &r.first, &r.last, &r.hasPending)
+	}, "streams", matchNames(names))
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, r := range rows {
+		if i == 0 || rows[i-1].name != r.name {
+			info := rheo.StreamInfo{Name: r.name, CreatedAt: time.UnixMicro(r.createdAt).UTC()}
+			if err := decodeConfig(r.config, &info.Config); err != nil {
+				return nil, nil, err
+			}
+			infos = append(infos, info)
+		}
+		info := &infos[len(infos)-1]
+		info.First, info.Last = append(info.First, r.first), append(info.Last, r.last)
+		info.Events += r.last - r.first + 1
+		if r.hasPending {
+			pending = append(pending, r.name)
+		}
+	}
+	return infos, pending, nil
+}
+
+func (s *stream) allPartitions() []int {
+	all := make([]int, s.partitions)
+	for partition := range all {
+		all[partition] = partition
+	}
+	return all
+}
+
+// partitionRow has the sequences of the first and the last event of a partition.
+type partitionRow struct {
+	partition   int
+	first, last int64
+}
+
+func scanPartition(rows *sql.Rows, r *partitionRow) error {
+	return rows.Scan(&r.partition, &r.first, &r.last)
+}
+
+// readPartitions returns the first and the last sequence of each partition.
+func (s *stream) readPartitions(ctx context.Context, q *session) (first, last []int64, err error) {
+	rows, err := queryRows(ctx, q, scanPartition, "partitions", s.id)
+	if err != nil || len(rows) < s.partitions {
+		return nil, nil, cmp.Or(err, storekit.ErrNoStream)
+	}
+	for _, r := range rows {
+		first, last = append(first, r.first), append(last, r.last)
+	}
+	return first, last, nil
+}
+
+// lockPartitions returns the last sequence of each partition, and keeps others from appending to them.
+func (s *stream) lockPartitions(ctx context.Context, q *session, partitions []int) (last map[int]int64, err error) {
+	rows, err := queryRows(ctx, q, scanPartition, "lock-partitions", s.id, commaList(partitions))
+	if err != nil || len(rows) < len(partitions) {
+		return nil, cmp.Or(err, storekit.ErrNoStream)
+	}
+	last = make(map[int]int64, len(rows))
+	for _, r := range rows {
+		last[r.partition] = r.last
+	}
+	return last, nil
+}

@@ -1,0 +1,137 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"maps"
+	"slices"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Trim implements [rheo.Store].
+func (m *mysqlStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64, err error) {
+	s, err := m.readStream(ctx, r.Stream)
+	if err != nil {
+		return 0, err
+	}
+	old, _, err := s.findOld(ctx, m.pool, r) // usually there are none, and then nothing needs a lock
+	if len(old) > 0 {
+		err = m.changeStream(ctx, s, func(q *session) (err error) {
+			removed, err = s.trimEvents(ctx, q, r)
+			return err
+		})
+	}
+	if err != nil {
+		return 0, err
+	}
+	if m.removeKept(ctx, s) == nil { // after an error, the next Trim continues
+		_ = m.removeDeleted(ctx, stepsForOthers)
+	}
+	return removed, nil
+}
+
+// findOld returns the events that a trim removes, with one range for each partition that has any, and their number.
+func (s *stream) findOld(ctx context.Context, q *session, r store.TrimRequest) (old map[int][]store.Range, count int64, err error) {
+	first, last, err := s.readPartitions(ctx, q)
+	if err != nil {
+		return nil, 0, err
+	}
+	through, count := storekit.PlanTrim(r, first, last)
+	old = make(map[int][]store.Range)
+	for partition := range first {
+		if first[partition] <= through[partition] {
+			old[partition] = []store.Range{{From: first[partition], To: through[partition]}}
+		}
+	}
+	return old, count, nil
+}
+
+// trimEvents locks the partitions last, so that appends wait only for its commit.
+func (s *stream) trimEvents(ctx context.Context, q *session, r store.TrimRequest) (int64, error) {
+	old, count, err := s.findOld(ctx, q, r)
+	if err != nil || count == 0 {
+		return 0, err
+	}
+	needed, err := s.findNeeded(ctx, q, old)
+	if err != nil {
+		return 0, err
+	}
+	if _, err := q.execInRanges(ctx, "keep-events", s.id, needed); err != nil {
+		return 0, err
+	}
+	if _, err := q.execInRanges(ctx, "remove-events", s.id, old); err != nil {
+		return 0, err
+	}
+	partitions := slices.Sorted(maps.Keys(old))
+	_, err = q.exec(ctx, "set-first", s.id, commaList(partitions), byPartition(partitions, func(i int) any { return old[partitions[i]][0].To + 1 }))
+	return count, err
+}
+
+// findNeeded returns the events of the ranges that are open in a group, or dead letters.
+func (s *stream) findNeeded(ctx context.Context, q *session, among map[int][]store.Range) (map[int][]store.Range, error) {
+	type row struct {
+		deadLetter int64 // 0 if the row has a ledger
+		ledger     []byte
+	}
+	needed := make(map[int][]store.Range)
+	for partition, ranges := range among {
+		first, last := ranges[0].From, ranges[len(ranges)-1].To
+		rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *row) error {
+			return rows.Scan(&r.deadLetter, &r.ledger)
+		}, "needed-events", s.id, partition, first, last)
+		if err != nil {
+			return nil, err
+		}
+		dead := make(map[int64]bool)
+		var ledgers []*ledger.Ledger
+		for _, r := range rows {
+			if r.deadLetter > 0 {
+				dead[r.deadLetter] = true
+				continue
+			}
+			l, err := storekit.DecodeLedger(r.ledger, 0, partition)
+			if err != nil {
+				return nil, err
+			}
+			ledgers = append(ledgers, l)
+		}
+		for sequence := range storekit.EachIn(ranges) {
+			if dead[sequence] || slices.ContainsFunc(ledgers, func(l *ledger.Ledger) bool { return l.IsOpen(sequence) }) {
+				needed[partition] = store.ExtendRanges(needed[partition], sequence)
+			}
+		}
+	}
+	return needed, nil
+}
+
+// removeKept removes copies of events that no group needs any more. It looks at a part of the copies, and the next call at the next part.
+func (m *mysqlStore) removeKept(ctx context.Context, s *stream) error {
+	const limit = 1000
+	after := cmp.Or(s.lastKept.Swap(nil), &place{})
+	kept, err := queryRows(ctx, m.pool, scanPlace, "kept-events", s.id, after.partition, after.sequence, limit)
+	if err != nil {
+		return err
+	}
+	if len(kept) == limit {
+		s.lastKept.Store(&kept[limit-1])
+	}
+	findUnneeded := func(q *session) ([]place, error) {
+		needed, err := s.findNeeded(ctx, q, rangesOf(kept))
+		return slices.DeleteFunc(slices.Clone(kept), func(p place) bool { return storekit.InRanges(needed[p.partition], p.sequence) }), err
+	}
+	if kept, err = findUnneeded(m.pool); err != nil || len(kept) == 0 {
+		return err
+	}
+	return m.changeStream(ctx, s, func(q *session) error {
+		unneeded, err := findUnneeded(q) // somebody may have replayed them before the stream was locked
+		if err != nil {
+			return err
+		}
+		_, err = q.execInRanges(ctx, "remove-kept", s.id, rangesOf(unneeded))
+		return err
+	})
+}

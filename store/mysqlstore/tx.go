@@ -1,0 +1,140 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// SQLTx makes your transaction usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The transaction must be on the database of the store.
+//
+//	mysqlstore.SQLTx(tx)                    // *sql.Tx, sqlx, sqlc
+//	mysqlstore.SQLTx(tx.Statement.ConnPool) // GORM
+//	mysqlstore.SQLTx(tx.Tx)                 // bun
+//
+// Events that you append get their sequences after the commit. So others do not wait for your transaction, unless it is SERIALIZABLE. If two
+// open transactions append events with the same ID, only one event is stored. If the other event has another key, type or payload, Rheo
+// logs a warning. Like an INSERT of your own, AppendTx changes what the SQL function LAST_INSERT_ID returns.
+//
+// From AckTx to the commit, consumers of the same group and partition wait. So call it last.
+//
+// If a call returns [rheo.ErrUnavailable] or [rheo.ErrRefused], roll back. After a deadlock MySQL has ended your transaction, and would
+// commit each later statement by itself.
+func SQLTx(tx SQLExecutor) rheo.Tx { return sqlTx{tx} }
+
+// SQLExecutor runs statements in your transaction. It must also have the method Commit, so that a database is not mistaken for a
+// transaction.
+type SQLExecutor interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+type sqlTx struct{ tx SQLExecutor }
+
+// Bind implements [rheo.Tx].
+func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
+	own, ok := s.(*Store)
+	if !ok {
+		return nil, fmt.Errorf("%w: a transaction of MySQL needs a store of package mysqlstore, not %T", rheo.ErrUnsupported, s)
+	}
+	if err := storekit.CheckSQLTx(t.tx); err != nil {
+		return nil, err
+	}
+	// A library may prepare each text and keep it, as GORM does with PrepareStmt. Then the values must not be in the text.
+	_, isPlain := t.tx.(*sql.Tx)
+	return &txStore{own.mysql, &session{store: own.mysql, conn: t.tx, inTransaction: true, usesParameters: !isPlain}}, nil
+}
+
+// txStore is the store with its Streams, Append and Settle in your transaction. Rheo calls no other method of it. It uses no other
+// connection, because your transaction may have the last one of the pool. It fills no cache, because your transaction may see an old
+// snapshot, and may roll back.
+type txStore struct {
+	*mysqlStore
+	tx *session
+}
+
+// Streams implements [rheo.Store]. It returns only what an append needs.
+func (t *txStore) Streams(ctx context.Context, names ...string) (infos []rheo.StreamInfo, err error) {
+	for _, name := range names {
+		row, err := t.tx.readStreamRow(ctx, name)
+		if err == nil {
+			infos = append(infos, rheo.StreamInfo{Name: name, Config: row.config})
+		} else if !errors.Is(err, storekit.ErrNoStream) {
+			return nil, err
+		}
+	}
+	return infos, nil
+}
+
+func (t *txStore) readStreamInTx(ctx context.Context, name string) (*stream, error) {
+	row, err := t.tx.readStreamRow(ctx, name)
+	return &stream{id: row.id, name: name, partitions: row.config.Partitions}, err
+}
+
+// Append implements [rheo.Store]. It locks only the rows that it inserts, so that no transaction waits for another one.
+func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
+	if len(r.Expected) > 0 {
+		return nil, 0, fmt.Errorf("%w: an append in your transaction cannot expect a sequence, because events get theirs after the commit",
+			rheo.ErrUnsupported)
+	}
+	s, err := t.readStreamInTx(ctx, r.Stream)
+	if err != nil {
+		return nil, 0, err
+	}
+	stored = slices.Clone(events)
+	pending := pointersTo(stored)
+	for _, e := range pending {
+		if e.Partition >= s.partitions {
+			return nil, 0, storekit.ErrNoStream // the events are for a deleted stream with the same name
+		}
+		e.Sequence = 0
+	}
+	known, err := s.readByID(ctx, t.tx, "events-and-pending-by-id", pending)
+	if err != nil {
+		return nil, 0, err
+	}
+	added, _, err := known.addNew(pending)
+	if err != nil {
+		return nil, 0, err
+	}
+	if err := s.insertEvents(ctx, t.tx, "insert-pending", added); err != nil {
+		return nil, 0, err
+	}
+	return stored, 0, nil
+}
+
+// Settle implements [rheo.Store]. The ledgers stay locked until your transaction ends.
+func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) (results []error, err error) {
+	if slices.ContainsFunc(r.Settlements, func(s store.Settlement) bool { return s.Outcome != store.Acknowledge }) {
+		return nil, fmt.Errorf("%w: a transaction can only acknowledge events", rheo.ErrUnsupported)
+	}
+	err = t.withGroup(ctx, r.Stream, r.Group, t.readGroupInTx, func(g *group) error {
+		settle, change := g.planSettle(r, time.Time{})
+		results = settle.Results()
+		_, err := g.changeLocked(ctx, t.tx, settle.Partitions(), change)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return results, nil
+}
+
+func (t *txStore) readGroupInTx(ctx context.Context, streamName, name string) (*group, error) {
+	s, err := t.readStreamInTx(ctx, streamName)
+	if err != nil {
+		return nil, err
+	}
+	row, err := s.readGroupRow(ctx, t.tx, name)
+	if err != nil {
+		return nil, err
+	}
+	return s.newGroup(name, row), nil
+}

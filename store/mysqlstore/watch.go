@@ -1,0 +1,112 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// watcher sends hints to the consumers of this process. MySQL has no notifications. So while there are consumers, one goroutine asks for the
+// changes of other processes.
+type watcher struct {
+	hubs storekit.Hubs
+
+	mu        sync.Mutex
+	consumers map[string]int // by stream
+	isPolling bool
+}
+
+func (w *watcher) wakeStream(name string) { w.hubs.Stream(name).Wake() }
+
+// Notify implements [store.Notifier].
+func (m *mysqlStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
+	hints, unwatch := m.watcher.hubs.Stream(stream).Watch()
+	if m.err != nil || m.options.WatchInterval < 0 {
+		return hints, unwatch
+	}
+	if mustStart := m.watcher.addConsumer(stream); mustStart {
+		m.life.Go(func() { m.pollChanges(m.life.Context()) })
+	}
+	return hints, sync.OnceFunc(func() {
+		unwatch()
+		m.watcher.removeConsumer(stream)
+	})
+}
+
+func (w *watcher) addConsumer(stream string) (mustStart bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.consumers == nil {
+		w.consumers = make(map[string]int)
+	}
+	w.consumers[stream]++
+	mustStart, w.isPolling = !w.isPolling, true
+	return mustStart
+}
+
+func (w *watcher) removeConsumer(stream string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.consumers[stream]--; w.consumers[stream] == 0 {
+		delete(w.consumers, stream)
+	}
+}
+
+// continuePolling returns the streams that have consumers. If there are none, the goroutine must end.
+func (w *watcher) continuePolling() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isPolling = len(w.consumers) > 0
+	return slices.Collect(maps.Keys(w.consumers))
+}
+
+func (m *mysqlStore) pollChanges(ctx context.Context) {
+	const maxSlowdown, pauseAfterFailure = 10, time.Second
+	counters := make(map[string]int64)
+	shortest := m.options.WatchInterval
+	for pause := shortest; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		streams := m.watcher.continuePolling()
+		if len(streams) == 0 {
+			return
+		}
+		switch hasChanged, err := m.wakeChanged(ctx, streams, counters); {
+		case err != nil: // the consumers report it when they fetch
+			pause = pauseAfterFailure
+		case hasChanged:
+			pause = shortest
+		default:
+			pause = min(pause+pause/8, maxSlowdown*shortest)
+		}
+	}
+}
+
+// wakeChanged sends hints for the streams that have pending events, or whose counter of changes has grown. It updates the counters.
+func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]int64) (hasChanged bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the network may have lost the connection without a word
+	defer cancel()
+	type row struct {
+		stream     string
+		counter    int64
+		hasPending bool
+	}
+	rows, err := queryRows(ctx, m.pool, func(rows *sql.Rows, r *row) error {
+		return rows.Scan(&r.stream, &r.counter, &r.hasPending)
+	}, "count-changes", commaList(streams))
+	for _, r := range rows {
+		if r.hasPending || r.counter != counters[r.stream] {
+			counters[r.stream], hasChanged = r.counter, true
+			m.watcher.wakeStream(r.stream)
+		}
+	}
+	return hasChanged, err
+}

@@ -1,0 +1,32 @@
+package storekit
+
+import (
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+// DecodeLedger returns the ledger that a row of a database has. An empty value stands for a ledger on which everything up to the cursor is
+// finished.
+func DecodeLedger(encoded []byte, cursor int64, partition int) (*ledger.Ledger, error) {
+	l := ledger.New(cursor)
+	if len(encoded) == 0 {
+		return l, nil
+	}
+	if err := l.UnmarshalBinary(encoded); err != nil {
+		return nil, fmt.Errorf("%w: the ledger of partition %d is damaged; restore the database from a backup: %w", rheo.ErrRefused, partition, err)
+	}
+	return l, nil
+}
+
+// RandomVersion returns a positive number that a row never had. It is random and not counted: a crash of the server may lose the last
+// versions, and another process would count to the same numbers.
+func RandomVersion() int64 {
+	for {
+		if version := rand.Int64(); version != 0 {
+			return version
+		}
+	}
+}

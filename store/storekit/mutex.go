@@ -1,0 +1,39 @@
+package storekit
+
+import (
+	"context"
+	"fmt"
+)
+
+// Mutex lets the calls of one process take turns on a partition. You may hold it while the database works, because Lock returns when
+// its context ends.
+type Mutex chan struct{}
+
+// NewMutex returns a mutex that is not locked.
+func NewMutex() Mutex { return make(Mutex, 1) }
+
+// Lock waits for the mutex. If ctx ends first, it returns the error of ctx.
+func (m Mutex) Lock(ctx context.Context) error {
+	if m.TryLock() {
+		return nil
+	}
+	select {
+	case m <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("the context ended while another call used the same partition: %w", ctx.Err())
+	}
+}
+
+// TryLock locks the mutex if it is free, and reports whether it was.
+func (m Mutex) TryLock() bool {
+	select {
+	case m <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+// Unlock frees the mutex.
+func (m Mutex) Unlock() { <-m }
