@@ -46,7 +46,7 @@ func TestBadInput(t *testing.T) {
 		{[]string{"demo"}, 1, []string{"has a stream quakes already", "a store without it"}},
 
 		{[]string{"--store", "quakes", "stream", "list"}, 2, []string{
-			`"quakes" must begin with one of embedded:, file:, memory:, mongodb:, mongodb+srv:, postgres:, postgresql:, redis:, redis+cluster:, ` +
+			`"quakes" must begin with one of embedded:, file:, memory:, mongodb:, mongodb+srv:, mysql:, postgres:, postgresql:, redis:, redis+cluster:, ` +
 				`rediss:, rediss+cluster:, sqlite:`,
 		}},
 		{[]string{"--store", "pg://u:s3cret@h/db", "stream", "list"}, 2, []string{"pg://u:xxxxx@h/db"}},

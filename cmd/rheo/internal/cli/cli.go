@@ -77,6 +77,7 @@ The store is --store, or else $RHEO_STORE, or else file:./rheo-data:
   file:DIR         a directory, for one process at a time
   sqlite:FILE      a SQLite database, for the processes of one machine
   postgres://...   a PostgreSQL database; run "rheo migrate" first
+  mysql://...      a MySQL or MariaDB database; run "rheo migrate" first
   mongodb://...    a MongoDB database; run "rheo migrate" first
   redis://...      a Redis server, or a cluster: redis+cluster://HOST1,HOST2
   memory:          memory, which is gone when the command ends

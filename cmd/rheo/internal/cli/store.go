@@ -61,6 +61,8 @@ var storeKinds = map[string]storeKind{
 	"postgres":   postgresKind,
 	"postgresql": postgresKind,
 
+	"mysql": mysqlKind,
+
 	"mongodb":     mongoKind,
 	"mongodb+srv": mongoKind,
 

@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"net"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/mysqlstore"
+)
+
+var mysqlKind = storeKind{open: openMySQL, printSchema: printMySQLSchema, code: "mysqlstore.New(db, nil)"}
+
+// mysqlDefaults apply if the URL does not say otherwise. If you suspend a command in the middle of a transaction, the server frees its locks
+// after wait_timeout seconds.
+var mysqlDefaults = map[string]string{"timeout": "10s", "wait_timeout": "10", "tls": "preferred"}
+
+const (
+	mysqlConnections = 8
+	mysqlIdleTime    = 4 * time.Second // the pool closes a connection before the server does
+)
+
+func openMySQL(_ context.Context, r request) (rheo.Store, func() error, error) {
+	db, options, err := openMySQLPool(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	s := mysqlstore.New(db, options)
+	return s, func() error { return errors.Join(s.Close(), db.Close()) }, nil
+}
+
+func openMySQLPool(r request) (*sql.DB, *mysqlstore.Options, error) {
+	config, options, err := parseMySQLURL(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	connector, err := mysql.NewConnector(config)
+	if err != nil {
+		return nil, nil, usagef("%v", err)
+	}
+	db := sql.OpenDB(connector)
+	db.SetMaxOpenConns(mysqlConnections)
+	db.SetMaxIdleConns(mysqlConnections)
+	db.SetConnMaxIdleTime(mysqlIdleTime)
+	return db, options, nil
+}
+
+// parseMySQLURL passes the parameters of the URL to the driver, except Rheo's own and socket, which is the path of a Unix socket.
+func parseMySQLURL(r request) (*mysql.Config, *mysqlstore.Options, error) {
+	u, err := url.Parse(r.url) // err may contain a part of the password
+	if err != nil || !strings.HasPrefix(r.location, "//") || u.Fragment != "" || len(u.Path) < 2 || strings.Contains(u.Host, "(") {
+		return nil, nil, invalidURLError("mysql://USER:PASSWORD@HOST:PORT/DATABASE")
+	}
+	query := u.Query()
+	options, socket := &mysqlstore.Options{Prefix: query.Get(prefixParameter)}, query.Get("socket")
+	query.Del(prefixParameter)
+	query.Del("socket")
+	if err := checkParameters(query, prefixParameter); err != nil {
+		return nil, nil, err
+	}
+	for name, value := range mysqlDefaults {
+		query.Set(name, cmp.Or(query.Get(name), value))
+	}
+	address := net.JoinHostPort(cmp.Or(u.Hostname(), "localhost"), cmp.Or(u.Port(), "3306"))
+	config, err := mysql.ParseDSN("tcp(" + address + ")/?" + query.Encode())
+	if err != nil {
+		return nil, nil, usagef("%v", err)
+	}
+	if socket != "" {
+		config.Net, config.Addr = "unix", socket
+	}
+	config.User, config.DBName, config.Logger = u.User.Username(), u.Path[1:], &mysql.NopLogger{}
+	config.Passwd, _ = u.User.Password()
+	return config, options, nil
+}
+
+func printMySQLSchema(r request) (string, error) {
+	_, options, err := parseMySQLURL(r)
+	if err != nil {
+		return "", err
+	}
+	return joinMigrations(mysqlstore.Migrations(options))
+}
