@@ -131,6 +131,14 @@ func (e *outcomeError) Error() string {
 
 func (e *outcomeError) Unwrap() error { return e.cause }
 
+// Outcome tells package rheotest what becomes of the event whose [Handler] has returned e.
+func (e *outcomeError) Outcome() (store.Outcome, time.Duration) {
+	if errors.Is(e.cause, errRepeated) { // only the other events of a batch are released
+		return store.Acknowledge, 0
+	}
+	return e.outcome, e.delay
+}
+
 // Reject makes the event a dead letter, with err as the reason. Return it from a handler if a retry cannot help. Reject(nil) is
 // nil.
 func Reject(err error) error {

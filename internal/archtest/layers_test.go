@@ -20,6 +20,7 @@ const (
 	store       layer = "store"       // one kind of store
 	internal    layer = "internal"    // internal packages of the root module
 	integration layer = "integration" // one other library, or the dashboard
+	testkit     layer = "testkit"     // for the tests of users
 	command     layer = "command"     // the CLI
 	example     layer = "example"
 	bench       layer = "bench"
@@ -46,6 +47,7 @@ var layers = map[string]layer{
 	"inbox":         integration,
 	"dashboard":     integration,
 
+	"rheotest": testkit,
 	"cmd":      command,
 	"examples": example,
 	"bench":    bench,
@@ -70,6 +72,7 @@ var mayImport = map[layer][]layer{
 	internal:    {core, contract, ledger, kit, internal},
 	integration: {core, contract, kit},
 	command:     {core, contract, suite, store, integration}, // rheo prove runs the suite
+	testkit:     {core, contract, store},
 	example:     {core, contract, store, integration},
 	bench:       {core, contract, ledger, kit, internal, suite, store, integration},
 }

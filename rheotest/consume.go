@@ -1,0 +1,122 @@
+package rheotest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// Handle calls the handler once with the event, as a consumer would, and returns what it decided. It does not wait for a retry.
+//
+// The event is in a stream of its own, whose name is event.Stream, or else "events". The name of the group is "test".
+func Handle(t testing.TB, handler rheo.Handler, event rheo.Event) Result {
+	t.Helper()
+	name := cmp.Or(event.Stream, "events")
+	stream := New(t, name).Stream(name)
+	group, err := stream.EnsureGroup(t.Context(), "test", nil)
+	requireNoError(t, err)
+	_, err = stream.Append(t.Context(), event)
+	requireNoError(t, err)
+
+	var result Result
+	var first sync.Once // after Release(0), the event may come again before the consumer has stopped
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	recorded := recordResults(handler, func(r Result) { result = r; stop() })
+	requireNoError(t, rheo.NewConsumer(group, func(ctx context.Context, d *rheo.Delivery) (err error) {
+		first.Do(func() { err = recorded(ctx, d) })
+		return err
+	}, nil).Run(ctx))
+	if errors.Is(result.Err, errExited) {
+		requireNoError(t, result.Err)
+	}
+	return result
+}
+
+// maxCalls ends a test whose handler never finishes an event.
+const maxCalls = 10_000
+
+// Consume runs a consumer until the group has no unfinished events. It returns one result for each call of the handler. The group can
+// be in any store. The handler gets one event at a time, so your test needs no locks.
+//
+// Consume waits for retries, which take hours with the defaults of a group. So call it inside [testing/synctest.Test] if the handler may
+// fail. With a real database, give the group a small MaxAttempts instead. If an event is not finished after 10,000 calls, the test ends.
+func Consume(t testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
+	t.Helper()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	results := make(chan Result)
+	ended := make(chan struct{})
+	consumer := rheo.NewConsumer(group, recordResults(handler, func(r Result) {
+		select {
+		case results <- r:
+		case <-ended:
+		}
+	}), &rheo.ConsumerOptions{Concurrency: 1})
+	var runErr error
+	go func() {
+		defer close(ended)
+		defer stop()
+		runErr = consumer.Run(ctx)
+	}()
+	all, err := collectResults(ctx, group, results)
+	stop()
+	for {
+		select {
+		case r := <-results: // with AckTx, an event is finished before its handler returns
+			all = append(all, r)
+		case <-ended:
+			requireNoError(t, cmp.Or(runErr, err))
+			return all
+		}
+	}
+}
+
+// collectResults returns when the group has no unfinished events.
+func collectResults(ctx context.Context, group *rheo.Group, results <-chan Result) ([]Result, error) {
+	var all []Result
+	calls := make(map[[2]int64]int) // by partition and sequence
+	for wait := time.Millisecond; ; wait = min(2*wait, time.Minute) {
+		select {
+		case r := <-results:
+			all, wait = append(all, r), time.Millisecond
+			if errors.Is(r.Err, errExited) {
+				return nil, r.Err
+			}
+			place := [2]int64{int64(r.Event.Partition), r.Event.Sequence}
+			if calls[place]++; calls[place] > maxCalls {
+				return nil, fmt.Errorf("the event %q is not finished after %d calls of the handler; the last result is %q", r.Event.ID, maxCalls, r)
+			}
+		case <-time.After(wait):
+			if info, err := group.Info(ctx); err != nil || info.Unfinished == 0 {
+				return all, err
+			}
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+var errExited = errors.New("the handler has ended its goroutine; in a handler, call t.Error instead of t.Fatal")
+
+// recordResults returns a handler that passes each result to record, however the call ends.
+func recordResults(handler rheo.Handler, record func(Result)) rheo.Handler {
+	return func(ctx context.Context, d *rheo.Delivery) error {
+		err := errExited
+		defer func() {
+			if v := recover(); v != nil {
+				record(newResult(d, fmt.Errorf("handler panicked: %v", v)))
+				panic(v) // the consumer logs the stack
+			}
+			record(newResult(d, err))
+		}()
+		err = handler(ctx, d)
+		return err
+	}
+}

@@ -1,0 +1,75 @@
+// Package rheotest helps you to test your own handlers, without a database and without waiting.
+//
+// To test one call of a handler, use [Handle]. To test retries, order or several handlers together, use [New] and [Consume] inside
+// [testing/synctest.Test]. Time jumps there, so hours of retries pass in less than a second. [Events] and [RequireAppended] show what
+// your code has appended.
+//
+// Your handler runs in a real consumer, so it behaves as in production. If a call of Rheo fails, these functions end the test with
+// t.Fatalf. Call them from the goroutine of the test.
+package rheotest
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/memstore"
+)
+
+// New returns a client that keeps its events in memory, and has the given streams, each with one partition. It logs to the output of the
+// test. There is nothing to close.
+//
+// If you use [testing/synctest.Test], call New inside it.
+func New(t testing.TB, streams ...string) *rheo.Client {
+	t.Helper()
+	client := rheo.New(memstore.New(nil), &rheo.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	for _, name := range streams {
+		_, err := client.EnsureStream(t.Context(), name, nil)
+		requireNoError(t, err)
+	}
+	return client
+}
+
+// Events returns the selected events of a stream, partition by partition, in the order of the log. The empty filter selects all of them.
+func Events(t testing.TB, stream *rheo.Stream, filter rheo.Filter) []rheo.Event {
+	t.Helper()
+	events, err := rheo.Collect(stream.Query(t.Context(), filter, nil))
+	requireNoError(t, err)
+	return events
+}
+
+// RequireAppended returns the one event of the stream that the filter selects. If there is none, or more than one, it ends the test and
+// lists the events of the stream. If you expect another number of events, use [Events].
+func RequireAppended(t testing.TB, stream *rheo.Stream, filter rheo.Filter) rheo.Event {
+	t.Helper()
+	selected := Events(t, stream, filter)
+	if len(selected) != 1 {
+		t.Fatalf("rheotest: the filter %s selects %d events of stream %q, want 1. %s",
+			rheo.JSON(filter), len(selected), stream.Name(), describeEvents(Events(t, stream, rheo.Filter{})))
+	}
+	return selected[0]
+}
+
+func describeEvents(events []rheo.Event) string {
+	const maxListed = 20
+	if len(events) == 0 {
+		return "The stream is empty."
+	}
+	lines := []string{"The stream has:"}
+	for _, e := range events[:min(len(events), maxListed)] {
+		lines = append(lines, fmt.Sprintf("ID %q, type %q, key %q, payload %.200s", e.ID, e.Type, e.Key, e.Payload))
+	}
+	if len(events) > maxListed {
+		lines = append(lines, fmt.Sprintf("and %d more", len(events)-maxListed))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func requireNoError(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatalf("rheotest: %v", err)
+	}
+}

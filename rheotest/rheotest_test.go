@@ -1,0 +1,176 @@
+package rheotest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/rheotest"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+var errDown = errors.New("down")
+
+func returnError(err error) rheo.Handler {
+	return func(context.Context, *rheo.Delivery) error { return err }
+}
+
+func newGroup(t testing.TB, config *rheo.GroupConfig, events ...rheo.Event) *rheo.Group {
+	t.Helper()
+	orders := rheotest.New(t, "orders").Stream("orders")
+	group, err := orders.EnsureGroup(t.Context(), "billing", config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := orders.Append(t.Context(), events...); err != nil {
+		t.Fatal(err)
+	}
+	return group
+}
+
+// directTx is a transaction that changes the store at once.
+type directTx struct{}
+
+func (directTx) Bind(s rheo.Store) (rheo.Store, error) { return s, nil }
+
+// repeatingInbox has seen every event before.
+type repeatingInbox struct{ directTx }
+
+func (repeatingInbox) NoteEvents(context.Context, string, string, []observe.Event) ([]bool, error) {
+	return []bool{true}, nil
+}
+
+func TestHandle(t *testing.T) {
+	for _, test := range []struct {
+		want    string
+		handler rheo.Handler
+	}{
+		{"acknowledge", returnError(nil)},
+		{"retry: down", returnError(errDown)},
+		{"retry: context canceled", returnError(context.Canceled)},
+		{"retry after 1h0m0s: down", returnError(rheo.RetryAfter(time.Hour, errDown))},
+		{"reject: bill: down", returnError(fmt.Errorf("bill: %w", rheo.Reject(errDown)))},
+		{"release", returnError(rheo.Release(0))},
+		{"release after 1m0s", returnError(rheo.Release(time.Minute))},
+		{"retry: handler panicked: down", func(context.Context, *rheo.Delivery) error { panic(errDown) }},
+		{"acknowledge", func(ctx context.Context, d *rheo.Delivery) error { return rheo.AckTx(ctx, repeatingInbox{}, d) }},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			calls, start := 0, time.Now()
+			result := rheotest.Handle(t, func(ctx context.Context, d *rheo.Delivery) error {
+				calls++
+				return test.handler(ctx, d)
+			}, rheo.Event{Stream: "orders", Key: "alice"})
+			if result.String() != test.want || result.Attempt != 1 || calls != 1 || time.Since(start) != 0 {
+				t.Errorf("%q in attempt %d, after %d calls and %v; want %q at once", result, result.Attempt, calls, time.Since(start), test.want)
+			}
+			if e := result.Event; e.Stream != "orders" || e.Key != "alice" || e.ID == "" || e.Sequence != 1 {
+				t.Errorf("the event is %+v", e)
+			}
+		})
+	}
+}
+
+func TestConsumeUntilDeadLetter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		group := newGroup(t, nil, rheo.Event{})
+		results := rheotest.Consume(t, group, returnError(errDown))
+		if len(results) != 25 || results[24].Attempt != 25 || !errors.Is(results[24].Err, errDown) {
+			t.Errorf("results: %v", results)
+		}
+		if info, err := group.Info(t.Context()); err != nil || info.DeadLetters != 1 {
+			t.Errorf("%d dead letters, error %v", info.DeadLetters, err)
+		}
+	})
+}
+
+func TestConsumeFollowsConfigOfGroup(t *testing.T) {
+	for want, config := range map[string]*rheo.GroupConfig{
+		"a1 b1 a2": nil,
+		"a1 a2 b1": {Ordering: rheo.OrderingKey},
+		"b1":       {Filter: rheo.Filter{IDs: []string{"b"}}},
+		"":         {Filter: rheo.Filter{IDs: []string{"c"}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			group := newGroup(t, config, rheo.Event{ID: "a", Key: "alice"}, rheo.Event{ID: "b", Key: "alice"})
+			var calls []string
+			for _, r := range rheotest.Consume(t, group, func(_ context.Context, d *rheo.Delivery) error {
+				if d.ID == "a" && d.Attempt == 1 {
+					return errDown
+				}
+				return nil
+			}) {
+				calls = append(calls, fmt.Sprint(r.Event.ID, r.Attempt))
+			}
+			if got := strings.Join(calls, " "); got != want {
+				t.Errorf("calls %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestConsumeWaitsForHandlerAfterAckTx(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		results := rheotest.Consume(t, newGroup(t, nil, rheo.Event{}), func(ctx context.Context, d *rheo.Delivery) error {
+			defer time.Sleep(time.Second)
+			return rheo.AckTx(ctx, directTx{}, d)
+		})
+		if got := fmt.Sprint(results); got != "[acknowledge]" {
+			t.Errorf("results: %s", got)
+		}
+	})
+}
+
+// fatalRecorder keeps the message of Fatalf, and does not fail the test.
+type fatalRecorder struct {
+	testing.TB
+	message string
+}
+
+func (r *fatalRecorder) Fatalf(format string, args ...any) {
+	r.message = fmt.Sprintf(format, args...)
+	runtime.Goexit()
+}
+
+func TestFailures(t *testing.T) {
+	exit := func(context.Context, *rheo.Delivery) error { runtime.Goexit(); return nil }
+	require := func(r *fatalRecorder, key string, events int) {
+		stream := newGroup(r, nil, slices.Repeat([]rheo.Event{{Key: "alice"}}, events)...).Stream()
+		rheotest.RequireAppended(r, stream, rheo.Filter{Keys: []string{key}})
+	}
+	for want, call := range map[string]func(*fatalRecorder){
+		"stream name":               func(r *fatalRecorder) { rheotest.New(r, "") },
+		"invalid":                   func(r *fatalRecorder) { rheotest.Handle(r, returnError(nil), rheo.Event{Payload: []byte("{")}) },
+		"group does not exist":      func(r *fatalRecorder) { rheotest.Consume(r, rheotest.New(r, "a").Stream("a").Group("b"), returnError(nil)) },
+		"stream does not exist":     func(r *fatalRecorder) { rheotest.Events(r, rheotest.New(r).Stream("a"), rheo.Filter{}) },
+		"after 10000 calls":         func(r *fatalRecorder) { rheotest.Consume(r, newGroup(r, nil, rheo.Event{}), returnError(rheo.Release(0))) },
+		"has ended its goroutine":   func(r *fatalRecorder) { rheotest.Consume(r, newGroup(r, nil, rheo.Event{}), exit) },
+		"instead of t.Fatal":        func(r *fatalRecorder) { rheotest.Handle(r, exit, rheo.Event{}) },
+		"The stream is empty":       func(r *fatalRecorder) { require(r, "alice", 0) },
+		`key "alice", payload null`: func(r *fatalRecorder) { require(r, "bob", 1) },
+		"selects 2 events":          func(r *fatalRecorder) { require(r, "alice", 2) },
+		"and 3 more":                func(r *fatalRecorder) { require(r, "bob", 23) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			recorder := &fatalRecorder{TB: t}
+			var test sync.WaitGroup
+			test.Go(func() { call(recorder) })
+			test.Wait()
+			if !strings.Contains(recorder.message, want) {
+				t.Errorf("the test ends with %q, want %q", recorder.message, want)
+			}
+		})
+	}
+}
