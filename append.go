@@ -2,9 +2,11 @@ package rheo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/match"
@@ -232,7 +234,7 @@ func (s *Stream) observeAppend(
 	c := s.client
 	if c.observer == nil {
 		stored, _, err := do(ctx, nil)
-		return stored, err
+		return orUnsent(stored, events, err), err
 	}
 	operation := observe.Operation{Name: name, Stream: s.name, Count: len(events)}
 	ctx = c.observer.Start(ctx, operation)
@@ -245,7 +247,20 @@ func (s *Stream) observeAppend(
 	c.observer.End(ctx, operation, observe.Result{
 		Duration: time.Since(start), Count: countAppended(stored, duplicates, err), Duplicates: duplicates, Err: err, Reason: reasonOf(err),
 	})
-	return stored, err
+	return orUnsent(stored, events, err), err
+}
+
+// orUnsent returns the caller's own events if the store has failed before it got them. The caller repeats the append with the returned
+// events, so an empty result would lose them.
+func orUnsent(stored, events []Event, err error) []Event {
+	if err == nil || len(stored) > 0 || errors.Is(err, ErrInvalid) || errors.Is(err, ErrConflict) {
+		return stored
+	}
+	unsent := slices.Clone(events)
+	for i := range unsent {
+		unsent[i].Sequence = 0
+	}
+	return unsent
 }
 
 // countAppended returns how many events an append has added. After an error, these are the events with a sequence. Without an
