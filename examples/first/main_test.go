@@ -1,11 +1,8 @@
 package main
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/rheo-go/rheo/examples/internal/demotest"
@@ -30,22 +27,5 @@ func TestFirstProgramSurvivesKill(t *testing.T) {
 			t.Error(err)
 		}
 		_ = command.Wait() // it was killed
-	}
-}
-
-// The README shows this program.
-func TestProgramOfREADME(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	own, err := os.ReadFile("main.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	shown := regexp.MustCompile("(?s)```go\n(package main.*?)```").FindSubmatch(readme)
-	_, program, _ := strings.Cut(string(own), "\npackage main")
-	if len(shown) < 2 || string(shown[1]) != "package main"+program {
-		t.Error("the README shows another program than examples/first/main.go")
 	}
 }

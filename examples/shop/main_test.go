@@ -2,10 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
-	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -127,37 +123,4 @@ func finishOrder(t *testing.T, group *rheo.Group, run func(context.Context) erro
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}
-}
-
-// TestGuide checks that the code of the guide is that of the examples.
-func TestGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/guides/transactions.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var examples strings.Builder
-	files, err := filepath.Glob("../*/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range files {
-		code, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		examples.Write(code)
-	}
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(guide, -1)
-	if len(blocks) == 0 {
-		t.Error("the guide has no code")
-	}
-	for _, block := range blocks {
-		if code := string(block[1]); !strings.Contains(withoutIndent(examples.String()), withoutIndent(code)) {
-			t.Errorf("no example has this code of the guide:\n%s", code)
-		}
-	}
-}
-
-func withoutIndent(code string) string {
-	return regexp.MustCompile(`(?m)^\t+`).ReplaceAllString(code, "")
 }

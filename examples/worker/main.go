@@ -58,22 +58,22 @@ func run(ctx context.Context, url string) error {
 		"order.cancelled": rheo.HandleJSON(refundOrder),
 	}), &rheo.ConsumerOptions{Concurrency: 20})
 
-	server := &http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), ":8080"), Handler: readiness(consumer), ReadHeaderTimeout: time.Second}
+	mux := http.NewServeMux()
+	mux.Handle("GET /readyz", readiness(consumer))
+	server := &http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), ":8080"), Handler: mux, ReadHeaderTimeout: time.Second}
 	defer server.Close()
 	go func() { log.Print(server.ListenAndServe()) }()
 	return consumer.Run(ctx)
 }
 
-// readiness answers the probe of Kubernetes at /readyz.
-func readiness(consumer *rheo.Consumer) http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+// readiness answers the probe of Kubernetes.
+func readiness(consumer *rheo.Consumer) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
 		if health := consumer.Health(); health.Err != nil {
 			message := fmt.Sprintf("not connected since %s: %v", health.Since.Format(time.TimeOnly), health.Err)
 			http.Error(w, message, http.StatusServiceUnavailable)
 		}
-	})
-	return mux
+	}
 }
 
 func billOrder(_ context.Context, d *rheo.Delivery, order Order) error {

@@ -78,7 +78,7 @@ func readSources(t *testing.T, root string) []sourceFile {
 	t.Helper()
 	var sources []sourceFile
 	for _, file := range findFiles(t, root, func(name string) bool { return strings.HasSuffix(name, ".go") }) {
-		syntax, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root, file), nil, parser.SkipObjectResolution)
+		syntax, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root, file), nil, parser.SkipObjectResolution|parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,137 @@
+package guides
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheotest"
+)
+
+func billOrder(_ context.Context, d *rheo.Delivery, order Order) error {
+	if order.Total < 0 {
+		return rheo.Reject(errors.New("the total is negative"))
+	}
+	log.Printf("bill %s: %d", d.Key, order.Total)
+	return nil
+}
+
+func runBilling(ctx context.Context, orders *rheo.Stream) error {
+	billing, err := orders.EnsureGroup(ctx, "billing", nil)
+	if err != nil {
+		return err
+	}
+	return rheo.NewConsumer(billing, rheo.HandleJSON(billOrder), nil).Run(ctx)
+}
+
+func TestRunBilling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		orders := newOrders(t, 12, -1)
+		must(t, runBilling(endAfter(t, time.Minute), orders))
+		expectProgress(t, orders.Group("billing"), "0 unfinished, 1 dead")
+	})
+}
+
+func TestTypes(t *testing.T) {
+	refundOrder := func(context.Context, *rheo.Delivery, Order) error { return errors.New("no refunds") }
+	handler := rheo.HandleTypes(map[string]rheo.Handler{
+		"order.placed":   rheo.HandleJSON(billOrder),
+		"order.refunded": rheo.HandleJSON(refundOrder),
+	})
+	expect(t, rheotest.Handle(t, handler, rheo.Event{Type: "order.placed"}), "acknowledge")
+	expect(t, rheotest.Handle(t, handler, rheo.Event{Type: "order.refunded"}), "retry: no refunds")
+}
+
+func TestFilterOfGroup(t *testing.T) {
+	ctx, orders := t.Context(), newOrders(t, 12)
+	refunds, err := orders.EnsureGroup(ctx, "refunds", &rheo.GroupConfig{
+		Filter: rheo.Filter{Types: []string{"order.refunded"}},
+	})
+	must(t, err)
+	must(t, appendPatiently(ctx, orders, rheo.Event{Type: "order.refunded"}))
+	expect(t, rheotest.Consume(t, refunds, finishEvent), "[acknowledge]")
+}
+
+func TestOrderOfKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, orders := t.Context(), newOrders(t, 1, 2)
+		shipping, err := orders.EnsureGroup(ctx, "shipping", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+		must(t, err)
+		var handled []int64
+		rheotest.Consume(t, shipping, func(_ context.Context, d *rheo.Delivery) error {
+			if handled = append(handled, d.Sequence); len(handled) == 1 {
+				return errors.New("no parcel")
+			}
+			return nil
+		})
+		expect(t, handled, "[1 1 2]")
+	})
+}
+
+func TestConcurrencyAndTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		billing := newGroup(t, newOrders(t, make([]int, 50)...), "billing")
+		handler := func(ctx context.Context, _ *rheo.Delivery) error { <-ctx.Done(); return nil }
+		consumer := rheo.NewConsumer(billing, handler, &rheo.ConsumerOptions{
+			Concurrency:    50,
+			HandlerTimeout: 30 * time.Second,
+		})
+		start := time.Now()
+		must(t, consumer.Run(endAfter(t, 31*time.Second)))
+		expect(t, time.Since(start), "31s") // no handler was left to wait for
+		expectProgress(t, billing, "0 unfinished, 0 dead")
+	})
+}
+
+func TestBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		search := newGroup(t, newOrders(t, 1, 2, 3), "search")
+		must(t, appendPatiently(t.Context(), search.Stream(), rheo.Event{Payload: rheo.JSON("no order")}))
+		var sizes []int
+		indexOrders := func(_ context.Context, orders []Order) error { sizes = append(sizes, len(orders)); return nil }
+		handler := func(ctx context.Context, batch []*rheo.Delivery) error {
+			results := make(rheo.BatchErrors, len(batch))
+			var valid []Order
+			for i, d := range batch {
+				var order Order
+				if err := json.Unmarshal(d.Payload, &order); err != nil {
+					results[i] = rheo.Reject(err) // only this event
+					continue
+				}
+				valid = append(valid, order)
+			}
+			if err := indexOrders(ctx, valid); err != nil {
+				return err // the whole batch
+			}
+			return results
+		}
+		consumer := rheo.NewBatchConsumer(search, handler, &rheo.ConsumerOptions{BatchSize: 500})
+		must(t, consumer.Run(endAfter(t, time.Minute)))
+		expect(t, sizes, "[3]")
+		expectProgress(t, search, "0 unfinished, 1 dead")
+	})
+}
+
+func runAll(ctx context.Context, consumers ...*rheo.Consumer) error {
+	all, ctx := errgroup.WithContext(ctx)
+	for _, consumer := range consumers {
+		all.Go(func() error { return consumer.Run(ctx) })
+	}
+	return all.Wait()
+}
+
+func TestOneErrorStopsAll(t *testing.T) {
+	orders := newOrders(t)
+	err := runAll(t.Context(),
+		rheo.NewConsumer(newGroup(t, orders, "billing"), finishEvent, nil), rheo.NewConsumer(orders.Group("missing"), finishEvent, nil))
+	if !errors.Is(err, rheo.ErrNotFound) {
+		t.Errorf("runAll: %v", err)
+	}
+}

@@ -1,0 +1,56 @@
+package guides
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheotest"
+)
+
+func TestOutcomes(t *testing.T) {
+	errNoCustomer, errTooManyRequests := errors.New("no such customer"), errors.New("too many requests")
+	for want, answer := range map[string]error{
+		"acknowledge":                         nil,
+		"retry: down":                         errors.New("down"),
+		"reject: no such customer":            errNoCustomer,
+		"retry after 1m0s: too many requests": errTooManyRequests,
+	} {
+		chargeCard := func(context.Context, Order) error { return answer }
+		handler := rheo.HandleJSON(func(ctx context.Context, _ *rheo.Delivery, order Order) error {
+			err := chargeCard(ctx, order)
+			switch {
+			case errors.Is(err, errNoCustomer):
+				return rheo.Reject(err) // a retry cannot help
+			case errors.Is(err, errTooManyRequests):
+				return rheo.RetryAfter(time.Minute, err)
+			}
+			return err
+		})
+		expect(t, rheotest.Handle(t, handler, rheo.Event{}), want)
+	}
+}
+
+func redriveByReason(ctx context.Context, group *rheo.Group, reason string) (int, error) {
+	var selected []rheo.DeadLetter
+	for letter, err := range group.DeadLetters(ctx, rheo.Filter{}) {
+		if err != nil {
+			return 0, err
+		}
+		if strings.Contains(letter.Reason, reason) {
+			selected = append(selected, letter)
+		}
+	}
+	return group.Redrive(ctx, selected...)
+}
+
+func TestRedrive(t *testing.T) {
+	billing := newGroup(t, newOrders(t, 1, 2, 3), "billing")
+	rheotest.Consume(t, billing, func(_ context.Context, d *rheo.Delivery) error { return rheo.Reject(errors.New(d.ID)) })
+	_, err := redriveByReason(t.Context(), billing, "o-2")
+	must(t, err)
+	expectProgress(t, billing, "1 unfinished, 2 dead")
+}

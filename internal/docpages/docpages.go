@@ -1,0 +1,137 @@
+// Package docpages reads the Markdown pages of the repository, for the tests that keep them true.
+// docs/adr/0023-tested-docs.md has the rules.
+package docpages
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Page is a Markdown file.
+type Page struct {
+	Path   string // from the root, with slashes
+	Prose  string // everything but the blocks
+	Blocks []Block
+}
+
+// Block is a fenced block of code.
+type Block struct {
+	Language string
+	Line     int // of the opening fence
+	Text     string
+}
+
+// Command is a line for a shell.
+type Command struct {
+	Text   string // without its comment
+	Output string // as the page shows it, if it does
+}
+
+// Read returns the pages in the root of the repository and in docs.
+func Read(tb testing.TB, root string) []Page {
+	tb.Helper()
+	var pages []Page
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
+		files, err := fs.Glob(os.DirFS(root), pattern)
+		if err != nil || len(files) == 0 {
+			tb.Fatalf("%s has no %s: %v", root, pattern, err)
+		}
+		for _, file := range files {
+			text, err := os.ReadFile(filepath.Join(root, file))
+			if err != nil {
+				tb.Fatal(err)
+			}
+			pages = append(pages, Parse(file, string(text)))
+		}
+	}
+	return pages
+}
+
+var (
+	fencedBlock = regexp.MustCompile("(?ms)^ *```(\\w*)\n(.*?)^ *```$")
+	codeSpan    = regexp.MustCompile("`([^`]+)`")
+	comment     = regexp.MustCompile(`(^|\s)# .*`)
+)
+
+// Parse separates the blocks of a page from its prose.
+func Parse(path, text string) Page {
+	page := Page{Path: path, Prose: fencedBlock.ReplaceAllString(text, "")}
+	for _, at := range fencedBlock.FindAllStringSubmatchIndex(text, -1) {
+		page.Blocks = append(page.Blocks, Block{
+			Language: text[at[2]:at[3]], Line: 1 + strings.Count(text[:at[0]], "\n"), Text: text[at[4]:at[5]],
+		})
+	}
+	return page
+}
+
+// IsHistory reports whether the page may name things that no longer exist, or do not exist yet.
+func (p Page) IsHistory() bool {
+	return strings.HasPrefix(p.Path, "docs/adr/") || p.Path == "CHANGELOG.md" || p.Path == "ROADMAP.md"
+}
+
+// Spans returns the code between backticks in the prose.
+func (p Page) Spans() []string {
+	var spans []string
+	for _, match := range codeSpan.FindAllStringSubmatch(p.Prose, -1) {
+		spans = append(spans, strings.Join(strings.Fields(match[1]), " "))
+	}
+	return spans
+}
+
+// Commands returns the lines of the blocks "sh", and in all other blocks the lines that begin with "$ ". Only blocks "console" have output.
+func (p Page) Commands() []Command {
+	var commands []Command
+	for _, block := range p.Blocks {
+		first := len(commands)
+		for line := range strings.Lines(strings.ReplaceAll(block.Text, "\\\n", "")) {
+			text, hasPrompt := strings.CutPrefix(strings.TrimSpace(line), "$ ")
+			text = strings.TrimSpace(comment.ReplaceAllString(text, ""))
+			switch {
+			case hasPrompt || block.Language == "sh" && text != "":
+				commands = append(commands, Command{Text: text})
+			case block.Language == "console" && len(commands) > first:
+				commands[len(commands)-1].Output += line
+			}
+		}
+	}
+	return commands
+}
+
+// CommandsAndSpans returns every text of the page that may be a command.
+func (p Page) CommandsAndSpans() []string {
+	texts := p.Spans()
+	for _, command := range p.Commands() {
+		texts = append(texts, command.Text)
+	}
+	return texts
+}
+
+// Text has lines without indentation, alignment, empty lines and directives for the linter. Each line is between two line feeds.
+type Text string
+
+// NewText prepares code or output for [Text.HasExcerpt].
+func NewText(s string) Text {
+	var text strings.Builder
+	for line := range strings.Lines(s) {
+		line, _, _ = strings.Cut(line, "//nolint:")
+		if words := strings.Fields(line); len(words) > 0 {
+			text.WriteString("\n" + strings.Join(words, " ") + "\n")
+		}
+	}
+	return Text(text.String())
+}
+
+// HasExcerpt reports whether the lines of the excerpt follow each other in t. A line "..." stands for any number of lines.
+func (t Text) HasExcerpt(excerpt Text) bool {
+	rest, found := string(t), false
+	for part := range strings.SplitSeq(string(excerpt), "\n...\n") {
+		if _, rest, found = strings.Cut(rest, part); !found {
+			break
+		}
+	}
+	return found
+}
