@@ -146,6 +146,19 @@ func TestAppendAgain(t *testing.T) {
 	})
 }
 
+// The first append of a client asks for the number of partitions. If that fails, it returns the events, too.
+func TestAppendAgainAfterFailedLookup(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		stream := rheo.New(b.store, nil).Stream(b.group.Stream().Name())
+		b.store.Inject(faultstore.Fail(rheo.ErrUnavailable), faultstore.Streams)
+		events, err := stream.Append(b.t.Context(), rheo.Event{Type: "copied", Sequence: 7})
+		if !errors.Is(err, rheo.ErrUnavailable) || len(events) != 1 || events[0].Type != "copied" || events[0].Sequence != 0 {
+			b.t.Errorf("Append: %v, %v", events, err)
+		}
+	})
+}
+
 // An event that exceeds MaxPayload is refused.
 func TestMaxPayload(t *testing.T) {
 	t.Parallel()
