@@ -96,6 +96,9 @@ func (s *testStore) countFilesWith(text string) (n int) {
 	files, err := os.ReadDir(s.Dir())
 	s.must(err)
 	for _, f := range files {
+		if !f.Type().IsRegular() {
+			continue
+		}
 		b, err := os.ReadFile(filepath.Join(s.Dir(), f.Name()))
 		s.must(err)
 		if bytes.Contains(b, []byte(text)) {

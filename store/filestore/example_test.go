@@ -48,3 +48,27 @@ func Example() {
 	// order.placed 1
 	// order.placed 2
 }
+
+// A tool can use the directory while your service runs.
+func ExampleJoin() {
+	ctx := context.Background()
+	dir, err := os.MkdirTemp("", "rheo")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+
+	service := filestore.New(dir, nil)
+	defer service.Close()
+	if _, err := rheo.New(service, nil).EnsureStream(ctx, "orders", nil); err != nil {
+		fmt.Println(err)
+		return
+	}
+
+	tool := filestore.Join(dir, nil) // usually in another process
+	defer tool.Close()
+	info, err := rheo.New(tool, nil).Stream("orders").Info(ctx)
+	fmt.Println(info.Name, err)
+	// Output: orders <nil>
+}

@@ -10,14 +10,7 @@ import (
 func (s *Store) Dir() string { return s.backend.(*fileStore).path }
 
 // Open opens the directory, as the first call does.
-func (s *Store) Open(ctx context.Context) error {
-	f := s.backend.(*fileStore)
-	if _, err := f.beginCall(ctx); err != nil {
-		return err
-	}
-	f.endCall()
-	return nil
-}
+func (s *Store) Open(ctx context.Context) error { return s.backend.(*fileStore).ensureOpen(ctx) }
 
 // The following functions need an open directory.
 
@@ -76,6 +69,7 @@ func (s *Store) CountKeys() map[string]int {
 // Abandon closes the files without writing anything, as the end of the process would.
 func (s *Store) Abandon() {
 	f := s.backend.(*fileStore)
+	f.serving.Close()
 	f.life.Close()
 	f.calls.Lock()
 	defer f.calls.Unlock()

@@ -1,5 +1,5 @@
-// Package filestore keeps events in a directory on disk. It needs no server and no driver. One process can use a directory at a
-// time. If you need several, use a database.
+// Package filestore keeps events in a directory on disk. It needs no server and no driver. One service can use a directory at a
+// time. If you need several, use a database. Tools such as the command rheo can work beside the service; see [Join].
 //
 // What Rheo confirms is on disk: appended events, acknowledgements, dead letters. You may stop the process at any time, with or
 // without Close. The next process gets the events that were being handled at once.
@@ -11,6 +11,7 @@
 //	claims-1.log
 //	FORMAT        the version of the format
 //	LOCK          names the process that uses the directory
+//	rheo.sock     a socket on which that process answers tools; a backup does not need it
 //
 // Everything in these files has checksums. If something is damaged, calls that need it return an error that names the file.
 //
@@ -31,7 +32,7 @@ import (
 // Options configures a [Store].
 type Options struct {
 	// OpenTimeout is the time to wait for another process that still uses the directory. Set it if a new process starts before
-	// the old one has ended. Default: 0s.
+	// the old one has ended. Default: 0s, and 1s for [Join].
 	OpenTimeout time.Duration
 	// Compact writes the database again when the directory is opened. Then no file has anything of erased events any more, and the disk gets
 	// back the space of removed ones. Without it, the store does this only if more than half of a large file is free.
@@ -53,15 +54,18 @@ type backend interface {
 // New returns a store that keeps its files in dir. The first call opens the directory, and creates it if it does not exist. If
 // this fails, the call returns the error, and the next call tries again. If another process uses the directory, the error is
 // [rheo.ErrUnavailable] and names the process.
-func New(dir string, options *Options) *Store {
+func New(dir string, options *Options) *Store { return &Store{newFileStore(dir, options)} }
+
+func newFileStore(dir string, options *Options) *fileStore {
 	var o Options
 	if options != nil {
 		o = *options
 	}
-	return &Store{&fileStore{path: dir, openTimeout: o.OpenTimeout, compact: o.Compact, clock: cmp.Or(o.Clock, storekit.SystemClock())}}
+	return &fileStore{path: dir, openTimeout: o.OpenTimeout, compact: o.Compact, clock: cmp.Or(o.Clock, storekit.SystemClock())}
 }
 
-// Close waits for calls that are under way, and closes the files, so that another process can open the directory.
+// Close waits for calls that are under way, and closes the files, so that another process can open the directory. It waits
+// at most 2s for the calls of tools.
 func (s *Store) Close() error { return s.backend.Close() }
 
 // fileStore implements [rheo.Store]. Its calls use the open directory.
@@ -72,6 +76,8 @@ type fileStore struct {
 	clock       storekit.Clock
 	watchers    storekit.Hubs
 	life        storekit.Lifetime
+	serving     storekit.Lifetime // of the socket; it ends before life, so that the calls of tools can finish
+	isTool      bool              // Join has created the store
 
 	calls sync.RWMutex // read-locked during each call, so that Close waits for it
 	dir   *directory   // nil unless the directory is open
@@ -104,6 +110,15 @@ func (f *fileStore) beginCall(ctx context.Context) (*directory, error) {
 }
 
 func (f *fileStore) endCall() { f.calls.RUnlock() }
+
+// ensureOpen opens the directory, unless it is open.
+func (f *fileStore) ensureOpen(ctx context.Context) error {
+	if _, err := f.beginCall(ctx); err != nil {
+		return err
+	}
+	f.endCall()
+	return nil
+}
 
 // waitForOpening starts to open the directory, unless another call has done so, and returns the result. Opening goes on if ctx
 // ends: the next call can use it.
@@ -141,6 +156,7 @@ func (f *fileStore) open(o *opening) {
 		f.mu.Unlock()
 		return
 	}
+	f.serveSocket(dir)
 	f.calls.Lock()
 	f.dir = dir
 	f.calls.Unlock()
@@ -148,6 +164,7 @@ func (f *fileStore) open(o *opening) {
 
 // Close implements [Store.Close].
 func (f *fileStore) Close() error {
+	f.serving.Close()
 	f.life.Close()
 	f.calls.Lock()
 	defer f.calls.Unlock()

@@ -15,8 +15,8 @@ import (
 
 const lockFile = "LOCK"
 
-// errLocked is the error of tryLock if another process, or another Store of this one, has the lock.
-var errLocked = errors.New("the file is locked")
+// errInUse means that another process, or another Store of this one, has the lock.
+var errInUse = errors.New("in use")
 
 // dirLock lets only one Store use a directory. The operating system removes the lock when the process ends.
 type dirLock struct{ file *os.File }
@@ -32,17 +32,17 @@ func lockDirectory(ctx context.Context, dir string, timeout time.Duration) (*dir
 		owner, own := readOwner(f)
 		_ = f.Close() // nothing was written
 		switch {
-		case !errors.Is(err, errLocked):
+		case !errors.Is(err, errInUse):
 			return nil, fmt.Errorf("%w: cannot lock %s: %w", rheo.ErrUnavailable, path, err)
 		case own:
-			return nil, fmt.Errorf("%w: the directory %s is in use by this process (%s); create one Store for it and share that",
-				rheo.ErrUnavailable, dir, owner)
+			return nil, fmt.Errorf("%w: the directory %s is %w by this process (%s); create one Store for it and share that",
+				rheo.ErrUnavailable, dir, errInUse, owner)
 		}
-		return nil, fmt.Errorf("%w: the directory %s is in use by %s; stop that process, or use another directory",
-			rheo.ErrUnavailable, dir, owner)
+		return nil, fmt.Errorf("%w: the directory %s is %w by %s; stop that process, or use another directory",
+			rheo.ErrUnavailable, dir, errInUse, owner)
 	}
 	l := &dirLock{file: f}
-	if err := l.writeOwner(); err != nil {
+	if err := l.writeOwner(""); err != nil {
 		_ = l.release() // the first error says more
 		return nil, ioError("write to", path, err)
 	}
@@ -50,28 +50,31 @@ func lockDirectory(ctx context.Context, dir string, timeout time.Duration) (*dir
 }
 
 func waitForLock(ctx context.Context, f *os.File, timeout time.Duration) error {
-	const pause = 20 * time.Millisecond
 	deadline := time.Now().Add(timeout)
 	for {
 		err := tryLock(f)
-		if !errors.Is(err, errLocked) || time.Until(deadline) <= 0 {
+		if !errors.Is(err, errInUse) || time.Until(deadline) <= 0 || ctx.Err() != nil {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return err
-		}
+		waitToRetry(ctx)
 	}
 }
 
-// writeOwner writes into the file which process has the lock.
-func (l *dirLock) writeOwner() error {
+// waitToRetry waits for a moment, or until ctx ends.
+func waitToRetry(ctx context.Context) {
+	select {
+	case <-time.After(20 * time.Millisecond):
+	case <-ctx.Done():
+	}
+}
+
+// writeOwner writes into the file which process has the lock, followed by the note.
+func (l *dirLock) writeOwner(note string) error {
 	host, err := os.Hostname()
 	if err != nil {
 		host = "an unknown host"
 	}
-	text := fmt.Sprintf("process %d on %s, since %s\n", os.Getpid(), host, time.Now().UTC().Format(time.RFC3339))
+	text := fmt.Sprintf("process %d on %s, since %s%s\n", os.Getpid(), host, time.Now().UTC().Format(time.RFC3339), note)
 	if err := l.file.Truncate(0); err != nil {
 		return err
 	}

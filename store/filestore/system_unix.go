@@ -17,7 +17,7 @@ const initialMmap = 1 << 30 * (bits.UintSize / 64)
 func tryLock(f *os.File) error {
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		return errLocked
+		return errInUse
 	}
 	return err
 }

@@ -90,20 +90,27 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// TestInUse checks the message for a directory that another process uses.
+// TestInUse runs commands on a directory that another process uses.
 func TestInUse(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	s.createOne(t)
 	holder := s.start("consume", "n", "g")
 	holder.line() // now it has opened the store
-	for _, args := range [][]string{{"stream", "list"}, {"append", "n", "-"}, {"lag", "n", "g"}} {
-		r := s.run(args...)
-		if r.code != exitFailed {
-			t.Errorf("%v: exit %d", args, r.code)
-		}
-		contains(t, r.stderr, strings.TrimPrefix(s.store, "file:"), "in use by process", fmt.Sprint(holder.Process.Pid))
+	s.stdin = `"from another process"`
+	s.ok("append", "n")
+	contains(t, holder.line(), s.stdin)
+	contains(t, s.ok("query", "n"), s.stdin)
+
+	dir := strings.TrimPrefix(s.store, "file:")
+	if err := os.Remove(filepath.Join(dir, "rheo.sock")); err != nil { // an older release has no socket
+		t.Fatal(err)
 	}
+	r := s.run("lag")
+	if r.code != exitFailed {
+		t.Errorf("without a socket: exit %d", r.code)
+	}
+	contains(t, r.stderr, dir, "in use by process", fmt.Sprint(holder.Process.Pid))
 	if err := holder.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}

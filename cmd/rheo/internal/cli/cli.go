@@ -74,7 +74,7 @@ groups. A group is a named reader that remembers which events it has finished.
 "rheo demo" is a tour on real events, and takes a few seconds.
 
 The store is --store, or else $RHEO_STORE, or else file:./rheo-data:
-  file:DIR         a directory, for one process at a time
+  file:DIR         a directory, also while your service uses it
   sqlite:FILE      a SQLite database, for the processes of one machine
   postgres://...   a PostgreSQL database; run "rheo migrate" first
   mysql://...      a MySQL or MariaDB database; run "rheo migrate" first

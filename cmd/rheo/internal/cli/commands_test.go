@@ -263,13 +263,10 @@ func TestTail(t *testing.T) {
 			t.Fatalf("%+v", first)
 		}
 		p := s.start("tail", "n", "--start", strings.TrimSpace(position), "--where", "payload.n != 5", "--json")
-		lines, want := []string{p.line(), p.line()}, map[string]bool{"1": true, "2": true, "3": true, "4": true}
-		if !strings.HasPrefix(s.store, "file:") { // only one process can use a directory
-			want["6"] = true
-			s.stdin = `{"n":5}` + "\n" + `{"n":6}`
-			s.ok("append", "n", "--id", "n")
-			lines = append(lines, p.line())
-		}
+		lines, want := []string{p.line(), p.line()}, map[string]bool{"1": true, "2": true, "3": true, "4": true, "6": true}
+		s.stdin = `{"n":5}` + "\n" + `{"n":6}`
+		s.ok("append", "n", "--id", "n")
+		lines = append(lines, p.line())
 		if err := p.Process.Signal(os.Interrupt); err != nil {
 			t.Fatal(err)
 		}

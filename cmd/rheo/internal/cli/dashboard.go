@@ -24,8 +24,7 @@ users of this machine. For anything else, put the package dashboard into your
 own server, behind your own login.
 
 The pages show the commands that change something. With --allow-changes they
-have buttons instead. A store in a directory is for one process at a time, so
-there you need the buttons.`
+have buttons instead.`
 
 func (a *app) newDashboardCommand() *cobra.Command {
 	var address string

@@ -251,9 +251,6 @@ func TestPostgresMigrate(t *testing.T) {
 func TestTwoConsumers(t *testing.T) {
 	t.Parallel()
 	for kind, newStore := range newStores {
-		if kind == "file" { // one process at a time
-			continue
-		}
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			s := &shellOf{t: t, store: newStore(t)}

@@ -10,7 +10,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/filestore"
@@ -78,9 +77,6 @@ func openMemory(context.Context, request) (rheo.Store, func() error, error) {
 
 var fileKind = storeKind{open: openDirectory, createdByCommands: true, code: "filestore.New(dir, nil)"}
 
-// openTimeout is the time to wait for another process that uses the directory. A short command ends within it.
-const openTimeout = time.Second
-
 func openDirectory(_ context.Context, r request) (rheo.Store, func() error, error) {
 	if r.location == "" {
 		return nil, nil, usagef("--store %s: needs a directory, as in %s", r.scheme, defaultStore)
@@ -88,7 +84,7 @@ func openDirectory(_ context.Context, r request) (rheo.Store, func() error, erro
 	if err := r.checkExists(r.location); err != nil {
 		return nil, nil, err
 	}
-	s := filestore.New(r.location, &filestore.Options{OpenTimeout: openTimeout})
+	s := filestore.Join(r.location, nil)
 	return s, s.Close, nil
 }
 

@@ -1,0 +1,163 @@
+package filestore
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Join returns a store for a tool that runs beside your service, such as the command rheo. If another process uses dir, that
+// process makes the calls: they reach it through a socket in dir. Otherwise the store opens dir itself, like a store from [New].
+// The tool must run on the same machine, as the same user or as root.
+//
+// If your service stops, the tool leaves the directory free for the next start. Until then, calls return [rheo.ErrUnavailable].
+// A change that gets no answer returns [rheo.ErrAmbiguous]. If the other process is also a tool and ends, the store opens the
+// directory and goes on.
+//
+// [Options.OpenTimeout] is the time to wait for a process that is just starting or stopping. Default: 1s. The other options apply
+// only if the store opens the directory.
+func Join(dir string, options *Options) *Store {
+	local := newFileStore(dir, options)
+	j := &joinedStore{local: local, timeout: cmp.Or(local.openTimeout, time.Second)}
+	local.isTool, local.openTimeout = true, 0 // findOwner waits for the lock and for the socket at the same time
+	return &Store{j}
+}
+
+// joinedStore passes each call to the owner of the directory.
+type joinedStore struct {
+	local      *fileStore // open if this process is the owner
+	timeout    time.Duration
+	hasService atomic.Bool // a store from New has answered, so local must stay closed
+	life       storekit.Lifetime
+}
+
+// Capabilities implements [rheo.Store].
+func (j *joinedStore) Capabilities() store.Capabilities { return j.local.Capabilities() }
+
+// Close implements [Store.Close].
+func (j *joinedStore) Close() error {
+	j.life.Close()
+	return j.local.Close()
+}
+
+func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) {
+	conn, err := j.findOwner(ctx)
+	if err != nil {
+		return reply{}, err
+	}
+	if conn == nil {
+		return j.local.callMethod(ctx, r)
+	}
+	defer closeOnDone(ctx, conn)()
+	var out reply
+	r.Events = slices.Clone(r.Events) // writeMessage changes them
+	if err = writeMessage(conn, r); err == nil {
+		err = readMessage(json.NewDecoder(conn), &out)
+	}
+	var unencodable *json.MarshalerError
+	switch {
+	case err == nil:
+		return out, decodeError(out.Error)
+	case errors.As(err, &unencodable): // such as a time after the year 9999
+		return reply{}, fmt.Errorf("%w: cannot send the request: %w", rheo.ErrInvalid, err)
+	case r.isReadOnly():
+		return reply{}, cmp.Or(ctx.Err(), j.noAnswerError(rheo.ErrUnavailable, err))
+	}
+	return reply{}, j.noAnswerError(rheo.ErrAmbiguous, cmp.Or(ctx.Err(), err))
+}
+
+// findOwner returns a connection to the owner of the directory, or nil if this process is the owner.
+func (j *joinedStore) findOwner(ctx context.Context) (connection, error) {
+	for deadline := time.Now().Add(j.timeout); ; waitToRetry(ctx) {
+		if err := j.life.Begin(ctx); err != nil {
+			return nil, err
+		}
+		var inUse error
+		if !j.hasService.Load() {
+			if inUse = j.local.ensureOpen(ctx); !errors.Is(inUse, errInUse) {
+				return nil, inUse
+			}
+		}
+		conn, err := j.dialOwner(ctx)
+		if err == nil || errors.Is(err, rheo.ErrUnsupported) {
+			return conn, err
+		}
+		if ctx.Err() == nil && time.Now().After(deadline) {
+			if inUse != nil {
+				return nil, fmt.Errorf("%w (no answer on %s: %w)", inUse, socketFile, err)
+			}
+			return nil, j.noAnswerError(rheo.ErrUnavailable, err)
+		}
+	}
+}
+
+// dialOwner connects to the socket, and reads the greeting.
+func (j *joinedStore) dialOwner(ctx context.Context) (connection, error) {
+	dir, err := filepath.Abs(j.local.path)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := dialSocket(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	var g greeting
+	if err = json.NewDecoder(conn).Decode(&g); err == nil && g.Version != protocolVersion {
+		err = unknownRequestError(fmt.Errorf("its protocol has version %d, not %d", g.Version, protocolVersion))
+	}
+	if err != nil {
+		_ = conn.Close() // nothing was sent
+		return nil, err
+	}
+	if !g.IsTool {
+		j.hasService.Store(true)
+	}
+	return conn, nil
+}
+
+func (j *joinedStore) noAnswerError(kind, cause error) error {
+	return fmt.Errorf("%w: no answer from the process that uses %s; check that it still runs: %w", kind, j.local.path, cause)
+}
+
+// Notify implements [store.Notifier].
+func (j *joinedStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
+	hints, unwatch := j.local.Notify(stream)
+	ctx, cancel := context.WithCancel(j.life.Context())
+	j.life.Go(func() {
+		storekit.Reconnect(ctx, func(ctx context.Context) error { return j.receiveHints(ctx, stream) })
+	})
+	return hints, func() {
+		cancel()
+		unwatch()
+	}
+}
+
+// receiveHints passes the hints of the owner to the watchers in this process, until ctx ends or the connection is lost.
+func (j *joinedStore) receiveHints(ctx context.Context, stream string) error {
+	conn, err := j.findOwner(ctx)
+	if err != nil {
+		return err
+	}
+	if conn == nil { // the local store wakes the watchers
+		<-ctx.Done()
+		return nil
+	}
+	defer closeOnDone(ctx, conn)()
+	err = writeMessage(conn, &request{Method: "Notify", Stream: stream})
+	for hints := make([]byte, 512); err == nil; {
+		_, err = conn.Read(hints)
+		j.local.watchers.Stream(stream).Wake()
+	}
+	return err
+}

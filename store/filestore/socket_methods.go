@@ -1,0 +1,161 @@
+package filestore
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// callMethod makes the call that a request describes.
+func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err error) {
+	switch r.Method {
+	case "EnsureStream":
+		err = f.EnsureStream(ctx, r.Stream, r.StreamConfig)
+	case "DeleteStream":
+		err = f.DeleteStream(ctx, r.Stream)
+	case "Streams":
+		out.Streams, err = f.Streams(ctx, r.Names...)
+	case "Append":
+		out.Events, out.Duplicates, err = f.Append(ctx, r.Append, r.Events)
+	case "Read":
+		out.Events, err = f.Read(ctx, r.Read)
+	case "Query":
+		out.Events, out.More, err = f.Query(ctx, r.Query)
+	case "Trim":
+		out.Count, err = f.Trim(ctx, r.Trim)
+	case "Erase":
+		out.Count, err = f.Erase(ctx, r.Erase)
+	case "EnsureGroup":
+		err = f.EnsureGroup(ctx, r.Stream, r.Group, r.GroupConfig, r.After)
+	case "DeleteGroup":
+		err = f.DeleteGroup(ctx, r.Stream, r.Group)
+	case "PauseGroup":
+		err = f.PauseGroup(ctx, r.Stream, r.Group, r.Reason, r.Until)
+	case "KeepAlive":
+		err = f.KeepAlive(ctx, r.Groups)
+	case "Groups":
+		out.Groups, err = f.Groups(ctx, r.Stream, r.Names...)
+	case "Fetch":
+		out.Deliveries, out.Report, err = f.Fetch(ctx, r.Fetch)
+	case "Renew":
+		out.LeaseErrors, err = f.Renew(ctx, r.Renew)
+	case "Settle":
+		out.LeaseErrors, err = f.Settle(ctx, r.Settle)
+	case "Pending":
+		out.Pending, err = f.Pending(ctx, r.Pending)
+	case "Repair":
+		out.Count, err = f.Repair(ctx, r.Repair)
+	case "Seek":
+		err = f.Seek(ctx, r.Stream, r.Group, r.After)
+	case "DeadLetters":
+		out.DeadLetters, err = f.DeadLetters(ctx, r.Stream, r.Group, r.AfterLetter, r.Limit)
+	default:
+		err = unknownRequestError(fmt.Errorf("unknown method %q", r.Method))
+	}
+	return out, err
+}
+
+// The following methods implement [rheo.Store]. Each builds the request for its case in callMethod.
+
+func (j *joinedStore) EnsureStream(ctx context.Context, name string, config rheo.StreamConfig) error {
+	_, err := j.callOwner(ctx, &request{Method: "EnsureStream", Stream: name, StreamConfig: config})
+	return err
+}
+
+func (j *joinedStore) DeleteStream(ctx context.Context, name string) error {
+	_, err := j.callOwner(ctx, &request{Method: "DeleteStream", Stream: name})
+	return err
+}
+
+func (j *joinedStore) Streams(ctx context.Context, names ...string) ([]rheo.StreamInfo, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Streams", Names: names})
+	return out.Streams, err
+}
+
+func (j *joinedStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) ([]rheo.Event, int, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Append", Append: r, Events: events})
+	return out.Events, out.Duplicates, err
+}
+
+func (j *joinedStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Read", Read: r})
+	return out.Events, err
+}
+
+func (j *joinedStore) Query(ctx context.Context, r store.QueryRequest) ([]rheo.Event, bool, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Query", Query: r})
+	return out.Events, out.More, err
+}
+
+func (j *joinedStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Trim", Trim: r})
+	return out.Count, err
+}
+
+func (j *joinedStore) Erase(ctx context.Context, r store.EraseRequest) (int64, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Erase", Erase: r})
+	return out.Count, err
+}
+
+func (j *joinedStore) EnsureGroup(ctx context.Context, stream, name string, config rheo.GroupConfig, after []int64) error {
+	_, err := j.callOwner(ctx, &request{Method: "EnsureGroup", Stream: stream, Group: name, GroupConfig: config, After: after})
+	return err
+}
+
+func (j *joinedStore) DeleteGroup(ctx context.Context, stream, name string) error {
+	_, err := j.callOwner(ctx, &request{Method: "DeleteGroup", Stream: stream, Group: name})
+	return err
+}
+
+func (j *joinedStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	_, err := j.callOwner(ctx, &request{Method: "PauseGroup", Stream: stream, Group: name, Reason: reason, Until: until})
+	return err
+}
+
+func (j *joinedStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
+	_, err := j.callOwner(ctx, &request{Method: "KeepAlive", Groups: groups})
+	return err
+}
+
+func (j *joinedStore) Groups(ctx context.Context, stream string, names ...string) ([]rheo.GroupInfo, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Groups", Stream: stream, Names: names})
+	return out.Groups, err
+}
+
+func (j *joinedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Fetch", Fetch: r})
+	return out.Deliveries, out.Report, err
+}
+
+func (j *joinedStore) Renew(ctx context.Context, r store.RenewRequest) ([]error, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Renew", Renew: r})
+	return out.LeaseErrors, err
+}
+
+func (j *joinedStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Settle", Settle: r})
+	return out.LeaseErrors, err
+}
+
+func (j *joinedStore) Pending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Pending", Pending: r})
+	return out.Pending, err
+}
+
+func (j *joinedStore) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Repair", Repair: r})
+	return out.Count, err
+}
+
+func (j *joinedStore) Seek(ctx context.Context, stream, group string, after []int64) error {
+	_, err := j.callOwner(ctx, &request{Method: "Seek", Stream: stream, Group: group, After: after})
+	return err
+}
+
+func (j *joinedStore) DeadLetters(ctx context.Context, stream, group string, after *rheo.DeadLetter, limit int) ([]rheo.DeadLetter, error) {
+	out, err := j.callOwner(ctx, &request{Method: "DeadLetters", Stream: stream, Group: group, AfterLetter: after, Limit: limit})
+	return out.DeadLetters, err
+}

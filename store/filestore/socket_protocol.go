@@ -1,0 +1,244 @@
+package filestore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// The owner of a directory is the process that has opened it. It makes calls for other processes, which connect to its socket.
+// Each call has its own connection, with three lines of JSON:
+//
+//	owner:  greeting
+//	caller: request
+//	owner:  reply; for Notify, one byte for each hint instead
+//
+// The caller cancels a call by closing the connection. The owner refuses methods and fields that it does not know, and the caller
+// ignores fields that it does not know. So protocolVersion changes only if the meaning of a field does.
+const (
+	socketFile      = "rheo.sock"
+	protocolVersion = 1
+)
+
+// connection is one end of a connection to the socket.
+type connection interface {
+	io.ReadWriteCloser
+	SetDeadline(time.Time) error
+}
+
+// greeting promises that the owner will answer the request.
+type greeting struct {
+	Version int
+	IsTool  bool // the owner has its store from Join, so nobody expects it to come back after it ends
+}
+
+// request has the name of a method of [rheo.Store], and its arguments.
+type request struct {
+	Method       string
+	Stream       string               `json:",omitzero"`
+	Group        string               `json:",omitzero"`
+	Names        []string             `json:",omitzero"`
+	Groups       []store.GroupName    `json:",omitzero"`
+	StreamConfig rheo.StreamConfig    `json:",omitzero"`
+	GroupConfig  rheo.GroupConfig     `json:",omitzero"`
+	After        []int64              `json:",omitzero"`
+	AfterLetter  *rheo.DeadLetter     `json:",omitzero"`
+	Limit        int                  `json:",omitzero"`
+	Reason       string               `json:",omitzero"`
+	Until        time.Time            `json:",omitzero"`
+	Events       []rheo.Event         `json:",omitzero"`
+	Append       store.AppendRequest  `json:",omitzero"`
+	Read         store.ReadRequest    `json:",omitzero"`
+	Query        store.QueryRequest   `json:",omitzero"`
+	Trim         store.TrimRequest    `json:",omitzero"`
+	Erase        store.EraseRequest   `json:",omitzero"`
+	Fetch        store.FetchRequest   `json:",omitzero"`
+	Renew        store.RenewRequest   `json:",omitzero"`
+	Settle       store.SettleRequest  `json:",omitzero"`
+	Pending      store.PendingRequest `json:",omitzero"`
+	Repair       store.RepairRequest  `json:",omitzero"`
+}
+
+func (r *request) isReadOnly() bool {
+	return slices.Contains([]string{"Streams", "Groups", "Read", "Query", "Pending", "DeadLetters"}, r.Method)
+}
+
+// reply has the results of a method.
+type reply struct {
+	Error       *sentError           `json:",omitzero"`
+	Streams     []rheo.StreamInfo    `json:",omitzero"`
+	Groups      []rheo.GroupInfo     `json:",omitzero"`
+	Events      []rheo.Event         `json:",omitzero"`
+	Duplicates  int                  `json:",omitzero"`
+	More        bool                 `json:",omitzero"`
+	Count       int64                `json:",omitzero"`
+	Deliveries  []*rheo.Delivery     `json:",omitzero"`
+	Report      store.FetchReport    `json:",omitzero"`
+	LeaseErrors errorList            `json:",omitzero"`
+	Pending     []store.PendingEvent `json:",omitzero"`
+	DeadLetters []rheo.DeadLetter    `json:",omitzero"`
+}
+
+// message is a request or a reply.
+type message interface {
+	listPayloads() []*json.RawMessage
+}
+
+func (r *request) listPayloads() []*json.RawMessage { return payloadsOf(r.Events) }
+
+func (r *reply) listPayloads() []*json.RawMessage {
+	payloads := payloadsOf(r.Events)
+	for _, d := range r.Deliveries {
+		payloads = append(payloads, &d.Payload)
+	}
+	for i := range r.DeadLetters {
+		payloads = append(payloads, &r.DeadLetters[i].Payload)
+	}
+	return payloads
+}
+
+func payloadsOf(events []rheo.Event) []*json.RawMessage {
+	payloads := make([]*json.RawMessage, len(events))
+	for i := range events {
+		payloads[i] = &events[i].Payload
+	}
+	return payloads
+}
+
+// envelope has the payloads of a message as bytes. As JSON they would be reformatted, and an erased payload would become null.
+type envelope struct {
+	Message  message
+	Payloads [][]byte
+}
+
+// writeMessage sends a message, and removes its payloads.
+func writeMessage(w io.Writer, m message) error {
+	e := envelope{Message: m}
+	for _, payload := range m.listPayloads() {
+		e.Payloads, *payload = append(e.Payloads, *payload), nil
+	}
+	return json.NewEncoder(w).Encode(e)
+}
+
+func readMessage(d *json.Decoder, m message) error {
+	e := envelope{Message: m}
+	if err := d.Decode(&e); err != nil {
+		return err
+	}
+	payloads := m.listPayloads()
+	if len(payloads) != len(e.Payloads) {
+		return errMalformed
+	}
+	for i, payload := range payloads {
+		*payload = e.Payloads[i]
+	}
+	return nil
+}
+
+// readRequest reads a request, and gives the values of its predicates the types that [store.Predicate] promises.
+func readRequest(from io.Reader) (*request, error) {
+	d := json.NewDecoder(from)
+	d.UseNumber()
+	d.DisallowUnknownFields()
+	var r request
+	if err := readMessage(d, &r); err != nil {
+		return nil, err
+	}
+	for _, p := range slices.Concat(r.Query.Where, r.Fetch.Where) {
+		if p.Field != "timestamp" {
+			continue
+		}
+		for i, value := range p.Values {
+			text, _ := value.(string)
+			t, err := time.Parse(time.RFC3339Nano, text)
+			if err != nil {
+				return nil, err
+			}
+			p.Values[i] = t
+		}
+	}
+	return &r, nil
+}
+
+// sentinels has the errors that [errors.Is] still finds in the other process, by their names in the protocol.
+var sentinels = map[string]error{
+	"not_found":        rheo.ErrNotFound,
+	"invalid":          rheo.ErrInvalid,
+	"conflict":         rheo.ErrConflict,
+	"stale_lease":      rheo.ErrStaleLease,
+	"unavailable":      rheo.ErrUnavailable,
+	"ambiguous":        rheo.ErrAmbiguous,
+	"refused":          rheo.ErrRefused,
+	"unsupported":      rheo.ErrUnsupported,
+	"receipt_mismatch": store.ErrReceiptMismatch,
+	"other_last":       store.ErrOtherLast,
+}
+
+// sentError is an error of the owner, as the caller receives it.
+type sentError struct {
+	Text      string
+	Sentinels []string
+}
+
+func (e *sentError) Error() string { return e.Text }
+
+func (e *sentError) Is(target error) bool {
+	return slices.ContainsFunc(e.Sentinels, func(name string) bool { return sentinels[name] == target }) //nolint:errorlint // errors.Is unwraps
+}
+
+func encodeError(err error) *sentError {
+	if err == nil {
+		return nil
+	}
+	e := &sentError{Text: err.Error()}
+	for name, sentinel := range sentinels {
+		if errors.Is(err, sentinel) {
+			e.Sentinels = append(e.Sentinels, name)
+		}
+	}
+	return e
+}
+
+func decodeError(e *sentError) error {
+	if e == nil {
+		return nil
+	}
+	return e
+}
+
+// errorList has nil or an error for each lease.
+type errorList []error
+
+// MarshalJSON implements [json.Marshaler].
+func (l errorList) MarshalJSON() ([]byte, error) {
+	sent := make([]*sentError, len(l))
+	for i, err := range l {
+		sent[i] = encodeError(err)
+	}
+	return json.Marshal(sent)
+}
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (l *errorList) UnmarshalJSON(text []byte) error {
+	var sent []*sentError
+	err := json.Unmarshal(text, &sent)
+	for _, e := range sent {
+		*l = append(*l, decodeError(e))
+	}
+	return err
+}
+
+// closeOnDone closes c when ctx ends, which interrupts reads and writes. Call closeNow when you no longer need c.
+func closeOnDone(ctx context.Context, c io.Closer) (closeNow func()) {
+	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
+	return func() {
+		stop()
+		_ = c.Close() // it may be closed already
+	}
+}
