@@ -25,7 +25,8 @@ const (
 type app struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
-	width          int  // longer lines of output are cut; 0 means no limit
+	width          int  // of stdout if it is a terminal, or else 0
+	noteWidth      int  // the same for stderr
 	canAsk         bool // a person can answer questions
 
 	stores   map[string]storeKind
@@ -37,6 +38,8 @@ type app struct {
 	json          bool          // --json
 	processName   string        // --process-name
 	leaseDuration time.Duration // --lease-duration
+	watch         bool          // --watch
+	watchInterval time.Duration // --interval
 	commandLine   []string
 	args          []string // the arguments of the command, without flags
 	began         bool     // the command line is correct, and the command has begun
@@ -49,9 +52,8 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		stdin: stdin, stdout: &sharedWriter{w: stdout}, stderr: &sharedWriter{w: stderr},
 		stores: maps.Clone(storeKinds), exit: os.Exit, logLevel: slog.LevelWarn,
 	}
-	if isTerminal(stdout) {
-		a.width = terminalWidth
-	}
+	a.width, _ = measureTerminal(stdout)
+	a.noteWidth, _ = measureTerminal(stderr)
 	a.canAsk = isTerminal(stdin) && isTerminal(stderr)
 	return a.run(ctx, args)
 }
@@ -104,6 +106,12 @@ func (a *app) newRootCommand() *cobra.Command {
 			return cmd.Help()
 		},
 	}
+	root.SetFlagErrorFunc(suggestFlag)
+	printHelp := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		cmd.Long = wrapLines(cmd.Long, terminalWidth) // cobra's own commands have longer lines
+		printHelp(cmd, args)
+	})
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages ", ".FlagUsagesWrapped 80 "))
 	root.PersistentFlags().StringVar(&a.storeFlag, "store", "", "the `URL` of the store; see rheo --help")
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print data as JSON")
@@ -115,10 +123,10 @@ func (a *app) newRootCommand() *cobra.Command {
 			a.newStreamCommand(), a.newAppendCommand(), a.newQueryCommand(), a.newTailCommand(),
 			a.newExportCommand(), a.newImportCommand(), a.newTrimCommand(), a.newEraseCommand(),
 		}},
-		{"Groups:", []*cobra.Command{a.newGroupCommand(), a.newConsumeCommand(), a.newLagCommand(), a.newReplayCommand()}},
+		{"Groups:", []*cobra.Command{a.newGroupCommand(), a.newConsumeCommand(), a.addWatch(a.newLagCommand()), a.newReplayCommand()}},
 		{"Events that fail:", []*cobra.Command{
-			a.newPendingCommand(), a.newRetryNowCommand(), a.newGiveUpCommand(),
-			a.newDeadLettersCommand(), a.newRedriveCommand(), a.newDiscardCommand(),
+			a.addWatch(a.newPendingCommand()), a.newRetryNowCommand(), a.newGiveUpCommand(),
+			a.addWatch(a.newDeadLettersCommand()), a.newRedriveCommand(), a.newDiscardCommand(),
 		}},
 		{"The store:", []*cobra.Command{a.newDashboardCommand(), a.newMigrateCommand(), a.newBenchCommand(), a.newDemoCommand()}},
 	} {

@@ -1,11 +1,16 @@
 package cli
 
 import (
+	"context"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 )
+
+// completionTimeout gives the shell back to you if the store does not answer.
+const completionTimeout = 5 * time.Second
 
 // completeArgument returns the names that exist when somebody presses Tab. The use line of the command says which names.
 func (a *app) completeArgument(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -24,17 +29,19 @@ func (a *app) completeArgument(cmd *cobra.Command, args []string, _ string) ([]s
 	default:
 		return nil, noFiles
 	}
-	a.logLevel = slog.LevelError
+	a.logLevel, a.watch, a.watchInterval = slog.LevelError, false, 0
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+	defer cancel()
 	var names []string
-	_ = a.withStore(cmd.Context(), func(c *connection) error { // if it fails, there are no names
+	_ = a.withStore(ctx, func(c *connection) error { // if it fails, there are no names
 		if wanted == "STREAM" {
-			streams, err := c.Streams(cmd.Context())
+			streams, err := c.Streams(ctx)
 			for i := range streams {
 				names = append(names, streams[i].Name)
 			}
 			return err
 		}
-		groups, err := c.Stream(args[0]).Groups(cmd.Context())
+		groups, err := c.Stream(args[0]).Groups(ctx)
 		for i := range groups {
 			names = append(names, groups[i].Name)
 		}

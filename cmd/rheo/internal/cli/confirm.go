@@ -20,7 +20,8 @@ func (a *app) confirm(ctx context.Context, warning string) error {
 	if !a.canAsk {
 		return usagef("%s; to do it, add --confirm", warning)
 	}
-	fmt.Fprintf(a.stderr, "%s%s.\nGo on? [y/N] ", strings.ToUpper(warning[:1]), warning[1:])
+	a.printNote("%s%s.", strings.ToUpper(warning[:1]), warning[1:])
+	fmt.Fprint(a.stderr, "Go on? [y/N] ")
 	answers := (&input{reader: a.stdin}).readLines(ctx)
 	select {
 	case answer := <-answers:

@@ -227,12 +227,12 @@ func (c *consumption) explainWait(ctx context.Context, consumer *rheo.Consumer) 
 
 func (c *consumption) printSummary() {
 	acknowledged, failed, rejected := c.acknowledged.Load(), c.failed.Load(), c.rejected.Load()
-	fmt.Fprintf(c.app.stderr, "handled %s: %s acknowledged, %s failed, %s rejected",
+	text := fmt.Sprintf("handled %s: %s acknowledged, %s failed, %s rejected",
 		countOf(acknowledged+failed+rejected, "event"), formatNumber(acknowledged), formatNumber(failed), formatNumber(rejected))
 	if n := c.tried.Load(); n > 0 {
-		fmt.Fprintf(c.app.stderr, "; %s had failed before", formatNumber(n))
+		text += fmt.Sprintf("; %s had failed before", formatNumber(n))
 	}
-	fmt.Fprintln(c.app.stderr)
+	c.app.printNote("%s", text)
 	if failed+rejected > 0 {
 		c.app.suggest("to see what has become of the events that failed", "group info", c.app.args)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -39,17 +40,22 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 		if ok {
 			err = usage
 		}
-		fmt.Fprintf(a.stderr, "rheo: %s\nSee %s --help.\n", a.hidePasswords(err.Error()), cmd.CommandPath())
+		a.printNote("rheo: %s\nSee %s --help.", a.hidePasswords(err.Error()), cmd.CommandPath())
 		return exitUsage
 	}
 	if errors.Is(context.Cause(ctx), errInterrupted) && errors.Is(err, context.Canceled) {
 		err = errInterrupted // a shorter text for the same
 	}
-	fmt.Fprintf(a.stderr, "rheo: %s\n", a.hidePasswords(strings.TrimPrefix(err.Error(), "rheo: ")))
+	a.printError(err)
 	if advised, ok := errors.AsType[*advisedError](err); ok {
-		fmt.Fprintf(a.stderr, "%s\n", a.hidePasswords(advised.advice))
+		a.printNote("%s", a.hidePasswords(advised.advice))
 	}
 	return exitFailed
+}
+
+func (a *app) printError(err error) {
+	text := a.hidePasswords(strings.TrimPrefix(err.Error(), "rheo: "))
+	a.printNote("rheo: %s", strings.ReplaceAll(text, "\n\t", "\n")) // drivers indent details, and indented lines are not wrapped
 }
 
 // explainNotFound says which streams or groups exist, because a name that does not exist is often a typing error.
@@ -63,14 +69,11 @@ func (a *app) explainNotFound(ctx context.Context, c *connection, err error) err
 		return err
 	}
 	var names []string
-	exists := false
 	for i := range streams {
-		names = append(names, quoteWord(streams[i].Name))
-		exists = exists || streams[i].Name == stream
+		names = append(names, streams[i].Name)
 	}
-	if !exists {
-		return withAdvice(fmt.Errorf("there is no stream %q%s", stream, listNames(names)),
-			"To create it:\n  %s", a.formatCommand("stream create", quoteWord(stream)))
+	if !slices.Contains(names, stream) {
+		return missingNameError("there is no stream", stream, names, a.formatCommand("stream create", quoteWord(stream)))
 	}
 	if len(a.args) < 2 {
 		return err
@@ -82,10 +85,22 @@ func (a *app) explainNotFound(ctx context.Context, c *connection, err error) err
 	}
 	names = nil
 	for i := range groups {
-		names = append(names, quoteWord(groups[i].Name))
+		names = append(names, groups[i].Name)
 	}
-	return withAdvice(fmt.Errorf("stream %q has no group %q%s", stream, group, listNames(names)),
-		"To create it:\n  %s", a.formatCommand("group create", quoteWord(stream), quoteWord(group)))
+	create := a.formatCommand("group create", quoteWord(stream), quoteWord(group))
+	return missingNameError(fmt.Sprintf("stream %q has no group", stream), group, names, create)
+}
+
+// missingNameError suggests the nearest of the existing names. If none is near, it suggests the command create.
+func missingNameError(problem, name string, existing []string, create string) error {
+	if nearest, ok := findNearest(name, existing); ok {
+		return fmt.Errorf("%s %q; did you mean %s?", problem, name, quoteWord(nearest))
+	}
+	quoted := make([]string, len(existing))
+	for i := range existing {
+		quoted[i] = quoteWord(existing[i])
+	}
+	return withAdvice(fmt.Errorf("%s %q%s", problem, name, listNames(quoted)), "To create it:\n  %s", create)
 }
 
 // listNames returns the end of a sentence that says what does not exist.

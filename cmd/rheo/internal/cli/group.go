@@ -14,7 +14,7 @@ import (
 
 func (a *app) newGroupCommand() *cobra.Command {
 	return newParentCommand("group", "Create, list, describe, pause, move and delete groups",
-		a.newGroupCreateCommand(), a.newGroupListCommand(), a.newGroupInfoCommand(), a.newGroupPauseCommand(),
+		a.newGroupCreateCommand(), a.addWatch(a.newGroupListCommand()), a.addWatch(a.newGroupInfoCommand()), a.newGroupPauseCommand(),
 		a.newGroupResumeCommand(), a.newGroupSeekCommand(), a.newGroupDeleteCommand())
 }
 
@@ -97,7 +97,7 @@ func (a *app) newGroupListCommand() *cobra.Command {
 				t.add(g.Name, formatNumber(g.Unfinished), formatNumber(g.InFlight), formatNumber(g.Retrying), formatNumber(g.DeadLetters),
 					formatTime(g.CreatedAt))
 			}
-			return errors.Join(t.print(a.stdout), a.printPauses(groups...))
+			return errors.Join(a.printTable(t), a.printPauses(groups...))
 		})
 	})
 }
@@ -166,7 +166,7 @@ func (a *app) describeGroup(g *rheo.GroupInfo) error {
 		t.add(strconv.Itoa(p.Partition), formatNumber(p.Unfinished), formatNumber(p.InFlight), formatNumber(p.Retrying),
 			formatNumber(p.Lag), formatNumber(p.Frontier), formatNumber(p.Last), formatAge(p.OldestUnfinished))
 	}
-	if err := t.print(a.stdout); err != nil {
+	if err := a.printTable(t); err != nil {
 		return err
 	}
 	for i := range g.Partitions {

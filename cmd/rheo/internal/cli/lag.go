@@ -34,13 +34,17 @@ func (a *app) newLagCommand() *cobra.Command {
 				if a.json {
 					return printEach(a.stdout, groups)
 				}
+				if len(groups) == 0 {
+					a.printNote("no groups")
+					return nil
+				}
 				t := newTable("STREAM", "GROUP", ">UNFINISHED", ">IN FLIGHT", ">RETRYING", ">OLDEST", ">LAG", ">DEAD LETTERS")
 				for i := range groups {
 					g := &groups[i]
 					t.add(g.Stream, g.Name, formatNumber(g.Unfinished), formatNumber(g.InFlight), formatNumber(g.Retrying),
 						formatAge(g.OldestUnfinished), formatNumber(g.Lag), formatNumber(g.DeadLetters))
 				}
-				return errors.Join(t.print(a.stdout), a.printPauses(groups...))
+				return errors.Join(a.printTable(t), a.printPauses(groups...))
 			})
 		})
 	cmd.Long = lagHelp
@@ -85,5 +89,5 @@ func (a *app) printGroupLag(ctx context.Context, group *rheo.Group) error {
 	}
 	t.add("all", formatNumber(info.Unfinished), formatNumber(info.InFlight), formatNumber(info.Retrying),
 		formatAge(info.OldestUnfinished), formatNumber(info.Lag))
-	return errors.Join(t.print(a.stdout), a.printPauses(info))
+	return errors.Join(a.printTable(t), a.printPauses(info))
 }

@@ -65,7 +65,7 @@ func (a *app) printAdvice(ctx context.Context, c *connection) error {
 	}
 	advice, err := adviser.Advise(ctx)
 	for _, sentence := range advice {
-		fmt.Fprintf(a.stderr, "advice: %s\n", a.hidePasswords(sentence))
+		a.printNote("advice: %s", a.hidePasswords(sentence))
 	}
 	return err
 }
@@ -83,5 +83,6 @@ func (a *app) printSchema(kind storeKind, r request) (err error) {
 	if schema == "" {
 		return a.printText("-- %s: has no schema to print; the store creates what it needs", r.scheme)
 	}
-	return a.printText("%s", schema)
+	_, err = fmt.Fprintln(a.stdout, schema) // printText would break long comments
+	return outputError(err)
 }

@@ -29,6 +29,14 @@ func (s *sharedWriter) Write(p []byte) (int, error) {
 	return s.w.Write(p)
 }
 
+// swap makes s write to w, and returns the writer that it had before.
+func (s *sharedWriter) swap(w io.Writer) io.Writer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.w, w = w, s.w
+	return w
+}
+
 // writeJSON writes the value as one line.
 func writeJSON(w io.Writer, value any) error {
 	e := json.NewEncoder(w)
@@ -61,68 +69,15 @@ func (a *app) printResult(value any, format string, args ...any) error {
 	return a.printText(format, args...)
 }
 
+// printText prints a text for people. On a terminal, it breaks long lines.
 func (a *app) printText(format string, args ...any) error {
-	_, err := fmt.Fprintf(a.stdout, format+"\n", args...)
+	_, err := fmt.Fprintln(a.stdout, wrapLines(fmt.Sprintf(format, args...), a.width))
 	return outputError(err)
 }
 
-// table aligns columns. If a heading starts with ">", its column is aligned to the right.
-type table struct {
-	headings []string
-	rows     [][]string
-}
-
-func newTable(headings ...string) *table { return &table{headings: headings} }
-
-func (t *table) add(cells ...string) { t.rows = append(t.rows, cells) }
-
-func (t *table) print(w io.Writer) error {
-	titles := make([]string, len(t.headings))
-	widths := make([]int, len(t.headings))
-	for i, heading := range t.headings {
-		titles[i] = strings.TrimPrefix(heading, ">")
-		widths[i] = utf8.RuneCountInString(titles[i])
-	}
-	for _, row := range t.rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
-		}
-	}
-	var b strings.Builder
-	t.formatRow(&b, titles, widths)
-	for _, row := range t.rows {
-		t.formatRow(&b, row, widths)
-	}
-	_, err := io.WriteString(w, b.String())
-	return outputError(err)
-}
-
-func (t *table) formatRow(b *strings.Builder, cells []string, widths []int) {
-	var row strings.Builder
-	for i, cell := range cells {
-		padding := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
-		if strings.HasPrefix(t.headings[i], ">") {
-			row.WriteString(padding + cell)
-		} else {
-			row.WriteString(cell + padding)
-		}
-		row.WriteString("  ")
-	}
-	b.WriteString(strings.TrimRight(row.String(), " ") + "\n")
-}
-
-// printTable prints a table. It cuts lines that do not fit the terminal.
-func (a *app) printTable(t *table) error {
-	var text strings.Builder
-	if err := t.print(&text); err != nil {
-		return err
-	}
-	for line := range strings.Lines(text.String()) {
-		if err := a.printText("%s", a.cutLine(strings.TrimSuffix(line, "\n"))); err != nil {
-			return err
-		}
-	}
-	return nil
+// printNote prints a text for people to stderr.
+func (a *app) printNote(format string, args ...any) {
+	fmt.Fprintln(a.stderr, wrapLines(fmt.Sprintf(format, args...), a.noteWidth))
 }
 
 // suggest tells a person which command on the same stream and group may help next.
@@ -131,7 +86,12 @@ func (a *app) suggest(purpose, command string, args []string, flags ...string) {
 	for _, arg := range args {
 		words = append(words, quoteWord(arg))
 	}
-	fmt.Fprintf(a.stderr, "%s: %s\n", purpose, a.formatCommand(append(words, flags...)...))
+	command = a.formatCommand(append(words, flags...)...)
+	if a.noteWidth > 0 && utf8.RuneCountInString(purpose+": "+command) > a.noteWidth {
+		a.printNote("%s:\n  %s", purpose, command)
+		return
+	}
+	a.printNote("%s: %s", purpose, command)
 }
 
 // eventPrinter prints events as they come. With --json, each is one line of JSON. Otherwise each has two lines, so that it fits a
@@ -211,18 +171,6 @@ func (p *eventPrinter) noteNothing(things string) {
 	if !p.titled && !p.app.json {
 		fmt.Fprintf(p.app.stderr, "no %s\n", things)
 	}
-}
-
-// terminalWidth is the width that everybody's terminal has.
-const terminalWidth = 80
-
-// cutLine cuts a line that does not fit the terminal.
-func (a *app) cutLine(s string) string {
-	s = strings.TrimRight(s, " ")
-	if a.width == 0 || utf8.RuneCountInString(s) <= a.width {
-		return s
-	}
-	return string([]rune(s)[:a.width-1]) + "…"
 }
 
 // formatNumber returns n with a comma before each three digits.

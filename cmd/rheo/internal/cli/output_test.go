@@ -41,7 +41,7 @@ func TestTable(t *testing.T) {
 	table := newTable(">N", "NAME")
 	table.add("1", "größer")
 	table.add("1,000", "b")
-	if err := table.print(&b); err != nil {
+	if err := (&app{stdout: &b}).printTable(table); err != nil {
 		t.Fatal(err)
 	}
 	if want := "    N  NAME\n    1  größer\n1,000  b\n"; b.String() != want {
@@ -107,7 +107,7 @@ func TestCompletion(t *testing.T) {
 	s.createOne(t)
 	for want, args := range map[string][]string{
 		"n\n:4\n":                    {"__complete", "group", "info", ""},
-		"g\n:4\n":                    {"__complete", "group", "info", "n", ""},
+		"g\n:4\n":                    {"__complete", "group", "info", "--watch", "n", ""},
 		"key\npartition\nnone\n:4\n": {"__complete", "group", "create", "n", "h", "--ordering", ""},
 		":0\n":                       {"__complete", "append", "n", ""},
 		":4\n":                       {"__complete", "lag", "nope", ""},

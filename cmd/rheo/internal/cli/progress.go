@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -23,8 +22,9 @@ type progress struct {
 }
 
 const (
-	progressDelay    = 500 * time.Millisecond // short work shows nothing
-	progressInterval = 100 * time.Millisecond
+	progressDelay      = 500 * time.Millisecond // short work shows nothing
+	progressLabelWidth = 30                     // so that the line fits every terminal
+	progressInterval   = 100 * time.Millisecond
 )
 
 // showProgress starts to show the progress, if stderr is a terminal. Call stop at the end.
@@ -32,7 +32,7 @@ func (a *app) showProgress(label string, total int64, done func() int64) *progre
 	if !isTerminal(a.stderr) {
 		return nil
 	}
-	p := &progress{w: a.stderr, label: label, total: total, done: done, began: time.Now(), stopped: make(chan struct{})}
+	p := &progress{w: a.stderr, label: cutText(label, progressLabelWidth), total: total, done: done, began: time.Now(), stopped: make(chan struct{})}
 	p.drawing.Go(p.draw)
 	return p
 }
@@ -75,21 +75,4 @@ func (p *progress) stop() {
 	}
 	close(p.stopped)
 	p.drawing.Wait()
-}
-
-// isTerminal reports whether an input or output is a terminal: a character device other than the null device.
-func isTerminal(output any) bool {
-	if s, ok := output.(*sharedWriter); ok {
-		output = s.w
-	}
-	file, ok := output.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := file.Stat()
-	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return false
-	}
-	null, err := os.Stat(os.DevNull)
-	return err != nil || !os.SameFile(info, null)
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -32,7 +31,7 @@ func (a *app) newReplayCommand() *cobra.Command {
 					return err
 				}
 				if n == 0 {
-					fmt.Fprintln(a.stderr, "The filter selects no event that the group has had. Events that it has not had are still to come.")
+					a.printNote("The filter selects no event that the group has had. Events that it has not had are still to come.")
 				}
 				return a.printResult(map[string]any{"stream": args[0], "group": args[1], "replayed": n},
 					"%s of stream %s will be delivered to group %s again", countOf(n, "event"), args[0], args[1])

@@ -167,7 +167,7 @@ func checkStore(ctx context.Context, s rheo.Store, ensureSchema bool) error {
 	return err
 }
 
-// withStore calls f with a connection to the store of the command, which must exist.
+// withStore calls f with a connection to the store of the command, which must exist. With --watch, it calls f again and again.
 func (a *app) withStore(ctx context.Context, f func(c *connection) error) error {
 	return a.withStoreFor(ctx, using, f)
 }
@@ -178,7 +178,12 @@ func (a *app) withStoreFor(ctx context.Context, p purpose, f func(c *connection)
 		return err
 	}
 	defer func() { err = errors.Join(err, c.close()) }()
-	if err = f(c); errors.Is(err, rheo.ErrNotFound) {
+	if a.watch || a.watchInterval > 0 {
+		err = a.watchOutput(ctx, func() error { return f(c) })
+	} else {
+		err = f(c)
+	}
+	if errors.Is(err, rheo.ErrNotFound) {
 		err = a.explainNotFound(ctx, c, err)
 	}
 	return err

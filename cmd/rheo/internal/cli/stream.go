@@ -16,7 +16,8 @@ import (
 
 func (a *app) newStreamCommand() *cobra.Command {
 	return newParentCommand("stream", "Create, list, describe and delete streams",
-		a.newStreamCreateCommand(), a.newStreamListCommand(), a.newStreamInfoCommand(), a.newStreamDeleteCommand())
+		a.newStreamCreateCommand(), a.addWatch(a.newStreamListCommand()), a.addWatch(a.newStreamInfoCommand()),
+		a.newStreamDeleteCommand())
 }
 
 func (a *app) newStreamCreateCommand() *cobra.Command {
@@ -91,7 +92,7 @@ func (a *app) newStreamListCommand() *cobra.Command {
 				s := &streams[i]
 				t.add(s.Name, strconv.Itoa(s.Config.Partitions), formatNumber(s.Events), formatTime(s.CreatedAt))
 			}
-			return t.print(a.stdout)
+			return a.printTable(t)
 		})
 	})
 }
@@ -122,7 +123,7 @@ func (a *app) newStreamInfoCommand() *cobra.Command {
 			for partition, last := range info.Last {
 				t.add(strconv.Itoa(partition), formatNumber(info.First[partition]), formatNumber(last))
 			}
-			return t.print(a.stdout)
+			return a.printTable(t)
 		})
 	})
 }
@@ -149,7 +150,7 @@ func describeLimits(c *rheo.StreamConfig) string {
 // noteOverdue tells a person which group keeps old events from being removed.
 func (a *app) noteOverdue(info *rheo.StreamInfo) {
 	if info.Overdue > 0 {
-		fmt.Fprintf(a.stderr, "too old, but kept because group %s has not finished them: %s\n", info.HeldBy, countOf(info.Overdue, "event"))
+		a.printNote("too old, but kept because group %s has not finished them: %s", info.HeldBy, countOf(info.Overdue, "event"))
 	}
 }
 

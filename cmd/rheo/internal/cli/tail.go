@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 
 	"github.com/spf13/cobra"
@@ -54,7 +53,7 @@ func (a *app) tailStream(ctx context.Context, stream *rheo.Stream, filter rheo.F
 		}
 	}
 	if printed > 0 {
-		fmt.Fprintf(a.stderr, "To continue here: %s\n", a.formatCommand("tail", quoteWord(stream.Name()), "--start", string(at)))
+		a.suggest("To continue here", "tail", []string{stream.Name()}, "--start", string(at))
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func (w *waitReports) printIfIdle(ctx context.Context, group *rheo.Group, consum
 		return
 	}
 	w.next, w.last = until, text
-	fmt.Fprintln(w.app.stderr, text)
+	w.app.printNote("%s", text)
 }
 
 // describeWait says what the group waits for, and until when. It says nothing if an event can be handled now.

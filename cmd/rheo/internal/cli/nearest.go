@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// findNearest returns the name that was probably meant: about one character in three may be wrong, or the end may be missing.
+func findNearest(typed string, names []string) (nearest string, ok bool) {
+	typed = strings.ToLower(typed)
+	letters := []rune(typed)
+	most := min(len(letters)/3, 3)
+	fewest := most + 1
+	for _, name := range names {
+		lower := strings.ToLower(name)
+		typos := countTypos(letters, []rune(lower))
+		if most > 0 && strings.HasPrefix(lower, typed) {
+			typos = min(typos, most)
+		}
+		if typos < fewest {
+			nearest, fewest = name, typos
+		}
+	}
+	return nearest, fewest <= most
+}
+
+// countTypos returns how many edits turn a into b. An edit adds, removes or replaces a character, or swaps two neighbours.
+func countTypos(a, b []rune) int {
+	edits := make([][]int, len(a)+1) // edits[i][j] is the result for a[:i] and b[:j]
+	for i := range edits {
+		edits[i] = make([]int, len(b)+1)
+		for j := range edits[i] {
+			switch {
+			case i == 0 || j == 0:
+				edits[i][j] = i + j
+			case a[i-1] == b[j-1]:
+				edits[i][j] = edits[i-1][j-1]
+			default:
+				edits[i][j] = 1 + min(edits[i-1][j], edits[i][j-1], edits[i-1][j-1])
+				if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+					edits[i][j] = min(edits[i][j], 1+edits[i-2][j-2])
+				}
+			}
+		}
+	}
+	return edits[len(a)][len(b)]
+}
+
+// suggestFlag adds the nearest flag to the error for an unknown one.
+func suggestFlag(cmd *cobra.Command, err error) error {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return err
+	}
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, f.Name)
+		}
+	})
+	if nearest, ok := findNearest(unknown.GetSpecifiedName(), names); ok {
+		return usagef("%v; did you mean --%s?", err, nearest)
+	}
+	return err
+}

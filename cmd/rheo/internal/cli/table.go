@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// table aligns columns. If a heading starts with ">", its column has numbers, and is aligned to the right.
+type table struct {
+	isNumber []bool
+	rows     [][]string // the first has the headings
+}
+
+func newTable(headings ...string) *table {
+	t := &table{rows: make([][]string, 1)}
+	for _, heading := range headings {
+		title, isNumber := strings.CutPrefix(heading, ">")
+		t.rows[0], t.isNumber = append(t.rows[0], title), append(t.isNumber, isNumber)
+	}
+	return t
+}
+
+func (t *table) add(cells ...string) { t.rows = append(t.rows, cells) }
+
+// printTable prints a table so that it fits the terminal. It cuts only the last column, and only if that has text. If a name is too
+// long for its column, the row continues on the next line.
+func (a *app) printTable(t *table) error {
+	widths, gap := t.fitColumns(a.width)
+	var text strings.Builder
+	for _, row := range t.rows {
+		text.WriteString(t.formatRow(row, widths, gap, a.width) + "\n")
+	}
+	_, err := io.WriteString(a.stdout, text.String())
+	return outputError(err)
+}
+
+// fitColumns returns the width of each column, and the space between them. A limit of 0 means that there is none.
+func (t *table) fitColumns(limit int) (widths []int, gap int) {
+	const lastTextWidth = 24 // a text in the last column gets at least so much before it is cut
+	last := len(t.isNumber) - 1
+	widths = make([]int, last+1)
+	spare := make([]int, last+1) // how much narrower each column can become
+	excess := 2*last - limit
+	for i, isNumber := range t.isNumber {
+		for _, row := range t.rows {
+			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
+		}
+		if !isNumber && i == last {
+			widths[i] = min(widths[i], lastTextWidth)
+		} else if !isNumber {
+			spare[i] = widths[i] - len(t.rows[0][i])
+		}
+		excess += widths[i]
+	}
+	for ; limit > 0 && excess > 0; excess-- {
+		i := slices.Index(spare, slices.Max(spare))
+		if spare[i] == 0 {
+			return widths, 1
+		}
+		spare[i]--
+		widths[i]--
+	}
+	return widths, 2
+}
+
+func (t *table) formatRow(cells []string, widths []int, gap, limit int) string {
+	var above, line string
+	column := 0 // where the column of the cell begins
+	for i, cell := range cells {
+		used, start := utf8.RuneCountInString(line), column
+		switch {
+		case t.isNumber[i]:
+			start += widths[i] - utf8.RuneCountInString(cell)
+		case i > 0 && used+gap+utf8.RuneCountInString(cell) <= limit: // a long name pushes the next one to the right
+			start = max(start, used+gap)
+		}
+		if i > 0 && start < used+gap {
+			above, line, used = above+line+"\n", "", 0
+		}
+		line += strings.Repeat(" ", start-used) + cell
+		column += widths[i] + gap
+	}
+	line = strings.TrimRight(line, " ")
+	if !t.isNumber[len(cells)-1] {
+		line = cutText(line, limit)
+	}
+	return above + line
+}
