@@ -65,7 +65,7 @@ func newFileStore(dir string, options *Options) *fileStore {
 }
 
 // Close waits for calls that are under way, and closes the files, so that another process can open the directory. It waits
-// at most 2s for the calls of tools.
+// at most 2s for the calls of other processes, or 30s if the store is from [Join].
 func (s *Store) Close() error { return s.backend.Close() }
 
 // fileStore implements [rheo.Store]. Its calls use the open directory.

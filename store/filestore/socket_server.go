@@ -13,8 +13,13 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// closeGrace is how long Close waits for the calls of other processes.
-const closeGrace = 2 * time.Second
+// closeGrace returns how long Close waits for the calls of other processes. A service must stop quickly, and a tool need not.
+func (f *fileStore) closeGrace() time.Duration {
+	if f.isTool {
+		return 30 * time.Second
+	}
+	return 2 * time.Second
+}
 
 // serveSocket answers other processes until the store is closed. The store also works without a socket. Then the reason is noted in
 // the lock file, so that other processes have it in their error.
@@ -58,7 +63,7 @@ func (f *fileStore) serveCall(serving context.Context, conn connection) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(serving))
 	defer cancel()
 	defer closeOnDone(ctx, conn)()
-	defer context.AfterFunc(serving, func() { _ = conn.SetDeadline(time.Now().Add(closeGrace)) })()
+	defer context.AfterFunc(serving, func() { _ = conn.SetDeadline(time.Now().Add(f.closeGrace())) })()
 
 	_ = json.NewEncoder(conn).Encode(greeting{Version: protocolVersion, IsTool: f.isTool})
 	r, err := readRequest(conn)
