@@ -128,7 +128,10 @@ func (a *app) newRootCommand() *cobra.Command {
 			a.addWatch(a.newPendingCommand()), a.newRetryNowCommand(), a.newGiveUpCommand(),
 			a.addWatch(a.newDeadLettersCommand()), a.newRedriveCommand(), a.newDiscardCommand(),
 		}},
-		{"The store:", []*cobra.Command{a.newDashboardCommand(), a.newMigrateCommand(), a.newBenchCommand(), a.newDemoCommand()}},
+		{"The store:", []*cobra.Command{
+			a.newDashboardCommand(), a.newDoctorCommand(), a.newProveCommand(),
+			a.newMigrateCommand(), a.newBenchCommand(), a.newDemoCommand(),
+		}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
 		for _, cmd := range group.commands {

@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+)
+
+// openDatabase returns the database below a store, for doctor and prove.
+func openDatabase(ctx context.Context, r request, wrap database.WrapConn) (database.Database, error) {
+	switch r.scheme {
+	case "memory":
+		return database.Memory(), nil
+	case "file", "embedded":
+		if r.location == "" {
+			return nil, usagef("%s: needs a directory, as in %s", r.scheme, defaultStore)
+		}
+		return database.Files(r.location), nil
+	case "sqlite":
+		file, options, err := parseSQLiteLocation(r)
+		if err != nil {
+			return nil, err
+		}
+		return database.SQLite(file, options, sqliteDataSource)
+	case "postgres", "postgresql":
+		config, options, err := parsePostgresURL(r)
+		if err != nil {
+			return nil, err
+		}
+		return database.Postgres(ctx, config, options, wrap)
+	case "mongodb", "mongodb+srv":
+		config, name, options, err := parseMongoURL(r)
+		if err != nil {
+			return nil, err
+		}
+		return database.Mongo(config, name, options, wrap)
+	case "redis", "rediss", "redis+cluster", "rediss+cluster":
+		silenceRedisDriver()
+		client, options, err := parseRedisURL(r)
+		if err != nil {
+			return nil, err
+		}
+		options.Logger = slog.New(slog.DiscardHandler)
+		return database.Redis(client, options, wrap), nil
+	}
+	return nil, usagef("%s: cannot be checked", r.scheme)
+}

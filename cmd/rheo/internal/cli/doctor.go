@@ -1,0 +1,127 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+)
+
+const doctorHelp = `Looks for what is wrong with the store, and says what to do about it. It checks
+the server, its clock and durability settings, the schema and the indexes. Then
+it looks for streams that grow without a limit, groups that nobody reads, new
+dead letters and hot partitions. It only reads.
+
+  PROBLEM  events can be lost, or Rheo cannot work as promised
+  warning  somebody should look at it
+  note     good to know, and often intended
+  skipped  there is nothing to look at, or no permission for it
+
+The exit code is 1 if there is a problem. With --strict, a warning is enough.`
+
+func (a *app) newDoctorCommand() *cobra.Command {
+	var strict bool
+	cmd := a.newCommand("doctor [--strict]", "Find what is wrong with a store, and what to do", cobra.NoArgs,
+		func(ctx context.Context, _ []string) error {
+			d := &doctor{app: a, counts: make(map[database.Level]int)}
+			if err := d.examineStore(ctx); err != nil {
+				return err
+			}
+			problems, warnings := d.counts[database.Problem], d.counts[database.Warning]
+			summary := countOf(problems, "problem") + ", " + countOf(warnings, "warning")
+			if problems > 0 || strict && warnings > 0 {
+				return errors.New(summary)
+			}
+			fmt.Fprintln(a.stderr, summary)
+			return nil
+		})
+	cmd.Long = doctorHelp
+	cmd.Flags().BoolVar(&strict, "strict", false, "also fail if there is a warning")
+	return cmd
+}
+
+// doctor is one run of rheo doctor.
+type doctor struct {
+	app    *app
+	counts map[database.Level]int
+
+	// The check of the schema sets these.
+	conn    *connection
+	streams []streamState
+}
+
+func (d *doctor) examineStore(ctx context.Context) (err error) {
+	_, r, err := d.app.findStoreKind(d.app.storeURL(), using)
+	if err != nil {
+		return err
+	}
+	db, err := openDatabase(ctx, r, nil)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err = errors.Join(err, db.Close(ctx)); d.conn != nil {
+			err = errors.Join(err, d.conn.close())
+		}
+	}()
+	for _, check := range append(db.Checks(), d.listStreamChecks()...) {
+		found := check.Run(ctx)
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		for _, f := range found {
+			d.counts[f.Level]++
+			if err := d.printFinding(f); err != nil {
+				return err
+			}
+		}
+		if check.Essential && found.Has(database.Problem) {
+			return errors.New("the other checks cannot run until this is fixed")
+		}
+	}
+	return nil
+}
+
+func (d *doctor) printFinding(f database.Finding) error {
+	f.Text = d.app.hidePasswords(f.Text)
+	level := string(f.Level)
+	if f.Level == database.Problem {
+		level = strings.ToUpper(level)
+	}
+	return d.app.printResult(f, "%s", formatFinding(fmt.Sprintf("%-7s  %-12s  ", level, f.Check), f))
+}
+
+// formatFinding returns the lines of a finding. Its command is never wrapped, so that it can be copied.
+func formatFinding(label string, f database.Finding) string {
+	lines := []string{wrapAfter(label, f.Text)}
+	if f.Advice != "" {
+		lines = append(lines, wrapAfter(strings.Repeat(" ", len(label)), f.Advice))
+	}
+	indent := len(label) + 2
+	for line := range strings.SplitSeq(f.Command, "\n") { // a long command begins further left
+		indent = max(2, min(indent, terminalWidth-len(line)))
+	}
+	for line := range strings.Lines(f.Command) {
+		lines = append(lines, strings.Repeat(" ", indent)+formatText(strings.TrimSpace(line)))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// wrapAfter returns the label, and the text in a column beside it that fits every terminal.
+func wrapAfter(label, text string) string {
+	var lines []string
+	line, space := label, ""
+	for word := range strings.FieldsSeq(formatText(text)) {
+		if space != "" && utf8.RuneCountInString(line+space+word) > terminalWidth {
+			lines = append(lines, line)
+			line, space = strings.Repeat(" ", len(label)), ""
+		}
+		line, space = line+space+word, " "
+	}
+	return strings.Join(append(lines, line), "\n")
+}

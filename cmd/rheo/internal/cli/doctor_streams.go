@@ -1,0 +1,223 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+	"github.com/rheo-go/rheo/store"
+)
+
+// The limits at which doctor reports something. The guide docs/guides/doctor.md names them.
+const (
+	unreadAfter    = 10 * time.Minute // running consumers tell the store of themselves more often
+	lateAfter      = time.Hour
+	recentLetters  = 24 * time.Hour
+	sampledLetters = 1000
+	largeStream    = 1_000_000
+	hotFactor      = 3    // times the average of the other partitions
+	hotEvents      = 1000 // with fewer in the partition, it may be chance
+	sampledEvents  = 200
+)
+
+// streamState is a stream and its groups at one moment.
+type streamState struct {
+	rheo.StreamInfo
+	groups []rheo.GroupInfo
+}
+
+func (d *doctor) listStreamChecks() []database.Check {
+	return []database.Check{
+		{Name: "schema", Essential: true, Examine: d.checkSchema},
+		{Name: "retention", Examine: d.checkRetention},
+		{Name: "groups", Examine: d.checkGroups},
+		{Name: "dead letters", Examine: d.checkDeadLetters},
+		{Name: "partitions", Examine: d.checkPartitions},
+	}
+}
+
+// checkSchema opens the store, and reads what the later checks look at.
+func (d *doctor) checkSchema(ctx context.Context, found *database.Findings) (err error) {
+	d.conn, err = d.app.connect(ctx, d.app.storeURL(), using)
+	if advised, ok := errors.AsType[*advisedError](err); ok {
+		advice, command, _ := strings.Cut(d.app.hidePasswords(advised.advice), "\n")
+		found.Addf(database.Problem, "%v", err).Advise(advice, strings.TrimSpace(command))
+		return nil
+	} else if err != nil {
+		return err
+	}
+	streams, err := d.conn.Streams(ctx)
+	if err != nil {
+		return err
+	}
+	groups := 0
+	for i := range streams {
+		var s streamState
+		stream := d.conn.Stream(streams[i].Name)
+		if s.StreamInfo, err = stream.Info(ctx); err == nil {
+			s.groups, err = stream.Groups(ctx)
+		}
+		if errors.Is(err, rheo.ErrNotFound) {
+			continue // somebody has just deleted it
+		} else if err != nil {
+			return err
+		}
+		d.streams, groups = append(d.streams, s), groups+len(s.groups)
+	}
+	found.Addf(database.OK, "It is up to date, and has %s and %s.", countOf(len(d.streams), "stream"), countOf(groups, "group"))
+	return nil
+}
+
+func (d *doctor) allGroups() iter.Seq[*rheo.GroupInfo] {
+	return func(yield func(*rheo.GroupInfo) bool) {
+		for _, s := range d.streams {
+			for i := range s.groups {
+				if !yield(&s.groups[i]) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (d *doctor) commandFor(command string, g *rheo.GroupInfo) string {
+	return d.app.formatCommand(command, quoteWord(g.Stream), quoteWord(g.Name))
+}
+
+func (d *doctor) checkRetention(_ context.Context, found *database.Findings) error {
+	for _, s := range d.streams {
+		name := quoteWord(s.Name)
+		switch {
+		case s.Config.MaxAge <= 0 && s.Config.MaxEvents <= 0:
+			level := database.Note
+			if s.Events >= largeStream {
+				level = database.Warning
+			}
+			found.Addf(level, "%s has %s and no limit, so it grows forever.", name, countOf(s.Events, "event")).
+				Advise("If you do not need old events, set a limit:", d.app.formatCommand("stream create", name, "--max-age 30d"))
+		case s.Overdue > 0:
+			found.Addf(database.Warning, "%s keeps %s beyond its limit, because the group %s is behind.",
+				name, countOf(s.Overdue, "event"), quoteWord(s.HeldBy)).
+				Advise("Let the group catch up, or delete it. See what is left:", d.app.formatCommand("lag", name, quoteWord(s.HeldBy)))
+		case s.Events > 0 && !slices.ContainsFunc(s.groups, func(g rheo.GroupInfo) bool { return g.Idle < unreadAfter }):
+			found.Addf(database.Note, "%s has a limit, but no consumer that would remove old events.", name).
+				Advise("Run this regularly:", d.app.formatCommand("trim", name))
+		}
+	}
+	found.Otherwisef("Every stream has a limit, and no group holds it back.")
+	return nil
+}
+
+func (d *doctor) checkGroups(_ context.Context, found *database.Findings) error {
+	for g := range d.allGroups() {
+		name, left := g.Stream+"/"+g.Name, countOf(g.Unfinished, "unfinished event")
+		blocked := slices.IndexFunc(g.Partitions, func(p rheo.PartitionInfo) bool { return p.Blocked != "" })
+		switch {
+		case g.Paused != "":
+			until := "somebody resumes it"
+			if !g.PausedUntil.IsZero() {
+				until = formatTime(g.PausedUntil)
+			}
+			found.Addf(database.Warning, "%s is paused until %s, and has %s. The reason is %q.", name, until, left, g.Paused).
+				Advise("To resume it now:", d.commandFor("group resume", g))
+		case g.Idle >= unreadAfter:
+			found.Addf(database.Warning, "%s has had no consumer for %s, and has %s.", name, formatDuration(g.Idle), left).
+				Advise("Start its consumers. If nobody needs the group, delete it:", d.commandFor("group delete", g))
+		case blocked >= 0:
+			found.Addf(database.Problem, "%s is blocked in partition %d: %s.", name, g.Partitions[blocked].Partition, g.Partitions[blocked].Blocked).
+				Advise("See why the events wait:", d.commandFor("pending", g))
+		case !g.OldestUnfinished.IsZero() && time.Since(g.OldestUnfinished) > lateAfter:
+			f := found.Addf(database.Warning, "%s has %s. The oldest happened %s ago.", name, left, formatAge(g.OldestUnfinished))
+			if g.Retrying > 0 {
+				f.Advise("See why events fail:", d.commandFor("pending", g))
+			} else {
+				f.Advise("Start more consumers, raise Concurrency, or make the handler faster.", "")
+			}
+		}
+		if g.Missed > 0 {
+			found.Addf(database.Note, "%s has missed %s, removed before it could read them.", name, countOf(g.Missed, "event")).
+				Advise("If the group must get every event, raise --abandoned-after of the stream.", "")
+		}
+	}
+	found.Otherwisef("No group is paused, forgotten or far behind.")
+	return nil
+}
+
+func (d *doctor) checkDeadLetters(ctx context.Context, found *database.Findings) error {
+	for g := range d.allGroups() {
+		if g.DeadLetters == 0 {
+			continue
+		}
+		read, recent, reasons := 0, 0, make(reasonCounts)
+		for letter, err := range d.conn.Stream(g.Stream).Group(g.Name).DeadLetters(ctx, rheo.Filter{}) {
+			if err != nil {
+				return err
+			}
+			if time.Since(letter.FailedAt) < recentLetters {
+				recent++
+				reasons.add(letter.Reason, letter.FailedAt)
+			}
+			if read++; read == sampledLetters {
+				break
+			}
+		}
+		level, text := database.Warning, fmt.Sprintf("%s of them from the last 24 hours.", formatNumber(recent))
+		if g.DeadLetters > sampledLetters {
+			text = fmt.Sprintf("and of the first %s, %s are from the last 24 hours.", formatNumber(read), formatNumber(recent))
+		} else if recent == 0 {
+			level = database.Note
+		}
+		if recent > 0 {
+			text += fmt.Sprintf(" The most frequent reason is %.200q.", reasons.listSimilar()[0].Reason)
+		}
+		found.Addf(level, "%s/%s has %s, %s", g.Stream, g.Name, countOf(g.DeadLetters, "dead letter"), text).
+			Advise("Fix the cause, then redrive or discard them. To see them:", d.commandFor("dead-letters", g))
+	}
+	found.Otherwisef("There are none.")
+	return nil
+}
+
+// checkPartitions compares how many events the partitions have ever got. What they have now says less, because MaxEvents evens it out.
+func (d *doctor) checkPartitions(ctx context.Context, found *database.Findings) error {
+	for _, s := range d.streams {
+		var total int64
+		for _, last := range s.Last {
+			total += last
+		}
+		most, others := slices.Max(s.Last), int64(len(s.Last)-1)
+		if most < hotEvents || most*others <= hotFactor*(total-most) {
+			continue
+		}
+		hot := slices.Index(s.Last, most)
+		latest, err := d.conn.store.Read(ctx, store.ReadRequest{Stream: s.Name, Partition: hot, After: most - sampledEvents, Limit: sampledEvents})
+		if err != nil {
+			return err
+		}
+		found.Addf(database.Warning, "%s has %d partitions, but partition %d got %d%% of the events.%s",
+			quoteWord(s.Name), len(s.Last), hot, most*100/total, describeBusiestKey(latest)).
+			Advise("If its groups fall behind, choose a key with more values, such as the order instead of the shop.", "")
+	}
+	found.Otherwisef("No partition gets far more events than the others.")
+	return nil
+}
+
+func describeBusiestKey(events []rheo.Event) string {
+	counts, busiest := make(map[string]int), ""
+	for i := range events {
+		if key := events[i].Key; key != "" {
+			if counts[key]++; counts[key] > counts[busiest] {
+				busiest = key
+			}
+		}
+	}
+	if busiest == "" {
+		return ""
+	}
+	return fmt.Sprintf(" The key %.100q has %d of its latest %d.", busiest, counts[busiest], len(events))
+}

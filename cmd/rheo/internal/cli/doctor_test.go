@@ -1,0 +1,172 @@
+package cli
+
+import (
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+)
+
+func decodeEach[T any](t *testing.T, lines string) (values []T) {
+	t.Helper()
+	for line := range strings.Lines(lines) {
+		var value T
+		if err := json.Unmarshal([]byte(line), &value); err != nil {
+			t.Fatalf("%v in %s", err, line)
+		}
+		values = append(values, value)
+	}
+	return values
+}
+
+// findings is the output of rheo doctor.
+type findings struct {
+	t   *testing.T
+	all database.Findings
+}
+
+func (s *shellOf) runDoctor() findings {
+	s.t.Helper()
+	r := s.run("doctor", "--json")
+	found := findings{s.t, decodeEach[database.Finding](s.t, r.stdout)}
+	if found.all.Has(database.Problem) != (r.code != exitDone) {
+		s.t.Fatalf("exit %d\n%s%s", r.code, r.stdout, r.stderr)
+	}
+	return found
+}
+
+func (found findings) expect(level database.Level, check, text string) database.Finding {
+	found.t.Helper()
+	for _, f := range found.all {
+		if f.Level == level && f.Check == check && strings.Contains(f.Text, text) {
+			return f
+		}
+	}
+	found.t.Fatalf("no finding %s, %s, %q in %+v", level, check, text, found.all)
+	return database.Finding{}
+}
+
+func TestDoctor(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(s *shellOf) {
+		s.ok("stream", "create", "orders", "--partitions", "4", "--max-events", "100")
+		s.ok("group", "create", "orders", "billing")
+		healthy := s.runDoctor()
+		healthy.expect(database.OK, "schema", "1 stream and 1 group")
+		for _, f := range healthy.all {
+			if f.Level != database.OK && f.Check != "durability" { // the servers and directories of tests are made for speed
+				s.t.Errorf("a healthy store: %+v", f)
+			}
+		}
+
+		s.stdin = strings.Repeat(`{"shop":"acme"}`+"\n", hotEvents)
+		s.ok("append", "orders", "--key", "shop")
+		s.createOne(s.t)
+		s.ok("consume", "n", "g", "--limit", "1", "--exec", "exit 65")
+		s.ok("group", "pause", "orders", "billing", "--reason", "bank is down")
+		found := s.runDoctor()
+		contains(s.t, found.expect(database.Warning, "groups", "bank is down").Command, "group resume orders billing")
+		found.expect(database.Warning, "retention", "orders keeps 900 events beyond its limit, because the group billing")
+		found.expect(database.Warning, "partitions", `100% of the events. The key "acme" has 200 of its latest 200`)
+		letters := found.expect(database.Warning, "dead letters", "n/g has 1 dead letter, 1 of them from the last 24 hours")
+		contains(s.t, letters.Command, "dead-letters n g")
+
+		_, advised, _ := strings.Cut(found.expect(database.Note, "retention", "n has 1 event and no limit").Command, quoteWord(s.store))
+		s.ok(strings.Fields(advised)...)
+		r := s.run("doctor", "--strict")
+		if r.code != exitFailed || strings.Contains(r.stdout, "no limit") {
+			s.t.Errorf("exit %d\n%s", r.code, r.stdout)
+		}
+		for line := range strings.SplitSeq(r.stdout, "\n") {
+			if utf8.RuneCountInString(line) > 80 && !strings.Contains(line, "rheo --store") {
+				s.t.Errorf("too long: %s", line)
+			}
+		}
+	})
+}
+
+// These states take hours, or a million events, to come about.
+func TestDoctorOnOldStreams(t *testing.T) {
+	t.Parallel()
+	yesterday := time.Now().Add(-24 * time.Hour)
+	d := &doctor{app: new(app), streams: []streamState{
+		{rheo.StreamInfo{Name: "even", Events: 7000, Last: []int64{2000, 5000}, Config: rheo.StreamConfig{MaxAge: time.Hour}}, nil},
+		{rheo.StreamInfo{Name: "s", Events: largeStream, Last: []int64{largeStream}}, []rheo.GroupInfo{
+			{Stream: "s", Name: "forgotten", Idle: 72 * time.Hour, Unfinished: 5, Missed: 7},
+			{Stream: "s", Name: "blocked", Partitions: []rheo.PartitionInfo{{}, {Partition: 1, Blocked: "too many"}}},
+			{Stream: "s", Name: "slow", Unfinished: 9, OldestUnfinished: yesterday},
+			{Stream: "s", Name: "failing", Unfinished: 1, Retrying: 1, OldestUnfinished: yesterday},
+			{Stream: "s", Name: "busy", Idle: 3 * time.Minute, Unfinished: 9, OldestUnfinished: time.Now()},
+		}},
+	}}
+	found := findings{t: t}
+	for _, check := range d.listStreamChecks()[1:] {
+		found.all = append(found.all, check.Run(t.Context())...)
+	}
+	found.expect(database.Warning, "retention", "s has 1,000,000 events and no limit")
+	found.expect(database.Note, "retention", "even has a limit, but no consumer")
+	found.expect(database.Warning, "groups", "s/forgotten has had no consumer for 3 days")
+	found.expect(database.Note, "groups", "s/forgotten has missed 7 events")
+	found.expect(database.Problem, "groups", "s/blocked is blocked in partition 1")
+	contains(t, found.expect(database.Warning, "groups", "s/slow").Advice, "more consumers")
+	contains(t, found.expect(database.Warning, "groups", "s/failing").Command, "rheo pending s failing")
+	found.expect(database.OK, "partitions", "")
+	if text := fmt.Sprint(found.all); strings.Contains(text, "busy") {
+		t.Errorf("a healthy group is in %s", text)
+	}
+}
+
+func TestDoctorOnSQLite(t *testing.T) {
+	t.Parallel()
+	s := newSQLite(t)
+	s.runDoctor().expect(database.Problem, "schema", "there is no store")
+	s.ok("migrate")
+	execute := func(statements string) {
+		t.Helper()
+		db, err := sql.Open("sqlite", strings.TrimPrefix(s.store, "sqlite:"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		if _, err := db.Exec(statements); err != nil {
+			t.Fatal(err)
+		}
+	}
+	execute("DROP INDEX rheo_events_by_time; PRAGMA journal_mode = DELETE")
+	found := s.runDoctor()
+	execute(found.expect(database.Problem, "indexes", "(stream_id, timestamp)").Command)
+	execute(found.expect(database.Warning, "store", "not in WAL mode").Command)
+	found = s.runDoctor()
+	found.expect(database.OK, "indexes", "")
+	found.expect(database.OK, "store", "")
+}
+
+func TestDoctorAndProveWithoutServer(t *testing.T) {
+	t.Parallel()
+	for _, store := range []string{
+		"postgres://u:s3cret@127.0.0.1:1/db", "redis://u:s3cret@127.0.0.1:1", "mongodb://u:s3cret@127.0.0.1:1/db?serverSelectionTimeoutMS=200",
+	} {
+		for _, command := range []string{"doctor", "prove"} {
+			r := (&shellOf{t: t, store: store}).run(command)
+			contains(t, r.stdout+r.stderr, "Check the URL", "until this is fixed")
+			if r.code != exitFailed || strings.Contains(r.stdout+r.stderr, "s3cret") {
+				t.Errorf("%s %s: %+v", command, store, r)
+			}
+		}
+	}
+}
+
+func TestEachKindOfStoreHasADatabase(t *testing.T) {
+	t.Parallel()
+	for scheme := range storeKinds {
+		if _, err := openDatabase(t.Context(), request{scheme: scheme}, nil); strings.Contains(fmt.Sprint(err), "cannot be checked") {
+			t.Error(err)
+		}
+	}
+}

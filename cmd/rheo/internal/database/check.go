@@ -1,0 +1,181 @@
+package database
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// Level says how serious a finding is.
+type Level string
+
+// The levels.
+const (
+	OK      Level = "ok"
+	Note    Level = "note"    // good to know, and often intended
+	Skipped Level = "skipped" // there is nothing to look at, or no permission for it
+	Warning Level = "warning" // somebody should look at it
+	Problem Level = "problem" // events can be lost, or Rheo cannot work as promised
+)
+
+// Finding is one result of a check.
+type Finding struct {
+	Check string `json:"check"`
+	Level Level  `json:"level"`
+	// Text says what was found and why it matters, and Advice what to do about it.
+	Text   string `json:"text"`
+	Advice string `json:"advice,omitempty"`
+	// Command follows the advice. It is a line to copy, for a shell or for the database.
+	Command string `json:"command,omitempty"`
+}
+
+// Findings collects the results of one check.
+type Findings []Finding
+
+// Addf adds a finding. Use the result at once, to add advice.
+func (f *Findings) Addf(level Level, format string, args ...any) *Finding {
+	*f = append(*f, Finding{Level: level, Text: fmt.Sprintf(format, args...)})
+	return &(*f)[len(*f)-1]
+}
+
+// Otherwisef says that all is well, unless there are findings already.
+func (f *Findings) Otherwisef(format string, args ...any) {
+	if len(*f) == 0 {
+		f.Addf(OK, format, args...)
+	}
+}
+
+// Has reports whether a finding has this level.
+func (f Findings) Has(level Level) bool {
+	return slices.ContainsFunc(f, func(finding Finding) bool { return finding.Level == level })
+}
+
+// Advise sets what to do. The command may be empty.
+func (f *Finding) Advise(advice, command string) { f.Advice, f.Command = advice, command }
+
+// Check looks at one subject.
+type Check struct {
+	Name string
+	// Promise is true if the check finds no problem. Rheo prove prints it.
+	Promise string
+	// Essential is true if a problem makes the store unusable, so that no other checks should follow.
+	Essential bool
+	Examine   examineFunc
+}
+
+type examineFunc = func(ctx context.Context, found *Findings) error
+
+// Run returns the findings of the check. An error is a problem, so that a check that has failed never looks like one that has passed.
+func (c Check) Run(ctx context.Context) Findings {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	var found Findings
+	if err := c.Examine(ctx, &found); err != nil {
+		found.Addf(Problem, "%v", err)
+	}
+	for i := range found {
+		found[i].Check = c.Name
+	}
+	return found
+}
+
+func storeCheck(examine examineFunc) Check {
+	return Check{
+		Name: "store", Promise: "Rheo can use this database", Essential: true,
+		Examine: func(ctx context.Context, found *Findings) error {
+			if err := examine(ctx, found); err != nil {
+				found.Addf(Problem, "%v", err).Advise("Check the URL of the store, and that this machine and this user may use it.", "")
+			}
+			return nil
+		},
+	}
+}
+
+func durabilityCheck(examine examineFunc) Check {
+	return Check{Name: "durability", Promise: "the settings let confirmed events survive a crash", Examine: examine}
+}
+
+func indexCheck(examine examineFunc) Check {
+	return Check{Name: "indexes", Promise: "your store has all its indexes", Examine: examine}
+}
+
+// clockCheck compares the clock of the server with that of this machine.
+func clockCheck(readTime func(ctx context.Context) (time.Time, error)) Check {
+	examine := func(ctx context.Context, found *Findings) error {
+		before := time.Now()
+		server, err := readTime(ctx)
+		if err != nil {
+			return err
+		}
+		// The server has read its clock between before and now, so a slow reply never looks like a wrong clock.
+		difference, direction := time.Until(server), "ahead of"
+		if server.Before(before) {
+			difference, direction = before.Sub(server), "behind"
+		}
+		if difference > time.Second {
+			found.Addf(Warning, "The server is %v %s this machine. Leases are safe, but the timestamps and ages of events can be wrong.",
+				difference.Round(time.Second), direction).Advise("Synchronize both clocks, for example with NTP.", "")
+		}
+		found.Otherwisef("The server and this machine agree within a second.")
+		return nil
+	}
+	return Check{Name: "clock", Promise: "the clocks agree", Examine: examine}
+}
+
+// checkVersion adds a problem if a version such as "15.3" is older than major.minor.
+func checkVersion(found *Findings, product, version string, major, minor int) {
+	has := make([]int, 2)
+	if n, _ := fmt.Sscanf(version, "%d.%d", &has[0], &has[1]); n > 0 && slices.Compare(has, []int{major, minor}) < 0 {
+		found.Addf(Problem, "%s %s is too old.", product, version).Advise(fmt.Sprintf("Upgrade to %d.%d or later.", major, minor), "")
+	}
+}
+
+// index describes an index by what it does. Its name does not matter.
+type index struct {
+	Table   string
+	Columns string // separated by ", "
+	Unique  bool
+}
+
+// neededIndex is an index of the store, and the statement that creates it.
+type neededIndex struct {
+	index
+	create string
+}
+
+const noSchema = "The store has no schema yet, or that of another version."
+
+type pingCloser interface {
+	Ping(ctx context.Context) error
+	Close() error
+}
+
+// hasSchema closes the store, and skips the check unless it has the schema of this version. An older schema lacks indexes that the
+// migrations will create.
+func hasSchema(ctx context.Context, found *Findings, s pingCloser) (bool, error) {
+	err := errors.Join(s.Ping(ctx), s.Close())
+	if errors.Is(err, rheo.ErrRefused) {
+		found.Addf(Skipped, noSchema)
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func compareIndexes(found *Findings, needed []neededIndex, existing []index) {
+	for _, i := range needed {
+		if slices.Contains(existing, i.index) {
+			continue
+		}
+		kind, effect := "index", "Calls get slower as the store grows."
+		if i.Unique {
+			kind, effect = "unique index", "Calls can fail, be slow, or store the same thing twice."
+		}
+		found.Addf(Problem, "%s has no valid %s on (%s). %s", i.Table, kind, i.Columns, effect).
+			Advise("Create it. If its name is taken, drop that index first.", i.create)
+	}
+	found.Otherwisef("All %d indexes are there.", len(needed))
+}

@@ -1,0 +1,85 @@
+package database
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// pooler is what an experiment has shown about a pooler between us and the server. No setting tells a client its mode.
+type pooler struct {
+	sharesSessions  bool // a connection can get another session of the server for each transaction
+	losesStatements bool // prepared statements stay behind in the old session
+}
+
+var errNoTransactions = errors.New("BEGIN is refused")
+
+func (p *postgres) checkPooler(ctx context.Context, found *Findings) error {
+	var seen pooler
+	err := p.admin.AcquireFunc(ctx, func(first *pgxpool.Conn) error {
+		return p.admin.AcquireFunc(ctx, func(second *pgxpool.Conn) (err error) {
+			const rounds = 5 // on a busy pooler, one round can show nothing by chance
+			for round := 0; round < rounds && err == nil && !seen.sharesSessions; round++ {
+				seen, err = probePooler(ctx, first.Conn(), second.Conn())
+			}
+			return err
+		})
+	})
+	switch {
+	case errors.Is(err, errNoTransactions):
+		found.Addf(Problem, "Rheo needs transactions, but %v.", err).Advise("Set the mode of the pooler to session or transaction.", "")
+		return nil
+	case err != nil:
+		return err
+	case !seen.sharesSessions:
+		found.Addf(OK, "There is none, or it is in session mode.")
+		return nil
+	}
+	if seen.losesStatements && p.pool.Config().ConnConfig.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
+		found.Addf(Problem, "A pooler in transaction mode loses prepared statements, so calls fail at random.").
+			Advise("Add default_query_exec_mode=exec to the URL, here and in your program. Or use session mode.", "")
+	}
+	if !p.options.WithoutNotify {
+		found.Addf(Problem, "LISTEN does not work through a pooler in transaction mode, so consumers miss notifications.").
+			Advise("Set WithoutNotify in your program, and add rheo_notify=off to the URL here. Or use session mode.", "")
+	}
+	found.Otherwisef("It is in transaction mode, and the URL fits that.")
+	return nil
+}
+
+// probePooler prepares a statement on the first connection. Then the second connection keeps a transaction open. A pooler in
+// transaction mode gives it the session that has just become free, so the first connection finds itself in another one.
+func probePooler(ctx context.Context, first, second *pgx.Conn) (seen pooler, err error) {
+	const askSession = "SELECT pg_backend_pid()"
+	var before, after int
+	if err := first.QueryRow(ctx, askSession).Scan(&before); err != nil {
+		return seen, err
+	}
+	statement := "rheo_probe_" + rand.Text()
+	if _, err := first.PgConn().Prepare(ctx, statement, askSession, nil); err != nil {
+		return seen, err
+	}
+	tx, err := second.Begin(ctx)
+	if _, refused := errors.AsType[*pgconn.PgError](err); refused {
+		return seen, fmt.Errorf("%w: %w", errNoTransactions, err)
+	} else if err != nil {
+		return seen, err
+	}
+	defer func() { // either session can have the statement
+		err = errors.Join(err, first.PgConn().Deallocate(ctx, statement), second.PgConn().Deallocate(ctx, statement), tx.Rollback(ctx))
+	}()
+	if err := first.QueryRow(ctx, askSession).Scan(&after); err != nil {
+		return seen, err
+	}
+	const codeNoStatement = "26000"
+	_, err = first.PgConn().ExecPrepared(ctx, statement, nil, nil, nil).Close()
+	if server, ok := errors.AsType[*pgconn.PgError](err); ok && server.Code == codeNoStatement {
+		return pooler{sharesSessions: true, losesStatements: true}, nil
+	}
+	return pooler{sharesSessions: before != after}, err
+}

@@ -1,0 +1,165 @@
+package database
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/sqlitestore"
+	"github.com/rheo-go/rheo/store/storetest"
+)
+
+type sqlite struct {
+	file       string
+	db         *sql.DB // nil if the file does not exist
+	options    sqlitestore.Options
+	dataSource func(file string, create bool) string
+}
+
+// SQLite returns the database of a sqlitestore. DataSource returns the name of a file for the driver "sqlite".
+func SQLite(file string, options *sqlitestore.Options, dataSource func(file string, create bool) string) (Database, error) {
+	s := &sqlite{file: file, options: *options, dataSource: dataSource}
+	_, err := os.Stat(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	s.db, err = sql.Open("sqlite", dataSource(file, false))
+	return s, err
+}
+
+func (s *sqlite) Close(context.Context) error {
+	if s.db == nil {
+		return nil
+	}
+	return s.db.Close()
+}
+
+func (s *sqlite) Checks() []Check {
+	if s.db == nil {
+		return []Check{durabilityCheck(s.checkDurability)}
+	}
+	return []Check{storeCheck(s.checkJournal), durabilityCheck(s.checkDurability), indexCheck(s.checkIndexes)}
+}
+
+func (s *sqlite) readJournalMode(ctx context.Context) (mode string, err error) {
+	if s.db == nil {
+		return "wal", nil // as in a file that the command creates
+	}
+	err = s.db.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&mode)
+	return mode, err
+}
+
+func (s *sqlite) checkJournal(ctx context.Context, found *Findings) error {
+	mode, err := s.readJournalMode(ctx)
+	if err != nil {
+		return err
+	}
+	if mode != "wal" {
+		found.Addf(Warning, "The file is not in WAL mode, so readers and the writer wait for each other.").
+			Advise("Change the mode once. The file remembers it:", "PRAGMA journal_mode = WAL;")
+	}
+	found.Otherwisef("SQLite in WAL mode")
+	return nil
+}
+
+func (s *sqlite) checkDurability(_ context.Context, found *Findings) error {
+	found.Addf(Skipped, "PRAGMA synchronous belongs to each connection, so only your program can see it.").
+		Advise("Check that your program sets it to FULL.", "")
+	return checkFileSystem(found, findExisting(filepath.Dir(s.file)))
+}
+
+// checkIndexes compares the file with a new database in memory.
+func (s *sqlite) checkIndexes(ctx context.Context, found *Findings) (err error) {
+	if ok, err := hasSchema(ctx, found, sqlitestore.New(s.db, &s.options)); !ok {
+		return err
+	}
+	model, err := sql.Open("sqlite", ":memory:")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, model.Close()) }()
+	model.SetMaxOpenConns(1) // each connection would have its own database
+	store := sqlitestore.New(model, &s.options)
+	if err := errors.Join(store.EnsureSchema(ctx), store.Close()); err != nil {
+		return err
+	}
+	needed, err := listSQLiteIndexes(ctx, model)
+	if err != nil {
+		return err
+	}
+	listed, err := listSQLiteIndexes(ctx, s.db)
+	if err != nil {
+		return err
+	}
+	var existing []index
+	for _, i := range listed {
+		existing = append(existing, i.index)
+	}
+	compareIndexes(found, needed, existing)
+	return nil
+}
+
+func listSQLiteIndexes(ctx context.Context, db *sql.DB) (indexes []neededIndex, err error) {
+	rows, err := db.QueryContext(ctx, readSQL("sqlite_indexes"))
+	if err != nil {
+		return nil, err
+	}
+	for rows.Next() {
+		var i neededIndex
+		if err := rows.Scan(&i.Table, &i.Columns, &i.Unique, &i.create); err != nil {
+			return nil, errors.Join(err, rows.Close())
+		}
+		indexes = append(indexes, i)
+	}
+	return indexes, rows.Err()
+}
+
+// Sandbox uses another file on the same disk. SQLite has one writer at a time, so in the user's file it would delay their programs.
+func (s *sqlite) Sandbox(name SandboxName) Sandbox {
+	dir := filepath.Join(findExisting(filepath.Dir(s.file)), string(name))
+	var db *sql.DB
+	return Sandbox{
+		Place: "the directory " + dir, OneWriter: true,
+		Create: func(ctx context.Context) (err error) {
+			db, err = s.createSimilar(ctx, dir)
+			return err
+		},
+		Remove: func(context.Context) (err error) {
+			if db != nil {
+				err = db.Close()
+			}
+			return errors.Join(err, os.RemoveAll(dir))
+		},
+		Open: func(clock Clock) rheo.Store {
+			options := s.options
+			options.Clock = clock
+			return sqlitestore.New(db, &options)
+		},
+		BeginTx: func(ctx context.Context) (storetest.Transaction, error) {
+			tx, err := db.BeginTx(ctx, nil)
+			return storetest.Transaction{Tx: sqlitestore.SQLTx(tx), Commit: tx.Commit, Rollback: tx.Rollback}, err
+		},
+	}
+}
+
+// createSimilar creates a directory, and in it an empty database with the journal mode of the user's.
+func (s *sqlite) createSimilar(ctx context.Context, dir string) (*sql.DB, error) {
+	mode, err := s.readJournalMode(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return nil, err
+	}
+	db, err := sql.Open("sqlite", s.dataSource(filepath.Join(dir, "rheo.db"), true))
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxIdleConns(maxConnections)
+	_, err = db.ExecContext(ctx, "PRAGMA journal_mode = "+mode)
+	return db, err
+}
