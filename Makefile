@@ -80,6 +80,10 @@ chaos: servers ## kill consumers while they handle EVENTS (100000) that end badl
 	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos$$' . \
 		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED)
 
+.PHONY: prove
+prove: servers ## run all of rheo prove on good stores, and let it find planted faults
+	@cd cmd/rheo && go test -v -count=1 -timeout 30m -run '^TestProve' ./internal/cli -args -prove-topics=
+
 .PHONY: soak
 soak: servers ## append for a quarter of an hour to streams with a limit, and print how they grow; STORE=file,sqlite,postgres,redis, RATE=500
 	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 30m -run '^TestSoak$$' . \

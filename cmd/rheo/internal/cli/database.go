@@ -29,6 +29,12 @@ func openDatabase(ctx context.Context, r request, wrap database.WrapConn) (datab
 			return nil, err
 		}
 		return database.Postgres(ctx, config, options, wrap)
+	case "mysql":
+		config, options, err := parseMySQLURL(r)
+		if err != nil {
+			return nil, err
+		}
+		return database.MySQL(config, mysqlIdleTime, options, wrap)
 	case "mongodb", "mongodb+srv":
 		config, name, options, err := parseMongoURL(r)
 		if err != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -96,7 +95,7 @@ func (d *doctor) printFinding(f database.Finding) error {
 	return d.app.printResult(f, "%s", formatFinding(fmt.Sprintf("%-7s  %-12s  ", level, f.Check), f))
 }
 
-// formatFinding returns the lines of a finding. Its command is never wrapped, so that it can be copied.
+// formatFinding returns the lines of a finding. Its command keeps its lines, so that it can be copied.
 func formatFinding(label string, f database.Finding) string {
 	lines := []string{wrapAfter(label, f.Text)}
 	if f.Advice != "" {
@@ -114,14 +113,6 @@ func formatFinding(label string, f database.Finding) string {
 
 // wrapAfter returns the label, and the text in a column beside it that fits every terminal.
 func wrapAfter(label, text string) string {
-	var lines []string
-	line, space := label, ""
-	for word := range strings.FieldsSeq(formatText(text)) {
-		if space != "" && utf8.RuneCountInString(line+space+word) > terminalWidth {
-			lines = append(lines, line)
-			line, space = strings.Repeat(" ", len(label)), ""
-		}
-		line, space = line+space+word, " "
-	}
-	return strings.Join(append(lines, line), "\n")
+	lines := fillLines(strings.Fields(formatText(text)), terminalWidth-len(label))
+	return label + strings.Join(lines, "\n"+strings.Repeat(" ", len(label)))
 }

@@ -80,7 +80,7 @@ func (a *app) proveStore(ctx context.Context, r request, topics []string) error 
 		Sandbox: database.NewSandboxName(),
 		Topics:  topics,
 		Report:  printer.printResult,
-		Tell:    func(sentence string) { fmt.Fprintf(a.stderr, "\n%s\n", sentence) },
+		Tell:    func(sentence string) { a.printNote("\n%s", sentence) },
 	}
 	if err := proof.Run(ctx); errors.Is(err, prove.ErrNotRemoved) {
 		return withAdvice(err, "To try again:\n  %s", a.formatCommand("prove --remove", string(proof.Sandbox)))

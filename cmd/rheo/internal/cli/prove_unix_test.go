@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/prove"
 	"github.com/rheo-go/rheo/internal/testservers"
 )
@@ -111,6 +112,33 @@ func TestProvePostgres(t *testing.T) {
 	s.checkProofFinds("no valid unique index on (stream_id, partition, id)", "CREATE UNIQUE INDEX CONCURRENTLY")
 
 	(&shellOf{t: t, store: testservers.OwnPostgres(t, "fsync=off").URL("postgres")}).checkProofFinds("fsync is off")
+}
+
+func TestProveMySQL(t *testing.T) {
+	t.Parallel()
+	server := testservers.OwnMySQL(t, "--innodb-flush-log-at-trx-commit=1", "--sync-binlog=1")
+	name := server.CreateDatabase(t)
+	ask := func(statements string) string {
+		t.Helper()
+		rows, err := server.RunSQL(t.Context(), "USE "+name+"; "+statements)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return rows
+	}
+	s := &shellOf{t: t, store: server.URL(name)}
+	s.ok("prove", "--only", "settings") // it needs no schema
+	output := s.checkProofPasses(func() any { return ask("SHOW TABLES") })
+	indexes := ask("SELECT COUNT(DISTINCT table_name, index_name) FROM information_schema.statistics WHERE table_schema = DATABASE()")
+	contains(t, output, allCuts, heldTransactions, "All "+indexes+" indexes")
+	(&shellOf{t: t, store: s.store + "?autocommit=0"}).checkProofFinds("autocommit is off")
+
+	ask("ALTER TABLE rheo_events DROP KEY by_id")
+	s.checkProofFinds("rheo_events has no valid unique index")
+	ask(s.runDoctor().expect(database.Problem, "indexes", "").Command)
+
+	ask("SET GLOBAL innodb_flush_log_at_trx_commit = 2; ALTER TABLE rheo_ledgers ENGINE = MyISAM")
+	s.checkProofFinds("innodb_flush_log_at_trx_commit is 2", "rheo_ledgers uses MyISAM")
 }
 
 func TestProveRedis(t *testing.T) {

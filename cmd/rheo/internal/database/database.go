@@ -5,7 +5,9 @@ package database
 import (
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"embed"
+	"errors"
 	"fmt"
 	"net"
 	"regexp"
@@ -93,4 +95,20 @@ func readSQL(name string) string {
 		panic(err) // the folder is embedded
 	}
 	return string(text)
+}
+
+// queryRows runs the statement in a file. Columns returns where the values of a row go.
+func queryRows[T any](ctx context.Context, db *sql.DB, columns func(*T) []any, file string, args ...any) (all []T, err error) {
+	rows, err := db.QueryContext(ctx, readSQL(file), args...)
+	if err != nil {
+		return nil, err
+	}
+	for rows.Next() {
+		var row T
+		if err := rows.Scan(columns(&row)...); err != nil {
+			return nil, errors.Join(err, rows.Close())
+		}
+		all = append(all, row)
+	}
+	return all, rows.Err()
 }

@@ -103,19 +103,8 @@ func (s *sqlite) checkIndexes(ctx context.Context, found *Findings) (err error) 
 	return nil
 }
 
-func listSQLiteIndexes(ctx context.Context, db *sql.DB) (indexes []neededIndex, err error) {
-	rows, err := db.QueryContext(ctx, readSQL("sqlite_indexes"))
-	if err != nil {
-		return nil, err
-	}
-	for rows.Next() {
-		var i neededIndex
-		if err := rows.Scan(&i.Table, &i.Columns, &i.Unique, &i.create); err != nil {
-			return nil, errors.Join(err, rows.Close())
-		}
-		indexes = append(indexes, i)
-	}
-	return indexes, rows.Err()
+func listSQLiteIndexes(ctx context.Context, db *sql.DB) ([]neededIndex, error) {
+	return queryRows(ctx, db, func(i *neededIndex) []any { return []any{&i.Table, &i.Columns, &i.Unique, &i.create} }, "sqlite_indexes")
 }
 
 // Sandbox uses another file on the same disk. SQLite has one writer at a time, so in the user's file it would delay their programs.

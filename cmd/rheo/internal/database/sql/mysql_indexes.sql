@@ -1,0 +1,5 @@
+-- The indexes of the tables whose names begin with the argument.
+SELECT table_name, COALESCE(GROUP_CONCAT(column_name ORDER BY seq_in_index SEPARATOR ', '), ''), MAX(non_unique) = 0
+FROM information_schema.statistics
+WHERE table_schema = DATABASE() AND LOCATE(?, table_name) = 1
+GROUP BY table_name, index_name
