@@ -13,14 +13,14 @@ import (
 // Galera returns the three nodes of a MariaDB cluster for one test. The test may kill a node, but cannot restart it.
 func Galera(tb testing.TB) []*MySQLServer {
 	tb.Helper()
-	provider, err := program("libgalera_smm.so", "/usr/lib/galera", "/usr/lib64/galera*")
+	provider, err := findProgram("libgalera_smm.so", "/usr/lib/galera", "/usr/lib64/galera*")
 	if err != nil {
-		unavailable(tb, err)
+		skipOrFail(tb, err)
 	}
 	nodes := make([]*MySQLServer, 3)
 	for i := range nodes {
 		if nodes[i], err = newMySQL(""); err != nil {
-			unavailable(tb, err)
+			skipOrFail(tb, err)
 		}
 		tb.Cleanup(func() { nodes[i].Kill(tb) })
 	}

@@ -44,7 +44,7 @@ func MySQL(tb testing.TB) *MySQLServer {
 	tb.Helper()
 	sharedMySQL.Do(func() { sharedMySQL.server, sharedMySQL.err = startMySQL(tb.Context(), nil) })
 	if sharedMySQL.err != nil {
-		unavailable(tb, sharedMySQL.err)
+		skipOrFail(tb, sharedMySQL.err)
 	}
 	return sharedMySQL.server
 }
@@ -54,7 +54,7 @@ func OwnMySQL(tb testing.TB, settings ...string) *MySQLServer {
 	tb.Helper()
 	s, err := startMySQL(tb.Context(), settings)
 	if err != nil {
-		unavailable(tb, err)
+		skipOrFail(tb, err)
 	}
 	tb.Cleanup(func() { s.Kill(tb) })
 	return s
@@ -76,7 +76,7 @@ func startMySQL(ctx context.Context, settings []string) (*MySQLServer, error) {
 func newMySQL(mysqld string) (s *MySQLServer, err error) {
 	s = &MySQLServer{program: mysqld, isOracle: mysqld != ""}
 	if !s.isOracle {
-		if s.program, err = program("mariadbd", "/usr/sbin", "/opt/homebrew/bin"); err != nil {
+		if s.program, err = findProgram("mariadbd", "/usr/sbin", "/opt/homebrew/bin"); err != nil {
 			return nil, err
 		}
 	}

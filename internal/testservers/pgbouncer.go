@@ -18,16 +18,16 @@ import (
 // test, and returns the URL that leads through it.
 func PgBouncer(tb testing.TB, database string) string {
 	tb.Helper()
-	through, err := bouncer(tb, database)
+	through, err := startPgBouncer(tb, database)
 	if err != nil {
-		unavailable(tb, fmt.Errorf("cannot start PgBouncer: %w", err))
+		skipOrFail(tb, fmt.Errorf("cannot start PgBouncer: %w", err))
 	}
 	return through
 }
 
-func bouncer(tb testing.TB, database string) (string, error) {
+func startPgBouncer(tb testing.TB, database string) (string, error) {
 	tb.Helper()
-	path, err := program("pgbouncer", "/usr/sbin", "/usr/local/sbin", "/opt/homebrew/bin")
+	path, err := findProgram("pgbouncer", "/usr/sbin", "/usr/local/sbin", "/opt/homebrew/bin")
 	if err != nil {
 		return "", err
 	}
@@ -69,7 +69,7 @@ func bouncer(tb testing.TB, database string) (string, error) {
 		<-exited
 	})
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-	if err := listening(ctx, address, exited); err != nil {
+	if err := waitUntilListening(ctx, address, exited); err != nil {
 		log, _ := os.ReadFile(filepath.Join(dir, "pgbouncer.log")) //nolint:gosec // our own
 		return "", fmt.Errorf("%w: %s", err, log)
 	}
@@ -78,8 +78,8 @@ func bouncer(tb testing.TB, database string) (string, error) {
 	return through.String(), nil
 }
 
-// listening returns when the server accepts connections.
-func listening(ctx context.Context, address string, exited <-chan struct{}) error {
+// waitUntilListening returns when the server accepts connections.
+func waitUntilListening(ctx context.Context, address string, exited <-chan struct{}) error {
 	const patience = 20 * time.Second
 	return await(ctx, patience, func() error {
 		select {

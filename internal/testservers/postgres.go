@@ -50,7 +50,7 @@ func Postgres(tb testing.TB) *Cluster {
 		shared.cluster, shared.err = open(tb.Context())
 	}
 	if shared.err != nil {
-		unavailable(tb, fmt.Errorf("cannot start PostgreSQL: %w", shared.err))
+		skipOrFail(tb, fmt.Errorf("cannot start PostgreSQL: %w", shared.err))
 	}
 	return shared.cluster
 }
@@ -58,9 +58,9 @@ func Postgres(tb testing.TB) *Cluster {
 // OwnPostgres returns a cluster for one test, which may kill it. Settings such as "fsync=on" replace the usual ones.
 func OwnPostgres(tb testing.TB, settings ...string) *Cluster {
 	tb.Helper()
-	c, err := create(tb.Context(), settings...)
+	c, err := createCluster(tb.Context(), settings...)
 	if err != nil {
-		unavailable(tb, fmt.Errorf("cannot start PostgreSQL: %w", err))
+		skipOrFail(tb, fmt.Errorf("cannot start PostgreSQL: %w", err))
 	}
 	tb.Cleanup(func() { c.Kill(tb) })
 	return c
@@ -69,7 +69,7 @@ func OwnPostgres(tb testing.TB, settings ...string) *Cluster {
 func open(ctx context.Context) (*Cluster, error) {
 	given := os.Getenv("RHEO_TEST_POSTGRES_URL")
 	if given == "" {
-		return create(ctx)
+		return createCluster(ctx)
 	}
 	u, err := url.Parse(given)
 	if err != nil {
@@ -78,8 +78,8 @@ func open(ctx context.Context) (*Cluster, error) {
 	return &Cluster{given: u}, nil
 }
 
-func create(ctx context.Context, settings ...string) (*Cluster, error) {
-	postgres, err := program("postgres", "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin", "/opt/homebrew/bin")
+func createCluster(ctx context.Context, settings ...string) (*Cluster, error) {
+	postgres, err := findProgram("postgres", "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin", "/opt/homebrew/bin")
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func create(ctx context.Context, settings ...string) (*Cluster, error) {
 		return nil, err
 	}
 	initdb := c.account.command(ctx, c.dir, filepath.Join(c.bin, "initdb"),
-		"--pgdata", c.data(), "--username", "postgres", "--auth", "trust", "--encoding", "UTF8", "--locale", "C", "--no-sync")
+		"--pgdata", c.dataDir(), "--username", "postgres", "--auth", "trust", "--encoding", "UTF8", "--locale", "C", "--no-sync")
 	if out, err := initdb.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("initdb: %w: %s", err, out)
 	}
@@ -107,7 +107,7 @@ func create(ctx context.Context, settings ...string) (*Cluster, error) {
 	return c, nil
 }
 
-func (c *Cluster) data() string { return filepath.Join(c.dir, "data") }
+func (c *Cluster) dataDir() string { return filepath.Join(c.dir, "data") }
 
 // settingsForSpeed returns the settings that differ between a run of tests and a benchmark, which measures what users get.
 //
@@ -133,7 +133,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		"log_min_messages=fatal",
 	}
 	settings = append(settings, settingsForSpeed()...)
-	args := []string{"-D", c.data()}
+	args := []string{"-D", c.dataDir()}
 	for _, s := range append(settings, c.extra...) {
 		args = append(args, "-c", s)
 	}
@@ -154,10 +154,10 @@ func (c *Cluster) start(ctx context.Context) error {
 	err = await(starting, patience, func() error {
 		select {
 		case <-exited:
-			giveUp() // it will not be ready any more: whoever may start it again does so now
+			giveUp() // stop waiting, so that the caller can start it again
 			return errors.New("the server has ended")
 		default:
-			return c.ready(ctx)
+			return c.checkReady(ctx)
 		}
 	})
 	if err != nil {
@@ -167,7 +167,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	return nil
 }
 
-func (c *Cluster) ready(ctx context.Context) error {
+func (c *Cluster) checkReady(ctx context.Context) error {
 	out, err := c.Run(ctx, "psql", "-d", c.URL("postgres"), "-XAtqc", "SELECT 1")
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
@@ -195,7 +195,7 @@ func (c *Cluster) URL(database string) string {
 	return fmt.Sprintf("postgres://postgres@%s/%s?sslmode=disable", c.Address(), database)
 }
 
-// Address is the server's, host and port.
+// Address returns the host and port of the server.
 func (c *Cluster) Address() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(c.port)) }
 
 // Database creates a database for the test, and returns its URL.
@@ -206,7 +206,7 @@ func (c *Cluster) Database(tb testing.TB) string {
 	if out, err := c.Run(tb.Context(), "psql", "-d", admin, "-XAtqc", "CREATE DATABASE "+name); err != nil {
 		tb.Fatalf("creating a database: %v: %s", err, out)
 	}
-	if c.given != nil { // ours go with the cluster
+	if c.given != nil { // our own cluster is removed with all its databases
 		tb.Cleanup(func() {
 			if out, err := c.Run(context.WithoutCancel(tb.Context()), "psql", "-d", admin, "-XAtqc", "DROP DATABASE "+name+" WITH (FORCE)"); err != nil {
 				tb.Errorf("dropping the database: %v: %s", err, out)
@@ -216,8 +216,7 @@ func (c *Cluster) Database(tb testing.TB) string {
 	return c.URL(name)
 }
 
-// Kill ends the server as a crash of the machine would, but for what the kernel
-// has: every process of it by SIGKILL.
+// Kill sends SIGKILL to every process of the server. Unlike a crash of the machine, it loses nothing that the kernel has cached.
 func (c *Cluster) Kill(tb testing.TB) {
 	tb.Helper()
 	c.mu.Lock()
@@ -229,7 +228,7 @@ func (c *Cluster) Kill(tb testing.TB) {
 		return
 	}
 	pid := c.server.Process.Pid
-	halt(tb, pid)                                                                  // so that it makes no more children, which would keep a new server from starting
+	suspendProcess(tb, pid)                                                        // so that it makes no more children, which would keep a new server from starting
 	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid)) // elsewhere they end by themselves, soon
 	_ = syscall.Kill(pid, syscall.SIGKILL)
 	for child := range strings.FieldsSeq(string(children)) {
@@ -241,8 +240,8 @@ func (c *Cluster) Kill(tb testing.TB) {
 	c.server = nil
 }
 
-// halt stops a process, and waits until it stands, where the system tells.
-func halt(tb testing.TB, pid int) {
+// suspendProcess sends SIGSTOP. If the system shows the state of the process, it waits until it has stopped.
+func suspendProcess(tb testing.TB, pid int) {
 	tb.Helper()
 	_ = syscall.Kill(pid, syscall.SIGSTOP)
 	stands := func() error {
@@ -263,7 +262,7 @@ func (c *Cluster) Restart(tb testing.TB) {
 	if c.server != nil {
 		return
 	}
-	// What the old server's processes held may take a moment to be let go.
+	// The old processes may need a moment to release their resources.
 	const patience = time.Minute
 	if err := await(context.WithoutCancel(tb.Context()), patience, func() error { return c.start(context.WithoutCancel(tb.Context())) }); err != nil {
 		tb.Fatal(err)

@@ -18,9 +18,9 @@ import (
 	"time"
 )
 
-// unavailable ends a test that cannot have its server: by a skip, unless servers
+// skipOrFail ends a test that cannot have its server: by a skip, unless servers
 // are required.
-func unavailable(tb testing.TB, err error) {
+func skipOrFail(tb testing.TB, err error) {
 	tb.Helper()
 	if os.Getenv("RHEO_TEST_REQUIRE") != "" {
 		tb.Fatalf("RHEO_TEST_REQUIRE is set, and %v", err)
@@ -28,9 +28,9 @@ func unavailable(tb testing.TB, err error) {
 	tb.Skipf("%v", err)
 }
 
-// account is who the servers run as: not root, whom PostgreSQL refuses.
+// account is the user that runs the servers. It is never root, because PostgreSQL refuses that.
 type account struct {
-	credential *syscall.Credential // nil: whoever runs the tests
+	credential *syscall.Credential // nil for the user that runs the tests
 	uid, gid   int
 	name       string
 }
@@ -67,15 +67,15 @@ func (a account) command(ctx context.Context, dir, name string, args ...string) 
 	return cmd
 }
 
-// keeper is the shell beside a server.
-type keeper struct {
+// cleaner is a shell that ends a server and removes its files, even if the tests are killed.
+type cleaner struct {
 	pipe io.WriteCloser
 	cmd  *exec.Cmd
 }
 
-var keepers struct {
+var cleaners struct {
 	sync.Mutex
-	list []*keeper
+	list []*cleaner
 }
 
 // keep starts the shell that cleans dir up when this process ends: it kills what
@@ -94,24 +94,24 @@ for i in 1 2 3 4 5 6 7 8 9 10; do rm -rf "$1" 2>/dev/null; [ -e "$1" ] || exit 0
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	keepers.Lock()
-	defer keepers.Unlock()
-	keepers.list = append(keepers.list, &keeper{pipe: pipe, cmd: cmd})
+	cleaners.Lock()
+	defer cleaners.Unlock()
+	cleaners.list = append(cleaners.list, &cleaner{pipe: pipe, cmd: cmd})
 	return nil
 }
 
 // Shutdown ends every server that this process started, and removes what they
 // have stored.
 func Shutdown() {
-	keepers.Lock()
-	defer keepers.Unlock()
-	for _, k := range keepers.list {
+	cleaners.Lock()
+	defer cleaners.Unlock()
+	for _, k := range cleaners.list {
 		_ = k.pipe.Close()
 	}
-	for _, k := range keepers.list {
+	for _, k := range cleaners.list {
 		_ = k.cmd.Wait()
 	}
-	keepers.list = nil
+	cleaners.list = nil
 	servers.Wait()
 }
 
@@ -121,7 +121,7 @@ var servers sync.WaitGroup
 // Main returns m with a [Shutdown] after its tests.
 func Main(m *testing.M) Tests { return Tests{m} }
 
-// Tests are what a TestMain runs.
+// Tests wraps the [testing.M] of a TestMain.
 type Tests struct{ m *testing.M }
 
 // Run runs the tests, and ends the servers that they started.
@@ -172,15 +172,15 @@ func await(ctx context.Context, limit time.Duration, check func() error) error {
 	}
 }
 
-// program finds a server's program on the PATH or where Debian puts it.
-func program(name string, places ...string) (string, error) {
+// findProgram finds a server's program on the PATH or where Debian puts it.
+func findProgram(name string, places ...string) (string, error) {
 	if found, err := exec.LookPath(name); err == nil {
 		if target, err := filepath.EvalSymlinks(found); err == nil {
 			return target, nil
 		}
 	}
 	for _, place := range places {
-		matches, _ := filepath.Glob(filepath.Join(place, name)) // a bad pattern would be ours
+		matches, _ := filepath.Glob(filepath.Join(place, name)) // the patterns are constants
 		if len(matches) > 0 {
 			return matches[len(matches)-1], nil
 		}

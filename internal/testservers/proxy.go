@@ -34,7 +34,7 @@ func NewProxy(tb testing.TB, target string) *Proxy {
 	}
 	p := &Proxy{target: target, listener: listener, conns: make(map[net.Conn]*atomic.Bool), restored: make(chan struct{})}
 	close(p.restored)
-	p.running.Go(p.accept)
+	p.running.Go(p.acceptConnections)
 	tb.Cleanup(func() {
 		_ = listener.Close() // accept ends
 		p.EndSilence()
@@ -139,7 +139,7 @@ func (p *Proxy) addConn(conn net.Conn, silent *atomic.Bool) (restored <-chan str
 	return p.restored
 }
 
-func (p *Proxy) accept() {
+func (p *Proxy) acceptConnections() {
 	for {
 		client, err := p.listener.Accept()
 		if err != nil {
@@ -165,21 +165,21 @@ func (p *Proxy) serveClient(client net.Conn) {
 	p.addConn(server, silent)
 	var answered atomic.Bool
 	p.running.Go(func() {
-		p.forward(client, server, silent, func() bool {
+		p.forwardBytes(client, server, silent, func() bool {
 			if answered.Swap(false) {
 				p.trips.Add(1)
 			}
 			return !p.isCut(false)
 		})
 	})
-	p.forward(server, client, silent, func() bool {
+	p.forwardBytes(server, client, silent, func() bool {
 		answered.Store(true)
 		return !p.swallow.Load() && !p.isCut(true)
 	})
 }
 
-// forward copies until one side is gone, or pass says to lose the connection. It drops everything if the connection is silent.
-func (p *Proxy) forward(from, to net.Conn, silent *atomic.Bool, pass func() bool) {
+// forwardBytes copies until one side is gone, or pass says to lose the connection. It drops everything if the connection is silent.
+func (p *Proxy) forwardBytes(from, to net.Conn, silent *atomic.Bool, pass func() bool) {
 	defer func() {
 		_ = from.Close()
 		_ = to.Close()

@@ -49,7 +49,7 @@ func Redis(tb testing.TB) *RedisServer {
 		sharedRedis.server, sharedRedis.err = openRedis(tb.Context())
 	}
 	if sharedRedis.err != nil {
-		unavailable(tb, fmt.Errorf("cannot start Redis: %w", sharedRedis.err))
+		skipOrFail(tb, fmt.Errorf("cannot start Redis: %w", sharedRedis.err))
 	}
 	return sharedRedis.server
 }
@@ -60,7 +60,7 @@ func OwnRedis(tb testing.TB, settings ...string) *RedisServer {
 	tb.Helper()
 	r, err := newRedis(tb.Context(), settings...)
 	if err != nil {
-		unavailable(tb, fmt.Errorf("cannot start Redis: %w", err))
+		skipOrFail(tb, fmt.Errorf("cannot start Redis: %w", err))
 	}
 	tb.Cleanup(func() { r.Kill(tb) })
 	return r
@@ -79,7 +79,7 @@ func openRedis(ctx context.Context) (*RedisServer, error) {
 }
 
 func newRedis(ctx context.Context, settings ...string) (*RedisServer, error) {
-	redis, err := exec.LookPath("redis-server") // not what a link leads to: the program goes by its name
+	redis, err := exec.LookPath("redis-server") // do not follow links: the name of the program decides what it does
 	if err != nil {
 		return nil, fmt.Errorf("redis-server is not installed (Debian: apt-get install redis-server): %w", err)
 	}
@@ -129,7 +129,7 @@ func (r *RedisServer) start(ctx context.Context) error {
 		case <-exited:
 			return errors.New("the server has ended")
 		default:
-			return r.answers(ctx)
+			return r.checkReady(ctx)
 		}
 	})
 	if err != nil {
@@ -139,8 +139,8 @@ func (r *RedisServer) start(ctx context.Context) error {
 	return nil
 }
 
-// answers reports whether the server is up and has read its data.
-func (r *RedisServer) answers(ctx context.Context) error {
+// checkReady returns nil if the server is up and has read its data.
+func (r *RedisServer) checkReady(ctx context.Context) error {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", r.Address())
 	if err != nil {
@@ -157,7 +157,7 @@ func (r *RedisServer) answers(ctx context.Context) error {
 	return err
 }
 
-// Address is the server's, host and port.
+// Address returns the host and port of the server.
 func (r *RedisServer) Address() string {
 	if r.given != nil {
 		return r.given.Host
@@ -165,7 +165,7 @@ func (r *RedisServer) Address() string {
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(r.port))
 }
 
-// URL is the server's.
+// URL returns the URL of the server.
 func (r *RedisServer) URL() string {
 	if r.given != nil {
 		return r.given.String()
@@ -205,7 +205,7 @@ func (r *RedisServer) Restart(tb testing.TB) {
 	}
 }
 
-// Empty takes away what the server had written, while it is down.
+// Empty removes the data of the server. Call it while the server is down.
 func (r *RedisServer) Empty(tb testing.TB) {
 	tb.Helper()
 	r.mu.Lock()

@@ -18,7 +18,7 @@ import (
 type RedisNodes struct {
 	// Masters are the servers that began as masters, each with a third of the slots.
 	Masters []*RedisServer
-	// Replicas are those of the first of them, to take its place.
+	// Replicas copy the first master, and can replace it.
 	Replicas []*RedisServer
 
 	given []string // RHEO_TEST_REDIS_CLUSTER_URL: host and port of some
@@ -45,7 +45,7 @@ func RedisCluster(tb testing.TB) *RedisNodes {
 		sharedNodes.nodes, sharedNodes.err = newRedisCluster(tb.Context(), 0)
 	}
 	if sharedNodes.err != nil {
-		unavailable(tb, fmt.Errorf("cannot start Redis Cluster: %w", sharedNodes.err))
+		skipOrFail(tb, fmt.Errorf("cannot start Redis Cluster: %w", sharedNodes.err))
 	}
 	return sharedNodes.nodes
 }
@@ -56,7 +56,7 @@ func OwnRedisCluster(tb testing.TB, replicas int, settings ...string) *RedisNode
 	tb.Helper()
 	c, err := newRedisCluster(tb.Context(), replicas, settings...)
 	if err != nil {
-		unavailable(tb, fmt.Errorf("cannot start Redis Cluster: %w", err))
+		skipOrFail(tb, fmt.Errorf("cannot start Redis Cluster: %w", err))
 	}
 	tb.Cleanup(func() {
 		for _, r := range append(c.Masters, c.Replicas...) {
@@ -101,27 +101,27 @@ func newRedisCluster(ctx context.Context, replicas int, settings ...string) (*Re
 			c.Replicas = append(c.Replicas, r)
 		}
 	}
-	if err := c.form(ctx); err != nil {
+	if err := c.formCluster(ctx); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// form makes the servers a cluster.
-func (c *RedisNodes) form(ctx context.Context) error {
+// formCluster makes the servers a cluster.
+func (c *RedisNodes) formCluster(ctx context.Context) error {
 	const slots = 16384
 	first := c.Masters[0]
 	for i, r := range c.Masters {
 		from, to := i*slots/clusterMasters, (i+1)*slots/clusterMasters-1
 		if err := errors.Join(
-			r.ask(ctx, "CLUSTER", "SET-CONFIG-EPOCH", strconv.Itoa(i+1)),
-			r.ask(ctx, "CLUSTER", "ADDSLOTSRANGE", strconv.Itoa(from), strconv.Itoa(to)),
+			r.runExpectingOK(ctx, "CLUSTER", "SET-CONFIG-EPOCH", strconv.Itoa(i+1)),
+			r.runExpectingOK(ctx, "CLUSTER", "ADDSLOTSRANGE", strconv.Itoa(from), strconv.Itoa(to)),
 		); err != nil {
 			return err
 		}
 	}
 	for _, r := range append(c.Masters[1:], c.Replicas...) {
-		if err := c.meet(ctx, r); err != nil {
+		if err := c.addNode(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -131,25 +131,25 @@ func (c *RedisNodes) form(ctx context.Context) error {
 	}
 	const patience = 30 * time.Second
 	for _, r := range c.Replicas {
-		if err := await(ctx, patience, func() error { return r.ask(ctx, "CLUSTER", "REPLICATE", id) }); err != nil {
+		if err := await(ctx, patience, func() error { return r.runExpectingOK(ctx, "CLUSTER", "REPLICATE", id) }); err != nil {
 			return err
 		}
 	}
-	return await(ctx, patience, func() error { return c.complete(ctx) })
+	return await(ctx, patience, func() error { return c.checkComplete(ctx) })
 }
 
-func (c *RedisNodes) meet(ctx context.Context, r *RedisServer) error {
+func (c *RedisNodes) addNode(ctx context.Context, r *RedisServer) error {
 	first := c.Masters[0]
 	bus := first.settings[3]
 	host, port, err := net.SplitHostPort(first.Address())
 	if err != nil {
 		return err
 	}
-	return r.ask(ctx, "CLUSTER", "MEET", host, port, bus)
+	return r.runExpectingOK(ctx, "CLUSTER", "MEET", host, port, bus)
 }
 
-// complete reports whether every server knows all, and the replicas are in step.
-func (c *RedisNodes) complete(ctx context.Context) error {
+// checkComplete returns nil if every server knows all others, and the replicas are in sync.
+func (c *RedisNodes) checkComplete(ctx context.Context) error {
 	for _, r := range append(append([]*RedisServer(nil), c.Masters...), c.Replicas...) {
 		info, err := r.Run(ctx, "CLUSTER", "INFO")
 		if err != nil {
@@ -176,8 +176,8 @@ func (r *RedisServer) Run(ctx context.Context, command ...string) (string, error
 	return strings.TrimSpace(string(out)), err
 }
 
-// ask is Run for a command that says OK.
-func (r *RedisServer) ask(ctx context.Context, command ...string) error {
+// runExpectingOK sends a command, and returns an error unless the answer is OK.
+func (r *RedisServer) runExpectingOK(ctx context.Context, command ...string) error {
 	out, err := r.Run(ctx, command...)
 	if err == nil && out != "OK" {
 		err = fmt.Errorf("%s: %s", strings.Join(command, " "), out)
