@@ -54,24 +54,24 @@ type block struct {
 }
 
 // parseBlock reads a block whose key ends with the sequence of its last event.
-func parseBlock(bucket, key, sealed []byte) (block, error) {
+func parseBlock(bucket, key, checksummed []byte) (block, error) {
 	if len(key) < sequenceSize {
 		return block{}, errMalformed
 	}
-	value, err := unseal(bucket, key, sealed)
+	value, err := verifyChecksum(bucket, key, checksummed)
 	if err != nil {
 		return block{}, err
 	}
 	f := fields{b: value}
-	if version := f.bytes(1); !f.bad && version[0] != blockVersion {
+	if version := f.readBytes(1); !f.bad && version[0] != blockVersion {
 		return block{}, errNewer
 	}
 	b := block{last: int64(binary.BigEndian.Uint64(key[len(key)-sequenceSize:]))}
-	count := f.uint()
-	if newest := f.bytes(timeSize); !f.bad {
+	count := f.readUint()
+	if newest := f.readBytes(timeSize); !f.bad {
 		b.newest = int64(binary.LittleEndian.Uint64(newest))
 	}
-	b.heads = f.bytes(f.uint())
+	b.heads = f.readBytes(f.readUint())
 	b.payloads = f.b
 	b.first = b.last - int64(count) + 1
 	if f.bad || count == 0 || count > maxBlockEvents || b.first < 1 {
@@ -87,8 +87,8 @@ type offset struct{ head, payload int }
 func (b *block) findOffset(n int64) (at offset, err error) {
 	f := fields{b: b.heads}
 	for range n {
-		head, payload := f.uint(), f.uint()
-		f.bytes(head)
+		head, payload := f.readUint(), f.readUint()
+		f.readBytes(head)
 		at.payload += int(payload)
 	}
 	at.head = len(b.heads) - len(f.b)
@@ -138,11 +138,11 @@ func (b *block) decodeEvents(first, last int64, stream string, partition int, pl
 func (b *block) appendIDs(ids [][]byte) ([][]byte, error) {
 	f := fields{b: b.heads}
 	for range b.last - b.first + 1 {
-		length := f.uint()
-		f.uint() // length of the payload
-		head := fields{b: f.bytes(length)}
-		head.bytes(timeSize)
-		ids = append(ids, bytes.Clone(head.bytes(head.uint())))
+		length := f.readUint()
+		f.readUint() // length of the payload
+		head := fields{b: f.readBytes(length)}
+		head.readBytes(timeSize)
+		ids = append(ids, bytes.Clone(head.readBytes(head.readUint())))
 		f.bad = f.bad || head.bad
 	}
 	return ids, f.checkEnd()
@@ -153,11 +153,11 @@ func (b *block) appendIDs(ids [][]byte) ([][]byte, error) {
 func (b *block) eraseEvents(isErased func(sequence int64) bool) (all blockPiece, erased int64, err error) {
 	f, payloads := fields{b: b.heads}, fields{b: b.payloads}
 	for sequence := b.first; sequence <= b.last; sequence++ {
-		headLength, payloadLength := f.uint(), f.uint()
-		head, payload := f.bytes(headLength), payloads.bytes(payloadLength)
+		headLength, payloadLength := f.readUint(), f.readUint()
+		head, payload := f.readBytes(headLength), payloads.readBytes(payloadLength)
 		if len(payload) > 0 && isErased(sequence) {
 			old := fields{b: head}
-			head = bytes.Clone(old.bytes(timeSize))
+			head = bytes.Clone(old.readBytes(timeSize))
 			id := old.string()
 			old.string() // key
 			head = appendString(appendString(appendString(head, id), ""), old.string())
@@ -363,7 +363,7 @@ func (w *blockWriter) finishBlock() error {
 }
 
 func (w *blockWriter) encodeBlock(key []byte) []byte {
-	const overhead = 1 + 2 + timeSize + 5 + sealSize
+	const overhead = 1 + 2 + timeSize + 5 + checksumSize
 	v := append(w.memory.allocate(overhead+w.size), blockVersion)
 	v = binary.AppendUvarint(v, uint64(w.count))
 	v = binary.LittleEndian.AppendUint64(v, uint64(w.newest))
@@ -379,7 +379,7 @@ func (w *blockWriter) encodeBlock(key []byte) []byte {
 		v = append(v, w.pieces[i].payloads...)
 	}
 	w.count, w.size, w.pieces = 0, 0, w.pieces[:0]
-	return seal(w.name, key, v)
+	return appendChecksum(w.name, key, v)
 }
 
 func sequenceKey(sequence int64) []byte {

@@ -36,7 +36,7 @@ func randomEvents(r *rand.Rand, n int) []rheo.Event {
 }
 
 // encodeEvents encodes events as one block, in two pieces.
-func encodeEvents(events []rheo.Event) (key, sealed []byte) {
+func encodeEvents(events []rheo.Event) (key, checksummed []byte) {
 	var encoded encodedEvents
 	var buffer []byte
 	for i := range events {
@@ -65,8 +65,8 @@ func TestBlocks(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
 		events := randomEvents(r, 1+r.IntN(12))
-		key, sealed := encodeEvents(events)
-		b, err := parseBlock(testBucket, key, sealed)
+		key, checksummed := encodeEvents(events)
+		b, err := parseBlock(testBucket, key, checksummed)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,14 +102,14 @@ func TestBlockSize(t *testing.T) {
 
 // Any bytes with the right checksum are either decoded or cause an error.
 func FuzzDecode(f *testing.F) {
-	key, sealed := encodeEvents(randomEvents(rand.New(rand.NewPCG(1, 2)), 3))
-	f.Add(sealed[:len(sealed)-sealSize])
+	key, checksummed := encodeEvents(randomEvents(rand.New(rand.NewPCG(1, 2)), 3))
+	f.Add(checksummed[:len(checksummed)-checksumSize])
 	f.Add(appendClaim(nil, &claim{group: 1, version: 7})[recordHead:])
 	f.Add(append(binary.AppendVarint(binary.AppendUvarint(nil, 1), 2), `{"partitions":3}`...))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, value []byte) {
 		value = slices.Clip(value)
-		if b, err := parseBlock(testBucket, key, seal(testBucket, key, value)); err == nil {
+		if b, err := parseBlock(testBucket, key, appendChecksum(testBucket, key, value)); err == nil {
 			if events, err := decodeAll(&b, b.first, b.last); err == nil && int64(len(events)) != b.last-b.first+1 {
 				t.Fatalf("%d events in %d..%d", len(events), b.first, b.last)
 			}
@@ -118,12 +118,12 @@ func FuzzDecode(f *testing.F) {
 		}
 		_, _ = decodeClaim(value, claimsVersion)
 		_, _, _ = nextRecord(value)
-		if leaf, err := openLeaf(testBucket, key, seal(testBucket, key, value)); err == nil {
+		if leaf, err := openLeaf(testBucket, key, appendChecksum(testBucket, key, value)); err == nil {
 			_, _ = leaf.mergeEntries([]idEntry{{id: []byte("x"), sequence: 1}}, 1)
 		}
-		s, _ := decodeStream(key, seal(streamsBucket, key, value), new(storekit.Hubs))
-		_, _ = decodeGroup(key, seal(groupsBucket, key, value), map[uint32]*stream{0: s}) // the key begins with 0
-		_, _, _, _ = decodeDeletion(key[:5], seal(deletedBucket, key[:5], value))
-		_, _ = decodeDeadLetter(key, seal(deadLettersBucket, key, value))
+		s, _ := decodeStream(key, appendChecksum(streamsBucket, key, value), new(storekit.Hubs))
+		_, _ = decodeGroup(key, appendChecksum(groupsBucket, key, value), map[uint32]*stream{0: s}) // the key begins with 0
+		_, _, _, _ = decodeDeletion(key[:5], appendChecksum(deletedBucket, key[:5], value))
+		_, _ = decodeDeadLetter(key, appendChecksum(deadLettersBucket, key, value))
 	})
 }

@@ -302,21 +302,21 @@ func nextRecord(b []byte) (body, rest []byte, ok bool) {
 // decodeClaim reads a claim from a file of this version.
 func decodeClaim(body []byte, version uint32) (claim, error) {
 	f := fields{b: body}
-	c := claim{group: uint32(f.uint()), partition: int(f.uint()), version: f.uint()}
-	if id := f.bytes(8); !f.bad {
+	c := claim{group: uint32(f.readUint()), partition: int(f.readUint()), version: f.readUint()}
+	if id := f.readBytes(8); !f.bad {
 		c.Claim = binary.LittleEndian.Uint64(id)
 	}
-	c.Expires, c.Consumer = f.int(), f.string()
+	c.Expires, c.Consumer = f.readInt(), f.string()
 	if version >= 3 {
-		c.Before = int64(f.uint())
-		c.After, c.Missed = c.Before+int64(f.uint()), int64(f.uint())
+		c.Before = int64(f.readUint())
+		c.After, c.Missed = c.Before+int64(f.readUint()), int64(f.readUint())
 	}
-	for range f.uint() {
-		s := ledger.Span{From: int64(f.uint())}
-		s.To = s.From + int64(f.uint())
-		s.Attempt, s.Reason = int(f.uint()), f.string()
+	for range f.readUint() {
+		s := ledger.Span{From: int64(f.readUint())}
+		s.To = s.From + int64(f.readUint())
+		s.Attempt, s.Reason = int(f.readUint()), f.string()
 		if version > 1 {
-			strikes := f.uint()
+			strikes := f.readUint()
 			s.Strikes, s.Alone = int(strikes>>1), strikes&1 != 0
 		}
 		if f.bad {
@@ -328,9 +328,9 @@ func decodeClaim(body []byte, version uint32) (claim, error) {
 		}
 	}
 	if version >= 4 {
-		for range f.uint() {
-			r := ledger.Range{From: int64(f.uint())}
-			r.To = r.From + int64(f.uint())
+		for range f.readUint() {
+			r := ledger.Range{From: int64(f.readUint())}
+			r.To = r.From + int64(f.readUint())
 			if f.bad {
 				break
 			}

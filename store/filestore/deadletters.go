@@ -42,13 +42,13 @@ func (d *deadLetter) encode() []byte {
 	return append(v, d.reason...)
 }
 
-func decodeDeadLetter(key, sealed []byte) (d deadLetter, err error) {
-	v, err := unseal(deadLettersBucket, key, sealed)
+func decodeDeadLetter(key, checksummed []byte) (d deadLetter, err error) {
+	v, err := verifyChecksum(deadLettersBucket, key, checksummed)
 	if err != nil {
 		return deadLetter{}, err
 	}
 	f := fields{b: v}
-	d.attempts, d.failedAt = int(f.uint()), timeOf(f.int())
+	d.attempts, d.failedAt = int(f.readUint()), timeOf(f.readInt())
 	d.reason = string(f.b)
 	if f.bad || len(key) != ledgerKeySize+sequenceSize {
 		return deadLetter{}, errMalformed
@@ -74,7 +74,7 @@ func (b *batch) addDeadLetters(pr *progress, letters []deadLetter) error {
 		if bucket.Get(key) == nil {
 			b.deadLetters[pr.group]++
 		}
-		if err := bucket.Put(key, seal(deadLettersBucket, key, letters[i].encode())); err != nil {
+		if err := bucket.Put(key, appendChecksum(deadLettersBucket, key, letters[i].encode())); err != nil {
 			return err
 		}
 	}

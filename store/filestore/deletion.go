@@ -135,16 +135,16 @@ func (b *batch) noteDeletion(kind byte, number uint32, partitions int) error {
 	b.changed = true
 	b.afterCommit = append(b.afterCommit, func() { b.dir.hasDeleted.Store(true) })
 	key := binary.BigEndian.AppendUint32([]byte{kind}, number)
-	return putCounted(bucket, key, seal(deletedBucket, key, binary.AppendUvarint(nil, uint64(partitions))))
+	return putCounted(bucket, key, appendChecksum(deletedBucket, key, binary.AppendUvarint(nil, uint64(partitions))))
 }
 
-func decodeDeletion(key, sealed []byte) (kind byte, number uint32, partitions int, err error) {
-	v, err := unseal(deletedBucket, key, sealed)
+func decodeDeletion(key, checksummed []byte) (kind byte, number uint32, partitions int, err error) {
+	v, err := verifyChecksum(deletedBucket, key, checksummed)
 	if err != nil {
 		return 0, 0, 0, err
 	}
 	f := fields{b: v}
-	partitions = int(f.uint())
+	partitions = int(f.readUint())
 	if len(key) != 1+4 || f.checkEnd() != nil {
 		return 0, 0, 0, errMalformed
 	}

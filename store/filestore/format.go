@@ -102,7 +102,7 @@ func createBuckets(tx *bbolt.Tx, id storeID) error {
 
 func writeMeta(tx *bbolt.Tx, id storeID) error {
 	v := binary.AppendUvarint(nil, formatVersion)
-	return tx.Bucket(metaBucket).Put(storeKey, seal(metaBucket, storeKey, append(v, id[:]...)))
+	return tx.Bucket(metaBucket).Put(storeKey, appendChecksum(metaBucket, storeKey, append(v, id[:]...)))
 }
 
 func readMeta(tx *bbolt.Tx) (version int, id storeID, err error) {
@@ -110,16 +110,16 @@ func readMeta(tx *bbolt.Tx) (version int, id storeID, err error) {
 	if err != nil {
 		return 0, id, err
 	}
-	v, err := unseal(metaBucket, storeKey, bucket.Get(storeKey))
+	v, err := verifyChecksum(metaBucket, storeKey, bucket.Get(storeKey))
 	if err != nil {
 		return 0, id, err
 	}
 	f := fields{b: v}
-	version = int(f.uint())
+	version = int(f.readUint())
 	if version > formatVersion {
 		return 0, id, errNewer
 	}
-	copy(id[:], f.bytes(uint64(len(id))))
+	copy(id[:], f.readBytes(uint64(len(id))))
 	return version, id, f.checkEnd()
 }
 
@@ -172,16 +172,16 @@ func encodeDefinition(bucket, key []byte, number uint32, createdAt time.Time, co
 	v := binary.AppendUvarint(nil, uint64(number))
 	v = binary.AppendVarint(v, createdAt.UnixMicro())
 	encoded, err := json.Marshal(config)
-	return seal(bucket, key, append(v, encoded...)), err
+	return appendChecksum(bucket, key, append(v, encoded...)), err
 }
 
-func decodeDefinition(bucket, key, sealed []byte, config any) (number uint32, createdAt time.Time, err error) {
-	v, err := unseal(bucket, key, sealed)
+func decodeDefinition(bucket, key, checksummed []byte, config any) (number uint32, createdAt time.Time, err error) {
+	v, err := verifyChecksum(bucket, key, checksummed)
 	if err != nil {
 		return 0, time.Time{}, err
 	}
 	f := fields{b: v}
-	number, createdAt = uint32(f.uint()), timeOf(f.int())
+	number, createdAt = uint32(f.readUint()), timeOf(f.readInt())
 	if f.bad {
 		return 0, time.Time{}, errMalformed
 	}

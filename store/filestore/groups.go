@@ -233,14 +233,14 @@ func (f *fileStore) KeepAlive(ctx context.Context, names []store.GroupName) erro
 }
 
 // decodeGroup needs all streams by their number.
-func decodeGroup(key, sealed []byte, streams map[uint32]*stream) (*group, error) {
+func decodeGroup(key, checksummed []byte, streams map[uint32]*stream) (*group, error) {
 	var stored storedGroup
-	number, createdAt, err := decodeDefinition(groupsBucket, key, sealed, &stored)
+	number, createdAt, err := decodeDefinition(groupsBucket, key, checksummed, &stored)
 	if err != nil {
 		return nil, err
 	}
 	k := fields{b: key}
-	streamNumber := k.bytes(4)
+	streamNumber := k.readBytes(4)
 	if k.bad || streams[binary.BigEndian.Uint32(streamNumber)] == nil {
 		return nil, errMalformed
 	}

@@ -31,13 +31,13 @@ type idLeaf struct {
 	entries fields
 }
 
-func openLeaf(bucket, key, sealed []byte) (idLeaf, error) {
-	v, err := unseal(bucket, key, sealed)
+func openLeaf(bucket, key, checksummed []byte) (idLeaf, error) {
+	v, err := verifyChecksum(bucket, key, checksummed)
 	if err != nil {
 		return idLeaf{}, err
 	}
 	l := idLeaf{entries: fields{b: v}}
-	l.before = l.entries.bytes(l.entries.uint())
+	l.before = l.entries.readBytes(l.entries.readUint())
 	return l, nil
 }
 
@@ -45,7 +45,7 @@ func (l *idLeaf) next() (e idEntry, ok bool) {
 	if len(l.entries.b) == 0 {
 		return idEntry{}, false
 	}
-	e = idEntry{id: l.entries.bytes(l.entries.uint()), sequence: l.entries.uint()}
+	e = idEntry{id: l.entries.readBytes(l.entries.readUint()), sequence: l.entries.readUint()}
 	return e, !l.entries.bad
 }
 
@@ -69,11 +69,11 @@ func (p *partition) findIndexedID(tx *bbolt.Tx, id string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	key, sealed := bucket.Cursor().Seek([]byte(id))
+	key, checksummed := bucket.Cursor().Seek([]byte(id))
 	if key == nil {
 		return 0, errMissing
 	}
-	leaf, err := openLeaf(p.index, key, sealed)
+	leaf, err := openLeaf(p.index, key, checksummed)
 	if err != nil {
 		return 0, err
 	}
@@ -97,27 +97,27 @@ func (p *partition) findIndexedID(tx *bbolt.Tx, id string) (int64, error) {
 
 // readIndexEnd reads which is the last sequence in the index, and which is the greatest ID.
 func (p *partition) readIndexEnd(bucket *bbolt.Bucket) error {
-	sealed := bucket.Get(indexEndKey)
-	if sealed == nil {
+	checksummed := bucket.Get(indexEndKey)
+	if checksummed == nil {
 		return errMissing
 	}
-	v, err := unseal(p.index, indexEndKey, sealed)
+	v, err := verifyChecksum(p.index, indexEndKey, checksummed)
 	if err != nil {
 		return err
 	}
 	f := fields{b: v}
-	p.ids.indexed = int64(f.uint())
+	p.ids.indexed = int64(f.readUint())
 	if err := f.checkEnd(); err != nil {
 		return err
 	}
-	key, sealed := bucket.Cursor().Last()
+	key, checksummed := bucket.Cursor().Last()
 	if bytes.Equal(key, indexEndKey) {
 		if p.ids.indexed >= p.first.Load() {
 			return errMissing
 		}
 		return nil
 	}
-	if _, err := openLeaf(p.index, key, sealed); err != nil {
+	if _, err := openLeaf(p.index, key, checksummed); err != nil {
 		return err
 	}
 	p.ids.greatest = string(key)
@@ -125,7 +125,7 @@ func (p *partition) readIndexEnd(bucket *bbolt.Bucket) error {
 }
 
 func (p *partition) writeIndexEnd(bucket *bbolt.Bucket, sequence int64) error {
-	return bucket.Put(indexEndKey, seal(p.index, indexEndKey, binary.AppendUvarint(nil, uint64(sequence))))
+	return bucket.Put(indexEndKey, appendChecksum(p.index, indexEndKey, binary.AppendUvarint(nil, uint64(sequence))))
 }
 
 // addToIndex adds the IDs of neighbouring events, without those that were removed meanwhile. The index must not have any of them.
@@ -158,7 +158,7 @@ func (p *partition) addToIndex(bucket *bbolt.Bucket, first int64, ids []string) 
 
 // addToLeaf adds those entries that belong to the same leaf as the first one, and returns how many.
 func (p *partition) addToLeaf(bucket *bbolt.Bucket, entries []idEntry) (n int, err error) {
-	key, sealed := bucket.Cursor().Seek(entries[0].id)
+	key, checksummed := bucket.Cursor().Seek(entries[0].id)
 	if key == nil {
 		before, err := p.removeLastLeaf(bucket)
 		if err != nil {
@@ -166,7 +166,7 @@ func (p *partition) addToLeaf(bucket *bbolt.Bucket, entries []idEntry) (n int, e
 		}
 		return len(entries), p.writeLeaves(bucket, before, entries[len(entries)-1].id, entries)
 	}
-	leaf, err := openLeaf(p.index, key, sealed)
+	leaf, err := openLeaf(p.index, key, checksummed)
 	if err != nil {
 		return 0, err
 	}
@@ -186,7 +186,7 @@ func (p *partition) addToLeaf(bucket *bbolt.Bucket, entries []idEntry) (n int, e
 // removeLastLeaf removes the last leaf if the events of all its IDs were removed. It returns the key of the leaf that is the last one then.
 // removeFromIndex cannot do this, because other goroutines expect that there is a leaf for the greatest ID.
 func (p *partition) removeLastLeaf(bucket *bbolt.Bucket) (before []byte, err error) {
-	key, sealed := bucket.Cursor().Last()
+	key, checksummed := bucket.Cursor().Last()
 	if bytes.Equal(key, indexEndKey) {
 		key = nil
 	}
@@ -196,7 +196,7 @@ func (p *partition) removeLastLeaf(bucket *bbolt.Bucket) (before []byte, err err
 	if key == nil {
 		return nil, nil
 	}
-	leaf, err := openLeaf(p.index, key, sealed)
+	leaf, err := openLeaf(p.index, key, checksummed)
 	if err != nil {
 		return nil, err
 	}
@@ -214,11 +214,11 @@ func (p *partition) removeFromIndex(bucket *bbolt.Bucket, ids [][]byte, first in
 	slices.SortFunc(ids, bytes.Compare)
 	for len(ids) > 0 {
 		cursor := bucket.Cursor()
-		key, sealed := cursor.Seek(ids[0])
+		key, checksummed := cursor.Seek(ids[0])
 		if key == nil {
 			return nil // the other IDs have never been in the index
 		}
-		leaf, err := openLeaf(p.index, key, sealed)
+		leaf, err := openLeaf(p.index, key, checksummed)
 		if err != nil {
 			return err
 		}
@@ -250,14 +250,14 @@ func (p *partition) removeFromIndex(bucket *bbolt.Bucket, ids [][]byte, first in
 }
 
 // replaceBefore writes a leaf again, with another leaf before it.
-func (p *partition) replaceBefore(bucket *bbolt.Bucket, key, sealed, before []byte) error {
-	leaf, err := openLeaf(p.index, key, sealed)
+func (p *partition) replaceBefore(bucket *bbolt.Bucket, key, checksummed, before []byte) error {
+	leaf, err := openLeaf(p.index, key, checksummed)
 	if err != nil {
 		return err
 	}
-	v := make([]byte, 0, len(sealed)+len(before)+binary.MaxVarintLen16)
+	v := make([]byte, 0, len(checksummed)+len(before)+binary.MaxVarintLen16)
 	v = append(binary.AppendUvarint(v, uint64(len(before))), before...)
-	return bucket.Put(key, seal(p.index, key, append(v, leaf.entries.b...)))
+	return bucket.Put(key, appendChecksum(p.index, key, append(v, leaf.entries.b...)))
 }
 
 // mergeEntries returns the entries of the leaf together with those to add, and without those of events before first, which were removed. If
@@ -300,7 +300,7 @@ func (p *partition) writeLeaves(bucket *bbolt.Bucket, before, last []byte, entri
 	var leaf []byte
 	for i := range entries {
 		if leaf == nil {
-			leaf = make([]byte, 0, maxLeafSize+sealSize)
+			leaf = make([]byte, 0, maxLeafSize+checksumSize)
 			leaf = append(binary.AppendUvarint(leaf, uint64(len(before))), before...)
 		}
 		leaf = binary.AppendUvarint(leaf, uint64(len(entries[i].id)))
@@ -313,7 +313,7 @@ func (p *partition) writeLeaves(bucket *bbolt.Bucket, before, last []byte, entri
 		if i < len(entries)-1 {
 			key = bytes.Clone(entries[i].id)
 		}
-		if err := bucket.Put(key, seal(p.index, key, leaf)); err != nil {
+		if err := bucket.Put(key, appendChecksum(p.index, key, leaf)); err != nil {
 			return err
 		}
 		before, leaf = key, nil

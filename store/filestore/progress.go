@@ -216,7 +216,7 @@ func encodeLedger(key []byte, version uint64, l *ledger.Ledger) []byte {
 	const typicalSize = 128
 	v := binary.AppendUvarint(make([]byte, 0, typicalSize), version)
 	v, _ = l.AppendBinary(v) // it never fails
-	return seal(ledgersBucket, key, v)
+	return appendChecksum(ledgersBucket, key, v)
 }
 
 func (pr *progress) loadLedger(tx *bbolt.Tx) error {
@@ -224,16 +224,16 @@ func (pr *progress) loadLedger(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
-	sealed := bucket.Get(pr.key)
-	if sealed == nil {
+	checksummed := bucket.Get(pr.key)
+	if checksummed == nil {
 		return errMissing
 	}
-	v, err := unseal(ledgersBucket, pr.key, sealed)
+	v, err := verifyChecksum(ledgersBucket, pr.key, checksummed)
 	if err != nil {
 		return err
 	}
 	f := fields{b: v}
-	pr.version = f.uint()
+	pr.version = f.readUint()
 	if f.bad {
 		return errMalformed
 	}

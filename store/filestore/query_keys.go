@@ -53,7 +53,7 @@ func (b *batch) indexKeys(p *partition) error {
 	}
 	slices.SortFunc(entries, bytes.Compare) // bbolt moves all later entries of a page for each new one
 	for _, entry := range entries {
-		if err := index.Put(entry, seal(p.keys, entry, nil)); err != nil {
+		if err := index.Put(entry, appendChecksum(p.keys, entry, nil)); err != nil {
 			return err
 		}
 	}
@@ -131,7 +131,7 @@ func (p *partition) locateKey(cursor *bbolt.Cursor, key string, lookup *storekit
 		k, v = cursor.First()
 	}
 	for step := 0; err == nil && k != nil && len(sequences) < lookup.Limit; step++ {
-		if _, err := unseal(p.keys, k, v); err != nil {
+		if _, err := verifyChecksum(p.keys, k, v); err != nil {
 			return nil, err
 		}
 		if bytes.Compare(k, from) >= 0 && bytes.Compare(k, end) < 0 {

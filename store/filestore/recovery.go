@@ -301,11 +301,11 @@ func (r *recovery) readClaimsFile(path string) (recoveredLog, error) {
 		return recoveredLog{}, nil
 	}
 	f := fields{b: b[len(claimsMagic):]}
-	version := binary.LittleEndian.Uint32(f.bytes(4))
-	id := storeID(f.bytes(uint64(len(storeID{}))))
-	turn := binary.LittleEndian.Uint64(f.bytes(8))
-	last := binary.LittleEndian.Uint64(f.bytes(8))
-	if binary.LittleEndian.Uint32(f.bytes(4)) != crc32.Checksum(b[:claimsHeader-4], castagnoli) {
+	version := binary.LittleEndian.Uint32(f.readBytes(4))
+	id := storeID(f.readBytes(uint64(len(storeID{}))))
+	turn := binary.LittleEndian.Uint64(f.readBytes(8))
+	last := binary.LittleEndian.Uint64(f.readBytes(8))
+	if binary.LittleEndian.Uint32(f.readBytes(4)) != crc32.Checksum(b[:claimsHeader-4], castagnoli) {
 		return recoveredLog{}, nil
 	}
 	if version > claimsVersion {

@@ -212,9 +212,9 @@ func (p *partition) createBuckets(tx *bbolt.Tx) error {
 	return p.writeIndexEnd(index, 0)
 }
 
-func decodeStream(key, sealed []byte, watchers *storekit.Hubs) (*stream, error) {
+func decodeStream(key, checksummed []byte, watchers *storekit.Hubs) (*stream, error) {
 	var config rheo.StreamConfig
-	number, createdAt, err := decodeDefinition(streamsBucket, key, sealed, &config)
+	number, createdAt, err := decodeDefinition(streamsBucket, key, checksummed, &config)
 	if err != nil {
 		return nil, err
 	}

@@ -95,21 +95,21 @@ func (b *batch) trimPartition(p *partition, through int64) error {
 var firstKey = []byte{0}
 
 func (p *partition) writeFirst(bucket *bbolt.Bucket) error {
-	return bucket.Put(firstKey, seal(p.events, firstKey, binary.AppendUvarint(nil, uint64(p.nextFirst))))
+	return bucket.Put(firstKey, appendChecksum(p.events, firstKey, binary.AppendUvarint(nil, uint64(p.nextFirst))))
 }
 
 // readFirst returns the sequence of the first event that was not removed.
 func (p *partition) readFirst(bucket *bbolt.Bucket) (int64, error) {
-	sealed := bucket.Get(firstKey)
-	if sealed == nil {
+	checksummed := bucket.Get(firstKey)
+	if checksummed == nil {
 		return 1, nil
 	}
-	v, err := unseal(p.events, firstKey, sealed)
+	v, err := verifyChecksum(p.events, firstKey, checksummed)
 	if err != nil {
 		return 0, err
 	}
 	f := fields{b: v}
-	first := f.uint()
+	first := f.readUint()
 	if first < 1 || first > math.MaxInt64 {
 		return 0, errMalformed
 	}

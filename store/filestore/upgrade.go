@@ -48,9 +48,9 @@ func upgradeFormat2(tx *bbolt.Tx, now time.Time) error {
 		}
 	}
 	return convertValues(tx, groupsBucket, func(key []byte, f *fields) ([]byte, error) {
-		number, createdAt := uint32(f.uint()), timeOf(f.int())
+		number, createdAt := uint32(f.readUint()), timeOf(f.readInt())
 		stored := storedGroup{SeenAt: now}
-		err := json.Unmarshal(f.bytes(uint64(len(f.b))), &stored.GroupConfig)
+		err := json.Unmarshal(f.readBytes(uint64(len(f.b))), &stored.GroupConfig)
 		if err != nil {
 			return nil, err
 		}
@@ -62,22 +62,22 @@ func upgradeFormat2(tx *bbolt.Tx, now time.Time) error {
 func upgradeFormat1(tx *bbolt.Tx) error {
 	partitions := make(map[uint32]int) // by the number of the stream
 	err := convertValues(tx, streamsBucket, func(key []byte, f *fields) ([]byte, error) {
-		number := uint32(f.uint())
-		config := rheo.StreamConfig{Partitions: int(f.uint())}
+		number := uint32(f.readUint())
+		config := rheo.StreamConfig{Partitions: int(f.readUint())}
 		partitions[number] = config.Partitions
-		return encodeDefinition(streamsBucket, key, number, timeOf(f.int()), config)
+		return encodeDefinition(streamsBucket, key, number, timeOf(f.readInt()), config)
 	})
 	if err != nil {
 		return err
 	}
 	return convertValues(tx, groupsBucket, func(key []byte, f *fields) ([]byte, error) {
-		number, createdAt := uint32(f.uint()), timeOf(f.int())
-		config := rheo.GroupConfig{MaxAttempts: int(f.uint()), Ordering: rheo.Ordering(f.string())}
+		number, createdAt := uint32(f.readUint()), timeOf(f.readInt())
+		config := rheo.GroupConfig{MaxAttempts: int(f.readUint()), Ordering: rheo.Ordering(f.string())}
 		stream := binary.BigEndian.Uint32(key)
 		reads := make([]bool, partitions[stream])
-		for range f.uint() {
-			partition := f.uint()
-			f.uint() // the sequence after which the group has started
+		for range f.readUint() {
+			partition := f.readUint()
+			f.readUint() // the sequence after which the group has started
 			if partition >= uint64(len(reads)) {
 				return nil, errMalformed
 			}
@@ -112,8 +112,8 @@ func addLedgers(tx *bbolt.Tx, stream, group uint32, reads []bool) error {
 // convertValues replaces each value of a bucket. Convert reads the fields of the old value, and returns the new one.
 func convertValues(tx *bbolt.Tx, name []byte, convert func(key []byte, f *fields) ([]byte, error)) error {
 	converted := make(map[string][]byte)
-	err := forEachCounted(tx, name, func(key, sealed []byte) error {
-		v, err := unseal(name, key, sealed)
+	err := forEachCounted(tx, name, func(key, checksummed []byte) error {
+		v, err := verifyChecksum(name, key, checksummed)
 		if err != nil {
 			return err
 		}

@@ -7,7 +7,7 @@ import (
 
 // Each value in the database ends with a checksum (CRC-32C) of the name of its bucket, its key and the value. So a damaged page
 // cannot pass off one value as another.
-const sealSize = 4
+const checksumSize = 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -17,19 +17,19 @@ func computeChecksum(bucket, key, value []byte) uint32 {
 	return crc32.Update(sum, castagnoli, value)
 }
 
-// seal appends the checksum to a value.
-func seal(bucket, key, value []byte) []byte {
+// appendChecksum appends the checksum to a value.
+func appendChecksum(bucket, key, value []byte) []byte {
 	return binary.LittleEndian.AppendUint32(value, computeChecksum(bucket, key, value))
 }
 
-// unseal returns the value without its checksum, if that is right.
-func unseal(bucket, key, sealed []byte) ([]byte, error) {
-	end := len(sealed) - sealSize
+// verifyChecksum returns the value without its checksum, if that is right.
+func verifyChecksum(bucket, key, checksummed []byte) ([]byte, error) {
+	end := len(checksummed) - checksumSize
 	if end < 0 {
 		return nil, errChecksum
 	}
-	value := sealed[:end:end]
-	if computeChecksum(bucket, key, value) != binary.LittleEndian.Uint32(sealed[end:]) {
+	value := checksummed[:end:end]
+	if computeChecksum(bucket, key, value) != binary.LittleEndian.Uint32(checksummed[end:]) {
 		return nil, errChecksum
 	}
 	return value, nil
@@ -42,7 +42,7 @@ type fields struct {
 	bad bool
 }
 
-func (f *fields) uint() uint64 {
+func (f *fields) readUint() uint64 {
 	v, n := binary.Uvarint(f.b)
 	if n <= 0 {
 		f.b, f.bad = nil, true
@@ -52,12 +52,12 @@ func (f *fields) uint() uint64 {
 	return v
 }
 
-func (f *fields) int() int64 {
-	v := f.uint()
+func (f *fields) readInt() int64 {
+	v := f.readUint()
 	return int64(v>>1) ^ -int64(v&1)
 }
 
-func (f *fields) bytes(n uint64) []byte {
+func (f *fields) readBytes(n uint64) []byte {
 	if n > uint64(len(f.b)) {
 		f.b, f.bad = nil, true
 		return nil
@@ -67,7 +67,7 @@ func (f *fields) bytes(n uint64) []byte {
 	return b
 }
 
-func (f *fields) string() string { return string(f.bytes(f.uint())) }
+func (f *fields) string() string { return string(f.readBytes(f.readUint())) }
 
 // checkEnd returns an error if a field was malformed, or if more of them follow.
 func (f *fields) checkEnd() error {
