@@ -73,7 +73,7 @@ func (s *bboltSession) Append(_ context.Context, batch []Event) error {
 	if err != nil {
 		return err
 	}
-	s.tail.grow(last)
+	s.tail.advanceTo(last)
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (*bboltSession) Subscribe(context.Context) error { return nil }
 
 // Consume implements Session.
 func (s *bboltSession) Consume(ctx context.Context, limit int, handle func([]byte)) (int, error) {
-	from, to, err := s.tail.claim(ctx, uint64(limit))
+	from, to, err := s.tail.claimRange(ctx, uint64(limit))
 	if err != nil {
 		return 0, err
 	}

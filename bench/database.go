@@ -13,7 +13,7 @@ import (
 // Server returns the URL of a PostgreSQL server on which databases can be made.
 type Server func(context.Context) (url string, err error)
 
-// database is one subject's own. Its name tells whose it is if it is left over.
+// database belongs to one subject. Its name shows where it comes from, in case it is left over.
 type database struct {
 	pool *pgxpool.Pool
 	drop func() error
@@ -81,9 +81,8 @@ func (d *database) LogPosition(ctx context.Context) (at int64, err error) {
 	return at, err
 }
 
-// settled polls until the query, which asks whether anything is left to settle,
-// says no.
-func (d *database) settled(ctx context.Context, query string) error {
+// waitUntilSettled polls until the query returns false. The query asks whether anything is left to settle.
+func (d *database) waitUntilSettled(ctx context.Context, query string) error {
 	poll := time.NewTicker(2 * time.Millisecond)
 	defer poll.Stop()
 	for {

@@ -28,7 +28,7 @@ func (p Pace) validate() error {
 // Latency is how long events took from the call of Append to their handler.
 type Latency struct {
 	P50, P99, Max time.Duration
-	Late          time.Duration // the most by which an Append began after its time: much of it, and the rate was too high
+	Late          time.Duration // the longest delay before an Append; if it is large, the rate was too high
 }
 
 // latencyGrace is how long the last events may take.
@@ -79,7 +79,7 @@ type latencyRun struct {
 	late time.Duration
 
 	mu    sync.Mutex
-	began map[string]time.Time // by canonical payload, which differ
+	began map[string]time.Time // by canonical payload; no two events have the same
 	took  []time.Duration
 }
 

@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// Workload is what one measurement does. It ends when all events are through,
-// or else when the time is up: what is done by then gives the rate.
+// Workload configures one measurement. It ends when all events are done or the time is up. The rate counts the events that
+// are done by then.
 type Workload struct {
 	Events  int           // at most 1,000,000
 	Batch   int           // events per Append, and at most per Consume
 	Callers int           // goroutines that append, and as many that consume
 	Timeout time.Duration // of the timed part
 	Backlog bool          // a cycle consumes only when all is appended
-	History int           // events that have been through, untimed, before; at most 1,000,000
+	History int           // events that are processed before the timed part; at most 1,000,000
 }
 
 func (w Workload) validate() error {
@@ -39,15 +39,15 @@ func (w Workload) validate() error {
 	return nil
 }
 
-// Result is what one measurement found.
+// Result has the figures of one measurement.
 type Result struct {
-	Events  int           // through, and confirmed
+	Events  int           // done, and confirmed
 	Elapsed time.Duration // from the first Append to the last confirmation
 	P50     time.Duration // of one Append
 	P99     time.Duration
 	Allocs  float64 // per event, of the whole process: a server in it counts
 	Log     float64 // bytes per event that the store has written ahead; 0 if it does not tell
-	Partial bool    // the time was up before all events were through
+	Partial bool    // the time was up before all events were done
 }
 
 // writesAhead is a Session that tells how much its store has written ahead.
@@ -147,7 +147,7 @@ func (r *run) timeWork(ctx context.Context, session Session, drive func(context.
 	if err != nil {
 		return Result{}, err
 	}
-	runtime.GC() // what earlier runs have left is not this one's to collect
+	runtime.GC() // do not time the garbage of earlier runs
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 

@@ -144,7 +144,7 @@ func (s *riverSession) Consume(ctx context.Context, limit int, handle func([]byt
 }
 
 // Flush implements Session: it waits until all jobs are completed.
-func (s *riverSession) Flush(ctx context.Context) error { return s.settled(ctx, riverLeft) }
+func (s *riverSession) Flush(ctx context.Context) error { return s.waitUntilSettled(ctx, riverLeft) }
 
 // Close implements Session.
 func (s *riverSession) Close() (err error) {

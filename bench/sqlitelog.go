@@ -110,7 +110,7 @@ func (s *sqliteLogSession) Append(ctx context.Context, batch []Event) error {
 		return nil
 	})
 	if err == nil {
-		s.tail.grow(last)
+		s.tail.advanceTo(last)
 	}
 	return err
 }
@@ -122,7 +122,7 @@ func (*sqliteLogSession) Subscribe(context.Context) error { return nil }
 func (s *sqliteLogSession) Consume(ctx context.Context, limit int, handle func([]byte)) (int, error) {
 	s.reading.Lock()
 	defer s.reading.Unlock()
-	from, to, err := s.tail.claim(ctx, uint64(limit))
+	from, to, err := s.tail.claimRange(ctx, uint64(limit))
 	if err != nil {
 		return 0, err
 	}

@@ -15,8 +15,8 @@ type tail struct {
 
 func newTail() *tail { return &tail{grown: make(chan struct{})} }
 
-// grow says that everything up to last is committed.
-func (t *tail) grow(last uint64) {
+// advanceTo says that everything up to last is committed.
+func (t *tail) advanceTo(last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if last > t.high {
@@ -26,8 +26,8 @@ func (t *tail) grow(last uint64) {
 	}
 }
 
-// claim waits for events that no consumer has and returns the range it took.
-func (t *tail) claim(ctx context.Context, limit uint64) (from, to uint64, err error) {
+// claimRange waits for events that no consumer has and returns the range it took.
+func (t *tail) claimRange(ctx context.Context, limit uint64) (from, to uint64, err error) {
 	for {
 		t.mu.Lock()
 		if t.next < t.high {

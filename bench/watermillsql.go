@@ -118,7 +118,7 @@ func (s *watermillSession) Consume(ctx context.Context, _ int, handle func([]byt
 }
 
 // Flush implements Session: the last acks are committed after they were given.
-func (s *watermillSession) Flush(ctx context.Context) error { return s.settled(ctx, s.left) }
+func (s *watermillSession) Flush(ctx context.Context) error { return s.waitUntilSettled(ctx, s.left) }
 
 // Close implements Session.
 func (s *watermillSession) Close() (err error) {
