@@ -87,7 +87,7 @@ func (p *pause) recordResults(batch []pendingSettle) (begins bool) {
 func (r *run) pauseUntilSuccess(ctx context.Context, to dispatcher) error {
 	began, tries := time.Now(), 0
 	r.settler.releaseUnstarted(r.leases.list())
-	r.report.paused(ctx, r.pause)
+	r.report.pauseBegan(ctx, r.pause)
 	for round := 1; ; round++ {
 		hasEnded := r.waitUntil(pauseRounds.delay(round), func() bool { return !r.pause.isOn() })
 		if r.isStopping() {
@@ -106,7 +106,7 @@ func (r *run) pauseUntilSuccess(ctx context.Context, to dispatcher) error {
 		tries += n
 	}
 	took := time.Since(began)
-	r.report.resumed(ctx, took, tries)
+	r.report.pauseEnded(ctx, took, tries)
 	if took > shortPause && time.Since(r.pause.retriedAll) > retryAllGap {
 		r.pause.retriedAll = time.Now()
 		r.retryNow(ctx, nil)
@@ -190,14 +190,14 @@ func (r *run) retryNow(ctx context.Context, ranges map[int][]store.Range) {
 	})
 }
 
-func (r *reporter) paused(ctx context.Context, p *pause) {
+func (r *reporter) pauseBegan(ctx context.Context, p *pause) {
 	reason := *p.reason.Load()
 	r.logger.LogAttrs(ctx, slog.LevelWarn, "everything fails, so the consumer pauses; it tries a few events from time to time, and goes "+
 		"on by itself when one succeeds", slog.Int64("failures", p.failures.Load()), slog.String("error", reason))
 	r.sendNotice(ctx, observe.Paused, errors.New(reason))
 }
 
-func (r *reporter) resumed(ctx context.Context, took time.Duration, tries int) {
+func (r *reporter) pauseEnded(ctx context.Context, took time.Duration, tries int) {
 	r.logger.LogAttrs(ctx, slog.LevelInfo, "an event has succeeded, so the consumer goes on",
 		slog.Duration("paused", took.Round(time.Millisecond)), slog.Int("tries", tries))
 	r.sendNotice(ctx, observe.Resumed, nil)
