@@ -123,8 +123,8 @@ func (s *Store) Forget() {
 	s.calls = nil
 }
 
-// do makes the call through the faults for its operation, and records it.
-func (s *Store) do(ctx context.Context, c *Call, call Next) error {
+// callWithFaults makes the call through the faults for its operation, and records it.
+func (s *Store) callWithFaults(ctx context.Context, c *Call, call Next) error {
 	s.mu.Lock()
 	s.counts[c.Op]++
 	c.Number, c.At = s.counts[c.Op], time.Now()
