@@ -7,8 +7,8 @@ import (
 )
 
 // Lookup returns the raw value at path in a text that [Validate] accepts. A
-// segment names an object's key or, where the value is an array, an index. Of a
-// repeated key the last one counts, as in every JSON database.
+// segment names an object's key or, where the value is an array, an index. If a
+// key is repeated, the last one counts, as in every JSON database.
 func Lookup(data []byte, path []string) (raw []byte, ok bool) {
 	s := scanner{data: data}
 	s.skipSpace()
@@ -78,7 +78,7 @@ func (s *scanner) next(closer byte) bool {
 	return s.pos < len(s.data) && s.data[s.pos] != closer
 }
 
-// keyIs compares the string at the position, and moves behind it.
+// keyIs compares the string at the position, and moves past it.
 func (s *scanner) keyIs(key string) bool {
 	start := s.pos
 	escaped := s.skipString()
@@ -90,7 +90,7 @@ func (s *scanner) keyIs(key string) bool {
 	return ok && decoded == key
 }
 
-// skipString moves behind the string and says whether it holds an escape.
+// skipString moves past the string and says whether it holds an escape.
 func (s *scanner) skipString() (escaped bool) {
 	for s.pos++; s.pos < len(s.data); s.pos++ {
 		switch s.data[s.pos] {
@@ -105,7 +105,7 @@ func (s *scanner) skipString() (escaped bool) {
 	return escaped
 }
 
-// skipValue moves behind the value at the position.
+// skipValue moves past the value at the position.
 func (s *scanner) skipValue() {
 	depth := 0
 	for s.pos < len(s.data) {

@@ -1,5 +1,5 @@
 // Package jsonscan reads JSON text without building values: it checks that a
-// text is the kind of JSON every backend can give back unchanged, and finds the
+// text is the kind of JSON every store can give back unchanged, and finds the
 // value at a path.
 package jsonscan
 
@@ -13,12 +13,12 @@ import (
 )
 
 // MaxDepth is how deep arrays and objects may nest. MongoDB allows 100 levels,
-// some of which a backend needs for itself.
+// some of which a store needs for itself.
 const MaxDepth = 64
 
 var errEnd = errors.New("unexpected end of JSON")
 
-// Validate reports why data is not a JSON text that every backend keeps
+// Validate reports why data is not a JSON text that every store keeps
 // faithfully, or nil. Beyond RFC 8259 it asks for valid UTF-8, no NUL character,
 // no lone surrogate, numbers within the range of a float64, and [MaxDepth].
 func Validate(data []byte) error {
@@ -107,7 +107,7 @@ func (s *scanner) scanArray(depth int) error {
 	return s.scanMembers(depth, ']', func() error { return s.scanValue(depth) })
 }
 
-// scanMembers scans what stands between brackets: comma-separated, none trailing.
+// scanMembers scans the members of an object or array. No comma may follow the last one.
 func (s *scanner) scanMembers(depth int, closer byte, member func() error) error {
 	if depth > MaxDepth {
 		return fmt.Errorf("nested deeper than %d levels", MaxDepth)
@@ -168,7 +168,7 @@ func (s *scanner) scanString() error {
 	}
 }
 
-// plain marks the bytes that stand for themselves inside a string: ASCII but for
+// plain marks the bytes that stand for themselves inside a string: ASCII except
 // control characters, quote and backslash.
 var plain = func() (table [256]bool) {
 	for c := 0x20; c < utf8.RuneSelf; c++ {
