@@ -30,7 +30,7 @@ type gate struct {
 	allowed []allowedSkip
 	verbose bool
 
-	output   map[testKey]*strings.Builder // of what has not ended yet
+	output   map[testKey]*strings.Builder // of tests and packages that have not ended yet
 	packages map[string]bool              // that were started or named, and whether they have ended
 	broken   bool                         // a package or a build failed
 
@@ -147,7 +147,7 @@ func (g *gate) showUnended(pkg string) {
 	}
 }
 
-// judgeSkip says of a skipped test whether the list allows it.
+// judgeSkip checks whether the list allows a skipped test.
 func (g *gate) judgeSkip(key testKey, reason string) {
 	named := key.Package + " " + key.Test
 	for i := range g.allowed {

@@ -14,7 +14,7 @@ type allowedSkip struct {
 }
 
 // parseAllowedSkips reads lines of the form "PACKAGE TEST # REASON". In PACKAGE (an import path) and TEST (a name with
-// its subtests, as `go test -v` prints it), * stands for any text. Empty lines and lines that start with # say nothing.
+// its subtests, as `go test -v` prints it), * stands for any text. Empty lines and lines that start with # are ignored.
 func parseAllowedSkips(text string) ([]allowedSkip, error) {
 	var allowed []allowedSkip
 	for i, line := range strings.Split(text, "\n") {
