@@ -1,9 +1,7 @@
 package ledger
 
-// Renew makes the leases named that are held expire at expires, and returns,
-// by the index in refs, which those are. Held means leased under the claim
-// named: a lease that has expired but was not taken again still is. The order
-// is free, and ascending is fastest; naming one twice is fine.
+// Renew sets the expiry of leases, and reports for each ref whether its lease was held. A lease is held until its event is settled
+// or another claim takes it, even after it has expired. Refs may repeat and be in any order. Ascending is fastest.
 //
 // If a lease is Alone and its ref is not, the process has begun to handle other events, too, and the lease is an ordinary one.
 func (l *Ledger) Renew(refs []Ref, expires int64) []bool {
@@ -21,7 +19,7 @@ func (l *Ledger) Renew(refs []Ref, expires int64) []bool {
 	return r.held
 }
 
-// A renewal is a batch under way.
+// A renewal is one call of Renew.
 type renewal struct {
 	edit    editor
 	refs    []Ref

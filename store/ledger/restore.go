@@ -77,8 +77,8 @@ func (l *Ledger) checkRecord(r *Record) error {
 	return nil
 }
 
-// ExpireAll ends at now every lease that would run longer, for a store whose
-// holders have all died with their one process. Nothing is taken from anyone until it is claimed again.
+// ExpireAll makes every lease expire at now, or earlier. A store that belongs to one process calls it after a restart. The events
+// stay leased until another claim takes them.
 // Suspects become due, too, because the process that has hidden them for itself has ended.
 func (l *Ledger) ExpireAll(now int64) {
 	before := l.runs
