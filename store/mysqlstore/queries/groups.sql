@@ -57,7 +57,7 @@ SELECT part, version, cursor_seq, ledger FROM {ledgers} WHERE group_id = $1 AND 
 SELECT part, version, cursor_seq, ledger FROM {ledgers} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE;
 
 -- name: swap-ledgers
--- Each row gets a new version. So it counts as affected, whatever clientFoundRows says.
+-- Each row gets a new version. So it counts as affected, with or without clientFoundRows.
 UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = $4, cursor_seq = $5, frontier = $6, due_at = $7, held_until = $8, ledger = $9
 WHERE group_id = $1 AND part IN ($2) AND version = $3;
 
