@@ -22,7 +22,7 @@ type keySource struct {
 	latest map[int][]int64 // by partition: the last sequence of each key that has events there
 }
 
-// queryKeys asks all partitions for the keys in one round trip. Then it reads only from those that have any.
+// queryKeys asks all partitions for the keys in one round trip. Then it reads only from the partitions that have events with these keys.
 func (s source) queryKeys(ctx context.Context, plan *storekit.QueryPlan) (events []rheo.Event, more bool, err error) {
 	keys := plan.Keys()
 	latest, err := s.readIndexes(ctx, plan.Partitions, &storekit.KeyLookup{Keys: keys, Last: maxSequence, Descending: true, Limit: 1})
