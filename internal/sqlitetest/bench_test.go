@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -153,48 +152,4 @@ func benchmarkBare(b *testing.B, s setting) {
 		}
 		b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "events/s")
 	})
-}
-
-// BenchmarkFilter consumes a stream of which one event in a hundred concerns the group. The group has a filter, or its handler ignores
-// the other events.
-func BenchmarkFilter(b *testing.B) {
-	for name, filter := range map[string]rheo.Filter{
-		"handler": {}, "type": {Types: []string{"rare"}}, "payload": {Where: []rheo.Condition{{Field: "payload.rare", Op: "=", Value: true}}},
-	} {
-		b.Run(name, func(b *testing.B) { benchmarkFilter(b, filter) })
-	}
-}
-
-func benchmarkFilter(b *testing.B, filter rheo.Filter) {
-	b.Helper()
-	r := createReader(b, benchmarked[0].open(b, newPath(b)), rheo.GroupConfig{Filter: filter})
-	const batch = 1000
-	rare := int64(0)
-	for begin := 0; begin < b.N; begin += batch {
-		events := make([]rheo.Event, min(batch, b.N-begin))
-		for i := range events {
-			events[i] = rheo.Event{Type: "frequent", Payload: []byte(newPayload())}
-			if i%100 == 99 || begin+i == b.N-1 {
-				events[i] = rheo.Event{Type: "rare", Payload: []byte(`{"rare":true}`)}
-				rare++
-			}
-		}
-		if _, err := r.stream.Append(b.Context(), events...); err != nil {
-			b.Fatal(err)
-		}
-	}
-	ctx, cancel := context.WithCancel(b.Context())
-	defer cancel()
-	var handled atomic.Int64
-	consumer := rheo.NewConsumer(r.group, func(_ context.Context, d *rheo.Delivery) error {
-		if d.Type == "rare" && handled.Add(1) == rare {
-			cancel()
-		}
-		return nil
-	}, &rheo.ConsumerOptions{MaxInFlight: batch})
-	b.ResetTimer()
-	if err := consumer.Run(ctx); err != nil {
-		b.Fatal(err)
-	}
-	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "events/s")
 }

@@ -1,7 +1,6 @@
 package filestore_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"testing"
 	"time"
@@ -122,53 +121,5 @@ func BenchmarkGroups(b *testing.B) {
 			}
 			b.ReportMetric(float64(b.N)*100/b.Elapsed().Seconds(), "events/s")
 		})
-	}
-}
-
-// BenchmarkFilter measures a group that wants one event in a hundred: with a filter, and with a handler that acknowledges all others.
-func BenchmarkFilter(b *testing.B) {
-	const events = 100_000
-	s := openBench(b)
-	fillBench(b, s, events)
-	for name, where := range map[string][]store.Predicate{
-		"acknowledge": nil,
-		"type":        {{Field: "type", Op: "in", Values: []any{"rare"}}},
-		"payload":     {{Field: "payload", Path: []string{"total"}, Op: "=", Values: []any{json.Number("1")}}},
-	} {
-		b.Run(name, func(b *testing.B) {
-			if err := s.EnsureGroup(b.Context(), "s", name, rheo.GroupConfig{}, []int64{0}); err != nil {
-				b.Fatal(err)
-			}
-			for b.Loop() { // an iteration is all events
-				if err := s.Seek(b.Context(), "s", name, []int64{0}); err != nil {
-					b.Fatal(err)
-				}
-				if where == nil {
-					handleBench(b, s, name, events)
-					continue
-				}
-				filterBench(b, s, name, where)
-			}
-			b.ReportMetric(float64(b.N)*events/b.Elapsed().Seconds(), "events/s")
-		})
-	}
-}
-
-// filterBench fetches and settles until the group has passed all events.
-func filterBench(b *testing.B, s *filestore.Store, group string, where []store.Predicate) {
-	b.Helper()
-	for {
-		deliveries, report, err := s.Fetch(b.Context(), store.FetchRequest{
-			Stream: "s", Group: group, Consumer: "bench", Max: 100, LeaseDuration: time.Minute, Where: where,
-		})
-		if err != nil {
-			b.Fatal(err)
-		}
-		if len(deliveries) == 0 && report.Skipped == 0 {
-			return
-		}
-		if err := settle(b.Context(), s, group, store.Settlement{Outcome: store.Acknowledge}, deliveries...); err != nil {
-			b.Fatal(err)
-		}
 	}
 }

@@ -43,6 +43,7 @@ func Benchmark(b *testing.B, open func(b *testing.B) rheo.Store) {
 	for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey} {
 		b.Run("ordering="+string(ordering), func(b *testing.B) { benchmarkOrdering(newBenchmark(b, open, 16), ordering) })
 	}
+	benchmarkFilters(b, open)
 	b.Run("latency", func(b *testing.B) { benchmarkLatency(newBenchmark(b, open, 1)) })
 }
 
