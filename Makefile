@@ -43,6 +43,10 @@ race: testgate servers ## run every module's tests under the race detector, but 
 	@$(EACH) -j 2 -x bench bash -o pipefail -c 'echo "## tests of $$MODULE, with the race detector"; \
 		CGO_ENABLED=1 go test -race -json -count=1 -timeout 25m -skip "$(VARIANTS)" $(TESTFLAGS) ./... | $(GATE)'
 
+.PHONY: test-mongo
+test-mongo: ## run the tests of mongostore on a real replica set; needs mongod on the PATH
+	@cd internal/mongotest && GOWORK=off go test -count=1 -timeout 25m $(TESTFLAGS) . -mongod
+
 .PHONY: vet
 vet: ## run go vet on every module
 	@$(EACH) go vet ./...
@@ -86,7 +90,7 @@ prove: servers ## run all of rheo prove on good stores, and let it find planted 
 
 .PHONY: soak
 soak: servers ## append for a quarter of an hour to streams with a limit, and print how they grow; STORE=file,sqlite,postgres,redis, RATE=500
-	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 30m -run '^TestSoak$$' . \
+	@cd internal/chaostest && GOWORK=off go test -v -count=1 -parallel 8 -timeout 30m -run '^TestSoak$$' . \
 		-args -store=$(STORE) -minute=1m -rate=$(RATE)
 
 .PHONY: demo

@@ -9,22 +9,29 @@ require (
 	github.com/rheo-go/rheo v0.0.0
 	github.com/rheo-go/rheo/store/filestore v0.0.0-00010101000000-000000000000
 	github.com/rheo-go/rheo/store/pgstore v0.0.0-00010101000000-000000000000
+	go.mongodb.org/mongo-driver/v2 v2.10.0
 	go.uber.org/goleak v1.3.0
 )
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	github.com/klauspost/compress v1.20.3 // indirect
+	github.com/xdg-go/scram v1.4.0 // indirect
+	github.com/xdg-go/stringprep v1.0.4 // indirect
+	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78 // indirect
 	go.uber.org/atomic v1.11.0 // indirect
+	golang.org/x/crypto v0.54.0 // indirect
 )
 
 require (
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.3 // indirect
+	github.com/rheo-go/rheo/store/mongostore v0.0.0
 	github.com/rheo-go/rheo/store/redisstore v0.0.0
 	go.etcd.io/bbolt v1.5.0 // indirect
 	golang.org/x/sync v0.22.0 // indirect
-	golang.org/x/sys v0.45.0 // indirect
+	golang.org/x/sys v0.47.0 // indirect
 	golang.org/x/text v0.41.0 // indirect
 )
 
@@ -35,3 +42,5 @@ replace github.com/rheo-go/rheo/store/filestore => ../../store/filestore
 replace github.com/rheo-go/rheo/store/pgstore => ../../store/pgstore
 
 replace github.com/rheo-go/rheo/store/redisstore => ../../store/redisstore
+
+replace github.com/rheo-go/rheo/store/mongostore => ../../store/mongostore

@@ -16,6 +16,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/redis/go-redis/v9"
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	mongooptions "go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
 )
@@ -174,6 +177,8 @@ func (k *soak) measure() (events, size, heap int64) {
 
 func measureStore(ctx context.Context, kind, place string) (size int64, err error) {
 	switch kind {
+	case mongoStore:
+		return measureMongo(ctx, place)
 	case postgresStore:
 		conn, err := pgx.Connect(ctx, place)
 		if err != nil {
@@ -207,4 +212,18 @@ func measureStore(ctx context.Context, kind, place string) (size int64, err erro
 		return nil // a file may be gone since the directory was read
 	})
 	return size, err
+}
+
+// measureMongo returns the size of the files of all collections and indexes.
+func measureMongo(ctx context.Context, url string) (int64, error) {
+	client, err := mongo.Connect(mongooptions.Client().ApplyURI(url))
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = client.Disconnect(ctx) }()
+	var stats struct {
+		Size int64 `bson:"totalSize"`
+	}
+	err = client.Database("rheo").RunCommand(ctx, bson.M{"dbStats": 1}).Decode(&stats)
+	return stats.Size, err
 }

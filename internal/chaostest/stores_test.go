@@ -12,11 +12,14 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/mattn/go-sqlite3"
 	"github.com/redis/go-redis/v9"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	mongooptions "go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/testservers"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/filestore"
+	"github.com/rheo-go/rheo/store/mongostore"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/redisstore"
 	"github.com/rheo-go/rheo/store/sqlitestore"
@@ -25,6 +28,7 @@ import (
 // The stores that a campaign can use.
 const (
 	fileStore     = "file"
+	mongoStore    = "mongo" // needs mongod on the PATH
 	sqliteStore   = "sqlite"
 	postgresStore = "postgres"
 	redisStore    = "redis"
@@ -36,6 +40,12 @@ func newPlace(tb testing.TB, kind string) string {
 	switch kind {
 	case fileStore:
 		return tb.TempDir()
+	case mongoStore:
+		url, err := testservers.StartMongo(tb.Context())
+		if err != nil {
+			tb.Fatal(err)
+		}
+		return url
 	case sqliteStore:
 		return filepath.Join(tb.TempDir(), "rheo.db")
 	case postgresStore:
@@ -53,6 +63,13 @@ func openStore(ctx context.Context, kind, place string) (s rheo.Store, closeAll 
 	case fileStore:
 		files := filestore.New(place, &filestore.Options{OpenTimeout: 10 * time.Second})
 		return files, files.Close, nil
+	case mongoStore:
+		client, err := mongo.Connect(mongooptions.Client().ApplyURI(place))
+		if err != nil {
+			return nil, nil, err
+		}
+		m := mongostore.New(client.Database("rheo"), nil)
+		return m, func() error { return errors.Join(m.Close(), client.Disconnect(context.WithoutCancel(ctx))) }, nil
 	case sqliteStore:
 		db, err := sql.Open("sqlite3", "file:"+place+"?_journal_mode=WAL&_synchronous=NORMAL")
 		lite := sqlitestore.New(db, nil)

@@ -2,6 +2,7 @@ package mongotest_test
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"net"
 	"net/url"
@@ -15,6 +16,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rheo-go/rheo/internal/testservers"
 )
 
 // urlVariable names the server to use instead of FerretDB.
@@ -42,6 +45,13 @@ func TestMain(m *testing.M) {
 type testRun struct{ m *testing.M }
 
 func (r testRun) Run() int {
+	defer testservers.Shutdown()
+	if flag.Parse(); *mongodFlag {
+		if err := startReplicaSet(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
+		}
+	}
 	code := r.m.Run()
 	for _, f := range afterTests.functions {
 		f()

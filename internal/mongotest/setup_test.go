@@ -145,6 +145,12 @@ func dropAfter(tb testing.TB, database *mongo.Database, prefix string) {
 			_ = database.Drop(ctx) // this only saves memory: the server ends with the tests, and some have cut the connection
 			return
 		}
+		client, err := mongo.Connect(options.Client().ApplyURI(realURL())) // without the proxy, which the test may have broken
+		if err != nil {
+			tb.Fatal(err)
+		}
+		defer func() { _ = client.Disconnect(ctx) }()
+		database := client.Database(database.Name())
 		names, err := database.ListCollectionNames(ctx, bson.D{})
 		if err != nil {
 			tb.Error(err)
