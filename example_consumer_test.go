@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -57,6 +60,26 @@ func ExampleNewConsumer() {
 	// Output:
 	// o-17, attempt 1, last error ""
 	// o-17, attempt 2, last error "card service is down"
+}
+
+// Run until the process gets a signal. Handlers that have begun finish their work.
+func ExampleConsumer_Run() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	billing := groupWith(ctx, rheo.Event{ID: "o-17"})
+
+	handler := func(ctx context.Context, d *rheo.Delivery) error {
+		stop() // as if you pressed Ctrl-C now
+		fmt.Println("billed", d.ID)
+		return nil
+	}
+	if err := rheo.NewConsumer(billing, handler, nil).Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("stopped")
+	// Output:
+	// billed o-17
+	// stopped
 }
 
 // The handler gets the payload as a struct.

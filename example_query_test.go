@@ -35,6 +35,28 @@ func ExampleStream_Query() {
 	// Output: b
 }
 
+// Show the newest events first, two on each page.
+func ExampleStream_Query_pages() {
+	ctx := context.Background()
+	orders := groupWith(ctx, rheo.Event{ID: "a"}, rheo.Event{ID: "b"}, rheo.Event{ID: "c"}).Stream()
+
+	options := &rheo.QueryOptions{ByTime: true, Descending: true, Limit: 2}
+	for page := 1; page <= 2; page++ {
+		events, err := rheo.Collect(orders.Query(ctx, rheo.Filter{}, options))
+		if err != nil {
+			log.Fatal(err)
+		}
+		for _, event := range events {
+			fmt.Println("page", page, "has", event.ID)
+			options.After = &event
+		}
+	}
+	// Output:
+	// page 1 has c
+	// page 1 has b
+	// page 2 has a
+}
+
 // Read events as they arrive. Keep the position, and you can continue there later.
 func ExampleStream_Tail() {
 	ctx := context.Background()

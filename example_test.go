@@ -2,6 +2,7 @@ package rheo_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 
@@ -87,4 +88,20 @@ func ExampleStream_Append() {
 	// Output:
 	// o-17/placed has sequence 1
 	// o-17/placed has sequence 1
+}
+
+// Use Stream if another program creates the stream. Then you cannot create it with the wrong settings.
+func ExampleClient_Stream() {
+	orders := rheo.New(memstore.New(nil), nil).Stream("orders")
+	_, err := orders.Append(context.Background(), rheo.Event{Type: "order.placed"})
+	if errors.Is(err, rheo.ErrNotFound) {
+		fmt.Println("nobody has created the stream yet")
+	}
+	// Output: nobody has created the stream yet
+}
+
+func ExampleJSON() {
+	placed := rheo.Event{Type: "order.placed", Payload: rheo.JSON(Order{Total: 12})}
+	fmt.Println(string(placed.Payload))
+	// Output: {"Total":12}
 }
