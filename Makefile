@@ -97,6 +97,18 @@ soak: servers ## append for a quarter of an hour to streams with a limit, and pr
 demo: ## take the tour on real events
 	@go run ./cmd/rheo/tour
 
+.PHONY: api
+api: ## compare the exported API with the last release
+	@bash .ci/api check
+
+.PHONY: dry-run
+dry-run: ## try a release of VERSION=v0.1.0 in a fresh project, and change nothing
+	@bash .ci/release --dry-run '$(VERSION)'
+
+.PHONY: release
+release: ## do the dry run, then commit and tag VERSION=v0.1.0; pushes nothing
+	@bash .ci/release '$(VERSION)'
+
 .PHONY: tidy
 tidy: ## run go mod tidy on every module
 	@$(EACH) bash $(CURDIR)/.ci/tidy
