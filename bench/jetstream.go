@@ -9,30 +9,40 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/synadia-io/orbit.go/jetstreamext"
 )
 
 // JetStream is NATS JetStream with its server in this process: a file store, a
 // durable pull consumer with explicit acks, and one in-process connection that
-// all callers share. A batch is published asynchronously and then all of its
-// acknowledgements are awaited; messages carry no Nats-Msg-Id, which would make
-// the server look for duplicates.
+// all callers share. Messages carry no Nats-Msg-Id, which would make the server
+// look for duplicates.
 type JetStream struct {
 	// SyncAlways makes the server sync every write before it acknowledges it.
 	// Without it, it syncs every two minutes.
 	SyncAlways bool
+	// Atomic publishes each batch as an atomic batch, which the server stores completely or not at all. The server allows 1,000 events
+	// in a batch and 50 batches at once. Without Atomic, Append sends single messages and then waits for all acknowledgements.
+	Atomic bool
 }
 
 // Name implements Subject.
 func (j JetStream) Name() string {
+	name := "jetstream"
 	if j.SyncAlways {
-		return "jetstream-sync"
+		name += "-sync"
 	}
-	return "jetstream"
+	if j.Atomic {
+		name += "-atomic"
+	}
+	return name
 }
 
 // Confirms implements Subject.
 func (j JetStream) Confirms() string {
-	if j.SyncAlways {
+	switch {
+	case j.SyncAlways && j.Atomic:
+		return "fsync, atomic batch"
+	case j.SyncAlways:
 		return "fsync per event"
 	}
 	return "fsync in 2 min"
@@ -62,7 +72,7 @@ func (j JetStream) Open(ctx context.Context, dir string) (Session, error) {
 		return nil, err
 	}
 	srv.Start()
-	s := &jetStreamSession{srv: srv}
+	s := &jetStreamSession{srv: srv, atomic: j.Atomic}
 	if err := s.connect(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -70,6 +80,7 @@ func (j JetStream) Open(ctx context.Context, dir string) (Session, error) {
 }
 
 type jetStreamSession struct {
+	atomic   bool
 	srv      *server.Server
 	conn     *nats.Conn
 	js       jetstream.JetStream
@@ -88,15 +99,40 @@ func (s *jetStreamSession) connect(ctx context.Context) (err error) {
 		return err
 	}
 	s.stream, err = s.js.CreateStream(ctx, jetstream.StreamConfig{
-		Name:     jetStreamName,
-		Subjects: []string{jetStreamSubject},
-		Storage:  jetstream.FileStorage,
+		Name:               jetStreamName,
+		Subjects:           []string{jetStreamSubject},
+		Storage:            jetstream.FileStorage,
+		AllowAtomicPublish: s.atomic,
 	})
 	return err
 }
 
 // Append implements Session.
 func (s *jetStreamSession) Append(ctx context.Context, batch []Event) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if s.atomic {
+		return s.publishBatch(ctx, batch)
+	}
+	return s.publishEach(ctx, batch)
+}
+
+func (s *jetStreamSession) publishBatch(ctx context.Context, batch []Event) error {
+	messages := make([]*nats.Msg, len(batch))
+	for i := range batch {
+		messages[i] = nats.NewMsg(jetStreamSubject)
+		messages[i].Data = batch[i].AppendRecord(make([]byte, 0, PayloadSize+80))
+	}
+	// Wait for the batch even if the time is over. Otherwise the server still writes while its directory is removed.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	// Waiting only for the commit saves a round trip.
+	_, err := jetstreamext.PublishMsgBatch(ctx, s.js, messages, jetstreamext.BatchFlowControl{AckFirst: false})
+	return err
+}
+
+func (s *jetStreamSession) publishEach(ctx context.Context, batch []Event) error {
 	futures := make([]jetstream.PubAckFuture, len(batch))
 	for i := range batch {
 		record := batch[i].AppendRecord(make([]byte, 0, PayloadSize+80))

@@ -15,6 +15,7 @@ func Subjects() []Subject {
 		// Yardsticks.
 		Bbolt{},
 		GoChannel{},
+		JetStream{SyncAlways: true, Atomic: true},
 		JetStream{SyncAlways: true},
 		JetStream{},
 	}
