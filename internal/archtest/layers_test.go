@@ -32,6 +32,7 @@ var layers = map[string]layer{
 	"store/storekit":    kit,
 	"store/storetest":   suite,
 	"store/memstore":    store,
+	"store/kvstore":     store,
 	"store/filestore":   store,
 	"store/sqlitestore": store,
 	"store/mysqlstore":  store,

@@ -1,0 +1,59 @@
+package kvstore
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Append implements [rheo.Store].
+func (k *kvStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
+	stored, err = withStream(ctx, k.db.Update, r.Stream, func(s *stream) (result []rheo.Event, err error) {
+		result = slices.Clone(events)
+		duplicates, err = s.appendEvents(result, r.Expected)
+		return result, err
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	k.hubs.Stream(r.Stream).Wake()
+	return stored, duplicates, nil
+}
+
+// appendEvents gives each new event its sequence, and replaces each duplicate by the stored event.
+func (s *stream) appendEvents(events []rheo.Event, expected map[int]int64) (duplicates int, err error) {
+	grown := make(map[int]bounds)
+	for i := range events {
+		e, p := &events[i], events[i].Partition
+		if p >= s.Config.Partitions {
+			return 0, storekit.ErrNoStream // it had more partitions before it was deleted
+		}
+		if s.tx.getJSON(s.idKey(p, e.ID), &e.Sequence) {
+			first := s.getEvent(p, e.Sequence)
+			if err := storekit.CheckDuplicate(&first, e); err != nil {
+				return 0, err
+			}
+			*e = first
+			duplicates++
+			continue
+		}
+		b, ok := grown[p]
+		if !ok {
+			b = s.getBounds(p)
+			if want, ok := expected[p]; ok && want != b.Last {
+				return 0, storekit.UnexpectedLast(p, want, b.Last)
+			}
+		}
+		b.Last++
+		grown[p], e.Sequence = b, b.Last
+		s.putEvent(*e)
+		s.tx.putJSON(s.idKey(p, e.ID), e.Sequence)
+	}
+	for p, b := range grown {
+		s.tx.putJSON(s.boundsKey(p), b)
+	}
+	return duplicates, nil
+}

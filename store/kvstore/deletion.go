@@ -1,0 +1,69 @@
+package kvstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// DeleteStream implements [rheo.Store].
+func (k *kvStore) DeleteStream(ctx context.Context, name string) error {
+	_, err := withStream(ctx, k.db.Update, name, func(s *stream) (any, error) {
+		s.tx.deleteKey(streamsPrefix + name)
+		s.tx.putJSON(deletedPrefix+s.Prefix, s.tx.now)
+		return nil, nil
+	})
+	for key := range k.fetches.Range {
+		if key.(store.GroupName).Stream == name {
+			k.fetches.Delete(key)
+		}
+	}
+	k.hubs.Stream(name).Wake()
+	return k.finishDeletion(ctx, err)
+}
+
+// DeleteGroup implements [rheo.Store].
+func (k *kvStore) DeleteGroup(ctx context.Context, streamName, name string) error {
+	k.fetches.Delete(store.GroupName{Stream: streamName, Group: name})
+	return k.finishDeletion(ctx, k.changeGroup(ctx, streamName, name, func(g *group) {
+		g.tx.deleteKey(g.stream.groupsPrefix() + name)
+		g.tx.putJSON(deletedPrefix+g.Prefix, g.tx.now)
+	}))
+}
+
+// finishDeletion gets the result of deleting a name. If the name was not found, an earlier deletion may have left keys behind.
+func (k *kvStore) finishDeletion(ctx context.Context, result error) error {
+	if result != nil && !errors.Is(result, rheo.ErrNotFound) {
+		return result
+	}
+	if err := k.removeDeleted(ctx); err != nil {
+		return fmt.Errorf("%w: the name is gone, but some data may be left; repeat the call: %w", rheo.ErrAmbiguous, err)
+	}
+	return result
+}
+
+// removeDeleted removes the keys of deleted streams and groups, in small transactions.
+func (k *kvStore) removeDeleted(ctx context.Context) error {
+	for {
+		if more, err := runTx(ctx, k.db.Update, removeDeletedPage); !more {
+			return err
+		}
+	}
+}
+
+func removeDeletedPage(t *transaction) (more bool, _ error) {
+	removed := 0
+	for _, prefix := range t.selectNames(deletedPrefix, nil) {
+		for entry := range t.scanPrefix(prefix) {
+			t.deleteKey(entry.Key)
+			if removed++; removed == pageSize {
+				return true, nil
+			}
+		}
+		t.deleteKey(deletedPrefix + prefix)
+	}
+	return false, nil
+}

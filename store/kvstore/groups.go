@@ -1,0 +1,158 @@
+package kvstore
+
+import (
+	"context"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// group is a group in a transaction. The exported fields are stored.
+type group struct {
+	tx        *transaction
+	stream    *stream
+	Name      string
+	Prefix    string
+	Config    rheo.GroupConfig
+	Pause     storekit.Pause
+	CreatedAt time.Time
+	SeenAt    time.Time // when a consumer last ran
+}
+
+func (s *stream) findGroup(name string) (g *group, found bool) {
+	g = &group{tx: s.tx, stream: s, Name: name}
+	return g, s.tx.getJSON(s.groupsPrefix()+name, g)
+}
+
+// listGroups returns the named groups that exist, or all if there are no names.
+func (s *stream) listGroups(names ...string) (groups []*group) {
+	for _, name := range s.tx.selectNames(s.groupsPrefix(), names) {
+		if g, found := s.findGroup(name); found {
+			groups = append(groups, g)
+		}
+	}
+	return groups
+}
+
+func (s *stream) putGroup(g *group) { s.tx.putJSON(s.groupsPrefix()+g.Name, g) }
+
+// withGroup calls run with a group, in a transaction.
+func withGroup[T any](ctx context.Context, begin beginFunc, streamName, name string, run func(*group) (T, error)) (T, error) {
+	return withStream(ctx, begin, streamName, func(s *stream) (none T, _ error) {
+		g, found := s.findGroup(name)
+		if !found {
+			return none, storekit.ErrNoGroup
+		}
+		return run(g)
+	})
+}
+
+// changeGroup calls change in a transaction, and then wakes the consumers.
+func (k *kvStore) changeGroup(ctx context.Context, streamName, name string, change func(*group)) error {
+	defer k.hubs.Stream(streamName).Wake()
+	_, err := withGroup(ctx, k.db.Update, streamName, name, func(g *group) (any, error) {
+		change(g)
+		return nil, nil
+	})
+	return err
+}
+
+// EnsureGroup implements [rheo.Store].
+func (k *kvStore) EnsureGroup(ctx context.Context, streamName, name string, wanted rheo.GroupConfig, after []int64) error {
+	return k.runUpdate(ctx, func(t *transaction) (err error) {
+		s, found := t.findStream(streamName)
+		if !found {
+			return storekit.ErrNoStream
+		}
+		g, found := s.findGroup(name)
+		existing := &g.Config
+		if !found {
+			g.Prefix, g.CreatedAt, g.SeenAt, existing = newPrefix(s.Prefix), t.now, t.now, nil
+			g.resetLedgers(after)
+		}
+		if g.Config, err = storekit.MergeGroupConfig(existing, wanted); err != nil {
+			return err
+		}
+		s.putGroup(g)
+		return nil
+	})
+}
+
+// PauseGroup implements [rheo.Store].
+func (k *kvStore) PauseGroup(ctx context.Context, streamName, name, reason string, until time.Time) error {
+	return k.changeGroup(ctx, streamName, name, func(g *group) {
+		g.Pause = storekit.NewPause(reason, until)
+		g.stream.putGroup(g)
+	})
+}
+
+// KeepAlive implements [rheo.Store].
+func (k *kvStore) KeepAlive(ctx context.Context, names []store.GroupName) error {
+	return k.runUpdate(ctx, func(t *transaction) error {
+		for _, name := range names {
+			s, found := t.findStream(name.Stream)
+			if !found {
+				continue
+			}
+			if g, found := s.findGroup(name.Group); found {
+				g.SeenAt = t.now
+				s.putGroup(g)
+			}
+		}
+		return nil
+	})
+}
+
+// Groups implements [rheo.Store].
+func (k *kvStore) Groups(ctx context.Context, streamName string, names ...string) ([]rheo.GroupInfo, error) {
+	return withStream(ctx, k.db.View, streamName, func(s *stream) (infos []rheo.GroupInfo, _ error) {
+		for _, g := range s.listGroups(names...) {
+			infos = append(infos, g.readInfo())
+		}
+		return infos, nil
+	})
+}
+
+func (g *group) readInfo() rheo.GroupInfo {
+	s, now := g.stream, g.tx.now
+	info := rheo.GroupInfo{Stream: s.Name, Name: g.Name, Config: g.Config, CreatedAt: g.CreatedAt, Idle: now.Sub(g.SeenAt)}
+	g.Pause.AddTo(&info, now)
+	for p := range s.Config.Partitions {
+		b := s.getBounds(p)
+		partition := storekit.PartitionInfo(p, g.getLedger(p), b.First, b.Last, 0, now)
+		if partition.Lag > 0 && partition.Frontier+1 >= b.First {
+			partition.OldestUnfinished = s.getEvent(p, partition.Frontier+1).Timestamp
+		}
+		info.Partitions = append(info.Partitions, partition)
+	}
+	for range g.tx.scanPrefix(g.deadPrefix()) {
+		info.DeadLetters++
+	}
+	storekit.SumPartitions(&info)
+	return info
+}
+
+func (g *group) planSettings() storekit.Group {
+	return storekit.NewGroup(g.Name, g.stream.Config.Partitions, g.Config)
+}
+
+func (g *group) getLedger(p int) *ledger.Ledger {
+	l, key := new(ledger.Ledger), g.ledgerKey(p)
+	g.tx.noteDamage(key, l.UnmarshalBinary(g.tx.getBytes(key)))
+	return l
+}
+
+// putLedger writes a ledger, and dead letters for the events that it has just rejected.
+func (g *group) putLedger(p int, l *ledger.Ledger, dead ...ledger.Dead) {
+	value, err := l.MarshalBinary()
+	g.tx.noteError(err)
+	g.tx.putBytes(g.ledgerKey(p), value)
+	for _, d := range dead {
+		for sequence := d.From; sequence <= d.To; sequence++ {
+			g.tx.putJSON(g.deadKey(p, sequence), deadLetter{p, sequence, d.Attempts, d.Reason, g.tx.now})
+		}
+	}
+}

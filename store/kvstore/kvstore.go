@@ -1,0 +1,99 @@
+// Package kvstore makes a store out of any database that has sorted keys and serializable transactions. You implement [DB] and [Tx],
+// and this package does the rest. The guide docs/guides/own-store.md shows it for bbolt.
+//
+// Use it if Rheo has no store for your database. The other stores are faster, and kvstore cannot append or acknowledge events in
+// your own transactions.
+package kvstore
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// DB is your database. It must be safe for concurrent use.
+//
+// If run returns an error, roll back and return this error. Each error of your own should wrap [rheo.ErrUnavailable] if another
+// try may help, or [rheo.ErrRefused] if not. Both say that nothing was changed. If you wrap neither, a failed commit counts as
+// [rheo.ErrAmbiguous], and all other errors count as [rheo.ErrUnavailable].
+type DB interface {
+	// View calls run in a transaction that only reads. It sees one snapshot, with everything that was committed before.
+	View(ctx context.Context, run func(Tx) error) error
+	// Update calls run in a serializable transaction, and commits it. After a conflict with another transaction, it may roll back
+	// and call run again.
+	Update(ctx context.Context, run func(Tx) error) error
+}
+
+// Tx is a transaction of a [DB]. It sees its own changes. Only one goroutine uses it.
+//
+// Keys are shorter than 512 bytes and are sorted byte by byte. Values are never empty. The store does not change the values that you
+// return, and does not use them after the transaction.
+type Tx interface {
+	// Now returns the time. If several machines share the database, return the time of the database.
+	Now() (time.Time, error)
+	// Get returns the value of a key, or nil if there is none.
+	Get(key string) ([]byte, error)
+	// Scan returns the first entries with from <= key < to, sorted by key. It returns fewer than limit only if there are no more.
+	Scan(from, to string, limit int) ([]Entry, error)
+	// Put sets the value of a key.
+	Put(key string, value []byte) error
+	// Delete removes a key, if it exists.
+	Delete(key string) error
+}
+
+// Entry is a key and its value.
+type Entry struct {
+	Key   string
+	Value []byte
+}
+
+// Options says what your database guarantees. The conformance suite runs more cases for each guarantee.
+type Options struct {
+	// Durable says that commits survive a restart of the process. Default: false.
+	Durable bool
+	// Shared says that processes on several machines can use the database. Default: false.
+	Shared bool
+}
+
+// Store keeps events in a [DB]. Pass it to [rheo.New]. It is safe for concurrent use.
+type Store struct{ backend }
+
+// backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
+type backend interface {
+	rheo.Store
+	store.Notifier
+}
+
+// New returns a store that keeps everything in db. Give it a table, a bucket or a prefix of its own.
+func New(db DB, options *Options) *Store {
+	k := &kvStore{db: db}
+	if options != nil {
+		k.options = *options
+	}
+	return &Store{k}
+}
+
+// kvStore implements [rheo.Store]. Processes coordinate only through the transactions of the database.
+type kvStore struct {
+	db      DB
+	options Options
+	hubs    storekit.Hubs
+	fetches sync.Map // store.GroupName → *fetchMemory
+}
+
+// Capabilities implements [rheo.Store].
+func (k *kvStore) Capabilities() store.Capabilities {
+	return store.Capabilities{
+		Guarantees: store.Guarantees{Durable: k.options.Durable, Shared: k.options.Shared, AtomicAppend: true},
+		Mechanisms: []string{"serializable transactions"},
+	}
+}
+
+// Notify implements [store.Notifier], for changes by this process. Consumers find the changes of other processes by polling.
+func (k *kvStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
+	return k.hubs.Stream(stream).Watch()
+}

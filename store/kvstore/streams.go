@@ -1,0 +1,103 @@
+package kvstore
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// stream is a stream in a transaction. The exported fields are stored.
+type stream struct {
+	tx        *transaction
+	Name      string
+	Prefix    string
+	Config    rheo.StreamConfig
+	CreatedAt time.Time
+}
+
+// bounds has the sequences of the first and the last event of a partition.
+type bounds struct{ First, Last int64 }
+
+func (t *transaction) findStream(name string) (s *stream, found bool) {
+	s = &stream{tx: t, Name: name}
+	return s, t.getJSON(streamsPrefix+name, s)
+}
+
+// withStream calls run with a stream, in a transaction.
+func withStream[T any](ctx context.Context, begin beginFunc, name string, run func(*stream) (T, error)) (T, error) {
+	return runTx(ctx, begin, func(t *transaction) (none T, _ error) {
+		s, found := t.findStream(name)
+		if !found {
+			return none, storekit.ErrNoStream
+		}
+		return run(s)
+	})
+}
+
+// EnsureStream implements [rheo.Store].
+func (k *kvStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
+	return k.runUpdate(ctx, func(t *transaction) (err error) {
+		s, found := t.findStream(name)
+		existing := &s.Config
+		if !found {
+			s.Prefix, s.CreatedAt, existing = newPrefix(""), t.now, nil
+		}
+		if s.Config, err = storekit.MergeStreamConfig(existing, wanted); err != nil {
+			return err
+		}
+		t.putJSON(streamsPrefix+name, s)
+		return nil
+	})
+}
+
+// Streams implements [rheo.Store].
+func (k *kvStore) Streams(ctx context.Context, names ...string) ([]rheo.StreamInfo, error) {
+	return runTx(ctx, k.db.View, func(t *transaction) (infos []rheo.StreamInfo, _ error) {
+		for _, name := range t.selectNames(streamsPrefix, names) {
+			if s, found := t.findStream(name); found {
+				infos = append(infos, s.readInfo())
+			}
+		}
+		return infos, nil
+	})
+}
+
+func (s *stream) readInfo() rheo.StreamInfo {
+	info := rheo.StreamInfo{Name: s.Name, Config: s.Config, CreatedAt: s.CreatedAt}
+	for p := range s.Config.Partitions {
+		b := s.getBounds(p)
+		info.First, info.Last = append(info.First, b.First), append(info.Last, b.Last)
+		info.Events += b.Last - b.First + 1
+	}
+	return info
+}
+
+func (s *stream) getBounds(p int) bounds {
+	b := bounds{First: 1}
+	s.tx.getJSON(s.boundsKey(p), &b)
+	return b
+}
+
+// getEvent returns an event. If the event is missing, the result has only its stream, partition and sequence.
+func (s *stream) getEvent(p int, sequence int64) rheo.Event {
+	key := s.eventKey(p, sequence)
+	if value := s.tx.getBytes(key); value != nil {
+		return s.decodeEvent(p, Entry{key, value})
+	}
+	return rheo.Event{Stream: s.Name, Partition: p, Sequence: sequence}
+}
+
+// scanEvents yields the events with first <= sequence <= last, also erased events and those that only a group still needs. The
+// transaction keeps the error, so the error that storekit expects here is always nil.
+func (s *stream) scanEvents(p int, first, last int64) iter.Seq2[*rheo.Event, error] {
+	return func(yield func(*rheo.Event, error) bool) {
+		for entry := range s.tx.scanRange(s.eventKey(p, first), s.eventKey(p, last)+"\x00") {
+			if e := s.decodeEvent(p, entry); s.tx.err != nil || !yield(&e, nil) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package kvstore
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Trim implements [rheo.Store].
+func (k *kvStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
+	if err := k.removeDeleted(ctx); err != nil {
+		return 0, err
+	}
+	return withStream(ctx, k.db.Update, r.Stream, func(s *stream) (int64, error) {
+		info, groups := s.readInfo(), s.listGroups()
+		through, count := storekit.PlanTrim(r, info.First, info.Last)
+		for p := range through {
+			s.trimPartition(p, through[p], findNeeded(groups, p, through[p]))
+		}
+		return count, nil
+	})
+}
+
+// findNeeded returns the events up to a sequence that are dead letters of a group, or that a group has begun and not finished.
+func findNeeded(groups []*group, p int, through int64) map[int64]bool {
+	needed := make(map[int64]bool)
+	for _, g := range groups {
+		dead := g.findDeadLetters(p, store.Range{From: 1, To: through})
+		for _, sequence := range slices.AppendSeq(dead, g.getLedger(p).OpenIn(1, through)) {
+			needed[sequence] = true
+		}
+	}
+	return needed
+}
+
+// trimPartition also removes the events that an earlier trim has kept, if no group needs them any more.
+func (s *stream) trimPartition(p int, through int64, needed map[int64]bool) {
+	b := s.getBounds(p)
+	for e := range s.scanEvents(p, 1, through) {
+		if e.Sequence >= b.First { // otherwise the ID may belong to a newer event by now
+			s.tx.deleteKey(s.idKey(p, e.ID))
+		}
+		if !needed[e.Sequence] {
+			s.tx.deleteKey(s.eventKey(p, e.Sequence))
+		}
+	}
+	if through >= b.First {
+		s.tx.putJSON(s.boundsKey(p), bounds{First: through + 1, Last: b.Last})
+	}
+}
+
+// Erase implements [rheo.Store].
+func (k *kvStore) Erase(ctx context.Context, r store.EraseRequest) (int64, error) {
+	return withStream(ctx, k.db.Update, r.Stream, func(s *stream) (erased int64, _ error) {
+		groups := s.listGroups()
+		for p, ranges := range r.Ranges {
+			for sequence := range storekit.EachIn(ranges) {
+				if e := s.getEvent(p, sequence); e.Payload != nil {
+					e.Key, e.Metadata, e.Payload = "", nil, nil
+					s.putEvent(e)
+					erased++
+				}
+			}
+			for _, g := range groups {
+				if l := g.getLedger(p); l.Finish(storekit.LedgerRanges(ranges)) {
+					g.putLedger(p, l)
+				}
+				g.removeDeadLetters(p, ranges...)
+			}
+		}
+		return erased, nil
+	})
+}

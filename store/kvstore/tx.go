@@ -1,0 +1,151 @@
+package kvstore
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// pageSize is the number of entries that one scan reads.
+const pageSize = 256
+
+// transaction remembers the first error of a Tx, like a bufio.Writer. After an error, reads find nothing, writes do nothing, and
+// runTx rolls back.
+type transaction struct {
+	raw     Tx
+	now     time.Time
+	changed bool
+	err     error
+}
+
+// beginFunc is the method View or Update of a DB.
+type beginFunc func(context.Context, func(Tx) error) error
+
+// runTx returns the result of run if the transaction commits. The database may call run several times.
+func runTx[T any](ctx context.Context, begin beginFunc, run func(*transaction) (T, error)) (T, error) {
+	var result, none T
+	if err := ctx.Err(); err != nil {
+		return none, err
+	}
+	kind := rheo.ErrUnavailable
+	err := begin(ctx, func(raw Tx) error {
+		now, err := raw.Now()
+		t := &transaction{raw: raw, now: now.UTC().Truncate(time.Microsecond), err: err}
+		result, err = run(t)
+		err, kind = cmp.Or(ctx.Err(), t.err, err), rheo.ErrUnavailable
+		if err == nil && t.changed {
+			kind = rheo.ErrAmbiguous
+		}
+		return err
+	})
+	switch {
+	case err == nil:
+		return result, nil
+	case hasKind(err), errors.Is(err, ctx.Err()) && !errors.Is(kind, rheo.ErrAmbiguous):
+		return none, err
+	}
+	return none, fmt.Errorf("%w: %w", kind, err)
+}
+
+// hasKind reports whether err wraps an error of package rheo.
+func hasKind(err error) bool {
+	for _, kind := range []error{
+		rheo.ErrNotFound, rheo.ErrInvalid, rheo.ErrConflict, rheo.ErrUnavailable, rheo.ErrAmbiguous, rheo.ErrRefused, rheo.ErrClosed,
+	} {
+		if errors.Is(err, kind) {
+			return true
+		}
+	}
+	return false
+}
+
+// runUpdate is runTx for a change without a result.
+func (k *kvStore) runUpdate(ctx context.Context, run func(*transaction) error) error {
+	_, err := runTx(ctx, k.db.Update, func(t *transaction) (any, error) { return nil, run(t) })
+	return err
+}
+
+func (t *transaction) noteError(err error) { t.err = cmp.Or(t.err, err) }
+
+func (t *transaction) noteDamage(key string, err error) {
+	if err != nil {
+		t.noteError(fmt.Errorf("%w: the value of the key %q is damaged; restore it from a backup: %w", rheo.ErrRefused, key, err))
+	}
+}
+
+func (t *transaction) getBytes(key string) (value []byte) {
+	if t.err == nil {
+		value, t.err = t.raw.Get(key)
+	}
+	return value
+}
+
+func (t *transaction) putBytes(key string, value []byte) {
+	if t.err == nil {
+		t.err, t.changed = t.raw.Put(key, value), true
+	}
+}
+
+func (t *transaction) deleteKey(key string) {
+	if t.err == nil {
+		t.err, t.changed = t.raw.Delete(key), true
+	}
+}
+
+func (t *transaction) getJSON(key string, target any) (found bool) {
+	value := t.getBytes(key)
+	return value != nil && t.decodeJSON(Entry{key, value}, target)
+}
+
+func (t *transaction) decodeJSON(entry Entry, target any) (ok bool) {
+	t.noteDamage(entry.Key, json.Unmarshal(entry.Value, target))
+	return t.err == nil
+}
+
+func (t *transaction) putJSON(key string, source any) {
+	value, err := json.Marshal(source)
+	t.noteError(err)
+	t.putBytes(key, value)
+}
+
+// scanRange yields the entries with from <= key < to. You may delete an entry that it has yielded.
+func (t *transaction) scanRange(from, to string) iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
+		for next := from; t.err == nil && next < to; {
+			var page []Entry
+			page, t.err = t.raw.Scan(next, to, pageSize)
+			for _, entry := range page {
+				if t.err != nil || !yield(entry) {
+					return
+				}
+			}
+			if len(page) < pageSize {
+				return
+			}
+			next = page[len(page)-1].Key + "\x00"
+		}
+	}
+}
+
+func (t *transaction) scanPrefix(prefix string) iter.Seq[Entry] {
+	return t.scanRange(prefix, prefixEnd(prefix))
+}
+
+// selectNames returns the sorted names without repeats. If there are none, it returns all names that follow the prefix in a key.
+func (t *transaction) selectNames(prefix string, names []string) []string {
+	if len(names) > 0 {
+		return slices.Compact(slices.Sorted(slices.Values(names)))
+	}
+	var all []string
+	for entry := range t.scanPrefix(prefix) {
+		all = append(all, entry.Key[len(prefix):])
+	}
+	return all
+}
