@@ -1,0 +1,166 @@
+package guides
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheotest"
+	"github.com/rheo-go/rheo/rheowatermill"
+)
+
+// This file has the code of the pages from-river.md, from-asynq.md, from-watermill.md and from-kafka.md.
+
+type ReminderArgs struct {
+	To     string    `json:"to"`
+	SendAt time.Time `json:"send_at"`
+}
+
+func insertReminder(ctx context.Context, reminders *rheo.Stream, orderID string, args ReminderArgs) error {
+	_, err := reminders.Append(ctx, rheo.Event{
+		ID:      orderID + "/reminder", // was UniqueOpts
+		Type:    "reminder",            // was Kind()
+		Payload: rheo.JSON(args),
+	})
+	return err
+}
+
+func newReminderWorker(send func(ctx context.Context, to string) error) rheo.Handler {
+	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, args ReminderArgs) error {
+		if args.To == "" {
+			return rheo.Reject(errors.New("no address")) // was river.JobCancel
+		}
+		if wait := time.Until(args.SendAt); wait > 0 {
+			return rheo.Release(wait) // was river.JobSnooze, or ScheduledAt
+		}
+		return send(ctx, args.To)
+	})
+}
+
+func TestFromRiver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reminders := rheotest.New(t, "reminders").Stream("reminders")
+		args := ReminderArgs{To: "alice", SendAt: time.Now().Add(time.Minute)}
+		must(t, insertReminder(t.Context(), reminders, "o-1", args))
+		must(t, insertReminder(t.Context(), reminders, "o-1", args))
+		must(t, insertReminder(t.Context(), reminders, "o-2", ReminderArgs{}))
+		worker := newReminderWorker(func(context.Context, string) error { return nil })
+		expect(t, rheotest.Consume(t, newGroup(t, reminders, "workers"), worker), "[release after 1m0s reject: no address acknowledge]")
+	})
+}
+
+func runTasks(ctx context.Context, client *rheo.Client, sendEmail, resizeImage rheo.Handler) error {
+	tasks, err := client.EnsureStream(ctx, "tasks", &rheo.StreamConfig{MaxAge: 24 * time.Hour})
+	if err != nil {
+		return err
+	}
+	workers, err := tasks.EnsureGroup(ctx, "workers", &rheo.GroupConfig{MaxAttempts: 4}) // was MaxRetry(3)
+	if err != nil {
+		return err
+	}
+	mux := rheo.HandleTypes(map[string]rheo.Handler{
+		"email:send":   sendEmail,
+		"image:resize": resizeImage,
+	})
+	options := &rheo.ConsumerOptions{Concurrency: 20, HandlerTimeout: 30 * time.Minute}
+	return rheo.NewConsumer(workers, mux, options).Run(ctx)
+}
+
+func TestFromAsynq(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, client := t.Context(), rheotest.New(t, "tasks")
+		tasks, email := client.Stream("tasks"), "Welcome"
+		_, err := tasks.Append(ctx, rheo.Event{Type: "email:send", Payload: rheo.JSON(email)})
+		must(t, err)
+		attempts := 0
+		sendEmail := func(_ context.Context, d *rheo.Delivery) error {
+			attempts = d.Attempt
+			return errors.New("mailbox is full")
+		}
+		must(t, runTasks(endAfter(t, time.Minute), client, sendEmail, finishEvent))
+		expect(t, attempts, "4")
+		expectProgress(t, tasks.Group("workers"), "0 unfinished, 1 dead")
+	})
+}
+
+func TestFromWatermill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := rheotest.New(t, "orders")
+		oldSubscriber := gochannel.NewGoChannel(gochannel.Config{Persistent: true}, nil)
+		for range 2 {
+			must(t, oldSubscriber.Publish("orders", message.NewMessage("m-1", []byte(`{"total": 12}`))))
+		}
+		router, err := message.NewRouter(message.RouterConfig{}, nil)
+		must(t, err)
+
+		publisher := rheowatermill.NewPublisher(client, nil)
+		router.AddHandler("move-orders", "orders", oldSubscriber, "orders", publisher, message.PassthroughHandler)
+
+		must(t, errors.Join(router.Run(endAfter(t, time.Second)), oldSubscriber.Close()))
+		expect(t, listIDs(t, client.Stream("orders")), "[m-1]")
+	})
+}
+
+// Record has the fields that every Kafka client offers.
+type Record struct {
+	Topic      string
+	Partition  int32
+	Offset     int64
+	Key, Value []byte
+	Timestamp  time.Time
+}
+
+func copyRecords(ctx context.Context, orders *rheo.Stream, records []Record) error {
+	events := make([]rheo.Event, len(records))
+	for i, r := range records {
+		events[i] = rheo.Event{
+			ID:        fmt.Sprintf("%s/%d/%d", r.Topic, r.Partition, r.Offset),
+			Key:       string(r.Key),
+			Timestamp: r.Timestamp,
+			Payload:   json.RawMessage(r.Value), // if the value is not JSON: rheo.JSON(r.Value)
+		}
+	}
+	_, err := orders.Append(ctx, events...)
+	return err // if it is nil, commit the offsets
+}
+
+func ensureTopic(ctx context.Context, client *rheo.Client) (*rheo.Group, error) {
+	orders, err := client.EnsureStream(ctx, "orders", &rheo.StreamConfig{
+		Partitions: 16,
+		MaxAge:     7 * 24 * time.Hour, // was retention.ms
+	})
+	if err != nil {
+		return nil, err
+	}
+	return orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{
+		Start:    rheo.End, // was auto.offset.reset=latest
+		Ordering: rheo.OrderingKey,
+	})
+}
+
+func TestFromKafka(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		billing, err := ensureTopic(t.Context(), rheotest.New(t))
+		must(t, err)
+		for _, offset := range []int64{7, 8, 7} { // the copy has crashed before its commit
+			record := Record{Topic: "orders", Offset: offset, Key: []byte("alice"), Value: []byte("{}")}
+			must(t, copyRecords(t.Context(), billing.Stream(), []Record{record}))
+		}
+		var handled []string
+		rheotest.Consume(t, billing, func(_ context.Context, d *rheo.Delivery) error {
+			if handled = append(handled, d.ID); len(handled) == 1 {
+				return errors.New("card service is down")
+			}
+			return nil
+		})
+		expect(t, handled, "[orders/0/7 orders/0/7 orders/0/8]")
+	})
+}
