@@ -36,9 +36,9 @@ type ConsumerOptions struct {
 	// RateLimit is the largest number of events that this process handles in a second, retries included. Set it if the handler calls a
 	// service with a quota. It can be less than 1. The events of a tenth of a second may come together. Default: no limit.
 	RateLimit float64
-	// IgnoreOutages turns off the protection of your events when a service that the handler needs is down. Without it, a consumer
-	// whose last 20 new events have all failed pauses, tries a few events from time to time, and goes on when one succeeds. Default:
-	// false.
+	// IgnoreOutages keeps the consumer going when many events fail in a row. Set it if that is normal for your handler. Otherwise the
+	// consumer takes 20 failed new events in a row for an outage: it pauses, and tries a few events from time to time until one
+	// succeeds. Default: false.
 	IgnoreOutages bool
 	// MaxInFlight limits how many events this process holds. It holds only what its handlers will begin within 100 ms, and so you
 	// rarely need this. Default: 1000, or twice what the handlers can have at once if that is more.

@@ -45,7 +45,8 @@
 // A function whose name begins with New never fails and never connects. If an option is wrong or the store cannot be reached, the
 // first call that needs the store returns the error.
 //
-// Everything optional is in the last argument, a struct whose zero value means the defaults.
+// Everything optional is in the last argument, a pointer to a struct. Pass nil for the defaults. A field that is zero has its
+// default, too.
 //
 // If an iterator yields an error, that is its last element. [Collect] turns an iterator into a slice.
 package rheo

@@ -114,6 +114,25 @@ func ExampleGroup_Seek() {
 	// Output: 1 event is left
 }
 
+// Stop all consumers of a group during maintenance. If you forget to resume, the pause ends after an hour.
+func ExampleGroup_Pause() {
+	ctx := context.Background()
+	billing := groupWith(ctx, rheo.Event{ID: "o-17"})
+
+	if err := billing.Pause(ctx, "the card service moves", time.Now().Add(time.Hour)); err != nil {
+		log.Fatal(err)
+	}
+	info, err := billing.Info(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("paused:", info.Paused)
+	if err := billing.Resume(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: paused: the card service moves
+}
+
 // groupAfterFailure returns a group whose handler has returned this error for the event o-17.
 func groupAfterFailure(ctx context.Context, failure error) *rheo.Group {
 	ctx, stop := context.WithCancel(ctx)

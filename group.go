@@ -80,7 +80,7 @@ type GroupInfo struct {
 	Paused string `json:"paused,omitempty"`
 	// PausedUntil is the end of the pause. It is zero if there is no pause, or if it lasts until [Group.Resume].
 	PausedUntil time.Time `json:"paused_until,omitzero"`
-	// Idle is the time since the store has last heard of a consumer of the group. While one runs, it is at most a few minutes.
+	// Idle is the time since a consumer of the group last reported that it runs. While one runs, it is at most a few minutes.
 	Idle time.Duration `json:"idle"`
 	// Lag is the sum of the partitions' lag.
 	Lag int64 `json:"lag"`

@@ -11,7 +11,7 @@ import (
 // one, for example pgstore.PgxTx or sqlitestore.SQLTx.
 type Tx interface {
 	// Bind returns a store whose Streams, Append and Settle run in the transaction. Rheo calls no other method of it. Bind
-	// returns [ErrUnsupported] if the transaction belongs to another kind of database than s. Only stores call it.
+	// returns [ErrUnsupported] if the transaction belongs to another kind of database than s. You need not call it yourself.
 	Bind(s Store) (Store, error)
 }
 

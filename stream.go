@@ -16,8 +16,8 @@ type Stream struct {
 
 // StreamConfig is the configuration of a stream. It is kept in the store and applies to all processes.
 type StreamConfig struct {
-	// Partitions is the number of parts that the stream is split into. Events with the same key are in the same partition. Many processes
-	// that share a group get in each other's way less if there are more partitions. In a group with [OrderingPartition], it is also the number of
+	// Partitions is the number of parts that the stream is split into. Events with the same key are in the same partition. With more
+	// partitions, the processes of a group wait less for each other. In a group with [OrderingPartition], it is also the number of
 	// events that can be handled at the same time. Begin with 16 if you may need that. It cannot be changed later. Default: 1. The largest is 1024.
 	Partitions int `json:"partitions"`
 	// MaxAge removes events whose timestamp is older. Default: events are kept forever.

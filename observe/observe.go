@@ -79,13 +79,17 @@ type Kind string
 
 // The kinds of notices.
 const (
-	Started          Kind = "started"
-	Stopping         Kind = "stopping"
-	Stopped          Kind = "stopped"
+	// Started, Stopping and Stopped follow the life of a consumer or receiver.
+	Started  Kind = "started"
+	Stopping Kind = "stopping"
+	Stopped  Kind = "stopped"
+	// StoreUnavailable means that the consumer cannot reach the store, and StoreAvailable that it can again.
 	StoreUnavailable Kind = "store_unavailable"
 	StoreAvailable   Kind = "store_available"
-	LeasesLost       Kind = "leases_lost"
-	DeadLetter       Kind = "dead_letter"
+	// LeasesLost means that the consumer no longer holds some events, for example because another one has got them.
+	LeasesLost Kind = "leases_lost"
+	// DeadLetter means that the group has given up on events.
+	DeadLetter Kind = "dead_letter"
 	// Paused means that the last events of a consumer have all failed, probably because of an outage. It tries a few events from time to
 	// time. Resumed means that one has succeeded.
 	Paused  Kind = "paused"

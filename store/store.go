@@ -1,5 +1,5 @@
 // Package store has the requests that a store receives from Rheo, and the interfaces for what only some stores can do. You
-// need it only to write a store of your own. Start with rheo.Store.
+// need it only to write a store of your own. Start with the guide docs/guides/own-store.md.
 //
 // To use Rheo, import one of the packages below this one, such as filestore or pgstore.
 package store

@@ -18,7 +18,7 @@ type Lifetime struct {
 	running sync.WaitGroup
 }
 
-// Begin returns why no call can begin, if so: the store is closed, or ctx has ended. It is the first line of each method of a
+// Begin returns an error if the store is closed or ctx has ended. It is the first line of each method of a
 // store.
 func (l *Lifetime) Begin(ctx context.Context) error {
 	if l.Context().Err() != nil {

@@ -10,7 +10,8 @@ import (
 // MaxSelected limits how many events of a partition one fetch compares with the filter of a group, so that it returns soon.
 const MaxSelected = 10_000
 
-// NewSelection returns the selection of a filter that has looked at the events after After, and up to through.
+// NewSelection returns the selection of a filter that has looked at the events with after < sequence <= through. Sequences has
+// the selected ones, ascending.
 func NewSelection(after, through int64, sequences []int64) *ledger.Selection {
 	s := &ledger.Selection{After: after, Through: through}
 	for _, sequence := range sequences {
