@@ -9,19 +9,35 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/demo"
+	"github.com/rheo-go/rheo/cmd/rheo/demo/playground"
 )
 
 const demoHelp = `Shows in a few seconds what Rheo does, on real events: a week of earthquakes
 from the U.S. Geological Survey, which are in the public domain.
 
 It uses a store in a temporary directory, and removes it at the end. To keep the
-store and try the commands of the tour, add --store file:DIR, or another store.`
+store and try the commands of the tour, add --store file:DIR, or another store.
+
+With --web it serves a page instead, until you press Ctrl-C. There you can crash
+consumers, break events and replay a day, and see what Rheo does then.`
 
 func (a *app) newDemoCommand() *cobra.Command {
+	var isWeb bool
+	var address string
 	cmd := a.newCommand("demo", "Take a tour on real events", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		switch {
+		case isWeb && a.storeFlag != "":
+			return usagef("--web uses a store of its own; leave out --store")
+		case isWeb:
+			return playground.Run(ctx, address, a.stdout)
+		case address != playground.DefaultAddress:
+			return usagef("--listen needs --web")
+		}
 		return a.runTour(ctx)
 	})
 	cmd.Long = demoHelp
+	cmd.Flags().BoolVar(&isWeb, "web", false, "play with consumers in your browser")
+	cmd.Flags().StringVar(&address, "listen", playground.DefaultAddress, "the `ADDRESS` of the page")
 	return cmd
 }
 

@@ -1,0 +1,159 @@
+package playground
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+const (
+	leaseDuration  = 6 * time.Second
+	warningTime    = time.Second
+	slowFactor     = 5
+	brokenAttempts = 3 // then a broken event becomes a dead letter
+)
+
+// consumer is a card on the page. Each start gives it a new process.
+type consumer struct {
+	name      string
+	isSlow    atomic.Bool
+	isRunning bool
+	starts    int
+	process   *process
+}
+
+// process stands for a process of a service. It has a client of its own, and is the connection of that client to the store.
+type process struct {
+	notifyingStore
+	name      string
+	stop      context.CancelFunc
+	isCrashed atomic.Bool
+	job       atomic.Pointer[job] // nil while the handler does not work
+}
+
+type notifyingStore interface {
+	rheo.Store
+	store.Notifier
+}
+
+// job is a warning that is being sent.
+type job struct {
+	text  string
+	began time.Time
+	takes time.Duration
+}
+
+func (w *world) addConsumer(ctx context.Context) *consumer {
+	c := &consumer{name: string(rune('A' + len(w.consumers)))}
+	w.consumers = append(w.consumers, c)
+	w.startConsumer(ctx, c)
+	return c
+}
+
+func (w *world) startConsumer(ctx context.Context, c *consumer) {
+	running, stop := context.WithCancel(ctx)
+	c.starts++
+	p := &process{notifyingStore: w.store, name: fmt.Sprintf("%s-%d", c.name, c.starts), stop: stop}
+	c.process, c.isRunning = p, true
+	client := rheo.New(p, &rheo.Options{ProcessName: p.name, Logger: silentLogger})
+	alarms := client.Stream(w.alarms.Stream().Name()).Group(w.alarms.Name())
+	handler := rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, q quake) error {
+		if err := p.runJob(ctx, c.newJob(&q, d.Attempt)); err != nil {
+			return err
+		}
+		return w.sendWarning(&q, d.Attempt)
+	})
+	// One event at a time is easy to follow. IgnoreOutages lets the consumers go on as soon as the SMS service is back.
+	options := &rheo.ConsumerOptions{Concurrency: 1, MaxInFlight: 1, IgnoreOutages: true}
+	w.processes.Go(func() {
+		if err := rheo.NewConsumer(alarms, handler, options).Run(running); err != nil && !p.isCrashed.Load() {
+			select {
+			case w.failures <- err:
+			default: // the first failure ends the playground
+			}
+		}
+	})
+}
+
+func (c *consumer) newJob(q *quake, attempt int) *job {
+	j := &job{text: describeQuake(q), began: time.Now(), takes: varyDuration(warningTime)}
+	if attempt > 1 {
+		j.text += fmt.Sprintf(" (attempt %d)", attempt)
+	}
+	if c.isSlow.Load() {
+		j.takes *= slowFactor
+	}
+	return j
+}
+
+// stop lets the consumer finish the event that it has.
+func (c *consumer) stop() {
+	c.isRunning = false
+	c.process.stop()
+}
+
+// crash ends the consumer without a word to the store.
+func (c *consumer) crash() {
+	c.process.isCrashed.Store(true)
+	c.stop()
+}
+
+// runJob lets the time of a job pass.
+func (p *process) runJob(ctx context.Context, j *job) error {
+	p.job.Store(j)
+	defer p.job.Store(nil)
+	select {
+	case <-time.After(j.takes):
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if p.isCrashed.Load() {
+		return errCrashed
+	}
+	return nil
+}
+
+func (w *world) sendWarning(q *quake, attempt int) error {
+	if _, ok := q.Magnitude.(float64); !ok && q.Number > w.fixedThrough.Load() {
+		err := fmt.Errorf("magnitude %q is not a number", q.Magnitude)
+		if attempt >= brokenAttempts {
+			return rheo.Reject(err)
+		}
+		return err
+	}
+	if w.isSMSDown.Load() {
+		return errors.New("the SMS service does not answer")
+	}
+	w.warnings.add(q.Number)
+	return nil
+}
+
+var errCrashed = fmt.Errorf("%w: the process has crashed", rheo.ErrClosed)
+
+// Capabilities makes leases so short that visitors can wait for their end.
+func (p *process) Capabilities() store.Capabilities {
+	c := p.notifyingStore.Capabilities()
+	c.Timing = store.Timing{LeaseDuration: leaseDuration, PollInterval: 250 * time.Millisecond}
+	return c
+}
+
+// Renew fails after a crash, so that the lease ends.
+func (p *process) Renew(ctx context.Context, r store.RenewRequest) ([]error, error) {
+	if p.isCrashed.Load() {
+		return nil, errCrashed
+	}
+	return p.notifyingStore.Renew(ctx, r)
+}
+
+// Settle fails after a crash, so that the consumer cannot give its event back.
+func (p *process) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
+	if p.isCrashed.Load() {
+		return nil, errCrashed
+	}
+	return p.notifyingStore.Settle(ctx, r)
+}

@@ -1,0 +1,182 @@
+package playground
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// snapshot has everything that the page draws.
+type snapshot struct {
+	Day       string              `json:"day"`
+	Story     string              `json:"story"`
+	Log       [partitions][]entry `json:"log"`
+	Cards     []card              `json:"cards,omitempty"`
+	Warned    int64               `json:"warned"`
+	Waiting   int64               `json:"waiting"`
+	Dead      int64               `json:"dead"`
+	Forgotten int                 `json:"forgotten"` // done for the store, but without a warning
+	CanAdd    bool                `json:"canAdd"`
+	IsPaused  bool                `json:"isPaused"`
+	IsSMSDown bool                `json:"isSMSDown"`
+
+	replaced chan struct{} // closed when there is a newer snapshot
+}
+
+// entry is an event in the picture of the log.
+type entry struct {
+	quake
+	Sequence int64  `json:"sequence"`
+	State    string `json:"state"`
+	Holder   string `json:"holder,omitempty"` // the consumer that has the lease
+	LostBy   string `json:"lostBy,omitempty"` // the consumer that has crashed with the event
+
+	lostProcess string // the process of LostBy
+	wasDead     bool   // if a visitor discards a dead letter in the dashboard, it is not forgotten
+}
+
+// The states of an entry.
+const (
+	stateNew    = "new"
+	stateFlight = "flight"
+	stateRetry  = "retry"
+	stateDead   = "dead"
+	stateDone   = "done"
+)
+
+// card shows a consumer.
+type card struct {
+	Name      string  `json:"name"`
+	Text      string  `json:"text"`
+	Progress  float64 `json:"progress"` // 0 to 1: how much of the job is done, or after a crash, how much of the lease is left
+	IsRunning bool    `json:"isRunning"`
+	IsSlow    bool    `json:"isSlow"`
+	IsCrashed bool    `json:"isCrashed"`
+}
+
+// groupState is what the store says about the group.
+type groupState struct {
+	rheo.GroupInfo
+	pending map[place]rheo.PendingEvent
+	dead    map[place]bool
+}
+
+type place struct {
+	partition int
+	sequence  int64
+}
+
+// readGroup reads in the order in which an event changes: new, pending, dead. So an event that changes meanwhile does not seem to be done.
+func (w *world) readGroup(ctx context.Context) (*groupState, error) {
+	info, err := w.alarms.Info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g := &groupState{GroupInfo: info, pending: make(map[place]rheo.PendingEvent), dead: make(map[place]bool)}
+	for e, err := range w.alarms.Pending(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		g.pending[place{e.Partition, e.Sequence}] = e
+	}
+	for e, err := range w.alarms.DeadLetters(ctx, rheo.Filter{}) {
+		if err != nil {
+			return nil, err
+		}
+		g.dead[place{e.Partition, e.Sequence}] = true
+	}
+	return g, nil
+}
+
+func (g *groupState) findState(at place) string {
+	p := &g.Partitions[at.partition]
+	undelivered := p.Unfinished - p.InFlight - p.Retrying
+	switch e, isPending := g.pending[at]; {
+	case e.Consumer != "":
+		return stateFlight
+	case e.Attempts > 0:
+		return stateRetry
+	case isPending, at.sequence > p.Last-undelivered:
+		return stateNew
+	case g.dead[at]:
+		return stateDead
+	}
+	return stateDone
+}
+
+// publishSnapshot reads the store, and sends the result to all open pages.
+func (w *world) publishSnapshot(ctx context.Context) error {
+	const shown = 60 // events of a partition, unless earlier ones are unfinished
+	g, err := w.readGroup(ctx)
+	if err != nil {
+		return err
+	}
+	s := &snapshot{
+		Day: w.newest.Time.Format("2 January 2006"), Warned: w.warnings.len(), Waiting: g.Unfinished, Dead: g.DeadLetters,
+		CanAdd: len(w.consumers) < maxConsumers, IsPaused: w.isPaused, IsSMSDown: w.isSMSDown.Load(), replaced: make(chan struct{}),
+	}
+	for p, entries := range w.log {
+		w.log[p] = nil
+		for _, e := range entries {
+			w.updateEntry(e, g, place{p, e.Sequence})
+			if e.State == stateDone && !e.wasDead && !w.warnings.has(e.Number) {
+				s.Forgotten++
+			} else if e.State == stateDone && e.Sequence <= g.Partitions[p].Frontier-shown {
+				continue
+			}
+			w.log[p], s.Log[p] = append(w.log[p], e), append(s.Log[p], *e)
+		}
+	}
+	for _, c := range w.consumers {
+		s.Cards = append(s.Cards, newCard(c, g))
+	}
+	s.Story = w.story
+	if before := w.latest.Swap(s); before != nil {
+		close(before.replaced)
+	}
+	return nil
+}
+
+// updateEntry sets the state of an event. If a visitor waits for this change, the story tells it.
+func (w *world) updateEntry(e *entry, g *groupState, at place) {
+	before, process := e.State, g.pending[at].Consumer
+	e.State = g.findState(at)
+	e.Holder, _, _ = strings.Cut(process, "-")
+	switch {
+	case e.State == stateDead && before != stateDead:
+		e.wasDead = true
+		w.setStory("The event has failed too often, so it becomes a *dead letter*: set aside with its error, and out of the way.")
+	case e.LostBy != "" && e.State == stateFlight && process != e.lostProcess:
+		w.setStory("The lease of *%s* has ended, and *%s* has taken over. The event is not lost.", e.LostBy, e.Holder)
+		e.LostBy = ""
+	}
+	for _, c := range w.consumers {
+		if c.process.name == process && c.process.isCrashed.Load() {
+			e.LostBy, e.lostProcess = c.name, process
+		}
+	}
+}
+
+func newCard(c *consumer, g *groupState) card {
+	shown := card{Name: c.name, IsRunning: c.isRunning, IsSlow: c.isSlow.Load(), IsCrashed: c.process.isCrashed.Load()}
+	switch j := c.process.job.Load(); {
+	case shown.IsCrashed:
+		shown.Text = "Crashed"
+		for _, e := range g.pending {
+			if left := time.Until(e.Until).Seconds(); e.Consumer == c.process.name && left > 0 {
+				shown.Text, shown.Progress = fmt.Sprintf("Crashed. Its lease ends in %.0f s", math.Ceil(left)), left/leaseDuration.Seconds()
+			}
+		}
+	case j != nil:
+		shown.Text, shown.Progress = j.text, min(1, time.Since(j.began).Seconds()/j.takes.Seconds())
+	case c.isRunning:
+		shown.Text = "Free"
+	default:
+		shown.Text = "Stopped"
+	}
+	return shown
+}

@@ -1,0 +1,183 @@
+package playground
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+const (
+	partitions      = 4
+	pastQuakes      = 160 // are in the log when the page opens
+	firstConsumers  = 3
+	maxConsumers    = 5
+	maxWaiting      = 400 // no earthquakes arrive while so many wait, because the page could not draw them
+	arrivalInterval = 700 * time.Millisecond
+	drawInterval    = 100 * time.Millisecond
+)
+
+// silentLogger hides the warnings about what visitors break on purpose.
+var silentLogger = slog.New(slog.DiscardHandler)
+
+// world has the stream, its consumers, and what visitors have broken. All visitors see the same world.
+type world struct {
+	store  notifyingStore
+	client *rheo.Client
+	alarms *rheo.Group
+	week   []quake
+
+	actions   chan action
+	latest    atomic.Pointer[snapshot]
+	processes sync.WaitGroup
+	failures  chan error // of processes
+
+	// Handlers use these fields, too.
+	warnings     warnings
+	isSMSDown    atomic.Bool
+	fixedThrough atomic.Int64 // handlers can read broken events up to this number
+
+	// Only the goroutine of run uses these fields.
+	log        [partitions][]*entry // the events that the page shows
+	newest     quake
+	consumers  []*consumer
+	story      string // explains what has just happened; *this* is bold
+	isPaused   bool   // no earthquakes arrive
+	wantsCrash bool   // the next consumer that begins a warning crashes
+}
+
+// newWorld creates the stream and the group, and gives them a past.
+func newWorld(ctx context.Context, s notifyingStore) (*world, error) {
+	week, err := readWeek()
+	if err != nil {
+		return nil, err
+	}
+	w := &world{
+		store: s, client: rheo.New(s, &rheo.Options{Logger: silentLogger}), week: week,
+		actions: make(chan action), failures: make(chan error, 1),
+	}
+	quakes, err := w.client.EnsureStream(ctx, "quakes", &rheo.StreamConfig{Partitions: partitions, MaxEvents: 10_000})
+	if err != nil {
+		return nil, err
+	}
+	w.alarms, err = quakes.EnsureGroup(ctx, "alarms", &rheo.GroupConfig{
+		Ordering: rheo.OrderingKey, MaxAttempts: -1, MinRetryDelay: 2 * time.Second, MaxRetryDelay: 3 * time.Second,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := w.fillPast(ctx); err != nil {
+		return nil, err
+	}
+	return w, w.publishSnapshot(ctx)
+}
+
+// fillPast appends the first days of the week, and handles them at full speed.
+func (w *world) fillPast(ctx context.Context) error {
+	past := make([]quake, pastQuakes)
+	for i := range past {
+		past[i] = w.takeQuake()
+	}
+	if err := w.appendQuakes(ctx, past...); err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	return rheo.NewConsumer(w.alarms, rheo.HandleJSON(func(_ context.Context, _ *rheo.Delivery, q quake) error {
+		if w.warnings.add(q.Number); w.warnings.len() == pastQuakes {
+			stop()
+		}
+		return nil
+	}), nil).Run(ctx)
+}
+
+// run returns when ctx has ended and all consumers have stopped, or when the store fails.
+func (w *world) run(ctx context.Context) error {
+	defer w.processes.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	for range firstConsumers {
+		w.addConsumer(ctx)
+	}
+	arrival := time.NewTimer(0)
+	defer arrival.Stop()
+	draw := time.NewTicker(drawInterval)
+	defer draw.Stop()
+	var err error
+	for err == nil && ctx.Err() == nil {
+		select {
+		case <-arrival.C:
+			arrival.Reset(varyDuration(arrivalInterval))
+			if !w.isPaused && w.latest.Load().Waiting < maxWaiting {
+				err = w.appendQuakes(ctx, w.takeQuake())
+			}
+		case <-draw.C:
+			if w.wantsCrash {
+				w.crashBusyConsumer()
+			}
+			err = w.publishSnapshot(ctx)
+		case a := <-w.actions:
+			err = w.runAction(ctx, a)
+		case err = <-w.failures:
+		case <-ctx.Done():
+		}
+	}
+	if ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+// takeQuake returns the next earthquake. When the week is over, it begins again.
+func (w *world) takeQuake() quake {
+	taken := w.newest.Number
+	w.newest = w.week[taken%int64(len(w.week))]
+	w.newest.Number = taken + 1
+	return w.newest
+}
+
+func (w *world) appendQuakes(ctx context.Context, quakes ...quake) error {
+	events := make([]rheo.Event, len(quakes))
+	for i := range quakes {
+		events[i] = newEvent(&quakes[i])
+	}
+	stored, err := w.alarms.Stream().Append(ctx, events...)
+	if err != nil {
+		return err
+	}
+	for i := range stored {
+		p := stored[i].Partition
+		w.log[p] = append(w.log[p], &entry{Sequence: stored[i].Sequence, quake: quakes[i]})
+	}
+	return nil
+}
+
+func (w *world) setStory(format string, args ...any) { w.story = fmt.Sprintf(format, args...) }
+
+// varyDuration returns up to a quarter more or less.
+func varyDuration(d time.Duration) time.Duration { return d*3/4 + rand.N(d/2) }
+
+// warnings has the numbers of the earthquakes for which a handler has sent a warning. It is kept apart from the store, so that the page
+// would show if the store lost an event.
+type warnings struct {
+	sent  sync.Map
+	count atomic.Int64
+}
+
+func (w *warnings) add(number int64) {
+	if _, isRepeated := w.sent.LoadOrStore(number, true); !isRepeated {
+		w.count.Add(1)
+	}
+}
+
+func (w *warnings) has(number int64) bool {
+	_, ok := w.sent.Load(number)
+	return ok
+}
+
+func (w *warnings) len() int64 { return w.count.Load() }

@@ -1,0 +1,26 @@
+// Command playground serves a page on which you can crash consumers and see what Rheo does then. It is `rheo demo --web` without the
+// drivers of the databases, so that it starts quickly on a new machine.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/rheo-go/rheo/cmd/rheo/demo/playground"
+)
+
+func main() {
+	address := flag.String("listen", playground.DefaultAddress, "the `address` of the page; with port 0, any free port")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := playground.Run(ctx, *address, os.Stdout)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "playground:", err)
+		os.Exit(1)
+	}
+}
