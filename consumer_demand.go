@@ -122,3 +122,14 @@ func (d *demand) countMayHold() int {
 	defer d.mu.Unlock()
 	return d.countNeeded() + d.countAhead()
 }
+
+// timePerEvent returns how long the handlers have recently worked on one event, or 0 before the first one has returned.
+func (d *demand) timePerEvent() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.countWork()
+	if returned := d.returned.Load(); returned > 0 {
+		return d.worked / time.Duration(returned)
+	}
+	return 0
+}

@@ -50,6 +50,7 @@ func newConsumerRun(r *run, c *Consumer, o *ConsumerOptions) *consumerRun {
 func (r *consumerRun) consumeEvents(ctx context.Context) (failure error) {
 	lasting := context.WithoutCancel(ctx)
 	r.health.set(errStarting)
+	r.health.demand.Store(r.demand)
 	r.report.sendNotice(lasting, observe.Started, nil)
 	defer func() {
 		r.health.setStopped(failure)

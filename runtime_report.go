@@ -22,6 +22,9 @@ type Health struct {
 	Since time.Time `json:"since"`
 	// InFlight is the number of events that this process holds.
 	InFlight int `json:"in_flight"`
+	// HandlerTime is how long the handler works on one event, on average over the last few hundred. Handlers that still work add to it.
+	// It is 0 until the handler has returned once, and for a receiver.
+	HandlerTime time.Duration `json:"handler_time,omitempty"`
 }
 
 var (
@@ -31,6 +34,8 @@ var (
 
 // health remembers whether the last call to the store succeeded.
 type health struct {
+	demand atomic.Pointer[demand] // of the last run of a consumer; it knows the time of the handler
+
 	mu    sync.Mutex
 	err   error
 	since time.Time
@@ -64,6 +69,9 @@ func (h *health) describeHealth(g *Group, r *run) Health {
 	}
 	if r != nil {
 		described.InFlight = r.leases.len()
+	}
+	if d := h.demand.Load(); d != nil && r != nil {
+		described.HandlerTime = d.timePerEvent()
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -20,7 +20,7 @@ type action struct {
 	Verb string // as in "Redrive 12 events"
 	When string // follows the number: " now"
 	Past string // as in "12 events will be delivered again"
-	// Thing is the word for what the action concerns: "event" or "dead letter".
+	// Thing is the word for what the action concerns: "event" or "dead letter". It is empty for the whole group.
 	Thing string
 	// Explain says what will happen. The %s is the group.
 	Explain string
@@ -37,6 +37,8 @@ const (
 	retryNow = "retry-now"
 	giveUp   = "give-up"
 	replay   = "replay"
+	pause    = "pause"
+	resume   = "resume"
 )
 
 var actions = map[string]action{
@@ -78,6 +80,11 @@ var actions = map[string]action{
 		},
 	},
 	replay: {Name: replay, Verb: "Replay", Past: "will be delivered again", Thing: "event"},
+	pause: {
+		Name: pause, Verb: "Pause", Past: "paused",
+		Explain: "The consumers of %s finish the events that they have, in all processes. All other events wait in the stream.",
+	},
+	resume: {Name: resume, Verb: "Resume", Past: "resumed", Explain: "The consumers of %s go on where they have stopped."},
 }
 
 func asDeadLetters(failures []failure) []rheo.DeadLetter {
@@ -89,7 +96,11 @@ func asDeadLetters(failures []failure) []rheo.DeadLetter {
 }
 
 func (d *Dashboard) retries(ctx context.Context, id groupID) ([]failure, error) {
-	pending, err := d.pendingEvents(ctx, id)
+	g, err := d.group(id).Info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	pending, err := d.pendingEvents(ctx, &g)
 	return retriesOf(id, pending), err
 }
 
@@ -165,6 +176,7 @@ type offer struct {
 	Why, Command string
 	IsMain       bool
 	IsPost       bool // the button does it at once
+	IsPage       bool // the button leads to a page that is too large for a dialog
 	CanClick     bool // the person may use the button
 }
 
@@ -204,9 +216,12 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 		return
 	}
 	s, err := parseSelection(v.Query)
+	if r.ParseForm() != nil {
+		err = fmt.Errorf("%w: the form is damaged", rheo.ErrInvalid)
+	}
 	n := 0
 	if err == nil {
-		n, err = v.runAction(r.Context(), a, s)
+		n, err = v.runAction(r.Context(), a, s, r.PostForm)
 	}
 	d.reads.forget()
 	if err != nil {
@@ -229,9 +244,12 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 	w.WriteHeader(http.StatusSeeOther)
 }
 
-func (v *view) runAction(ctx context.Context, a action, s selection) (int, error) {
-	if a.Name == replay {
+func (v *view) runAction(ctx context.Context, a action, s selection, form url.Values) (int, error) {
+	switch a.Name {
+	case replay:
 		return v.runReplay(ctx, s.groupID)
+	case pause, resume:
+		return v.runPause(ctx, a, s.groupID, form)
 	}
 	var chosen []failure
 	if a.concerns != nil {
@@ -250,6 +268,9 @@ func (v *view) Done() string {
 	n, err := strconv.Atoi(v.Query.Get("events"))
 	if !ok || err != nil {
 		return ""
+	}
+	if a.Thing == "" {
+		return "You have " + a.Past + " the group."
 	}
 	return countOf(n, a.Thing) + " " + a.Past + "."
 }

@@ -1,8 +1,10 @@
 package dashboard
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 )
@@ -85,38 +87,51 @@ func ageX(age time.Duration) float64 {
 // round keeps the pages short.
 func round(x float64) float64 { return math.Round(x*100) / 100 }
 
+// series is what a line shows.
+type series struct {
+	name  string
+	value func(point) float64
+}
+
+var handledSeries = series{"handled", func(p point) float64 { return p.Handled }}
+
+// findLargest returns the largest value, or 1 if all are 0.
+func findLargest(points []point, all ...series) float64 {
+	most := 0.0
+	for _, s := range all {
+		for _, p := range points {
+			most = max(most, s.value(p))
+		}
+	}
+	return cmp.Or(most, 1)
+}
+
 // drawSpark returns the path of a small line, 72 by 18 pixels.
-func drawSpark(values []float64) string {
+func drawSpark(points []point) string {
 	const width, height = 72, 18
-	if len(values) < 2 {
+	if len(points) < 2 {
 		return ""
 	}
-	return drawPath(values, width, height, func(v float64) float64 { return v / maxOf(values) })
+	top := findLargest(points, handledSeries)
+	return drawPath(points, width, height, func(p point) float64 { return p.Handled / top })
 }
 
-func maxOf(values []float64) float64 {
-	most := 1e-9
-	for _, v := range values {
-		most = max(most, v)
-	}
-	return most
-}
-
-// drawPath returns the path of a line. Scale returns 0 to 1 for each value.
-func drawPath(values []float64, width, height float64, scale func(float64) float64) string {
+// drawPath returns the path of a line. Scale returns 0 to 1 for each point.
+func drawPath(points []point, width, height float64, scale func(point) float64) string {
 	var b strings.Builder
-	for i, v := range values {
+	from, to := points[0].At, points[len(points)-1].At
+	for i, p := range points {
 		command := 'L'
 		if i == 0 {
 			command = 'M'
 		}
-		x := width * float64(i) / float64(len(values)-1)
-		fmt.Fprintf(&b, "%c%.1f %.1f", command, x, height-1-scale(v)*(height-3))
+		x := width * p.At.Sub(from).Seconds() / to.Sub(from).Seconds()
+		fmt.Fprintf(&b, "%c%.1f %.1f", command, x, height*(1-scale(p)))
 	}
 	return b.String()
 }
 
-// chart shows two lines over the last hour.
+// chart shows one or two lines over the last hour.
 type chart struct {
 	Title, Description string
 	Marks              []mark
@@ -141,38 +156,38 @@ const (
 )
 
 // newChart returns a chart with a linear or logarithmic scale. Format returns the text of a value.
-func newChart(
-	title string, points []point, isLog bool, main, other func(point) float64, mainName, otherName string, format func(float64) string,
-) *chart {
+func newChart(title string, points []point, isLog bool, format func(float64) string, lines ...series) *chart {
 	c := &chart{Title: title, From: points[0].At, To: points[len(points)-1].At}
-	var mains, others []float64
-	for _, p := range points {
-		mains, others = append(mains, main(p)), append(others, other(p))
-	}
-	top := roundUp(max(maxOf(mains), maxOf(others)))
+	top := roundUp(findLargest(points, lines...))
 	scale := func(v float64) float64 { return v / top }
 	marks := []float64{top / 2, top}
 	if isLog {
-		top = max(10, math.Pow(10, math.Ceil(math.Log10(max(maxOf(mains), maxOf(others))))))
+		top = max(10, math.Pow(10, math.Ceil(math.Log10(top))))
 		scale = func(v float64) float64 { return math.Log10(max(1, v)) / math.Log10(top) }
 		marks = []float64{math.Pow(10, math.Ceil(math.Log10(top)/2)), top}
 	}
 	for _, v := range marks {
 		c.Marks = append(c.Marks, mark{round(chartTop + chartHeight*(1-scale(v))), format(v)})
 	}
-	draw := func(values []float64, name string) line {
-		last := values[len(values)-1]
-		return line{drawPath(values, 100, chartHeight, scale), name + " " + format(last), round(chartTop + chartHeight*(1-scale(last)) - 7)}
+	draw := func(s series) line {
+		last := s.value(points[len(points)-1])
+		path := drawPath(points, 100, chartHeight, func(p point) float64 { return scale(s.value(p)) })
+		return line{path, s.name + " " + format(last), round(chartTop + chartHeight*(1-scale(last)) - 7)}
 	}
-	c.Main, c.Other = draw(mains, mainName), draw(others, otherName)
+	c.Main = draw(lines[0])
 	c.Area = fmt.Sprintf("%sL100 %dL0 %dZ", c.Main.Path, chartHeight, chartHeight)
+	c.Description = title + ": " + c.Main.Name
+	if len(lines) == 1 {
+		return c
+	}
+	c.Other = draw(lines[1])
 	const textHeight = 14
 	if gap := c.Other.Y - c.Main.Y; math.Abs(gap) < textHeight { // their names would cover each other
 		if c.Other.Y = c.Main.Y + textHeight; gap <= 0 || c.Other.Y > chartTop+chartHeight-textHeight/2 {
 			c.Other.Y = c.Main.Y - textHeight
 		}
 	}
-	c.Description = fmt.Sprintf("%s: %s; %s", title, c.Main.Name, c.Other.Name)
+	c.Description += "; " + c.Other.Name
 	return c
 }
 
@@ -193,10 +208,14 @@ func newCharts(points []point) []*chart {
 		return nil
 	}
 	formatCount := func(v float64) string { return formatNumber(int64(v)) }
-	return []*chart{
-		newChart("Events a second", points, false, func(p point) float64 { return p.Handled }, func(p point) float64 { return p.Appended },
-			"handled", "arrive", formatRate),
-		newChart("Events behind", points, true, func(p point) float64 { return p.Unfinished }, func(p point) float64 { return p.Behind },
-			"unfinished", "lag", formatCount),
+	charts := []*chart{
+		newChart("Events a second", points, false, formatRate, handledSeries, series{"arrive", func(p point) float64 { return p.Appended }}),
+		newChart("Events behind", points, true, formatCount,
+			series{"unfinished", func(p point) float64 { return p.Unfinished }}, series{"lag", func(p point) float64 { return p.Behind }}),
 	}
+	if timed := slices.DeleteFunc(slices.Clone(points), func(p point) bool { return p.HandlerTime == 0 }); len(timed) > 1 {
+		charts = append(charts, newChart("Handler time", timed, false, func(v float64) string { return formatWork(time.Duration(v)) },
+			series{"average", func(p point) float64 { return float64(p.HandlerTime) }}))
+	}
+	return charts
 }

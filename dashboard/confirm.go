@@ -13,6 +13,7 @@ type confirmPage struct {
 	Button, URL string
 	Command     string
 	IsFinal     bool
+	IsPause     bool // the page asks why, and for how long
 	Back        string
 	TryOne      string // the URL that redrives only the first event
 }
@@ -23,6 +24,9 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	s, err := parseSelection(v.Query)
 	if err != nil || !ok || a.Name == replay {
 		return nil, fmt.Errorf("%w: there is no such action", rheo.ErrInvalid)
+	}
+	if a.Name == pause || a.Name == resume {
+		return v.confirmPause(ctx, a, s.groupID)
 	}
 	concerns := a.concerns
 	if concerns == nil {

@@ -4,7 +4,7 @@
 //	pages := dashboard.New(client, nil)
 //	http.Handle("/rheo/", requireLogin(pages))
 //
-// By default people can only look. If [Options.User] names them, they can also redrive, discard, retry and replay events.
+// By default people can only look. If [Options.User] names them, they can also pause groups, and redrive, discard, retry and replay events.
 //
 // The pages ask your store only while somebody looks at them, and once a minute for the charts. Many open pages cost as much as one.
 package dashboard

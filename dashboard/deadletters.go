@@ -10,6 +10,7 @@ import (
 type deadLettersPage struct {
 	Title, Text string
 	Reasons     []reasonView
+	MoreReasons int64
 	Event       *eventView // the selected one
 }
 
@@ -50,6 +51,7 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	if v.User == "" {
 		page.Text = "Events that a group has given up on. Fix the cause, then copy a command to deliver them again."
 	}
+	reasons, page.MoreReasons = limitReasons(reasons)
 	page.Reasons = v.showDeadLetters(reasons)
 	var err error
 	page.Event, err = v.selectFailure(ctx, page.Reasons, groupID{v.Query.Get("of-stream"), v.Query.Get("of-group")})

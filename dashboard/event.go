@@ -44,6 +44,8 @@ type payloadLine struct {
 const (
 	// maxShown is how many bytes of a payload a page has. As HTML, a character can take five bytes.
 	maxShown = 16 << 10
+	// maxMetadata is how many entries of the metadata a page has.
+	maxMetadata = 20
 	// effectsWithin is how many events of a partition are searched for effects of an event.
 	effectsWithin = 20_000
 	maxEffects    = 20 // of a partition
@@ -90,7 +92,11 @@ func (v *view) showEvent(ctx context.Context, stream string, at place, f *failur
 	for line := range strings.SplitSeq(showControls(text), "\n") {
 		e.Lines = append(e.Lines, payloadLine{line, f != nil && namesValue(f.Error, line)})
 	}
-	for _, name := range slices.Sorted(maps.Keys(event.Metadata)) {
+	for i, name := range slices.Sorted(maps.Keys(event.Metadata)) {
+		if i == maxMetadata {
+			e.Metadata = append(e.Metadata, [2]string{"…", "and " + formatNumber(len(event.Metadata)-i) + " more entries"})
+			break
+		}
 		e.Metadata = append(e.Metadata, [2]string{name, event.Metadata[name]})
 	}
 	if f != nil {
@@ -99,6 +105,9 @@ func (v *view) showEvent(ctx context.Context, stream string, at place, f *failur
 			e.Actions = []offer{v.offer(giveUp, one, *f)}
 		}
 		return e, nil
+	}
+	if v.Progress == nil {
+		return nil, v.StoreError
 	}
 	if s := v.Progress.findStream(stream); s != nil {
 		for i := range s.Groups {

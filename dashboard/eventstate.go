@@ -24,7 +24,7 @@ func (s *eventState) Text() string {
 	case stateFlight:
 		return "in flight at " + formatLine(s.Consumer)
 	case stateRetry:
-		return fmt.Sprintf("failed %d times, next attempt %s", s.Attempts, formatWait(s.Until))
+		return fmt.Sprintf("failed %s, next attempt %s", countTimes(s.Attempts), formatWait(s.Until))
 	case stateDead:
 		return "dead letter"
 	case stateNew:
@@ -49,7 +49,7 @@ func (d *Dashboard) findState(ctx context.Context, g *rheo.GroupInfo, at place) 
 		return eventState{}, fmt.Errorf("%w: the stream has no partition %d", rheo.ErrNotFound, at.Partition)
 	}
 	p := &g.Partitions[at.Partition]
-	if at.Sequence > p.Last-(p.Unfinished-p.InFlight-p.Retrying) {
+	if at.Sequence > p.Last-countWaitingIn(p) {
 		return eventState{groupID: id, Name: stateNew}, nil
 	}
 	key := fmt.Sprintf("state %s %s\n%s", at, id.Stream, id.Group)
@@ -61,7 +61,7 @@ func (d *Dashboard) findState(ctx context.Context, g *rheo.GroupInfo, at place) 
 			}
 		}
 		state := eventState{groupID: id, Name: stateDone}
-		if g.DeadLetters == 0 {
+		if g.DeadLetters == 0 && at.Sequence <= p.Frontier { // a later event may have become a dead letter since g was read
 			return state, nil
 		}
 		for letter, err := range d.group(id).DeadLetters(ctx, at.filter("=")) {

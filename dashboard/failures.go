@@ -42,29 +42,11 @@ func ignoreTimeout(err error, found int) error {
 	return err
 }
 
-// pendingEvents returns the events that a group has begun and not finished. There may be more.
-func (d *Dashboard) pendingEvents(ctx context.Context, id groupID) ([]rheo.PendingEvent, error) {
-	return share(ctx, d, "pending "+id.Stream+"\n"+id.Group, func(ctx context.Context, _ []rheo.PendingEvent) ([]rheo.PendingEvent, error) {
-		var all []rheo.PendingEvent
-		for event, err := range d.group(id).Pending(ctx) {
-			if err != nil {
-				return all, ignoreTimeout(err, len(all))
-			}
-			event.Payload, event.Metadata = nil, nil
-			all = append(all, event)
-			if len(all) == maxFailures {
-				break
-			}
-		}
-		return all, nil
-	})
-}
-
 // retriesOf returns the events that have failed and wait for the next attempt.
-func retriesOf(id groupID, pending []rheo.PendingEvent) []failure {
+func retriesOf(id groupID, pending []pendingEvent) []failure {
 	var all []failure
 	for i := range pending {
-		if e := &pending[i]; isRetry(e) {
+		if e := &pending[i]; isRetry(&e.PendingEvent) {
 			f := newFailure(id, e.Event, e.Attempts, e.LastError, e.Until)
 			f.IsRetry = true
 			all = append(all, f)

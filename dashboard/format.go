@@ -25,6 +25,14 @@ func countOf[N int | int64](n N, thing string) string {
 	return formatNumber(n) + " " + thing + "s"
 }
 
+// countTimes returns "once" or "2 times".
+func countTimes(n int) string {
+	if n == 1 {
+		return "once"
+	}
+	return countOf(n, "time")
+}
+
 // countVerb returns "1 event waits" or "2 events wait".
 func countVerb(n int64, thing, one, many string) string {
 	if n == 1 {
@@ -67,6 +75,27 @@ func formatDuration(d time.Duration) string {
 func formatDelay(d time.Duration) string {
 	if d < time.Second {
 		return d.String()
+	}
+	return formatDuration(d)
+}
+
+// formatSeen returns for how long the pages have seen an event in flight.
+func formatSeen(d time.Duration) string {
+	if d < 2*updateInterval {
+		return "just seen"
+	}
+	return "at least " + formatDuration(d)
+}
+
+// formatWork returns how long a handler works.
+func formatWork(d time.Duration) string {
+	switch {
+	case d < time.Millisecond:
+		return formatNumber(d.Microseconds()) + " µs"
+	case d < 10*time.Millisecond:
+		return strconv.FormatFloat(d.Seconds()*1000, 'g', 2, 64) + " ms"
+	case d < 10*time.Second:
+		return formatNumber(d.Round(time.Millisecond).Milliseconds()) + " ms"
 	}
 	return formatDuration(d)
 }

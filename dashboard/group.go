@@ -18,9 +18,14 @@ type groupPage struct {
 	Strips      []strip // the partitions that are worth a large picture
 	All         []strip // all partitions as small pictures; empty if Strips has them all
 	Hidden      int     // partitions without a picture
-	Waiting     int64   // events that nobody has had yet
+	Failed      int64   // events that wait for a retry
+	HeldUp      int64   // events that wait for an earlier one with the same key
+	Waiting     int64   // events that wait for a consumer
+	BusyKeys    []*pendingEvent
+	HandlerTime time.Duration // in this process; 0 if it has no consumer of the group
 	Consumers   []consumerRow
 	Retries     []reasonView
+	MoreReasons int64
 	Event       *eventView // one of the events that wait for a retry
 	Charts      []*chart
 	Settings    string
@@ -30,7 +35,9 @@ type groupPage struct {
 type consumerRow struct {
 	Letter, Name string
 	InFlight     int
-	Highest      int // the highest attempt
+	Highest      int           // the highest attempt
+	Longest      time.Duration // for which one of its events has been seen in flight
+	LeaseEnds    time.Time     // the first one
 }
 
 // loadGroup returns the page of one group.
@@ -40,8 +47,8 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &groupPage{GroupInfo: *g, Waiting: countWaiting(g), Charts: newCharts(v.history.pointsOf(id)), Settings: describeSettings(g)}
-	pending, err := v.pendingEvents(ctx, id)
+	page := &groupPage{GroupInfo: *g, Charts: newCharts(v.history.pointsOf(id)), Settings: describeSettings(g)}
+	pending, err := v.pendingEvents(ctx, g)
 	if err != nil {
 		return nil, err
 	}
@@ -52,17 +59,24 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	page.Strips, page.All, page.Hidden = chooseStrips(v.drawPartitions(g, pending))
 	page.Consumers = v.listConsumers(id, pending)
 	retries := retriesOf(id, pending)
+	page.BusyKeys, page.HeldUp = findBusyKeys(pending)
+	if page.Failed = int64(len(retries)); len(pending) == maxFailures {
+		page.Failed = max(page.Failed, g.Retrying-page.HeldUp)
+	}
+	page.Waiting = max(0, g.Unfinished-g.InFlight-page.Failed-page.HeldUp)
+	page.HandlerTime = v.readHandlerTimes()[id]
 	if len(retries) > 0 {
 		page.Actions = append(page.Actions, v.offer(retryNow, selection{groupID: id}, retries...))
-		page.Retries = v.showRetries(groupReasons(retries))
+		reasons, more := limitReasons(groupReasons(retries))
+		page.Retries, page.MoreReasons = v.showRetries(reasons), more
 		if page.Event, err = v.selectFailure(ctx, page.Retries, id); err != nil {
 			return nil, err
 		}
 		page.Event.MaxAttempts = max(0, g.Config.MaxAttempts)
 	}
-	page.Actions = append(page.Actions, offer{
+	page.Actions = append(page.Actions, v.offerPause(g), offer{
 		Label: "Replay…", URL: "replay?" + id.query().Encode(), Why: "To deliver events again, for example those of the last hour",
-		Command: v.Command("replay", id.Stream, id.Group, "--since", "1h"), CanClick: true,
+		Command: v.Command("replay", id.Stream, id.Group, "--since", "1h"), CanClick: true, IsPage: true,
 	})
 	return page, nil
 }
@@ -103,6 +117,12 @@ func describeSettings(g *rheo.GroupInfo) string {
 	if c.Ordering == rheo.OrderingPartition {
 		text += " Each partition is handled in order."
 	}
+	if c.Ordering == rheo.OrderingKey {
+		text += " Events with the same key are handled in order."
+	}
+	if c.MaxPerKey > 0 {
+		text += " Each key has at most " + countOf(c.MaxPerKey, "event") + " in flight."
+	}
 	if filter := string(rheo.JSON(c.Filter)); filter != "{}" {
 		text += " The group gets only events that meet " + formatLine(shorten(filter, 1000)) + "."
 	}
@@ -124,19 +144,22 @@ func chooseStrips(strips []strip) (large, small []strip, hidden int) {
 		}
 	}
 	slices.SortStableFunc(large, func(a, b strip) int { return a.OldestUnfinished.Compare(b.OldestUnfinished) })
-	small = strips
+	small = slices.Clone(strips)
 	if len(small) > most {
-		small = slices.Clone(small)
 		slices.SortStableFunc(small, func(a, b strip) int { return cmp.Compare(b.Lag, a.Lag) })
 		hidden = len(small) - most
 		small = small[:most]
 		slices.SortFunc(small, func(a, b strip) int { return a.Partition - b.Partition })
 	}
+	for i := range small {
+		small[i].Runs = joinLastRuns(small[i].Runs, 0)
+	}
+	placeRuns(small)
 	return large[:min(len(large), few)], small, hidden
 }
 
 // listConsumers returns who works on events now.
-func (d *Dashboard) listConsumers(id groupID, pending []rheo.PendingEvent) []consumerRow {
+func (d *Dashboard) listConsumers(id groupID, pending []pendingEvent) []consumerRow {
 	var rows []consumerRow
 	for i := range pending {
 		e := &pending[i]
@@ -146,10 +169,14 @@ func (d *Dashboard) listConsumers(id groupID, pending []rheo.PendingEvent) []con
 		at := slices.IndexFunc(rows, func(r consumerRow) bool { return r.Name == e.Consumer })
 		if at < 0 {
 			at = len(rows)
-			rows = append(rows, consumerRow{Letter: d.letters.letterOf(id, e.Consumer), Name: e.Consumer})
+			rows = append(rows, consumerRow{Letter: d.letters.letterOf(id, e.Consumer), Name: e.Consumer, LeaseEnds: e.Until})
 		}
 		rows[at].InFlight++
 		rows[at].Highest = max(rows[at].Highest, e.Attempts+1)
+		rows[at].Longest = max(rows[at].Longest, time.Since(e.Seen))
+		if e.Until.Before(rows[at].LeaseEnds) {
+			rows[at].LeaseEnds = e.Until
+		}
 	}
 	slices.SortFunc(rows, func(a, b consumerRow) int {
 		return cmp.Or(cmp.Compare(len(a.Letter), len(b.Letter)), cmp.Compare(a.Letter, b.Letter))

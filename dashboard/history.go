@@ -10,7 +10,6 @@ import (
 
 const (
 	sampleInterval = time.Minute
-	maxSamples     = 61 // an hour
 	// minSpan is the time over which the number of events a second is measured, at least.
 	minSpan = 5 * time.Second
 )
@@ -23,8 +22,9 @@ type history struct {
 }
 
 type sample struct {
-	at     time.Time
-	groups map[groupID]counts
+	at           time.Time
+	groups       map[groupID]counts
+	handlerTimes map[groupID]time.Duration
 }
 
 type groupID struct{ Stream, Group string }
@@ -36,11 +36,12 @@ type point struct {
 	At                 time.Time
 	Appended, Handled  float64
 	Unfinished, Behind float64
+	HandlerTime        time.Duration // 0 if this process has no consumer of the group
 }
 
-// add keeps one sample a minute, and the latest one.
-func (h *history) add(p *progress) {
-	now := sample{at: p.At, groups: make(map[groupID]counts)}
+// add keeps one sample a minute, and the latest one. In the first minutes it keeps more, so that the charts appear soon.
+func (h *history) add(p *progress, handlerTimes map[groupID]time.Duration) {
+	now := sample{at: p.At, groups: make(map[groupID]counts), handlerTimes: handlerTimes}
 	for i := range p.Streams {
 		for _, g := range p.Streams[i].Groups {
 			now.groups[groupID{g.Stream, g.Name}] = countEvents(&g)
@@ -49,11 +50,14 @@ func (h *history) add(p *progress) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.latest = now
-	if n := len(h.samples); n > 0 && now.at.Sub(h.samples[n-1].at) < sampleInterval-time.Second {
-		return
+	if n := len(h.samples); n > 0 {
+		interval := min(max(minSpan, now.at.Sub(h.samples[0].at)/10), sampleInterval-time.Second)
+		if now.at.Sub(h.samples[n-1].at) < interval {
+			return
+		}
 	}
 	h.samples = append(h.samples, now)
-	if len(h.samples) > maxSamples {
+	for now.at.Sub(h.samples[0].at) > time.Hour+sampleInterval {
 		h.samples = h.samples[1:]
 	}
 }
@@ -85,7 +89,7 @@ func (h *history) pointsOf(id groupID) []point {
 		if then, ok := before.groups[id]; ok {
 			seconds := s.at.Sub(before.at).Seconds()
 			points = append(points, point{
-				At: s.at, Unfinished: float64(now.unfinished), Behind: float64(now.lag),
+				At: s.at, Unfinished: float64(now.unfinished), Behind: float64(now.lag), HandlerTime: s.handlerTimes[id],
 				Appended: max(0, float64(now.appended-then.appended)) / seconds,
 				Handled:  max(0, float64(now.finished-then.finished)) / seconds, // a replay makes it negative
 			})

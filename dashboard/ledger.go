@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rheo-go/rheo"
 )
@@ -12,7 +13,8 @@ import (
 // strip is the picture of a partition: what a group has done, and what not. Everything before the frontier is done.
 type strip struct {
 	rheo.PartitionInfo
-	Runs []run
+	Runs   []run
+	Failed *pendingEvent // the first event that waits for a retry, if any
 }
 
 // run is a part of the partition whose events are in the same state.
@@ -23,18 +25,22 @@ type run struct {
 	Letter   string // of the consumer that has the events
 	Consumer string
 	Attempt  int
-	Wait     string // until the next attempt
+	Until    time.Time // the next attempt, or the end of the lease
+	Seen     time.Time // since when the events have been in flight, at least
+	// HeldUp is how many of the events wait for an earlier one with the same key. They are notches in a run that is done otherwise.
+	HeldUp int64
 
 	X, Width float64 // in percent of the strip
 }
 
 const (
-	frontierX = 15 // in percent
-	maxRuns   = 40
+	frontierX  = 15 // in percent
+	maxRuns    = 24
+	maxNotches = 12
 )
 
 // drawPartitions returns the pictures of all partitions of a group.
-func (d *Dashboard) drawPartitions(g *rheo.GroupInfo, pending []rheo.PendingEvent) []strip {
+func (d *Dashboard) drawPartitions(g *rheo.GroupInfo, pending []pendingEvent) []strip {
 	id := groupID{g.Stream, g.Name}
 	// If there are too many pending events, the last partitions have no details.
 	incomplete := math.MaxInt
@@ -48,9 +54,12 @@ func (d *Dashboard) drawPartitions(g *rheo.GroupInfo, pending []rheo.PendingEven
 			strips[i].Runs = summarizeRuns(&p)
 			continue
 		}
-		from, _ := slices.BinarySearchFunc(pending, p.Partition, func(e rheo.PendingEvent, n int) int { return e.Partition - n })
-		to, _ := slices.BinarySearchFunc(pending, p.Partition+1, func(e rheo.PendingEvent, n int) int { return e.Partition - n })
+		from, _ := slices.BinarySearchFunc(pending, p.Partition, func(e pendingEvent, n int) int { return e.Partition - n })
+		to, _ := slices.BinarySearchFunc(pending, p.Partition+1, func(e pendingEvent, n int) int { return e.Partition - n })
 		strips[i].Runs = d.findRuns(id, &p, pending[from:to])
+		if at := slices.IndexFunc(pending[from:to], func(e pendingEvent) bool { return isRetry(&e.PendingEvent) }); at >= 0 {
+			strips[i].Failed = &pending[from+at]
+		}
 	}
 	placeRuns(strips)
 	return strips
@@ -61,13 +70,13 @@ func summarizeRuns(p *rheo.PartitionInfo) []run {
 	runs := []run{
 		{State: "retry", Count: p.Retrying},
 		{State: "flight", Count: p.InFlight},
-		{State: "new", Count: p.Unfinished - p.Retrying - p.InFlight},
+		{State: "new", Count: countWaitingIn(p)},
 	}
 	return slices.DeleteFunc(runs, func(r run) bool { return r.Count <= 0 })
 }
 
 // findRuns returns what follows the frontier. The pending events were read a moment after the information about the partition.
-func (d *Dashboard) findRuns(id groupID, p *rheo.PartitionInfo, pending []rheo.PendingEvent) []run {
+func (d *Dashboard) findRuns(id groupID, p *rheo.PartitionInfo, pending []pendingEvent) []run {
 	var runs []run
 	add := func(r run) {
 		if r.Count <= 0 {
@@ -77,6 +86,7 @@ func (d *Dashboard) findRuns(id groupID, p *rheo.PartitionInfo, pending []rheo.P
 			l := &runs[last]
 			if l.State == r.State && l.Consumer == r.Consumer && l.Attempt == r.Attempt && l.State != "retry" {
 				l.Count += r.Count
+				l.HeldUp += r.HeldUp
 				return
 			}
 		}
@@ -89,32 +99,40 @@ func (d *Dashboard) findRuns(id groupID, p *rheo.PartitionInfo, pending []rheo.P
 			continue
 		}
 		add(run{State: "done", Count: e.Sequence - at - 1, First: at + 1})
-		r := run{State: "new", Count: 1, First: e.Sequence}
+		r := run{State: "new", Count: 1, First: e.Sequence, Until: e.Until, Seen: e.Seen}
 		switch {
 		case e.Consumer != "":
 			r.State, r.Consumer, r.Letter, r.Attempt = "flight", e.Consumer, d.letters.letterOf(id, e.Consumer), e.Attempts+1
-		case isRetry(e):
-			r.State, r.Attempt, r.Wait = "retry", e.Attempts+1, formatWait(e.Until)
+		case isRetry(&e.PendingEvent):
+			r.State, r.Attempt = "retry", e.Attempts+1
+		case e.IsHeldUp:
+			r.State, r.HeldUp = "done", 1
 		}
 		add(r)
 		at = e.Sequence
 	}
-	waiting := p.Unfinished - p.InFlight - p.Retrying
+	waiting := min(countWaitingIn(p), p.Last-at)
 	add(run{State: "done", Count: p.Last - waiting - at, First: at + 1})
 	add(run{State: "new", Count: waiting, First: p.Last - waiting + 1})
-	return joinLastRuns(runs)
+	for i := range runs {
+		if runs[i].HeldUp == runs[i].Count {
+			runs[i].State = "new"
+		}
+	}
+	return joinLastRuns(runs, maxRuns)
 }
 
-// joinLastRuns replaces the runs that would be too many by one for each state.
-func joinLastRuns(runs []run) []run {
-	if len(runs) <= maxRuns {
+// joinLastRuns replaces all but the first runs by one for each state.
+func joinLastRuns(runs []run, kept int) []run {
+	if len(runs) <= kept {
 		return runs
 	}
 	count := make(map[string]int64)
-	for _, r := range runs[maxRuns:] {
-		count[r.State] += r.Count
+	for _, r := range runs[kept:] {
+		count[r.State] += r.Count - r.HeldUp
+		count["new"] += r.HeldUp
 	}
-	runs = runs[:maxRuns:maxRuns]
+	runs = runs[:kept:kept]
 	for _, state := range []string{"done", "retry", "flight", "new"} {
 		if count[state] > 0 {
 			runs = append(runs, run{State: state, Count: count[state]})
@@ -128,7 +146,7 @@ func (r *run) weight() float64 {
 	length := math.Log2(1 + float64(r.Count))
 	switch r.State {
 	case "done":
-		return 1.2 + 1.25*length
+		return 1.2 + 1.25*length + 0.5*float64(min(r.HeldUp, maxNotches))
 	case "new":
 		return 1 + 1.2*length
 	}
@@ -138,7 +156,7 @@ func (r *run) weight() float64 {
 // placeRuns gives all runs their place. All strips have the same scale.
 func placeRuns(strips []strip) {
 	const narrowest = 1.2
-	largestScale := 2.2
+	largestScale := 3.2
 	if len(strips) == 1 { // there is nothing to compare
 		largestScale = 5
 	}
@@ -167,6 +185,27 @@ func placeRuns(strips []strip) {
 // Middle returns where the text of the run stands.
 func (r *run) Middle() float64 { return round(r.X + r.Width/2) }
 
+// Notches returns where the marks for held up events stand. They show how many there are, not where, and leave room for the text.
+func (r *run) Notches() []float64 {
+	if r.State != "done" {
+		return nil
+	}
+	notches := make([]float64, min(r.HeldUp, maxNotches, int64(r.Width/2)+1))
+	for i := range notches {
+		fromEdge := 0.28 * r.Width * float64(i/2+1) / float64((len(notches)+1)/2)
+		if notches[i] = round(r.X + fromEdge); i%2 == 1 {
+			notches[i] = round(r.X + r.Width - fromEdge)
+		}
+	}
+	return notches
+}
+
+// LeaseWidth returns the length of the line that shows how much of the lease is left. The line is full at 15 seconds, the usual lease.
+func (r *run) LeaseWidth() float64 {
+	const full = 15 * time.Second
+	return round(r.Width * min(1, max(0, time.Until(r.Until).Seconds()/full.Seconds())))
+}
+
 // Text returns what is written on the run, if there is room.
 func (r *run) Text() string {
 	const narrow, wide = 2, 7
@@ -176,6 +215,9 @@ func (r *run) Text() string {
 	case r.State == "flight" && r.Width >= narrow:
 		return r.Letter
 	case (r.State == "done" || r.State == "new") && r.Width >= wide && r.Count > 1:
+		if r.State == "done" {
+			return formatNumber(r.Count - r.HeldUp)
+		}
 		return formatNumber(r.Count)
 	}
 	return ""
@@ -202,16 +244,20 @@ func (r *run) Title() string {
 		which = "event " + formatNumber(r.First)
 	}
 	switch {
+	case r.HeldUp > 0:
+		return fmt.Sprintf("%s done, %s for an earlier one with the same key",
+			formatNumber(r.Count-r.HeldUp), countVerb(r.HeldUp, "event", "waits", "wait"))
 	case r.State == "done":
 		return which + " done"
 	case r.State == "new":
 		return which + " not yet delivered"
-	case r.State == "retry" && r.Wait != "":
-		return fmt.Sprintf("%s failed; attempt %d is due %s", which, r.Attempt, r.Wait)
+	case r.State == "retry" && r.Attempt > 0:
+		return fmt.Sprintf("%s failed; attempt %d is due %s", which, r.Attempt, formatWait(r.Until))
 	case r.State == "retry":
-		return which + " wait for a retry"
+		return which + " waiting for a retry"
 	case r.Consumer != "":
-		return fmt.Sprintf("%s in flight at %s (%s), attempt %d", which, formatLine(r.Consumer), r.Letter, r.Attempt)
+		return fmt.Sprintf("%s in flight at %s (%s), attempt %d, %s; the lease ends %s",
+			which, formatLine(r.Consumer), r.Letter, r.Attempt, formatSeen(time.Since(r.Seen)), formatWait(r.Until))
 	}
 	return which + " in flight"
 }
@@ -219,7 +265,7 @@ func (r *run) Title() string {
 // Title describes the partition in a sentence.
 func (s *strip) Title() string {
 	parts := []string{fmt.Sprintf("Partition %d: done up to event %s", s.Partition, formatNumber(s.Frontier))}
-	for _, r := range summarizeRuns(&s.PartitionInfo) {
+	for _, r := range joinLastRuns(s.Runs, 0) {
 		parts = append(parts, r.Title())
 	}
 	return strings.Join(parts, "; ")

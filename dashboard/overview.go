@@ -10,10 +10,14 @@ import (
 
 // overviewPage says what needs attention, and then how far behind each group is.
 type overviewPage struct {
-	Title, Text string
-	Problems    []problem
-	Tables      []groupTable
+	Title, Text  string
+	Problems     []problem
+	MoreProblems int64
+	Tables       []groupTable
 }
+
+// maxProblems is how many problems the overview explains.
+const maxProblems = 12
 
 // loadOverview returns the first page.
 func (v *view) loadOverview(ctx context.Context) (any, error) {
@@ -35,13 +39,19 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 			}
 			if len(problems) > 0 {
 				troubled++
+				if problems[0].Kind == "paused" {
+					problems[0].Resume = v.offerPause(&s.Groups[j])
+				}
 			}
 			page.Problems = append(page.Problems, problems...)
 		}
 		page.Tables = append(page.Tables, v.newGroupTable(s, len(v.Progress.Streams)))
 	}
-	kinds := []string{"retry", "dead", "idle", "late"}
+	kinds := []string{"retry", "dead", "idle", "late", "paused"}
 	slices.SortStableFunc(page.Problems, func(a, b problem) int { return slices.Index(kinds, a.Kind) - slices.Index(kinds, b.Kind) })
+	if more := len(page.Problems) - maxProblems; more > 0 {
+		page.Problems, page.MoreProblems = page.Problems[:maxProblems], int64(more)
+	}
 	if len(page.Tables) > 0 {
 		page.Title, page.Text = describeGroups(groups, troubled)
 	}
@@ -101,7 +111,7 @@ func (r *groupRow) IsLate() bool { return r.Age >= 10*time.Second }
 
 // OnlyRetries reports whether the group has handled everything except events that fail.
 func (r *groupRow) OnlyRetries() bool {
-	return r.IsLate() && r.Retrying > 0 && countWaiting(&r.GroupInfo) == 0
+	return r.IsLate() && r.Paused == "" && r.Retrying > 0 && countWaiting(&r.GroupInfo) == 0
 }
 
 // Say returns what is late.
@@ -122,16 +132,12 @@ func (d *Dashboard) newGroupTable(s *streamProgress, streams int) groupTable {
 		if points := d.history.pointsOf(groupID{g.Stream, g.Name}); len(points) > 0 {
 			last := points[len(points)-1]
 			row.Handled, row.HasRate, table.Arrives = last.Handled, true, last.Appended
-			handled := make([]float64, len(points))
-			for i, p := range points {
-				handled[i] = p.Handled
-			}
-			row.Spark = drawSpark(handled)
+			row.Spark = drawSpark(points)
 		}
 		table.Rows = append(table.Rows, row)
 	}
 	if streams > 1 && len(table.Rows) > most {
-		table.Rows = slices.DeleteFunc(table.Rows, func(r groupRow) bool { return r.Age < 10*time.Second && r.DeadLetters == 0 })
+		table.Rows = slices.DeleteFunc(table.Rows, func(r groupRow) bool { return !r.IsLate() && r.DeadLetters == 0 && r.Paused == "" })
 		table.Others = len(s.Groups) - len(table.Rows)
 	}
 	return table

@@ -160,6 +160,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	shared := template.New("").Funcs(template.FuncMap{
 		"number": formatNumber[int64], "count": countOf[int64], "rate": formatRate, "duration": formatDuration, "age": ageOf,
 		"wait": formatWait, "time": formatTime, "seconds": formatSeconds, "short": formatShort, "exact": formatExactTime,
+		"seen": formatSeen, "work": formatWork,
 		"line": formatLine, "show": showControls, "shorten": shorten, "axis": func() []axisMark { return axisOfAges },
 	})
 	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "pictures.html", "event.html"))

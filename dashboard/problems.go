@@ -11,7 +11,7 @@ import (
 // problem is something about a group that needs attention.
 type problem struct {
 	groupID
-	// Kind is "retry", "dead", "idle" or "late". It decides on the order and the sign.
+	// Kind is "retry", "dead", "idle", "late" or "paused". It decides on the order and the sign.
 	Kind string
 	// Says follows the name of the group.
 	Says string
@@ -20,6 +20,7 @@ type problem struct {
 	More         string
 	Strip        *strip // the partition that waits
 	Bars         *bars  // when events became dead letters
+	Resume       offer  // if the group is paused
 }
 
 const (
@@ -42,17 +43,20 @@ func (d *Dashboard) findProblems(ctx context.Context, g *rheo.GroupInfo) ([]prob
 		return err
 	}
 	age := ageOf(g.OldestUnfinished)
-	if g.Retrying > 0 && age > normalAge {
+	if g.Paused != "" {
+		_ = add(describePause(g), nil)
+	} else if g.Retrying > 0 && age > normalAge {
 		if err := add(d.findRetries(ctx, g)); err != nil {
 			return nil, err
 		}
 	}
+	isAgeExplained := len(problems) > 0
 	if g.DeadLetters > 0 {
 		if err := add(d.findDeadLetters(ctx, g)); err != nil {
 			return nil, err
 		}
 	}
-	if countWaiting(g) == 0 || g.Retrying > 0 {
+	if countWaiting(g) == 0 || isAgeExplained {
 		return problems, nil
 	}
 	waiting := countVerb(countWaiting(g), "event", "waits", "wait")
@@ -88,17 +92,22 @@ func describeSpeed(points []point) string {
 // findRetries describes the events that fail again and again.
 func (d *Dashboard) findRetries(ctx context.Context, g *rheo.GroupInfo) (*problem, error) {
 	id := groupID{g.Stream, g.Name}
-	pending, err := d.pendingEvents(ctx, id)
+	pending, err := d.pendingEvents(ctx, g)
 	if err != nil {
 		return nil, err
 	}
-	reasons := groupReasons(retriesOf(id, pending))
+	retries := retriesOf(id, pending)
+	failing := countOf(len(retries), "event")
+	if len(pending) == maxFailures {
+		failing = "at least " + failing
+	}
+	reasons := groupReasons(retries)
 	if len(reasons) == 0 {
 		return nil, nil
 	}
 	first := &reasons[0].Failures[len(reasons[0].Failures)-1]
 	p := &problem{
-		Kind: "retry", Says: "keeps failing at " + countOf(g.Retrying, "event"), Intro: introduceReason(reasons), Error: reasons[0].Text,
+		Kind: "retry", Says: "keeps failing at " + failing, Intro: introduceReason(reasons), Error: reasons[0].Text,
 		Strip: d.drawPartition(g, pending, first.Event.Partition),
 	}
 	if len(reasons) == 1 && len(reasons[0].Failures) == 1 {
@@ -108,16 +117,28 @@ func (d *Dashboard) findRetries(ctx context.Context, g *rheo.GroupInfo) (*proble
 		p.More = "The next attempt is due " + formatWait(first.At) + "."
 	}
 	if g.Config.Ordering == rheo.OrderingPartition {
-		p.Says = "is stuck behind " + countOf(g.Retrying, "event")
+		p.Says = "is stuck behind " + failing
 		p.More += " " + countVerb(countWaiting(g), "later event", "waits", "wait") + ", because this group handles each partition in order."
+	} else if heldUp := countBehindRetries(pending); heldUp > 0 {
+		p.Says = "is stuck behind " + failing
+		p.More = countVerb(heldUp, "later event", "with the same key waits.", "with the same key wait.") + " Other keys go on."
 	} else if countWaiting(g) == 0 {
 		p.More += " All later events are handled."
 	}
 	return p, nil
 }
 
+func countBehindRetries(pending []pendingEvent) (n int64) {
+	for i := range pending {
+		if isRetry(&pending[i].PendingEvent) {
+			n += pending[i].HoldsUp
+		}
+	}
+	return n
+}
+
 // drawPartition returns the picture of one partition.
-func (d *Dashboard) drawPartition(g *rheo.GroupInfo, pending []rheo.PendingEvent, partition int) *strip {
+func (d *Dashboard) drawPartition(g *rheo.GroupInfo, pending []pendingEvent, partition int) *strip {
 	one := *g
 	one.Partitions = g.Partitions[partition : partition+1]
 	return &d.drawPartitions(&one, pending)[0]

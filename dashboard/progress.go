@@ -34,9 +34,20 @@ func (d *Dashboard) readProgress(ctx context.Context) (*progress, error) {
 			}
 			now.Streams = append(now.Streams, streamProgress{info, groups})
 		}
-		d.history.add(now)
+		d.history.add(now, d.readHandlerTimes())
 		return now, nil
 	})
+}
+
+// readHandlerTimes returns how long the handlers of this process work on one event.
+func (d *Dashboard) readHandlerTimes() map[groupID]time.Duration {
+	times := make(map[groupID]time.Duration)
+	for _, h := range d.client.Consumers() {
+		if h.HandlerTime > 0 {
+			times[groupID{h.Stream, h.Group}] = h.HandlerTime
+		}
+	}
+	return times
 }
 
 func (p *progress) findStream(name string) *streamProgress {
@@ -74,6 +85,9 @@ func (p *progress) DeadLetters() (n int64) {
 
 // countWaiting returns how many events no consumer has had yet.
 func countWaiting(g *rheo.GroupInfo) int64 { return g.Unfinished - g.InFlight - g.Retrying }
+
+// countWaitingIn is like countWaiting for one partition. These events are its last ones.
+func countWaitingIn(p *rheo.PartitionInfo) int64 { return p.Unfinished - p.InFlight - p.Retrying }
 
 // ageOf returns how old the oldest unfinished event is, or 0 if there is none.
 func ageOf(oldest time.Time) time.Duration {

@@ -30,6 +30,9 @@ type reason struct {
 	Failures []failure // the last ones first
 }
 
+// maxTypes is how many types of events a reason names.
+const maxTypes = 5
+
 // First returns the time of the first failure.
 func (r *reason) First() time.Time { return r.Failures[len(r.Failures)-1].At }
 
@@ -99,7 +102,7 @@ func groupReasons(failures []failure) []*reason {
 			reasons = append(reasons, r)
 		}
 		r.Failures = append(r.Failures, f)
-		if !slices.Contains(r.Types, f.Event.Type) {
+		if len(r.Types) < maxTypes && !slices.Contains(r.Types, f.Event.Type) {
 			r.Types = append(r.Types, f.Event.Type)
 		}
 	}
@@ -110,6 +113,13 @@ func groupReasons(failures []failure) []*reason {
 		return cmp.Or(cmp.Compare(len(b.Failures), len(a.Failures)), cmp.Compare(a.Text, b.Text))
 	})
 	return reasons
+}
+
+// limitReasons returns the reasons that fit on a page, and how many do not.
+func limitReasons(reasons []*reason) (shown []*reason, more int64) {
+	const most = 12
+	shown = reasons[:min(len(reasons), most)]
+	return shown, int64(len(reasons) - len(shown))
 }
 
 // hasReason reports whether the error is the text of a reason, in which … stands for anything.
@@ -150,7 +160,7 @@ func (r *reasonView) Count() int64 { return int64(len(r.Failures)) }
 func (r *reasonView) Hidden() int64 { return int64(len(r.Failures) - len(r.Shown)) }
 
 func newReasonView(r *reason, url func(f *failure) string) reasonView {
-	const most = 20
+	const most = 8
 	shown := reasonView{reason: r}
 	for i := range r.Failures[:min(len(r.Failures), most)] {
 		f := &r.Failures[i]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -23,7 +24,8 @@ type replayPage struct {
 // loadReplay returns the question before a replay. Without a search it suggests the last hour.
 func (v *view) loadReplay(ctx context.Context) (any, error) {
 	id := v.groupID()
-	if _, err := v.findGroup(ctx, id); err != nil {
+	g, err := v.findGroup(ctx, id)
+	if err != nil {
 		return nil, err
 	}
 	page := &replayPage{groupID: id, Title: "Replay events to " + id.Group, Search: parseSearch(v.Query)}
@@ -41,30 +43,50 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 		fixed.Since = filter.Since.UTC().Format(time.RFC3339Nano)
 	}
 	if filter.Before.IsZero() {
-		fixed.Before = time.Now().UTC().Format(time.RFC3339Nano)
+		filter.Before = time.Now()
 	}
+	fixed.Before = filter.Before.UTC().Format(time.RFC3339Nano)
 	q := fixed.query(id.Stream)
 	q.Set("group", id.Group)
 	page.URL = replay + "?" + q.Encode()
-	page.Count, page.IsMore, err = v.countEvents(ctx, id.Stream, filter)
+	page.Count, page.IsMore, err = v.countEvents(ctx, g, filter)
 	return page, err
 }
 
-// countEvents returns how many events a filter selects, or how many it has found in a few seconds.
-func (v *view) countEvents(ctx context.Context, stream string, filter rheo.Filter) (n int64, isMore bool, err error) {
+// countEvents returns how many events a replay would deliver again, or how many it has found in a few seconds.
+func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.Filter) (n int64, isMore bool, err error) {
 	const patience = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	for _, err := range v.client.Stream(stream).Query(ctx, filter, nil) {
+	filter.Where = append(asConditions(&g.Config.Filter), filter.Where...)
+	for e, err := range v.client.Stream(g.Stream).Query(ctx, filter, nil) {
 		if errors.Is(err, context.DeadlineExceeded) {
 			return n, true, nil
 		}
 		if err != nil {
 			return n, false, err
 		}
-		n++
+		if p := &g.Partitions[e.Partition]; e.Sequence <= p.Last-countWaitingIn(p) { // later ones are still to come
+			n++
+		}
 	}
 	return n, false, nil
+}
+
+// asConditions returns conditions that select the same events as a filter.
+func asConditions(f *rheo.Filter) []rheo.Condition {
+	all := slices.Clone(f.Where)
+	for field, values := range map[string][]string{"id": f.IDs, "key": f.Keys, "type": f.Types} {
+		if len(values) > 0 {
+			all = append(all, rheo.Condition{Field: field, Op: "in", Value: values})
+		}
+	}
+	for op, t := range map[string]time.Time{">=": f.Since, "<": f.Before} {
+		if !t.IsZero() {
+			all = append(all, rheo.Condition{Field: "timestamp", Op: op, Value: t})
+		}
+	}
+	return all
 }
 
 // runReplay delivers the events of the search in the URL again.

@@ -18,6 +18,7 @@ type streamPage struct {
 	Title   string
 	Info    rheo.StreamInfo
 	Keeps   string // which events the stream keeps
+	Advice  string // what to do about the group that keeps old events
 	Search  search
 	Rows    []rheo.Event
 	Older   string // the URL of the events before these; "" if there are none
@@ -49,6 +50,10 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	page := &streamPage{
 		Title: name, Info: s.StreamInfo, Keeps: describeRetention(&s.Config), Search: parseSearch(v.Query),
 		Tables: []groupTable{v.newGroupTable(s, 1)}, Parts: compareParts(&s.StreamInfo),
+	}
+	page.Advice = "Let the group catch up, or delete it if nobody needs it."
+	if g := s.findGroup(s.HeldBy); g != nil && g.Paused != "" {
+		page.Advice = "The group is paused. Resume it, or delete it if nobody needs it."
 	}
 	page.Command = v.Command(append([]string{"tail", name}, page.Search.flags()...)...)
 	before, err := parseSequences(v.Query.Get("until"), len(s.Last))
@@ -181,6 +186,11 @@ func parseSequences(text string, partitions int) ([]int64, error) {
 		return nil, fmt.Errorf("%w: the link does not belong to this stream", rheo.ErrInvalid)
 	}
 	return sequences, nil
+}
+
+// OverdueWidth returns how much of the stream only stays because a group needs it, in percent.
+func (p *streamPage) OverdueWidth() float64 {
+	return round(max(0.5, 100*float64(p.Info.Overdue)/float64(max(1, p.Info.Events))))
 }
 
 // Summary returns the beginning of the payload of a row.

@@ -13,13 +13,15 @@ function merge(old, now) {
   for (const { name } of [...old.attributes]) if (!now.hasAttribute(name) && !isKept(name)) old.removeAttribute(name);
   for (const { name, value } of now.attributes) if (old.getAttribute(name) !== value && !isKept(name)) old.setAttribute(name, value);
   const children = [...now.childNodes], fresh = [];
+  for (const child of [...old.children]) if (child.id && !children.some(c => c.id === child.id)) child.remove();
   children.forEach((child, i) => {
     let same = old.childNodes[i];
     if (child.id && same?.id !== child.id) { // a new row moves the others down
       same = [...old.children].find(e => e.id === child.id);
-      old.insertBefore(same ?? child, old.childNodes[i] ?? null);
-      if (!same) return fresh.push(child);
+      if (!same) return fresh.push(old.insertBefore(child, old.childNodes[i] ?? null));
+      while (old.childNodes[i] !== same) old.childNodes[i].remove(); // moving it instead would take its focus
     }
+    if (same?.id && same.id !== child.id) return old.insertBefore(child, same); // the element with the ID may come later
     if (same) merge(same, child); else old.append(child);
   });
   while (old.childNodes.length > children.length) old.lastChild.remove();
@@ -27,16 +29,29 @@ function merge(old, now) {
 }
 
 // The server sends the page again when it has changed.
-let updates, trouble;
+let updates, latest, trouble;
 const state = document.querySelector(".live");
+
+function showLatest() {
+  if (!latest) return;
+  const page = parse(latest);
+  document.title = page.title;
+  for (const id of ["nav", "main"]) merge(document.getElementById(id), page.getElementById(id));
+}
+
+// A part that has waited for the reader catches up when the mouse or the focus leaves it.
+for (const type of ["mouseout", "focusout"]) {
+  addEventListener(type, event => {
+    if (event.target.closest?.("[data-calm]")?.contains(event.relatedTarget) === false) setTimeout(showLatest);
+  });
+}
 
 function connect() {
   updates = new EventSource(location.href);
   updates.onopen = () => showState("Live", false);
   updates.onmessage = event => {
-    const page = parse(event.data);
-    document.title = page.title;
-    for (const id of ["nav", "main"]) merge(document.getElementById(id), page.getElementById(id));
+    latest = event.data;
+    showLatest();
     showState("Live", false);
   };
   updates.onerror = () => {
@@ -72,7 +87,7 @@ async function ask(url) {
   const answer = await fetch(url);
   const page = parse(await answer.text());
   dialog.replaceChildren(...page.getElementById("main").childNodes);
-  dialog.setAttribute("aria-label", page.querySelector("h1").textContent);
+  dialog.setAttribute("aria-label", dialog.querySelector("h1").textContent);
   dialog.showModal();
 }
 

@@ -15,20 +15,20 @@ func TestDashboard(t *testing.T) {
 		s.createOne(s.t)
 		for _, canChange := range []bool{false, true} {
 			args := []string{"dashboard", "--listen", "127.0.0.1:0"}
-			want := "rheo --store " + quoteWord(s.store) + " replay n g --since 1h"
+			want := "rheo --store " + quoteWord(s.store) + " group pause n g"
 			if canChange {
-				args, want = append(args, "--allow-changes"), "<button class=\"primary\">Replay 1 event</button>"
+				args, want = append(args, "--allow-changes"), "<button class=\"primary\">Pause</button>"
 			}
 			p := s.start(args...)
 			url := p.line()
-			page := getPage(s.t, url+"replay?stream=n&group=g")
-			contains(s.t, page, "Replay events to g", want)
+			page := getPage(s.t, url+"confirm?action=pause&stream=n&group=g")
+			contains(s.t, page, "1 event is unfinished", want)
 			if !canChange && strings.Contains(page, `method="post"`) {
 				s.t.Error("the page has a button that changes something")
 			}
 			for path, want := range map[string]string{
 				"": "group keeps up", "stream?stream=n&event=0-1": "What groups have done with it", "group?stream=n&group=g": "1</b> not yet delivered",
-				"dead-letters": "No dead letters",
+				"dead-letters": "No dead letters", "replay?stream=n&group=g": "Replay events to g",
 			} {
 				contains(s.t, getPage(s.t, url+path), want)
 			}

@@ -1,0 +1,74 @@
+package dashboard
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// offerPause returns the button that pauses a group, or the one that resumes it.
+func (v *view) offerPause(g *rheo.GroupInfo) offer {
+	a := actions[pause]
+	if g.Paused != "" {
+		a = actions[resume]
+	}
+	q := groupID{g.Stream, g.Name}.query()
+	q.Set("action", a.Name)
+	return offer{
+		Label: a.Verb + "…", URL: "confirm?" + q.Encode(), Why: a.Verb + " the group", Command: v.Command("group", a.Name, g.Stream, g.Name),
+		IsMain: a.Name == resume, CanClick: v.User != "",
+	}
+}
+
+// confirmPause returns the question before a pause, or before its end.
+func (v *view) confirmPause(ctx context.Context, a action, id groupID) (*confirmPage, error) {
+	g, err := v.findGroup(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return &confirmPage{
+		Title: a.Verb + " " + id.Group + "?", Text: countVerb(g.Unfinished, "event", "is", "are") + " unfinished. " + fmt.Sprintf(a.Explain, id.Group),
+		Button: a.Verb, URL: a.Name + "?" + id.query().Encode(), IsPause: a.Name == pause,
+		Command: v.Command("group", a.Name, id.Stream, id.Group), Back: v.backFrom(a, id),
+	}, nil
+}
+
+// runPause pauses or resumes a group, and returns how many events are unfinished.
+func (v *view) runPause(ctx context.Context, a action, id groupID, form url.Values) (int, error) {
+	g, err := v.findGroup(ctx, id)
+	if err != nil {
+		return 0, err
+	}
+	if a.Name == resume {
+		return int(g.Unfinished), v.group(id).Resume(ctx)
+	}
+	var until time.Time
+	if text := form.Get("for"); text != "" {
+		length, err := time.ParseDuration(text)
+		if err != nil || length <= 0 {
+			return 0, fmt.Errorf("%w: cannot pause for %q; write a duration such as 1h", rheo.ErrInvalid, text)
+		}
+		until = time.Now().Add(length)
+	}
+	reason := "paused by " + v.User
+	if why := strings.TrimSpace(form.Get("why")); why != "" {
+		reason = why + " (" + v.User + ")"
+	}
+	return int(g.Unfinished), v.group(id).Pause(ctx, formatLine(reason), until)
+}
+
+// describePause returns the entry of a paused group in the list of what needs attention.
+func describePause(g *rheo.GroupInfo) *problem {
+	p := &problem{Kind: "paused", Says: "is paused", Intro: "No event waits.", More: "The reason: " + formatLine(g.Paused)}
+	if !g.PausedUntil.IsZero() {
+		p.Says += " until " + formatTime(g.PausedUntil)
+	}
+	if g.Unfinished > 0 {
+		p.Intro = countVerb(g.Unfinished, "event", "waits", "wait") + ", the oldest from " + formatTime(g.OldestUnfinished) + "."
+	}
+	return p
+}

@@ -1,0 +1,93 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// pendingEvent is an event that a group has begun and not finished, without its payload.
+type pendingEvent struct {
+	rheo.PendingEvent
+	// Seen is when a page first saw this attempt at this consumer. The store does not know when a lease began.
+	Seen time.Time
+	// IsHeldUp is true if the event waits for an earlier one with the same key. HoldsUp is how many events wait for this one.
+	IsHeldUp bool
+	HoldsUp  int64
+}
+
+// pendingEvents returns the pending events of a group in the order of the log. There may be more.
+func (d *Dashboard) pendingEvents(ctx context.Context, g *rheo.GroupInfo) ([]pendingEvent, error) {
+	return share(ctx, d, "pending "+g.Stream+"\n"+g.Name, func(ctx context.Context, before []pendingEvent) ([]pendingEvent, error) {
+		var all []pendingEvent
+		for event, err := range d.group(groupID{g.Stream, g.Name}).Pending(ctx) {
+			if ignoreTimeout(err, len(all)) != nil {
+				return nil, err
+			}
+			if err != nil || len(all) == maxFailures {
+				break
+			}
+			event.Payload, event.Metadata = nil, nil
+			all = append(all, pendingEvent{PendingEvent: event, Seen: findFirstSeen(before, &event)})
+		}
+		markHeldUp(all, &g.Config)
+		return all, nil
+	})
+}
+
+func findFirstSeen(before []pendingEvent, e *rheo.PendingEvent) time.Time {
+	i, found := slices.BinarySearchFunc(before, e, func(b pendingEvent, e *rheo.PendingEvent) int {
+		return cmp.Or(b.Partition-e.Partition, cmp.Compare(b.Sequence, e.Sequence))
+	})
+	if found && before[i].Consumer == e.Consumer && before[i].Attempts == e.Attempts {
+		return before[i].Seen
+	}
+	return time.Now()
+}
+
+// markHeldUp finds the events that wait because of their key: behind an event that is in flight or has failed, or because the key has
+// reached MaxPerKey.
+func markHeldUp(events []pendingEvent, c *rheo.GroupConfig) {
+	isOrdered, limit := c.Ordering == rheo.OrderingKey, c.MaxPerKey
+	if isOrdered {
+		limit = 1
+	}
+	if limit <= 0 {
+		return
+	}
+	holders := make(map[string][]*pendingEvent)
+	for i := range events {
+		switch e := &events[i]; {
+		case e.Key == "":
+		case e.Consumer != "" || isOrdered && e.Attempts > 0:
+			holders[e.Key] = append(holders[e.Key], e)
+		case e.Attempts == 0 && len(holders[e.Key]) >= limit:
+			e.IsHeldUp = true
+			holders[e.Key][0].HoldsUp++
+		}
+	}
+}
+
+// findBusyKeys returns the events behind which most others wait, and how many wait behind any event.
+func findBusyKeys(events []pendingEvent) (holders []*pendingEvent, heldUp int64) {
+	const most = 5
+	for i := range events {
+		if e := &events[i]; e.HoldsUp > 0 {
+			holders, heldUp = append(holders, e), heldUp+e.HoldsUp
+		}
+	}
+	slices.SortStableFunc(holders, func(a, b *pendingEvent) int { return cmp.Compare(b.HoldsUp, a.HoldsUp) })
+	return holders[:min(len(holders), most)], heldUp
+}
+
+// State describes an event that is in flight or has failed. It follows the name of the event.
+func (e *pendingEvent) State() string {
+	if e.Consumer != "" {
+		return "is in flight at " + formatLine(e.Consumer)
+	}
+	return fmt.Sprintf("has failed %s, and is tried again %s", countTimes(e.Attempts), formatWait(e.Until))
+}
