@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"bufio"
+	"context"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -41,4 +44,27 @@ func TestDemoStays(t *testing.T) {
 		contains(s.t, s.ok("demo"), "The store stays", "The two processes together saw 1,707 IDs; alarms has 0 left")
 		contains(s.t, s.ok("group", "info", "quakes", "alarms"), "0 events unfinished")
 	})
+}
+
+// TestDemoWeb checks the command. The module internal/browsertest looks at the page.
+func TestDemoWeb(t *testing.T) {
+	t.Parallel()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	output, stdout := io.Pipe()
+	var errs strings.Builder
+	ended := make(chan int, 1)
+	go func() {
+		defer stdout.Close()
+		ended <- Run(ctx, []string{"demo", "--web", "--listen", "127.0.0.1:0"}, nil, stdout, &errs)
+	}()
+	line, err := bufio.NewReader(output).ReadString('\n')
+	if err != nil {
+		t.Fatalf("%v: %s", err, &errs)
+	}
+	contains(t, getPage(t, strings.Fields(line)[1]), "Every earthquake gets its warning")
+	stop()
+	if code := <-ended; code != exitDone {
+		t.Errorf("exit %d: %s", code, &errs)
+	}
 }

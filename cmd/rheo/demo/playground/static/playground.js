@@ -31,7 +31,8 @@ function addTrack() {
 }
 
 function addEvent(track, entry) {
-  const cx = (entry.longitude + 387) % 360, cy = (76 - entry.latitude) * 1.12; // as in land.svg, which has the Pacific in the middle
+  // The projection is that of land.svg, which has the Pacific in the middle and leaves out the poles.
+  const cx = (entry.longitude + 387) % 360, cy = Math.max(1, Math.min(145, (76 - entry.latitude) * 1.12));
   const cell = addShape(track.cells, "rect", { x: entry.sequence + .08, y: 1, width: .84, height: 15 });
   addShape(cell, "title").textContent = `M ${entry.magnitude}, ${entry.place}`;
   const event = { cell, dot: addShape($("#dots"), "circle", { cx, cy, r: .9 + (+entry.magnitude || 4) * .42 }) };
@@ -59,7 +60,7 @@ function drawPartition(entries, partition) {
     event.dot.remove();
     track.events.delete(sequence);
   }
-  if (!isStill && arrived.length < 3) arrived.forEach(showArrival);
+  if (!isStill && track.scale && arrived.length) showArrival(arrived.at(-1)); // a track without a scale is drawn for the first time
 }
 
 // showArrival lets an earthquake fly from the map to its cell.
@@ -117,14 +118,15 @@ function drawCard(consumer) {
 
 function traceLease({ cell, entry }) {
   const from = findBox(cell), to = findBox(cards.get(entry.holder)), log = findBox($("#tracks")), turn = log.bottom - 10;
-  const shift = 3 * [...cards.keys()].indexOf(entry.holder);
+  const lane = [...cards.keys()].indexOf(entry.holder), shift = 3 * lane; // so that lines do not cover each other
+  from.x = from.left + (from.right - from.left) * (lane + 1) / (cards.size + 1);
   const isOneColumn = to.left <= log.left && to.right >= log.right;
   const rest = isOneColumn ? `V${turn + shift}H${to.right + 3 + shift}V${to.top + 28}H${to.right}`
     : `V${turn}C${from.x} ${to.top - 4} ${to.x} ${turn + 4} ${to.x} ${to.top}`;
   return { class: entry.lostBy ? "lost" : "", d: `M${from.x} ${from.bottom}${rest}` };
 }
 
-function drawFrame() {
+function drawMotion() {
   const width = tracks[0]?.svg.clientWidth;
   for (const track of tracks) scrollTrack(track, width);
   const leases = tracks.flatMap(t => [...t.events.values()]).filter(e => cards.has(e.entry.holder) && !e.isFlying).map(traceLease);
@@ -158,21 +160,32 @@ function drawSnapshot(snapshot) {
   $("[data-action=outage]").classList.toggle("down", snapshot.isSMSDown);
   $("#next").hidden = $("#dead").parentNode.hidden = snapshot.dead === 0;
   $("#add").hidden = !snapshot.canAdd;
-  if (isStill) drawFrame();
 }
 
 // The server.
 
-let snapshots;
+let snapshots, undrawn, frame;
 const showEnd = () => drawStory("*The demo has ended.* Start it again in your terminal.");
+
+// drawFrame draws only the newest snapshot, so that a slow machine does not fall behind.
+function drawFrame() {
+  frame = isStill ? undefined : requestAnimationFrame(drawFrame);
+  if (undrawn) drawSnapshot(JSON.parse(undrawn));
+  undrawn = undefined;
+  drawMotion();
+}
 
 // A browser has only a few connections to each server, so a page that nobody sees gives its connection back.
 function connectIfVisible() {
   snapshots?.close();
   if (document.hidden) return;
   snapshots = new EventSource("snapshots");
-  snapshots.onmessage = message => drawSnapshot(JSON.parse(message.data));
+  snapshots.onmessage = message => {
+    undrawn = message.data;
+    frame ??= requestAnimationFrame(drawFrame);
+  };
   snapshots.onerror = () => {
+    undrawn = undefined;
     showEnd();
     snapshots.onopen = () => location.reload(); // a new demo has another log
   };
@@ -187,4 +200,3 @@ addEventListener("click", click => {
 });
 addEventListener("visibilitychange", connectIfVisible);
 connectIfVisible();
-if (!isStill) requestAnimationFrame(function animate() { drawFrame(); requestAnimationFrame(animate); });
