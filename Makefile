@@ -93,6 +93,10 @@ soak: servers ## append for a quarter of an hour to streams with a limit, and pr
 	@cd internal/chaostest && GOWORK=off go test -v -count=1 -parallel 8 -timeout 30m -run '^TestSoak$$' . \
 		-args -store=$(STORE) -minute=1m -rate=$(RATE)
 
+.PHONY: screenshots
+screenshots: browser ## check every page of the dashboard in light and dark, wide and narrow, and save pictures in .screenshots
+	@cd internal/browsertest && GOWORK=off go test -count=1 -timeout 25m -skip TestPostgres . -args -screenshots=$(CURDIR)/.screenshots
+
 .PHONY: demo
 demo: ## take the tour on real events
 	@go run ./cmd/rheo/tour
@@ -124,6 +128,12 @@ clean: ## remove what make has built
 .PHONY: servers
 servers:
 	@bash .ci/servers
+
+# Chromium and axe-core for internal/browsertest.
+.PHONY: browser
+test race: browser
+browser:
+	@bash .ci/browser
 
 .PHONY: testgate
 testgate:
