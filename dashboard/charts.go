@@ -87,7 +87,7 @@ func ageX(age time.Duration) float64 {
 // round keeps the pages short.
 func round(x float64) float64 { return math.Round(x*100) / 100 }
 
-// series is what a line shows.
+// series names a line and selects its values.
 type series struct {
 	name  string
 	value func(point) float64

@@ -52,7 +52,8 @@ func TestPause(t *testing.T) {
 			r := httptest.NewRequest(http.MethodPost, "http://localhost/"+action+"?stream=orders&group=billing", strings.NewReader(form))
 			r.Header = http.Header{"User": {"nadia"}, "Content-Type": {"application/x-www-form-urlencoded"}}
 			w := httptest.NewRecorder()
-			if b.dashboard.ServeHTTP(w, r); w.Code != want {
+			b.dashboard.ServeHTTP(w, r)
+			if w.Code != want {
 				b.Fatalf("%s %s: status %d: %s", action, form, w.Code, w.Body)
 			}
 		}

@@ -169,7 +169,8 @@ func (b *tab) click(text string) {
 func (b *tab) checkPage(name string) {
 	b.Helper()
 	size := evaluate[int](b, `["navigation", "resource"].flatMap(t => performance.getEntriesByType(t)).reduce((n, e) => n + e.decodedBodySize, 0)`)
-	if b.Logf("%s: %d bytes", name, size); size == 0 || size > 200_000 {
+	b.Logf("%s: %d bytes", name, size)
+	if size == 0 || size > 200_000 {
 		b.Errorf("%s has %d bytes with its files, want at most 200,000", name, size)
 	}
 	if *screenshots == "" {

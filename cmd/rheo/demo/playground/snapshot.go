@@ -58,7 +58,7 @@ type card struct {
 	IsCrashed bool    `json:"isCrashed"`
 }
 
-// groupState is what the store says about the group.
+// groupState has the progress of the group, as the store reports it.
 type groupState struct {
 	rheo.GroupInfo
 	pending map[place]rheo.PendingEvent
@@ -123,7 +123,7 @@ func (w *world) publishSnapshot(ctx context.Context) error {
 		w.log[p] = nil
 		for _, e := range entries {
 			w.updateEntry(e, g, place{p, e.Sequence})
-			if e.State == stateDone && !e.wasDead && !w.warnings.has(e.Number) {
+			if e.State == stateDone && !e.wasDead && !w.warnings.contains(e.Number) {
 				s.Forgotten++
 			} else if e.State == stateDone && e.Sequence <= g.Partitions[p].Frontier-shown {
 				continue

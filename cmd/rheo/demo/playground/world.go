@@ -89,7 +89,8 @@ func (w *world) fillPast(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	return rheo.NewConsumer(w.alarms, rheo.HandleJSON(func(_ context.Context, _ *rheo.Delivery, q quake) error {
-		if w.warnings.add(q.Number); w.warnings.len() == pastQuakes {
+		w.warnings.add(q.Number)
+		if w.warnings.len() == pastQuakes {
 			stop()
 		}
 		return nil
@@ -175,7 +176,7 @@ func (w *warnings) add(number int64) {
 	}
 }
 
-func (w *warnings) has(number int64) bool {
+func (w *warnings) contains(number int64) bool {
 	_, ok := w.sent.Load(number)
 	return ok
 }

@@ -165,7 +165,8 @@ func TestOtherSites(t *testing.T) {
 		for host, site := range map[string]string{"localhost": "cross-site", "evil.example": "same-origin"} {
 			r, response := httptest.NewRequest(http.MethodPost, "http://"+host+"/actions/outage", http.NoBody), httptest.NewRecorder()
 			r.Header.Set("Sec-Fetch-Site", site)
-			if v.handler.ServeHTTP(response, r); response.Code != http.StatusForbidden {
+			v.handler.ServeHTTP(response, r)
+			if response.Code != http.StatusForbidden {
 				v.Errorf("%s, %s: status %d", host, site, response.Code)
 			}
 		}
