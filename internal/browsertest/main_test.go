@@ -39,8 +39,11 @@ func (b browserTests) Run() int {
 	var stop context.CancelFunc
 	browser, stop = chromedp.NewContext(allocator)
 	defer stop()
-	defer func() { _ = chromedp.Cancel(browser) }() // asks it to end: a signal would only reach the script that has started it
-	return b.Tests.Run()
+	code := b.Tests.Run()
+	if chromedp.FromContext(browser).Browser != nil {
+		_ = chromedp.Cancel(browser) // asks it to end: a signal would only reach the script that has started it
+	}
+	return code
 }
 
 // startBrowser starts the browser unless it runs, and returns the source of axe-core.
