@@ -151,11 +151,15 @@ func TestFailures(t *testing.T) {
 		rheotest.RequireAppended(r, stream, rheo.Filter{Keys: []string{key}})
 	}
 	for want, call := range map[string]func(*fatalRecorder){
-		"stream name":               func(r *fatalRecorder) { rheotest.New(r, "") },
-		"invalid":                   func(r *fatalRecorder) { rheotest.Handle(r, returnError(nil), rheo.Event{Payload: []byte("{")}) },
-		"group does not exist":      func(r *fatalRecorder) { rheotest.Consume(r, rheotest.New(r, "a").Stream("a").Group("b"), returnError(nil)) },
-		"stream does not exist":     func(r *fatalRecorder) { rheotest.Events(r, rheotest.New(r).Stream("a"), rheo.Filter{}) },
-		"after 10000 calls":         func(r *fatalRecorder) { rheotest.Consume(r, newGroup(r, nil, rheo.Event{}), returnError(rheo.Release(0))) },
+		"stream name": func(r *fatalRecorder) { rheotest.New(r, "") },
+		"invalid":     func(r *fatalRecorder) { rheotest.Handle(r, returnError(nil), rheo.Event{Payload: []byte("{")}) },
+		"group does not exist": func(r *fatalRecorder) {
+			rheotest.Consume(r, rheotest.New(r, "a").Stream("a").Group("b"), returnError(nil))
+		},
+		"stream does not exist": func(r *fatalRecorder) { rheotest.Events(r, rheotest.New(r).Stream("a"), rheo.Filter{}) },
+		"after 10000 calls": func(r *fatalRecorder) {
+			rheotest.Consume(r, newGroup(r, nil, rheo.Event{}), returnError(rheo.Release(0)))
+		},
 		"has ended its goroutine":   func(r *fatalRecorder) { rheotest.Consume(r, newGroup(r, nil, rheo.Event{}), exit) },
 		"instead of t.Fatal":        func(r *fatalRecorder) { rheotest.Handle(r, exit, rheo.Event{}) },
 		"The stream is empty":       func(r *fatalRecorder) { require(r, "alice", 0) },

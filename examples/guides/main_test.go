@@ -1,4 +1,4 @@
-// Package guides has the code of the pages in docs/guides, and runs it. Each file has the name of its page. If you change code here, change
+// Package guides has the code of the pages in docs/guides, and runs it. If you change code here, change
 // it on the page, too: internal/archtest compares them.
 package guides
 

@@ -16,7 +16,10 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-type Order struct{ ID, Total int }
+type Order struct {
+	ID, Total int
+	Customer  string
+}
 
 type Invoice struct{ ID, OrderID, Total int }
 
@@ -48,7 +51,7 @@ func run(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	if err := placeOrder(ctx, db, orders, Order{Total: 12}); err != nil {
+	if err := placeOrder(ctx, db, orders, Order{Customer: "alice", Total: 12}); err != nil {
 		return err
 	}
 	return rheo.NewConsumer(billing, rheo.HandleJSON(writeInvoice(db)), nil).Run(ctx)
@@ -60,7 +63,7 @@ func placeOrder(ctx context.Context, db *gorm.DB, orders *rheo.Stream, order Ord
 		if err := tx.Create(&order).Error; err != nil {
 			return err
 		}
-		placed := rheo.Event{Type: "order.placed", Payload: rheo.JSON(order)}
+		placed := rheo.Event{Type: "order.placed", Key: order.Customer, Payload: rheo.JSON(order)}
 		return orders.AppendTx(ctx, pgstore.SQLTx(tx.Statement.ConnPool), placed)
 	})
 }
@@ -68,6 +71,7 @@ func placeOrder(ctx context.Context, db *gorm.DB, orders *rheo.Stream, order Ord
 // writeInvoice writes an invoice and finishes the event of its order: both or neither.
 func writeInvoice(db *gorm.DB) func(context.Context, *rheo.Delivery, Order) error {
 	return func(ctx context.Context, d *rheo.Delivery, order Order) error {
+		log.Printf("invoice for order %d of %s", order.ID, d.Key)
 		return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
 			if err := tx.Create(&Invoice{OrderID: order.ID, Total: order.Total}).Error; err != nil {
 				return err

@@ -20,10 +20,7 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-type Order struct {
-	ID    string
-	Total int
-}
+type Order struct{ ID, Total int }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -59,15 +56,15 @@ func run(ctx context.Context, url string) error {
 	}), &rheo.ConsumerOptions{Concurrency: 20})
 
 	mux := http.NewServeMux()
-	mux.Handle("GET /readyz", readiness(consumer))
+	mux.Handle("GET /readyz", serveReadiness(consumer))
 	server := &http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), ":8080"), Handler: mux, ReadHeaderTimeout: time.Second}
 	defer server.Close()
 	go func() { log.Print(server.ListenAndServe()) }()
 	return consumer.Run(ctx)
 }
 
-// readiness answers the probe of Kubernetes.
-func readiness(consumer *rheo.Consumer) http.HandlerFunc {
+// serveReadiness answers the probe of Kubernetes.
+func serveReadiness(consumer *rheo.Consumer) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if health := consumer.Health(); health.Err != nil {
 			message := fmt.Sprintf("not connected since %s: %v", health.Since.Format(time.TimeOnly), health.Err)
@@ -78,7 +75,7 @@ func readiness(consumer *rheo.Consumer) http.HandlerFunc {
 
 func billOrder(_ context.Context, d *rheo.Delivery, order Order) error {
 	if order.Total < 0 {
-		return rheo.Reject(fmt.Errorf("order %s has a negative total", order.ID))
+		return rheo.Reject(fmt.Errorf("order %d has a negative total", order.ID))
 	}
 	log.Printf("bill %s: %d", d.Key, order.Total)
 	return nil

@@ -43,8 +43,8 @@ func TestWorker(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = orders.Append(t.Context(),
-		rheo.Event{Type: "order.placed", Key: "alice", Payload: rheo.JSON(Order{ID: "o-1", Total: 12})},
-		rheo.Event{Type: "order.cancelled", Key: "bob", Payload: rheo.JSON(Order{ID: "o-2", Total: 7})})
+		rheo.Event{Type: "order.placed", Key: "alice", Payload: rheo.JSON(Order{ID: 1, Total: 12})},
+		rheo.Event{Type: "order.cancelled", Key: "bob", Payload: rheo.JSON(Order{ID: 2, Total: 7})})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestWorker(t *testing.T) {
 func TestReadinessOfConsumerThatDoesNotRun(t *testing.T) {
 	group := rheo.New(memstore.New(nil), nil).Stream("orders").Group("billing")
 	response := httptest.NewRecorder()
-	readiness(rheo.NewConsumer(group, nil, nil)).ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/readyz", http.NoBody))
+	serveReadiness(rheo.NewConsumer(group, nil, nil)).ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/readyz", http.NoBody))
 	if response.Code != http.StatusServiceUnavailable {
 		t.Errorf("status %d", response.Code)
 	}
