@@ -116,7 +116,7 @@ func (s *MySQLServer) createData(ctx context.Context) error {
 }
 
 func (s *MySQLServer) startServer(ctx context.Context, more ...string) error {
-	logFile := filepath.Join(s.dir, "log")
+	logFile := filepath.Join(s.dir, "error.log")
 	args := s.listArguments("--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.port), "--socket="+s.Socket(), "--log-error="+logFile,
 		"--max-connections=300")
 	server := s.account.command(context.WithoutCancel(ctx), s.dir, s.program, slices.Concat(args, s.settings, more)...)

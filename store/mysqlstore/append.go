@@ -147,7 +147,7 @@ func (s *stream) extendPartition(ctx context.Context, q *session, events []*rheo
 	for i, e := range events {
 		e.Sequence = last - int64(len(events)-1-i)
 	}
-	return s.insertEvents(ctx, q, "insert-events", events)
+	return s.writeLog(ctx, q, events)
 }
 
 // extendLocked gives sequences to events, and inserts them. Last is the result of lockPartitions.
@@ -159,10 +159,24 @@ func (s *stream) extendLocked(ctx context.Context, q *session, events []*rheo.Ev
 		last[e.Partition]++
 		e.Sequence = last[e.Partition]
 	}
-	if err := s.insertEvents(ctx, q, "insert-events", events); err != nil {
+	if err := s.writeLog(ctx, q, events); err != nil {
 		return err
 	}
 	partitions := partitionsOf(events)
 	_, err := q.exec(ctx, "set-last", s.id, commaList(partitions), byPartition(partitions, func(i int) any { return last[partitions[i]] }))
 	return err
+}
+
+// writeLog inserts events that have their sequences, and their keys if the stream has IndexKeys.
+func (s *stream) writeLog(ctx context.Context, q *session, events []*rheo.Event) error {
+	if err := s.insertEvents(ctx, q, "insert-events", events); err != nil || !s.indexKeys {
+		return err
+	}
+	var rows []clause
+	for _, e := range events {
+		if e.Key != "" {
+			rows = append(rows, newRow(s.id, e.Partition, e.Sequence, e.Key))
+		}
+	}
+	return q.insertRows(ctx, "insert-keys", rows, store.MaxKeyBytes)
 }

@@ -18,7 +18,7 @@ import (
 var wholeSuite = flag.Bool("whole", false, "run the whole conformance suite with each connection string, and on Galera")
 
 // dataTables has all tables except the list of migrations.
-var dataTables = []string{"streams", "partitions", "events", "kept", "pending", "groups", "ledgers", "rejected", "deleted"}
+var dataTables = []string{"streams", "partitions", "events", "keys", "kept", "pending", "groups", "ledgers", "rejected", "deleted"}
 
 // emptySchemas lends each case of the suite tables that no other case uses at the same time. Most cases take less time than it takes
 // to create the tables, so the next case gets them again.
@@ -108,6 +108,7 @@ func runGroups(t *testing.T, config storetest.Config, groups ...string) {
 }
 
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	config := newSuite(false, openPool(t, newDatabase(t)))
 	storetest.Run(t, config)
 	storetest.RunModel(t, config)

@@ -19,6 +19,7 @@ type session struct {
 	conn           SQLExecutor // nil for the pool
 	inTransaction  bool
 	usesParameters bool
+	spareBytes     int    // how much smaller than the limit of the server each statement must be
 	tag            string // a comment in each statement, by which killAbandoned finds it
 	isBroken       bool   // the connection must not return to the pool
 }
@@ -42,6 +43,16 @@ func (q *session) execInRanges(ctx context.Context, name string, id int64, range
 		changed += n
 	}
 	return changed, nil
+}
+
+// insertRows runs a statement whose argument is a list of rows, as often as their size requires.
+func (q *session) insertRows(ctx context.Context, name string, rows []clause, maxRowBytes int) error {
+	for some := range splitBySize(rows, func(clause) int { return maxRowBytes }) {
+		if _, err := q.exec(ctx, name, commaList(some)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (q *session) execStatement(ctx context.Context, statement clause) (result sql.Result, err error) {
@@ -109,7 +120,7 @@ func (q *session) sendStatement(ctx context.Context, statement clause, does inte
 	}
 	e := encoder{text: []byte(server.prefix + q.tag), usesParameters: q.usesParameters}
 	e.writeArgument(statement)
-	if size := len(e.text) + e.parameterBytes; size > server.maxStatement { // the server would close the connection
+	if size := len(e.text) + e.parameterBytes; size+q.spareBytes > server.maxStatement { // the server would close the connection
 		return fmt.Errorf("%w: a statement has %d bytes, which is too large for the server; raise max_allowed_packet, and restart your program",
 			rheo.ErrRefused, size)
 	}

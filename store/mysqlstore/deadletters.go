@@ -20,12 +20,7 @@ func (g *group) addDeadLetters(ctx context.Context, q *session, updates []*ledge
 			}
 		}
 	}
-	for some := range splitBySize(rows, func(clause) int { return store.MaxReasonBytes }) {
-		if _, err := q.exec(ctx, "add-dead-letters", commaList(some)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return q.insertRows(ctx, "add-dead-letters", rows, store.MaxReasonBytes)
 }
 
 // DeadLetters implements [rheo.Store].

@@ -25,6 +25,9 @@ func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 				return err
 			}
 		}
+		if _, err := q.execInRanges(ctx, "remove-keys", s.id, r.Ranges); err != nil {
+			return err
+		}
 		inLog, err := q.execInRanges(ctx, "erase-events", s.id, r.Ranges)
 		if err != nil {
 			return err

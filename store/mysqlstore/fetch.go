@@ -226,7 +226,7 @@ func (f *fetchCall) selectEvents(ctx context.Context, q *session, due []*dueRow,
 		cursor := max(updates[i].ledger.Cursor(), r.log.First-1)
 		r.log.Selection, err = f.plan.SelectEvents(cursor, r.log.Last, func(first, last int64) iter.Seq2[*rheo.Event, error] {
 			query.Partitions, query.After, query.Until = []int{r.partition}, first-1, last
-			return s.walkEvents(ctx, q, query, "PRIMARY")
+			return s.walkEvents(ctx, q, query, f.store.throughIndex("PRIMARY"))
 		})
 		if err != nil {
 			return err

@@ -32,7 +32,11 @@ func (m *mysqlStore) Query(ctx context.Context, r store.QueryRequest) (events []
 		return nil, false, err
 	}
 	plan := storekit.PlanQuery(r, s.partitions)
-	for e, err := range s.walkEvents(ctx, m.pool, plan, chooseIndexes(&plan)) {
+	source, err := m.chooseSource(ctx, s, &plan)
+	if err != nil {
+		return nil, false, err
+	}
+	for e, err := range s.walkEvents(ctx, m.pool, plan, source) {
 		switch {
 		case err != nil:
 			return nil, false, err
@@ -46,32 +50,33 @@ func (m *mysqlStore) Query(ctx context.Context, r store.QueryRequest) (events []
 	return events, false, nil
 }
 
-// chooseIndexes returns the indexes from which the server may choose. All of them begin with the stream, so its estimates often make a
-// wrong one look as good as the right one.
-func chooseIndexes(plan *storekit.QueryPlan) string {
-	countValues := func(field string) int {
-		for _, p := range plan.Where {
-			if p.Field == field && (p.Op == "=" || p.Op == "in") {
-				return len(p.Values)
-			}
-		}
-		return 0
-	}
+// chooseSource returns the table and the indexes that a query reads. All indexes begin with the stream, so the estimates of the server often
+// make a wrong one look as good as the right one.
+func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storekit.QueryPlan) (clause, error) {
 	switch {
-	case countValues("id") > 0:
-		return "by_id"
-	case countValues("key") > 0:
-		return "by_key"
+	case slices.ContainsFunc(plan.Where, func(p store.Predicate) bool { return p.Field == "id" && (p.Op == "=" || p.Op == "in") }):
+		return m.throughIndex("by_id"), nil
+	case s.indexKeys && plan.Keys() != nil:
+		return m.newStatement("through-keys"), nil
 	case plan.Request.ByTime:
-		return "by_time"
-	case !plan.Since.IsZero() || !plan.Before.IsZero():
-		return "PRIMARY, by_time"
+		return m.throughIndex("by_time"), nil
+	case plan.Since.IsZero() && plan.Before.IsZero():
+		return m.throughIndex("PRIMARY"), nil
 	}
-	return "PRIMARY"
+	const few = 10_000 // the server sorts them for each page
+	count, err := queryRows(ctx, m.pool, scanNumber, "count-by-time", s.id, matchTime(plan), few+1)
+	if err != nil || count[0] <= few {
+		return m.throughIndex("by_time"), err
+	}
+	return m.throughIndex("PRIMARY, by_time"), nil
+}
+
+func (m *mysqlStore) throughIndex(names string) clause {
+	return m.newStatement("through-index", newClause(names))
 }
 
 // walkEvents yields the events that may be in the result of a query, in its order. The caller compares them with the conditions.
-func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.QueryPlan, indexes string) iter.Seq2[*rheo.Event, error] {
+func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.QueryPlan, source clause) iter.Seq2[*rheo.Event, error] {
 	const maxChunk = 1024
 	return func(yield func(*rheo.Event, error) bool) {
 		if len(plan.Partitions) == 0 || plan.After >= plan.Until {
@@ -80,7 +85,7 @@ func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.Query
 		r, where := plan.Request, translateQuery(&plan)
 		for size := min(r.Limit+1, maxChunk); ; size = min(4*size, maxChunk) {
 			order, following := translateOrder(&r)
-			events, err := queryRows(ctx, q, s.scanEvent, "query", s.id, newClause(indexes), newClause("$1 AND ($2)", where, following), order, size)
+			events, err := queryRows(ctx, q, s.scanEvent, "query", s.id, source, newClause("$1 AND ($2)", where, following), order, size)
 			if err != nil {
 				yield(nil, err)
 				return

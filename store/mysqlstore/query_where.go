@@ -2,6 +2,7 @@ package mysqlstore
 
 import (
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/rheo-go/rheo/store"
@@ -26,13 +27,7 @@ func translateOrder(r *store.QueryRequest) (order, following clause) {
 
 // translateQuery returns the part of a query that the server checks. It may select too many events, but never too few.
 func translateQuery(plan *storekit.QueryPlan) list {
-	where := []clause{newClause("part IN ($1) AND seq > $2 AND seq <= $3", commaList(plan.Partitions), plan.After, plan.Until)}
-	if !plan.Since.IsZero() {
-		where = append(where, newClause("ts >= $1", plan.Since.UnixMicro()))
-	}
-	if !plan.Before.IsZero() {
-		where = append(where, newClause("ts < $1", plan.Before.UnixMicro()))
-	}
+	where := []clause{newClause("part IN ($1) AND seq > $2 AND seq <= $3", commaList(plan.Partitions), plan.After, plan.Until), matchTime(plan)}
 	for _, p := range plan.Where {
 		if p.Op != "=" && p.Op != "in" {
 			continue
@@ -47,6 +42,15 @@ func translateQuery(plan *storekit.QueryPlan) list {
 		}
 	}
 	return joinList(" AND ", where)
+}
+
+// matchTime selects the events with the timestamps that a query asks for.
+func matchTime(plan *storekit.QueryPlan) clause {
+	before := int64(math.MaxInt64)
+	if !plan.Before.IsZero() {
+		before = plan.Before.UnixMicro()
+	}
+	return newClause("ts >= $1 AND ts < $2", plan.Since.UnixMicro(), before) // no event is older than the zero time
 }
 
 // matchText selects rows whose column has one of the values. A text equals no value of another type.

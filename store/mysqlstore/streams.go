@@ -20,6 +20,7 @@ type stream struct {
 	id         int64
 	name       string
 	partitions int
+	indexKeys  bool
 	groups     sync.Map // name → *group
 
 	appends      *storekit.Combiner[*appendCall]
@@ -84,7 +85,7 @@ func (m *mysqlStore) cacheStream(name string, row streamRow) *stream {
 	if s := m.cachedStream(name); s != nil && s.id == row.id {
 		return s
 	}
-	s := &stream{id: row.id, name: name, partitions: row.config.Partitions}
+	s := &stream{id: row.id, name: name, partitions: row.config.Partitions, indexKeys: row.config.IndexKeys}
 	s.appends = m.newCombiner(s)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, m.newCombiner(s))

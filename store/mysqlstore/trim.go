@@ -66,6 +66,9 @@ func (s *stream) trimEvents(ctx context.Context, q *session, r store.TrimRequest
 	if _, err := q.execInRanges(ctx, "remove-events", s.id, old); err != nil {
 		return 0, err
 	}
+	if _, err := q.execInRanges(ctx, "remove-keys", s.id, old); err != nil {
+		return 0, err
+	}
 	partitions := slices.Sorted(maps.Keys(old))
 	_, err = q.exec(ctx, "set-first", s.id, commaList(partitions), byPartition(partitions, func(i int) any { return old[partitions[i]][0].To + 1 }))
 	return count, err

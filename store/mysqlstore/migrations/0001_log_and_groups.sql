@@ -35,7 +35,16 @@ CREATE TABLE IF NOT EXISTS {events} (
     payload   LONGBLOB, -- NULL if the event was erased
     PRIMARY KEY (stream_id, part, seq),
     UNIQUE KEY by_id (stream_id, id, part),
-    KEY by_time (stream_id, ts, part, seq),
+    KEY by_time (stream_id, ts, part, seq)
+) ENGINE = InnoDB ROW_FORMAT = DYNAMIC;
+
+-- The keys of streams with IndexKeys. An index on the events themselves would slow down all streams.
+CREATE TABLE IF NOT EXISTS {keys} (
+    stream_id BIGINT NOT NULL,
+    part      SMALLINT NOT NULL,
+    seq       BIGINT NOT NULL,
+    event_key VARBINARY(1024) NOT NULL,
+    PRIMARY KEY (stream_id, part, seq),
     KEY by_key (stream_id, event_key, part, seq)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC;
 

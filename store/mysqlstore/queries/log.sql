@@ -41,6 +41,9 @@ UPDATE {partitions} FORCE INDEX (PRIMARY) SET last_seq = $3 WHERE stream_id = $1
 -- name: insert-events
 INSERT INTO {events} (stream_id, part, seq, ts, id, event_key, type, metadata, payload) VALUES $1;
 
+-- name: insert-keys
+INSERT INTO {keys} (stream_id, part, seq, event_key) VALUES $1;
+
 -- name: events-by-id
 SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (by_id) WHERE stream_id = $1 AND id IN ($2);
 
@@ -63,8 +66,17 @@ UNION ALL
 SELECT part, seq, event_key FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
 -- name: query
-SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX ($2)
+SELECT part, seq, ts, id, event_key, type, metadata, payload FROM $2
 WHERE stream_id = $1 AND payload IS NOT NULL AND $3 ORDER BY $4 LIMIT $5;
+
+-- name: count-by-time
+SELECT COUNT(*) FROM (SELECT 1 FROM {events} FORCE INDEX (by_time) WHERE stream_id = $1 AND $2 LIMIT $3) limited;
+
+-- name: through-index
+{events} FORCE INDEX ($1);
+
+-- name: through-keys
+{keys} FORCE INDEX (by_key) STRAIGHT_JOIN {events} FORCE INDEX (PRIMARY) USING (stream_id, part, seq, event_key);
 
 -- name: insert-pending
 INSERT INTO {pending} (stream_id, part, arrival, ts, id, event_key, type, metadata, payload) VALUES $1;

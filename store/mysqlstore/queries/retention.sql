@@ -14,6 +14,9 @@ WHERE stream_id = $1 AND ($2) AND payload IS NOT NULL;
 -- name: remove-events
 DELETE e FROM {events} e FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
+-- name: remove-keys
+DELETE k FROM {keys} k FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+
 -- name: set-first
 UPDATE {partitions} FORCE INDEX (PRIMARY) SET first_seq = $3 WHERE stream_id = $1 AND part IN ($2);
 
@@ -48,6 +51,9 @@ SELECT id FROM {deleted};
 
 -- name: remove-deleted-events
 DELETE FROM {events} WHERE stream_id = $1 ORDER BY part, seq LIMIT $2;
+
+-- name: remove-deleted-keys
+DELETE FROM {keys} WHERE stream_id = $1 ORDER BY part, seq LIMIT $2;
 
 -- name: remove-deleted-kept
 DELETE FROM {kept} WHERE stream_id = $1 ORDER BY part, seq LIMIT $2;

@@ -1,0 +1,30 @@
+package mysqlstore
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestOtherServers has the settings of servers that no test can start.
+func TestOtherServers(t *testing.T) {
+	for _, test := range []struct {
+		settings map[string]string
+		refusal  string
+	}{
+		{map[string]string{"version": "8.0.16"}, ""},
+		{map[string]string{"version": "10.6.0-MariaDB-log"}, ""},
+		{map[string]string{"version": "8.0.15"}, "use MySQL 8.0.16"},
+		{map[string]string{"version": "10.5.27-MariaDB"}, "MariaDB 10.6"},
+		{map[string]string{"version": "8.0.30-TiDB-v8.5.0"}, "use MySQL"},
+		{map[string]string{"version": "8.0.30-Vitess"}, "use MySQL"},
+		{map[string]string{"version": "8.0.36-28.1", "wsrep_on": "ON", "wsrep_sync_wait": "1"}, "wsrep_sync_wait=3"},
+		{map[string]string{"version": "8.0.36-28.1", "wsrep_on": "ON", "wsrep_sync_wait": "7"}, ""},
+		{map[string]string{"version": "8.4.0", "transaction_isolation": "READ-UNCOMMITTED"}, "another isolation level"},
+	} {
+		test.settings["max_allowed_packet"] = "16777216"
+		_, err := newServer(test.settings)
+		if (err != nil) != (test.refusal != "") || err != nil && !strings.Contains(err.Error(), test.refusal) {
+			t.Errorf("%v: got %v, want %q", test.settings, err, test.refusal)
+		}
+	}
+}

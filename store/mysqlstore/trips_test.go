@@ -1,0 +1,109 @@
+package mysqlstore_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/mysqlstore"
+)
+
+func TestRoundTrips(t *testing.T) {
+	p, proxy := newProxiedProcess(t, newDatabase(t))
+	checkTrips := func(what string, want int64, call func()) {
+		t.Helper()
+		before := proxy.Trips()
+		call()
+		checkEqual(t, what, proxy.Trips()-before, want)
+	}
+	fetchNothing := func() {
+		_, err := p.tryFetch(1)
+		noError(t, err)
+	}
+	fetchNothing() // finds the group
+	var leases []store.Lease
+	checkTrips("fetch nothing", 1, fetchNothing)
+	checkTrips("append", 4, func() { p.appendTo(make([]int, 100)...) })
+	checkTrips("fetch", 3, func() { leases = p.fetchLeases(100) })
+	checkTrips("renew", 1, func() {
+		_, err := p.store.Renew(t.Context(), store.RenewRequest{Stream: "orders", Group: "g", Leases: leases, LeaseDuration: time.Hour})
+		noError(t, err)
+	})
+	checkTrips("settle", 1, func() { p.ackLeases(leases) })
+	checkTrips("append to several partitions", 5, func() { p.appendTo(0, 1) })
+	checkTrips("fetch from several partitions", 5, func() { leases = p.fetchLeases(2) })
+	checkTrips("settle in several partitions", 3, func() { p.ackLeases(leases) })
+	checkTrips("look at 100 groups", 1, func() {
+		_, err := p.store.FindDue(t.Context(), slices.Repeat([]store.GroupName{{Stream: "orders", Group: "g"}}, 100))
+		noError(t, err)
+	})
+	p.appendTo(0)
+	leases = p.fetchLeases(1)
+	tx := beginTx(t, p.db)
+	checkTrips("AppendTx", 3, func() { noError(t, p.stream.AppendTx(t.Context(), mysqlstore.SQLTx(tx), make([]rheo.Event, 100)...)) })
+	checkTrips("AckTx", 2, func() { noError(t, p.ackInTx(tx, leases)) })
+}
+
+// TestRowsRead checks that calls find their rows through an index, wherever in the log they are.
+func TestRowsRead(t *testing.T) {
+	p := newProcess(t, newDatabase(t), nil)
+	p.db.SetMaxOpenConns(1) // the counters belong to the connection
+	p.useStream("indexed", true)
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	events := make([]rheo.Event, 6000)
+	for i := range events {
+		events[i] = rheo.Event{ID: fmt.Sprint("e", i), Key: fmt.Sprint("k", i%1000), Timestamp: start.Add(time.Duration(i) * time.Second)}
+		if i%3 == 0 {
+			events[i].Key = "busy"
+		}
+	}
+	events, err := p.stream.Append(t.Context(), events...)
+	noError(t, err)
+	checkRows := func(what string, call func()) {
+		t.Helper()
+		const show = "SHOW SESSION STATUS LIKE 'Handler_read%'"
+		before := sumStatus(t, p.db, show)
+		call()
+		if n := sumStatus(t, p.db, show) - before; n > 150 {
+			t.Errorf("%s reads %d rows", what, n)
+		}
+	}
+	middle := events[3000]
+	where := func(field, op string, values ...any) []store.Predicate {
+		return []store.Predicate{{Field: field, Op: op, Values: values}}
+	}
+	later := store.QueryRequest{AfterTime: middle.Timestamp, AfterPartition: middle.Partition, AfterSequence: middle.Sequence}
+	laterByTime, laterByKey := later, later
+	laterByTime.ByTime, laterByKey.Where = true, where("key", "=", "busy")
+	for name, r := range map[string]store.QueryRequest{
+		"the first page":        {},
+		"a later page":          later,
+		"a later page by time":  laterByTime,
+		"a later page of a key": laterByKey,
+		"IDs":                   {Where: where("id", "in", "e2000", "e4000")},
+		"keys":                  {Where: where("key", "in", "k500", "k700")},
+		"the last seconds":      {Where: where("timestamp", ">=", events[5990].Timestamp)},
+	} {
+		for _, r.Descending = range []bool{false, true} {
+			r.Stream, r.Limit = p.stream.Name(), 10
+			checkRows(fmt.Sprintf("a query for %s, descending %t,", name, r.Descending), func() {
+				if found, _, err := p.store.Query(t.Context(), r); len(found) == 0 {
+					t.Errorf("%s: no events, %v", name, err)
+				}
+			})
+		}
+	}
+	noError(t, p.store.Seek(t.Context(), p.stream.Name(), "g", []int64{1000, 1000}))
+	checkRows("a fetch", func() { p.ackLeases(p.fetchLeases(10)) })
+	checkRows("a repeated append", func() {
+		_, err := p.stream.Append(t.Context(), events[3000:3010]...)
+		noError(t, err)
+	})
+	checkRows("a trim", func() {
+		_, err := p.store.Trim(t.Context(), store.TrimRequest{Stream: p.stream.Name(), Through: []int64{5, 5}, Limit: 10})
+		noError(t, err)
+	})
+}
