@@ -6,6 +6,18 @@ SHOW SESSION VARIABLES WHERE Variable_name IN (
 -- name: schema-version
 SELECT COALESCE(MAX(version), 0) FROM {migrations};
 
+-- name: create-schema-lease
+CREATE TABLE IF NOT EXISTS {schema_lease} (id INT NOT NULL PRIMARY KEY, holder BIGINT NOT NULL, expires_at BIGINT NOT NULL) ENGINE = InnoDB;
+
+-- name: insert-schema-lease
+INSERT IGNORE INTO {schema_lease} (id, holder, expires_at) VALUES (1, 0, 0);
+
+-- name: take-schema-lease
+UPDATE {schema_lease} SET holder = $1, expires_at = $2 + $3 WHERE id = 1 AND (holder = $1 OR expires_at < $2);
+
+-- name: end-schema-lease
+UPDATE {schema_lease} SET expires_at = 0 WHERE id = 1 AND holder = $1;
+
 -- name: clock
 TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6));
 
