@@ -34,12 +34,15 @@ func TestCountUnderFire(t *testing.T) {
 		length, err = time.ParseDuration(text)
 		must(t, err)
 	}
-	cluster := testservers.OwnPostgres(t)
+	cluster, mysql := testservers.OwnPostgres(t), testservers.OwnMySQL(t)
 	var campaigns []*campaign
 	for _, kind := range counterKinds {
 		url := filepath.Join(t.TempDir(), "rheo.db")
-		if !kind.isFile {
+		switch kind.database {
+		case "postgres":
 			url = cluster.Database(t)
+		case "mysql":
+			url = mysql.DSN(mysql.CreateDatabase(t))
 		}
 		c, err := kind.open(t.Context(), url)
 		must(t, err)
@@ -54,8 +57,10 @@ func TestCountUnderFire(t *testing.T) {
 	}
 	for pause := time.Second + rand.N(2*time.Second); wait(ctx, pause); pause = 2*time.Second + rand.N(8*time.Second) {
 		cluster.Kill(t)
+		mysql.Kill(t)
 		wait(ctx, rand.N(time.Second))
 		cluster.Restart(t)
+		mysql.Restart(t)
 	}
 	all.Wait()
 	for _, c := range campaigns {

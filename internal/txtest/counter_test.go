@@ -18,6 +18,7 @@ import (
 	"gorm.io/gorm/logger"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
@@ -35,11 +36,11 @@ type counter struct {
 
 // counterKinds are the ways to count.
 var counterKinds = []struct {
-	name   string
-	isFile bool // the URL is the path of a file
-	open   func(ctx context.Context, url string) (*counter, error)
+	name     string
+	database string
+	open     func(ctx context.Context, url string) (*counter, error)
 }{
-	{"pgx", false, func(ctx context.Context, url string) (*counter, error) {
+	{"pgx", "postgres", func(ctx context.Context, url string) (*counter, error) {
 		c, pool, err := openPostgresCounter(ctx, url, drivers[0])
 		if err != nil {
 			return nil, err
@@ -50,13 +51,14 @@ var counterKinds = []struct {
 		})
 		return c, nil
 	}},
-	{"GORM over pgx", false, func(ctx context.Context, url string) (*counter, error) {
+	{"GORM over pgx", "postgres", func(ctx context.Context, url string) (*counter, error) {
 		return openGORMCounter(ctx, url, drivers[0])
 	}},
-	{"GORM over pq", false, func(ctx context.Context, url string) (*counter, error) {
+	{"GORM over pq", "postgres", func(ctx context.Context, url string) (*counter, error) {
 		return openGORMCounter(ctx, url, drivers[3])
 	}},
-	{"SQLite", true, openSQLiteCounter},
+	{"SQLite", "sqlite", openSQLiteCounter},
+	{"MySQL", "mysql", openMySQLCounter},
 }
 
 const countEvent = "UPDATE counters SET events = events + 1 WHERE id = $1"
@@ -114,9 +116,31 @@ func openSQLiteCounter(_ context.Context, path string) (*counter, error) {
 	return c, nil
 }
 
+func openMySQLCounter(_ context.Context, dsn string) (*counter, error) {
+	db, err := sql.Open("mysql", dsn+"?wait_timeout=3")
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxIdleConns(20)
+	db.SetConnMaxIdleTime(time.Second)
+	s := mysqlstore.New(db, &mysqlstore.Options{Clock: fastClock{}})
+	c := newCounter(s, db, func() error {
+		defer db.Close() // it may say that some connections were broken when the database was killed
+		return s.Close()
+	})
+	c.count = mysqlstore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, _ int) error {
+		if _, err := tx.ExecContext(ctx, "UPDATE counters SET events = events + 1 WHERE id = ?", d.Partition); err != nil {
+			return err
+		}
+		return c.counted.AppendTx(ctx, mysqlstore.SQLTx(tx), rheo.Event{})
+	})
+	return c, nil
+}
+
 type schemaStore interface {
 	rheo.Store
 	EnsureSchema(ctx context.Context) error
+	Close() error
 }
 
 func newCounter(s schemaStore, db *sql.DB, closeAll func() error) *counter {
@@ -170,7 +194,7 @@ func (c *counter) createTables(ctx context.Context) error {
 		return err
 	}
 	for partition := range partitions {
-		if _, err := c.db.ExecContext(ctx, "INSERT INTO counters VALUES ($1, 0)", partition); err != nil {
+		if _, err := c.db.ExecContext(ctx, fmt.Sprintf("INSERT INTO counters VALUES (%d, 0)", partition)); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package txtest_test
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -13,14 +14,17 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // database has a store, and a table for effects.
 type database struct {
 	*rheo.Client
+	*dialect
 	url     string
-	pool    *pgxpool.Pool
+	db      *sql.DB
+	pool    *pgxpool.Pool // nil for MySQL
 	logs    *bytes.Buffer // of its consumers
 	streams atomic.Int64
 }
@@ -34,18 +38,29 @@ func newDatabase(tb testing.TB) *database {
 	pool, err := pgxpool.NewWithConfig(tb.Context(), config)
 	must(tb, err)
 	tb.Cleanup(pool.Close)
-	s := pgstore.New(pool, nil)
-	tb.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			tb.Error(err)
-		}
-	})
+	d := &database{dialect: postgresDialect, url: url, db: drivers[0].openForTest(tb, url), pool: pool}
+	d.useStore(tb, pgstore.New(pool, nil))
+	return d
+}
+
+func newMySQLDatabase(tb testing.TB) *database {
+	tb.Helper()
+	server := testservers.MySQL(tb)
+	d := &database{dialect: mysqlDialect, url: server.DSN(server.CreateDatabase(tb))}
+	d.db = d.drivers[0].openForTest(tb, d.url)
+	d.useStore(tb, mysqlstore.New(d.db, nil))
+	return d
+}
+
+// useStore creates the tables and the client.
+func (d *database) useStore(tb testing.TB, s schemaStore) {
+	tb.Helper()
+	tb.Cleanup(func() { must(tb, s.Close()) })
 	must(tb, s.EnsureSchema(tb.Context()))
-	_, err = pool.Exec(tb.Context(), "CREATE TABLE effects (test text, id text, PRIMARY KEY (test, id))")
+	_, err := d.db.ExecContext(tb.Context(), "CREATE TABLE effects (test varchar(200), id varchar(200), PRIMARY KEY (test, id))")
 	must(tb, err)
-	logs := new(bytes.Buffer)
-	client := rheo.New(s, &rheo.Options{Logger: slog.New(slog.NewTextHandler(logs, nil))})
-	return &database{Client: client, url: url, pool: pool, logs: logs}
+	d.logs = new(bytes.Buffer)
+	d.Client = rheo.New(s, &rheo.Options{Logger: slog.New(slog.NewTextHandler(d.logs, nil))})
 }
 
 // newGroup creates a stream with a group whose events are retried soon.
@@ -62,7 +77,7 @@ func (d *database) newGroup(tb testing.TB) (*rheo.Stream, *rheo.Group) {
 // countEffects returns how many effects of the test are in the table.
 func (d *database) countEffects(t *testing.T) (n int) {
 	t.Helper()
-	must(t, d.pool.QueryRow(t.Context(), "SELECT count(*) FROM effects WHERE test = $1", t.Name()).Scan(&n))
+	must(t, d.db.QueryRowContext(t.Context(), d.rebind("SELECT count(*) FROM effects WHERE test = ?"), t.Name()).Scan(&n))
 	return n
 }
 

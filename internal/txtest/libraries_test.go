@@ -9,16 +9,20 @@ import (
 	"github.com/jmoiron/sqlx"
 	_ "github.com/lib/pq"
 	"github.com/uptrace/bun"
+	"github.com/uptrace/bun/dialect/mysqldialect"
 	"github.com/uptrace/bun/dialect/pgdialect"
+	"github.com/uptrace/bun/schema"
+	"gorm.io/driver/mysql"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 	"gorm.io/gorm/logger"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// driver is a way to connect database/sql to PostgreSQL.
+// driver is a way to connect database/sql to a database.
 type driver struct{ name, registered, parameters string }
 
 var drivers = []driver{
@@ -27,6 +31,36 @@ var drivers = []driver{
 	{"pgx without prepared statements", "pgx", "&default_query_exec_mode=exec"},
 	{"pq", "postgres", ""},
 	{"pq with binary parameters", "postgres", "&binary_parameters=yes"},
+}
+
+// dialect has what differs between PostgreSQL and MySQL.
+type dialect struct {
+	name    string // as sqlx knows it
+	drivers []driver
+	bindTx  func(mysqlstore.SQLExecutor) rheo.Tx
+	forGORM func(*sql.DB) gorm.Dialector
+	forBun  func() schema.Dialect
+}
+
+var postgresDialect = &dialect{
+	name:    "postgres",
+	drivers: drivers,
+	bindTx:  func(tx mysqlstore.SQLExecutor) rheo.Tx { return pgstore.SQLTx(tx) },
+	forGORM: func(db *sql.DB) gorm.Dialector { return postgres.New(postgres.Config{Conn: db}) },
+	forBun:  func() schema.Dialect { return pgdialect.New() },
+}
+
+var mysqlDialect = &dialect{
+	name:    "mysql",
+	drivers: []driver{{"mysql", "mysql", ""}, {"mysql with interpolateParams", "mysql", "?interpolateParams=true"}},
+	bindTx:  mysqlstore.SQLTx,
+	forGORM: func(db *sql.DB) gorm.Dialector { return mysql.New(mysql.Config{Conn: db}) },
+	forBun:  func() schema.Dialect { return mysqldialect.New() },
+}
+
+// rebind replaces the question marks of a statement by the placeholders of the database.
+func (d *dialect) rebind(statement string) string {
+	return sqlx.Rebind(sqlx.BindType(d.name), statement)
 }
 
 func (d driver) open(url string) (*sql.DB, error) { return sql.Open(d.registered, url+d.parameters) }
@@ -59,19 +93,19 @@ type inTx func(ctx context.Context, f func(tx rheo.Tx, write func(effect) error)
 // library is a database library. Its function open uses it on a database.
 type library struct {
 	name string
-	open func(t *testing.T, db *sql.DB) inTx
+	open func(t *testing.T, d *dialect, db *sql.DB) inTx
 }
 
 var libraries = []library{
-	{"database-sql", func(_ *testing.T, db *sql.DB) inTx {
+	{"database-sql", func(_ *testing.T, d *dialect, db *sql.DB) inTx {
 		return func(ctx context.Context, f func(rheo.Tx, func(effect) error) error) error {
 			tx, err := db.BeginTx(ctx, nil)
 			if err != nil {
 				return err
 			}
 			defer tx.Rollback() //nolint:errcheck // does nothing after the commit
-			err = f(pgstore.SQLTx(tx), func(e effect) error {
-				_, err := tx.ExecContext(ctx, insertEffect, e.Test, e.ID)
+			err = f(d.bindTx(tx), func(e effect) error {
+				_, err := tx.ExecContext(ctx, d.rebind("INSERT INTO effects (test, id) VALUES (?, ?)"), e.Test, e.ID)
 				return err
 			})
 			if err != nil {
@@ -80,14 +114,14 @@ var libraries = []library{
 			return tx.Commit()
 		}
 	}},
-	{"sqlx", func(_ *testing.T, db *sql.DB) inTx {
+	{"sqlx", func(_ *testing.T, d *dialect, db *sql.DB) inTx {
 		return func(ctx context.Context, f func(rheo.Tx, func(effect) error) error) error {
-			tx, err := sqlx.NewDb(db, "postgres").BeginTxx(ctx, nil)
+			tx, err := sqlx.NewDb(db, d.name).BeginTxx(ctx, nil)
 			if err != nil {
 				return err
 			}
 			defer tx.Rollback() //nolint:errcheck // does nothing after the commit
-			err = f(pgstore.SQLTx(tx), func(e effect) error {
+			err = f(d.bindTx(tx), func(e effect) error {
 				_, err := tx.NamedExecContext(ctx, "INSERT INTO effects (test, id) VALUES (:test, :id)", e)
 				return err
 			})
@@ -99,10 +133,10 @@ var libraries = []library{
 	}},
 	{"GORM", useGORM(gorm.Config{Logger: logger.Discard})},
 	{"GORM with PrepareStmt", useGORM(gorm.Config{Logger: logger.Discard, PrepareStmt: true})},
-	{"bun", func(_ *testing.T, db *sql.DB) inTx {
+	{"bun", func(_ *testing.T, d *dialect, db *sql.DB) inTx {
 		return func(ctx context.Context, f func(rheo.Tx, func(effect) error) error) error {
-			return bun.NewDB(db, pgdialect.New()).RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error {
-				return f(pgstore.SQLTx(tx.Tx), func(e effect) error {
+			return bun.NewDB(db, d.forBun()).RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error {
+				return f(d.bindTx(tx.Tx), func(e effect) error {
 					_, err := tx.NewInsert().Model(&e).Exec(ctx)
 					return err
 				})
@@ -111,21 +145,21 @@ var libraries = []library{
 	}},
 }
 
-func useGORM(config gorm.Config) func(t *testing.T, db *sql.DB) inTx {
-	return func(t *testing.T, db *sql.DB) inTx {
+func useGORM(config gorm.Config) func(t *testing.T, d *dialect, db *sql.DB) inTx {
+	return func(t *testing.T, d *dialect, db *sql.DB) inTx {
 		t.Helper()
-		opened := openGORM(t, db, config)
+		opened := d.openGORM(t, db, config)
 		return func(ctx context.Context, f func(rheo.Tx, func(effect) error) error) error {
 			return opened.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-				return f(pgstore.SQLTx(tx.Statement.ConnPool), func(e effect) error { return tx.Create(&e).Error })
+				return f(d.bindTx(tx.Statement.ConnPool), func(e effect) error { return tx.Create(&e).Error })
 			})
 		}
 	}
 }
 
-func openGORM(t *testing.T, db *sql.DB, config gorm.Config) *gorm.DB {
+func (d *dialect) openGORM(t *testing.T, db *sql.DB, config gorm.Config) *gorm.DB {
 	t.Helper()
-	opened, err := gorm.Open(postgres.New(postgres.Config{Conn: db}), &config)
+	opened, err := gorm.Open(d.forGORM(db), &config)
 	must(t, err)
 	return opened
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"reflect"
 	"testing"
@@ -20,14 +21,29 @@ import (
 
 var errTest = errors.New("the test wants a rollback")
 
-// eachLibrary runs f as a subtest for each library over each driver.
-func eachLibrary(t *testing.T, d *database, f func(t *testing.T, run inTx)) {
+// eachDriver yields a database of PostgreSQL and one of MySQL, with each of their drivers.
+func eachDriver(t *testing.T) iter.Seq2[*database, driver] {
 	t.Helper()
-	for _, driver := range drivers {
+	databases := []*database{newDatabase(t), newMySQLDatabase(t)}
+	return func(yield func(*database, driver) bool) {
+		for _, d := range databases {
+			for _, driver := range d.drivers {
+				if !yield(d, driver) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// eachLibrary runs f as a subtest for each library over each driver.
+func eachLibrary(t *testing.T, f func(t *testing.T, d *database, run inTx)) {
+	t.Helper()
+	for d, driver := range eachDriver(t) {
 		for _, l := range libraries {
 			t.Run(l.name+" over "+driver.name, func(t *testing.T) {
 				t.Parallel()
-				f(t, l.open(t, driver.openForTest(t, d.url)))
+				f(t, d, l.open(t, d.dialect, driver.openForTest(t, d.url)))
 			})
 		}
 	}
@@ -39,8 +55,7 @@ const oddText = "? $1 :name @p ?? ::text \\ ' \" 😀 é"
 // TestAppendTx appends events in transactions, and compares what the stream has afterwards.
 func TestAppendTx(t *testing.T) {
 	t.Parallel()
-	d := newDatabase(t)
-	eachLibrary(t, d, func(t *testing.T, run inTx) {
+	eachLibrary(t, func(t *testing.T, d *database, run inTx) {
 		t.Helper()
 		stream, _ := d.newGroup(t)
 		payload := `{"big":123456789012345678901234,"one":1.0,"control":"\u0001","text":` + string(rheo.JSON(oddText)) + `}`
@@ -98,8 +113,7 @@ func isSameJSON(t *testing.T, a, b []byte) bool {
 // one event.
 func TestAckTx(t *testing.T) {
 	t.Parallel()
-	d := newDatabase(t)
-	eachLibrary(t, d, func(t *testing.T, run inTx) {
+	eachLibrary(t, func(t *testing.T, d *database, run inTx) {
 		t.Helper()
 		orders, billing := d.newGroup(t)
 		invoices, _ := d.newGroup(t)
@@ -173,12 +187,11 @@ func newEvents(n int) []rheo.Event {
 // TestNestedTransactions undoes a nested transaction of GORM, which is a savepoint.
 func TestNestedTransactions(t *testing.T) {
 	t.Parallel()
-	d := newDatabase(t)
-	for _, driver := range drivers {
+	for d, driver := range eachDriver(t) {
 		for _, prepare := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, PrepareStmt %t", driver.name, prepare), func(t *testing.T) {
 				t.Parallel()
-				db := openGORM(t, driver.openForTest(t, d.url), gorm.Config{PrepareStmt: prepare})
+				db := d.openGORM(t, driver.openForTest(t, d.url), gorm.Config{PrepareStmt: prepare})
 				orders, billing := d.newGroup(t)
 				invoices, _ := d.newGroup(t)
 				_, err := orders.Append(t.Context(), newEvents(1)...)
@@ -187,7 +200,7 @@ func TestNestedTransactions(t *testing.T) {
 					return db.WithContext(ctx).Transaction(func(outer *gorm.DB) error {
 						nested := func(id string, result error) error {
 							return outer.Transaction(func(tx *gorm.DB) error {
-								bound := pgstore.SQLTx(tx.Statement.ConnPool)
+								bound := d.bindTx(tx.Statement.ConnPool)
 								return errors.Join(invoices.AppendTx(ctx, bound, rheo.Event{ID: id}), rheo.AckTx(ctx, bound, delivery), result)
 							})
 						}
