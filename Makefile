@@ -19,7 +19,7 @@ export RHEO_TEST_REQUIRE := 1
 TOOLS := $(BIN)/tools-$(shell { cat internal/tools/go.mod internal/tools/go.sum; go version; } | cksum | cut -d' ' -f1)
 
 # Conformance runs that differ from TestConformance in the server or its settings, not in our code.
-VARIANTS := ^TestConformance(SimpleProtocol|ThroughPooler|OnACluster)$$
+VARIANTS := ^TestConformance(SimpleProtocol|ThroughPooler|WithConnectionStrings|OnACluster)$$
 
 FUZZTIME  ?= 10s
 BENCH     ?= .
@@ -79,8 +79,12 @@ fuzz: ## run every fuzz test for FUZZTIME (10s)
 		while read -r package name; do echo "## $$package $$name"; \
 			go test -run "^$$name\$$" -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) $$package || exit; done'
 
+.PHONY: test-mysql
+test-mysql: servers ## run the whole conformance suite with each connection string and on Galera; RHEO_TEST_MYSQLD=PATH uses MySQL
+	@go test -count=1 -timeout 25m ./store/mysqlstore -args -whole
+
 .PHONY: chaos
-chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres or redis, SEED=1
+chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres, mysql or redis, SEED=1
 	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos$$' . \
 		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED)
 
@@ -89,7 +93,7 @@ prove: servers ## run all of rheo prove on good stores, and let it find planted 
 	@cd cmd/rheo && go test -v -count=1 -timeout 30m -run '^TestProve' ./internal/cli -args -prove-topics=
 
 .PHONY: soak
-soak: servers ## append for a quarter of an hour to streams with a limit, and print how they grow; STORE=file,sqlite,postgres,redis, RATE=500
+soak: servers ## append for a quarter of an hour to streams with a limit, and print how they grow; STORE=file,sqlite,postgres,mysql,redis, RATE=500
 	@cd internal/chaostest && GOWORK=off go test -v -count=1 -parallel 8 -timeout 30m -run '^TestSoak$$' . \
 		-args -store=$(STORE) -minute=1m -rate=$(RATE)
 

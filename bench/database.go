@@ -83,11 +83,16 @@ func (d *database) LogPosition(ctx context.Context) (at int64, err error) {
 
 // waitUntilSettled polls until the query returns false. The query asks whether anything is left to settle.
 func (d *database) waitUntilSettled(ctx context.Context, query string) error {
+	return pollWhile(ctx, func(left *bool) error { return d.pool.QueryRow(ctx, query).Scan(left) })
+}
+
+// pollWhile calls check until it sets its argument to false.
+func pollWhile(ctx context.Context, check func(again *bool) error) error {
 	poll := time.NewTicker(2 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		var left bool
-		if err := d.pool.QueryRow(ctx, query).Scan(&left); err != nil || !left {
+		var again bool
+		if err := check(&again); err != nil || !again {
 			return err
 		}
 		select {

@@ -12,7 +12,7 @@
 //   - [MeasureLatency]: how long single events at a steady rate take from the call
 //     of Append to their handler.
 //
-// Of subjects in PostgreSQL the first two also tell the bytes of WAL per event, of
+// Of subjects in PostgreSQL and MySQL the first two also tell the bytes of WAL per event, of
 // the whole server.
 //
 // All subjects store the same events ([Event], encoded by [Event.AppendRecord]
@@ -20,7 +20,7 @@
 // count ([Workload].Events) and in time ([Workload].Timeout). Events are made
 // before the clock starts, and opening, subscribing and closing are not timed.
 //
-// [Subjects], [SQLiteSubjects], [PostgresSubjects] and [RedisSubjects] are where subjects are
+// [Subjects], [SQLiteSubjects], [PostgresSubjects], [MySQLSubjects] and [RedisSubjects] are where subjects are
 // registered. Those in PostgreSQL each have a database of their own, on the server
 // that RHEO_TEST_POSTGRES_URL names or on a throwaway one on the loopback
 // interface, with the settings of internal/testservers. Run them with

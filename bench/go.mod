@@ -30,10 +30,12 @@ require (
 )
 
 require (
+	filippo.io/edwards25519 v1.2.0 // indirect
 	github.com/Rican7/retry v0.3.1 // indirect
 	github.com/cenkalti/backoff/v5 v5.0.3 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
+	github.com/go-sql-driver/mysql v1.11.0 // indirect
 	github.com/golang/protobuf v1.5.4 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
@@ -77,6 +79,7 @@ require (
 	github.com/oklog/ulid v1.3.1 // indirect
 	github.com/pkg/errors v0.9.1 // indirect
 	github.com/rheo-go/rheo/rheowatermill v0.0.0
+	github.com/rheo-go/rheo/store/mysqlstore v0.0.0
 	github.com/rheo-go/rheo/store/pgstore v0.0.0
 	golang.org/x/crypto v0.58.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect
@@ -88,3 +91,5 @@ replace github.com/rheo-go/rheo/store/pgstore => ../store/pgstore
 replace github.com/rheo-go/rheo/store/redisstore => ../store/redisstore
 
 replace github.com/rheo-go/rheo/rheowatermill => ../rheowatermill
+
+replace github.com/rheo-go/rheo/store/mysqlstore => ../store/mysqlstore

@@ -66,6 +66,7 @@ func testedSubjects(tb testing.TB) []Subject {
 	}
 	at := func(url string) Server { return func(context.Context) (string, error) { return url, nil } }
 	subjects = append(subjects, PostgresSubjects(at(testservers.Postgres(tb).URL("postgres")))...)
+	subjects = append(subjects, MySQLSubjects(at(testservers.MySQL(tb).DSN("")))...)
 	return append(subjects, RedisSubjects(at(testservers.Redis(tb).URL()))...)
 }
 

@@ -48,7 +48,7 @@ func (s WatermillSQL) Open(ctx context.Context, _ string) (Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	session := &watermillSession{database: db, left: watermillLogLeft}
+	session := &watermillSession{watermillDatabase: db, left: watermillLogLeft}
 	config := sql.SubscriberConfig{
 		ConsumerGroup: watermillGroup, PollInterval: watermillPoll, RetryInterval: watermillPoll,
 		SchemaAdapter: sql.DefaultPostgreSQLSchema{}, OffsetsAdapter: sql.DefaultPostgreSQLOffsetsAdapter{},
@@ -59,22 +59,55 @@ func (s WatermillSQL) Open(ctx context.Context, _ string) (Session, error) {
 		config.SchemaAdapter = sql.PostgreSQLQueueSchema{}
 		config.OffsetsAdapter = sql.PostgreSQLQueueOffsetsAdapter{DeleteOnAck: true}
 	}
-	if err := session.open(config); err != nil {
+	if err := session.open(sql.BeginnerFromPgx(db.pool), config); err != nil {
 		return nil, errors.Join(err, session.Close())
 	}
 	return session, nil
 }
 
+// WatermillMySQL is like [WatermillSQL], on MySQL or MariaDB.
+type WatermillMySQL struct{ Server Server }
+
+// Name implements Subject.
+func (WatermillMySQL) Name() string { return "watermill-mysql" }
+
+// Confirms implements Subject.
+func (WatermillMySQL) Confirms() string { return perBatch }
+
+// Open implements Subject.
+func (s WatermillMySQL) Open(ctx context.Context, _ string) (Session, error) {
+	db, err := openMySQL(ctx, s.Server)
+	if err != nil {
+		return nil, err
+	}
+	const left = "SELECT EXISTS (SELECT 1 FROM watermill_bench WHERE `offset` > (SELECT COALESCE(MAX(offset_acked), 0) FROM watermill_offsets_bench))"
+	session := &watermillSession{watermillDatabase: db, left: left}
+	err = session.open(sql.BeginnerFromStdSQL(db.pool), sql.SubscriberConfig{
+		ConsumerGroup: watermillGroup, PollInterval: watermillPoll, RetryInterval: watermillPoll,
+		SchemaAdapter: sql.DefaultMySQLSchema{}, OffsetsAdapter: sql.DefaultMySQLOffsetsAdapter{},
+	})
+	if err != nil {
+		return nil, errors.Join(err, session.Close())
+	}
+	return session, nil
+}
+
+// watermillDatabase is a database of PostgreSQL or MySQL.
+type watermillDatabase interface {
+	writesAhead
+	waitUntilSettled(ctx context.Context, query string) error
+	Close() error
+}
+
 type watermillSession struct {
-	*database
+	watermillDatabase
 	left       string // whether anything is not yet acked
 	publisher  *sql.Publisher
 	subscriber *sql.Subscriber
 	messages   <-chan *message.Message
 }
 
-func (s *watermillSession) open(config sql.SubscriberConfig) (err error) {
-	pool := sql.BeginnerFromPgx(s.pool)
+func (s *watermillSession) open(pool sql.Beginner, config sql.SubscriberConfig) (err error) {
 	publishing := sql.PublisherConfig{SchemaAdapter: config.SchemaAdapter}
 	if s.publisher, err = sql.NewPublisher(pool, publishing, watermill.NopLogger{}); err != nil {
 		return err
@@ -128,5 +161,5 @@ func (s *watermillSession) Close() (err error) {
 	if s.publisher != nil {
 		err = errors.Join(err, s.publisher.Close())
 	}
-	return errors.Join(err, s.database.Close())
+	return errors.Join(err, s.watermillDatabase.Close())
 }

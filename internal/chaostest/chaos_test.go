@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 
 // The defaults are a small campaign that is always the same. Make chaos runs larger ones.
 var (
-	storeFlag  = flag.String("store", fileStore, "file, sqlite, postgres or redis")
+	storeFlag  = flag.String("store", fileStore, "file, sqlite, postgres, mysql or redis")
 	eventsFlag = flag.Int("events", 2000, "number of events")
 	seedFlag   = flag.Uint64("seed", 1, "makes the plan; 0 chooses one")
 )

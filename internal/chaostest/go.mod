@@ -14,7 +14,9 @@ require (
 )
 
 require (
+	filippo.io/edwards25519 v1.2.0 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	github.com/go-sql-driver/mysql v1.11.0 // indirect
 	github.com/klauspost/compress v1.20.3 // indirect
 	github.com/xdg-go/scram v1.4.0 // indirect
 	github.com/xdg-go/stringprep v1.0.4 // indirect
@@ -28,6 +30,7 @@ require (
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.3 // indirect
 	github.com/rheo-go/rheo/store/mongostore v0.0.0
+	github.com/rheo-go/rheo/store/mysqlstore v0.0.0
 	github.com/rheo-go/rheo/store/redisstore v0.0.0
 	go.etcd.io/bbolt v1.5.0 // indirect
 	golang.org/x/sync v0.22.0 // indirect
@@ -44,3 +47,5 @@ replace github.com/rheo-go/rheo/store/pgstore => ../../store/pgstore
 replace github.com/rheo-go/rheo/store/redisstore => ../../store/redisstore
 
 replace github.com/rheo-go/rheo/store/mongostore => ../../store/mongostore
+
+replace github.com/rheo-go/rheo/store/mysqlstore => ../../store/mysqlstore

@@ -3,6 +3,7 @@ package chaostest_test
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -187,6 +188,15 @@ func measureStore(ctx context.Context, kind, place string) (size int64, err erro
 		defer conn.Close(ctx)
 		err = conn.QueryRow(ctx, "SELECT pg_database_size(current_database())").Scan(&size)
 		return size, err
+	case mysqlStore:
+		db, err := sql.Open("mysql", place)
+		if err != nil {
+			return 0, err
+		}
+		defer db.Close()
+		if err := db.QueryRowContext(ctx, "SELECT CONCAT(@@datadir, DATABASE())").Scan(&place); err != nil { // has a file for each table
+			return 0, err
+		}
 	case redisStore:
 		options, err := redis.ParseURL(place)
 		if err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/mongostore"
+	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/redisstore"
 	"github.com/rheo-go/rheo/store/sqlitestore"
@@ -31,6 +32,7 @@ const (
 	mongoStore    = "mongo" // needs mongod on the PATH
 	sqliteStore   = "sqlite"
 	postgresStore = "postgres"
+	mysqlStore    = "mysql"
 	redisStore    = "redis"
 )
 
@@ -50,10 +52,13 @@ func newPlace(tb testing.TB, kind string) string {
 		return filepath.Join(tb.TempDir(), "rheo.db")
 	case postgresStore:
 		return testservers.Postgres(tb).Database(tb)
+	case mysqlStore:
+		server := testservers.MySQL(t)
+		return server.DSN(server.CreateDatabase(t))
 	case redisStore:
 		return testservers.OwnRedis(tb).URL()
 	}
-	tb.Fatalf("STORE is %q, must be %s, %s, %s or %s", kind, fileStore, sqliteStore, postgresStore, redisStore)
+	tb.Fatalf("STORE is %q, must be %s, %s, %s, %s or %s", kind, fileStore, sqliteStore, postgresStore, mysqlStore, redisStore)
 	return ""
 }
 
@@ -78,6 +83,14 @@ func openStore(ctx context.Context, kind, place string) (s rheo.Store, closeAll 
 		pool, err := pgxpool.New(ctx, place)
 		postgres := pgstore.New(pool, nil)
 		return postgres, func() error { defer pool.Close(); return postgres.Close() }, err
+	case mysqlStore:
+		db, err := sql.Open("mysql", place)
+		if err != nil {
+			return nil, nil, err
+		}
+		db.SetMaxIdleConns(16)
+		m := mysqlstore.New(db, nil)
+		return m, func() error { return errors.Join(m.Close(), db.Close()) }, nil
 	case redisStore:
 		options, err := redis.ParseURL(place)
 		if err != nil {

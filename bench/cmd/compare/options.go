@@ -89,6 +89,7 @@ func subjectSets(postgres, redis bench.Server) []set {
 		{inProcess, bench.Subjects()},
 		{"sqlite", bench.SQLiteSubjects()},
 		{"postgres", bench.PostgresSubjects(postgres)},
+		{"mysql", bench.MySQLSubjects(mysqlServer())},
 		{"redis", bench.RedisSubjects(redis)},
 	}
 }

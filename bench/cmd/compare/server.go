@@ -19,6 +19,14 @@ func postgres() bench.Server {
 	})
 }
 
+// mysqlServer starts the MariaDB server of the tests, or MySQL if RHEO_TEST_MYSQLD is set.
+func mysqlServer() bench.Server {
+	return server(func(tb testing.TB) string {
+		tb.Helper()
+		return testservers.MySQL(tb).DSN("")
+	})
+}
+
 // redis starts the Redis server of the tests, or uses the one in RHEO_TEST_REDIS_URL.
 func redis() bench.Server {
 	return server(func(tb testing.TB) string {
