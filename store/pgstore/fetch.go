@@ -159,10 +159,10 @@ func (f *fetchCall) queueStart(batch *pgx.Batch, start *fetchStart, pending *[]i
 	var micros int64
 	var isPending bool
 	scan := scanRow(&start.found, nil, &micros, &isPending, &start.pause.Until)
-	batch.Queue(f.sql("fetch_begin"), f.group.id, f.group.name, f.clock.nowParameter()).QueryRow(func(row pgx.Row) error {
+	batch.Queue(f.sql("fetch_begin"), f.group.id, f.group.name, f.clock.NowParameter()).QueryRow(func(row pgx.Row) error {
 		err := scan(row)
 		if start.found {
-			start.now = f.clock.addSample(sent, micros)
+			start.now = f.clock.AddSample(sent, micros)
 		}
 		if isPending {
 			*pending = append(*pending, f.group.stream.id)
@@ -181,7 +181,7 @@ func (f *fetchCall) queueDue(batch *pgx.Batch, statement string, partitions []in
 	if len(partitions) == f.group.stream.partitions {
 		partitions = nil // NULL means all
 	}
-	arguments := []any{f.group.stream.id, f.group.id, f.clock.nowParameter(), partitions, ahead}
+	arguments := []any{f.group.stream.id, f.group.id, f.clock.NowParameter(), partitions, ahead}
 	return batch.Queue(f.sql(statement), append(arguments, more...)...)
 }
 

@@ -38,7 +38,7 @@ func (f *fetchCall) fetchCached(ctx context.Context) ([]*rheo.Delivery, error) {
 	if len(f.request.Where) > 0 {
 		return nil, nil // the cache does not know which events the filter selects
 	}
-	now, ok := f.clock.cachedTime()
+	now, ok := f.clock.CachedTime()
 	if !ok || !g.lastLook.maySkip() {
 		return nil, nil
 	}
@@ -68,7 +68,7 @@ func (f *fetchCall) fetchCached(ctx context.Context) ([]*rheo.Delivery, error) {
 func (g *group) lockCached(order []int, wanted int, now time.Time) (locked []*cachedLedger) {
 	for _, partition := range order {
 		c := g.ledgers[partition]
-		if !c.mutex.tryLock() {
+		if !c.mutex.TryLock() {
 			continue // another call uses the partition, so it is not left out
 		}
 		locked = append(locked, c)
@@ -94,6 +94,6 @@ func (g *group) countCached(c *cachedLedger, now time.Time) int {
 
 func unlockAll(ledgers []*cachedLedger) {
 	for _, c := range ledgers {
-		c.mutex.unlock()
+		c.mutex.Unlock()
 	}
 }

@@ -88,9 +88,9 @@ func (f *fetchCall) fetchUnderLock(
 	}
 	for i := range all {
 		// Do not wait here: the call that uses the cached ledger may wait for the rows that were locked above.
-		if c := g.ledgers[all[i].partition]; c.mutex.tryLock() {
+		if c := g.ledgers[all[i].partition]; c.mutex.TryLock() {
 			f.cacheLedger(g, all[i].ledgerUpdate)
-			c.mutex.unlock()
+			c.mutex.Unlock()
 		}
 	}
 	return f.newDeliveries(fetch, all), rows, nil

@@ -43,7 +43,7 @@ func (p *pgStore) EnsureGroup(ctx context.Context, streamName, name string, want
 	for {
 		var existing storedConfig
 		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("group_create"), s.id, s.name, name, encodeConfig(config), p.clock.nowParameter(), after)
+			batch.Queue(p.sql("group_create"), s.id, s.name, name, encodeConfig(config), p.clock.NowParameter(), after)
 			batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&existing.found, &existing.id, &existing.encoded))
 		})
 		if err != nil {
@@ -158,7 +158,7 @@ func (p *pgStore) KeepAlive(ctx context.Context, groups []store.GroupName) error
 	}
 	streams, names := splitNames(groups)
 	return p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("keep_alive"), streams, names, p.clock.nowParameter())
+		batch.Queue(p.sql("keep_alive"), streams, names, p.clock.NowParameter())
 	})
 }
 
@@ -170,7 +170,7 @@ func (p *pgStore) FindDue(ctx context.Context, groups []store.GroupName) (due []
 	streams, names := splitNames(groups)
 	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		due = nil
-		batch.Queue(p.sql("due_groups"), streams, names, p.clock.nowParameter()).Query(func(rows pgx.Rows) (err error) {
+		batch.Queue(p.sql("due_groups"), streams, names, p.clock.NowParameter()).Query(func(rows pgx.Rows) (err error) {
 			due, err = pgx.CollectRows(rows, pgx.RowToStructByPos[store.GroupName])
 			return err
 		})
@@ -192,7 +192,7 @@ func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string
 		return nil, err
 	}
 	err = p.readGroups(ctx, s, names, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("groups"), s.id, names, p.clock.nowParameter()).Query(readGroupInfos(s, &infos))
+		batch.Queue(p.sql("groups"), s.id, names, p.clock.NowParameter()).Query(readGroupInfos(s, &infos))
 	})
 	for i := range infos {
 		p.dropChangedGroup(s, &infos[i])

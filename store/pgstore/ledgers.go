@@ -2,14 +2,12 @@ package pgstore
 
 import (
 	"context"
-	"fmt"
-	"math/rand/v2"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // ledgerRow is a ledger as the database has it.
@@ -36,23 +34,15 @@ func readLedgerRows(into *[]ledgerRow) func(pgx.Rows) error {
 	}
 }
 
-// decode returns the ledger. An empty value stands for a ledger on which everything up to the cursor is finished.
 func (r *ledgerRow) decode() (*ledger.Ledger, error) {
-	if len(r.encoded) == 0 {
-		return ledger.New(r.cursor), nil
-	}
-	l := new(ledger.Ledger)
-	if err := l.UnmarshalBinary(r.encoded); err != nil {
-		return nil, fmt.Errorf("%w: cannot decode the ledger of partition %d: %w", rheo.ErrRefused, r.partition, err)
-	}
-	return l, nil
+	return storekit.DecodeLedger(r.encoded, r.cursor, r.partition)
 }
 
 // cachedLedger is a ledger as this process knows it. If the row in the database still has the same version, the ledger is the
 // same, too. Lock mutex before you use the other fields. If you need several ledgers, lock them by ascending partition.
 type cachedLedger struct {
 	partition int
-	mutex     ctxMutex
+	mutex     storekit.Mutex
 	ledger    *ledger.Ledger // nil if it is not cached
 	version   int64
 	changed   uint64 // the value of group.changes when this process last wrote the ledger
@@ -63,7 +53,7 @@ type cachedLedger struct {
 }
 
 func newCachedLedger(partition int) *cachedLedger {
-	return &cachedLedger{partition: partition, mutex: make(ctxMutex, 1)}
+	return &cachedLedger{partition: partition, mutex: storekit.NewMutex()}
 }
 
 // cacheLedger stores the ledger and its version, as written to the database.
@@ -97,9 +87,9 @@ func (p *pgStore) dropLedger(c *cachedLedger) {
 func (p *pgStore) shrinkCache(size int64) {
 	p.groups.Range(func(_, g any) bool {
 		for _, c := range g.(*group).ledgers {
-			if c.mutex.tryLock() {
+			if c.mutex.TryLock() {
 				p.dropLedger(c)
-				c.mutex.unlock()
+				c.mutex.Unlock()
 			}
 		}
 		return p.cachedLedgers.Load() > size
@@ -111,52 +101,16 @@ func (g *group) lockLedgers(ctx context.Context, partitions []int) (unlock func(
 	locked := 0
 	unlock = func() {
 		for _, partition := range partitions[:locked] {
-			g.ledgers[partition].mutex.unlock()
+			g.ledgers[partition].mutex.Unlock()
 		}
 		locked = 0
 	}
 	for _, partition := range partitions {
-		if err := g.ledgers[partition].mutex.lock(ctx); err != nil {
+		if err := g.ledgers[partition].mutex.Lock(ctx); err != nil {
 			unlock()
 			return nil, err
 		}
 		locked++
 	}
 	return unlock, nil
-}
-
-// ctxMutex is a mutex whose lock returns when the context ends. It is held while the database works.
-type ctxMutex chan struct{}
-
-func (m ctxMutex) lock(ctx context.Context) error {
-	if m.tryLock() {
-		return nil
-	}
-	select {
-	case m <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("the context ended while another call used the same partition: %w", ctx.Err())
-	}
-}
-
-func (m ctxMutex) tryLock() bool {
-	select {
-	case m <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
-func (m ctxMutex) unlock() { <-m }
-
-// randomVersion returns a version that a ledger never had. It is random and not counted: a crash of the server may lose the last
-// versions, and another process would count to the same numbers.
-func randomVersion() int64 {
-	for {
-		if version := rand.Int64(); version != 0 {
-			return version
-		}
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // ledgerChange changes ledgers of a group: it settles or renews leases, or it replays events.
@@ -120,13 +121,13 @@ func (p *pgStore) updateCached(ctx context.Context, c ledgerChange, partitions [
 
 // newUpdate returns an update of the cached ledger. The caller has locked it.
 func (c *cachedLedger) newUpdate(first, last int64) *ledgerUpdate {
-	return &ledgerUpdate{partition: c.partition, ledger: c.ledger, first: first, last: last, oldVersion: c.version, newVersion: randomVersion()}
+	return &ledgerUpdate{partition: c.partition, ledger: c.ledger, first: first, last: last, oldVersion: c.version, newVersion: storekit.RandomVersion()}
 }
 
 // newUpdate returns an update of the ledger in the row.
 func (r *ledgerRow) newUpdate() (*ledgerUpdate, error) {
 	l, err := r.decode()
-	return &ledgerUpdate{partition: r.partition, ledger: l, first: r.first, last: r.last, oldVersion: r.version, newVersion: randomVersion()}, err
+	return &ledgerUpdate{partition: r.partition, ledger: l, first: r.first, last: r.last, oldVersion: r.version, newVersion: storekit.RandomVersion()}, err
 }
 
 // writeUpdates sends updates of cached ledgers, and then caches the ledgers that were written and drops the others.
@@ -218,5 +219,5 @@ func (p *pgStore) queueDeadLetters(batch *pgx.Batch, g *group, u *ledgerUpdate) 
 	for i, d := range u.dead {
 		first[i], last[i], attempts[i], reasons[i] = d.From, d.To, int32(d.Attempts), d.Reason
 	}
-	batch.Queue(p.sql("dead_letters_add"), g.id, u.partition, u.newVersion, p.clock.nowParameter(), first, last, attempts, reasons)
+	batch.Queue(p.sql("dead_letters_add"), g.id, u.partition, u.newVersion, p.clock.NowParameter(), first, last, attempts, reasons)
 }

@@ -69,7 +69,7 @@ func New(pool *pgxpool.Pool, options *Options) *Store {
 		p.options = *options
 	}
 	p.options.Prefix = cmp.Or(p.options.Prefix, defaultPrefix)
-	p.clock.override = p.options.Clock
+	p.clock.Override = p.options.Clock
 	p.names, p.err = parsePrefix(p.options.Prefix)
 	if pool == nil {
 		p.err = fmt.Errorf("%w: the pool must not be nil", rheo.ErrInvalid)
@@ -97,7 +97,7 @@ type pgStore struct {
 	options Options
 	names   names
 	err     error // what is wrong with the arguments of New; each call returns it
-	clock   databaseClock
+	clock   storekit.DatabaseClock
 	life    storekit.Lifetime
 
 	statements    sync.Map // name → SQL
