@@ -88,7 +88,11 @@ func queryInRanges[T any](ctx context.Context, q *session, scan scanner[T], name
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, rows...)
+		if all == nil {
+			all = rows // usually there are no more
+		} else {
+			all = append(all, rows...)
+		}
 	}
 	return all, nil
 }

@@ -201,6 +201,9 @@ func (e *encoder) writeNumber(n int64) {
 
 func (e *encoder) writeBytes(b []byte) {
 	const maxHex = 64 << 10 // the server decodes hexadecimal faster, but Base64 lets larger values fit into a statement
+	if cap(e.text)-len(e.text) < 2*len(b) {
+		e.text = slices.Grow(e.text, 3*len(e.text)) // append alone grows a large text in small steps, and copies it each time
+	}
 	switch {
 	case e.usesParameters:
 		e.writeParameter("FROM_BASE64(?)", base64.StdEncoding.EncodeToString(b))

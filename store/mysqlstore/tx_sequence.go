@@ -19,7 +19,7 @@ func (m *mysqlStore) sequencePending(ctx context.Context, s *stream) error {
 			return err
 		})
 		if errors.Is(err, rheo.ErrAmbiguous) {
-			return storeError(ctx, errors.New(err.Error()), reading)
+			return storeError(ctx, errors.New(err.Error()), reading) // only the text, because the cause would still be ErrAmbiguous
 		}
 		if err != nil {
 			return err

@@ -5,6 +5,13 @@ CREATE TABLE IF NOT EXISTS {migrations} (
     version INT NOT NULL PRIMARY KEY
 ) ENGINE = InnoDB;
 
+-- Processes that call EnsureSchema take turns with this table. They create it before all others.
+CREATE TABLE IF NOT EXISTS {schema_lease} (
+    id         INT NOT NULL PRIMARY KEY,
+    holder     BIGINT NOT NULL,
+    expires_at BIGINT NOT NULL
+) ENGINE = InnoDB;
+
 CREATE TABLE IF NOT EXISTS {streams} (
     id         BIGINT NOT NULL PRIMARY KEY, -- random, so it is not used again after you restore a backup
     name       VARBINARY(255) NOT NULL,
