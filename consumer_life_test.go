@@ -115,6 +115,10 @@ func TestPermanentErrors(t *testing.T) {
 		for _, op := range []faultstore.Op{faultstore.Groups, faultstore.Fetch} {
 			withGroup(t, func(b *testbed) {
 				b.append("e")
+				fault := faultstore.Fail(fmt.Errorf("%w: %w", permanent, errors.New("error of the driver")))
+				if op == faultstore.Groups { // the first call of the consumer
+					b.store.Inject(fault, op)
+				}
 				done := false
 				run := b.start(func(context.Context, *rheo.Delivery) error {
 					time.Sleep(5 * time.Second)
@@ -124,8 +128,8 @@ func TestPermanentErrors(t *testing.T) {
 				if op == faultstore.Fetch {
 					synctest.Wait()
 					time.Sleep(time.Millisecond)
+					b.store.Inject(fault, op)
 				}
-				b.store.Inject(faultstore.Fail(fmt.Errorf("%w: %w", permanent, errors.New("error of the driver"))), op)
 				if err := run.wait(); !errors.Is(err, permanent) {
 					b.t.Errorf("%v from %s: Run returned %v", permanent, op, err)
 				}
