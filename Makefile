@@ -15,6 +15,9 @@ GATE := $(BIN)/testgate -skips $(CURDIR)/.ci/allowed-skips $(if $(V),-v)
 # A test that cannot have what it needs (a server, say) skips; with this set it must fail instead.
 export RHEO_TEST_REQUIRE := 1
 
+# The compiler, the linter and the tests spend less time on garbage if they may use more memory. Benchmarks keep the default.
+test race vet lint: export GOGC ?= 300
+
 # The tools in .bin are those that internal/tools names, built anew when it or the Go version changes.
 TOOLS := $(BIN)/tools-$(shell { cat internal/tools/go.mod internal/tools/go.sum; go version; } | cksum | cut -d' ' -f1)
 
@@ -36,12 +39,12 @@ help: ## list the targets
 .PHONY: test
 test: testgate servers ## run every module's tests; V=1 shows those that pass, too
 	@$(EACH) -j 2 bash -o pipefail -c 'echo "## tests of $$MODULE"; short=; [ $$MODULE != bench ] || short=-short; \
-		go test -json -count=1 -timeout 25m $$short $(TESTFLAGS) ./... | $(GATE)'
+		go test -vet=off -json -count=1 -timeout 25m $$short $(TESTFLAGS) ./... | $(GATE)'
 
 .PHONY: race
 race: testgate servers ## run every module's tests under the race detector, but the conformance suite only once for each store
 	@$(EACH) -j 2 -x bench bash -o pipefail -c 'echo "## tests of $$MODULE, with the race detector"; \
-		CGO_ENABLED=1 go test -race -json -count=1 -timeout 25m -skip "$(VARIANTS)" $(TESTFLAGS) ./... | $(GATE)'
+		CGO_ENABLED=1 go test -race -vet=off -json -count=1 -timeout 25m -skip "$(VARIANTS)" $(TESTFLAGS) ./... | $(GATE)'
 
 .PHONY: test-mongo
 test-mongo: ## run the tests of mongostore on a real replica set; needs mongod on the PATH
