@@ -53,8 +53,8 @@ func newPlace(tb testing.TB, kind string) string {
 	case postgresStore:
 		return testservers.Postgres(tb).Database(tb)
 	case mysqlStore:
-		server := testservers.MySQL(t)
-		return server.DSN(server.CreateDatabase(t))
+		server := testservers.MySQL(tb)
+		return server.DSN(server.CreateDatabase(tb))
 	case redisStore:
 		return testservers.OwnRedis(tb).URL()
 	}

@@ -163,7 +163,7 @@ func (s *MySQLServer) RunSQL(ctx context.Context, statements string) (string, er
 	return strings.TrimSpace(string(out)), nil
 }
 
-// Address returns the host and the port of the server.
+// Address returns the TCP address of the server.
 func (s *MySQLServer) Address() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port)) }
 
 // Socket returns the path of the server's Unix socket.

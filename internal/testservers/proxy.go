@@ -58,7 +58,7 @@ func (p *Proxy) URL(tb testing.TB, server string) string {
 	return u.String()
 }
 
-// Address returns the host and the port of the proxy.
+// Address returns the TCP address of the proxy.
 func (p *Proxy) Address() string { return p.listener.Addr().String() }
 
 // Trips is how often, so far, a client has sent something after it had received
