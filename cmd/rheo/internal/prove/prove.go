@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -126,8 +127,8 @@ func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // RemoveSandbox removes the sandbox, even if ctx has ended.
 func RemoveSandbox(ctx context.Context, sandbox *database.Sandbox) error {
-	const patience = 5 * time.Minute // Redis has to look at all of its keys
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	const timeout = 5 * time.Minute // Redis has to look at all of its keys
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	if sandbox.Remove(ctx) == nil {
 		return nil
@@ -177,6 +178,9 @@ func newResult(topic, promise string, err error) Result {
 // suiteScale makes the large cases of the suite small enough for a server that has other work.
 const suiteScale = 0.1
 
+// namesFullSize matches the cases whose names say more than they check at this scale.
+var namesFullSize = regexp.MustCompile(`can have \d+|thousands|ten thousand`)
+
 // runSuite runs one case at a time. They all use the same tables, because creating tables costs a server more than most cases do.
 func (p *Proof) runSuite(ctx context.Context, sandbox *database.Sandbox) error {
 	work, cancel := withGrace(ctx)
@@ -190,7 +194,11 @@ func (p *Proof) runSuite(ctx context.Context, sandbox *database.Sandbox) error {
 		if !slices.Contains(p.Topics, topic) {
 			continue
 		}
-		if err := p.reportResult(ctx, newResult(topic, promise, storetest.RunCase(work, name, target))); err != nil {
+		r := newResult(topic, promise, storetest.RunCase(work, name, target))
+		if r.Outcome == Held && namesFullSize.MatchString(promise) {
+			r.Detail = "checked with a tenth of that, to keep the load low"
+		}
+		if err := p.reportResult(ctx, r); err != nil {
 			return err
 		}
 		if err := withStore(sandbox, func(s rheo.Store) error { return deleteStreams(work, s) }); err != nil {
