@@ -163,7 +163,8 @@ func (d *doctor) checkDeadLetters(ctx context.Context, found *database.Findings)
 				recent++
 				reasons.add(letter.Reason, letter.FailedAt)
 			}
-			if read++; read == sampledLetters {
+			read++
+			if read == sampledLetters {
 				break
 			}
 		}
@@ -183,7 +184,7 @@ func (d *doctor) checkDeadLetters(ctx context.Context, found *database.Findings)
 	return nil
 }
 
-// checkPartitions compares how many events the partitions have ever got. What they have now says less, because MaxEvents evens it out.
+// checkPartitions compares how many events the partitions have ever got. Their present size says less, because MaxEvents evens it out.
 func (d *doctor) checkPartitions(ctx context.Context, found *database.Findings) error {
 	for _, s := range d.streams {
 		var total int64
@@ -211,7 +212,8 @@ func describeBusiestKey(events []rheo.Event) string {
 	counts, busiest := make(map[string]int), ""
 	for i := range events {
 		if key := events[i].Key; key != "" {
-			if counts[key]++; counts[key] > counts[busiest] {
+			counts[key]++
+			if counts[key] > counts[busiest] {
 				busiest = key
 			}
 		}

@@ -36,7 +36,7 @@ func TestDoctorRestoresEachPostgresIndex(t *testing.T) {
 	url := testservers.Postgres(t).Database(t)
 	s := &shellOf{t: t, store: url + "&rheo_prefix=events.My_"}
 	found := s.runDoctor()
-	found.expect(database.Skipped, "indexes", "no schema")
+	found.expect(database.Skipped, "indexes", "no up-to-date schema")
 	found.expect(database.Problem, "schema", "rheo migrate")
 	s.ok("migrate")
 	const listIndexes = "SELECT string_agg(indexdef, E'\\n' ORDER BY indexname) FROM pg_indexes WHERE schemaname = 'events'"

@@ -69,7 +69,7 @@ type Check struct {
 
 type examineFunc = func(ctx context.Context, found *Findings) error
 
-// Run returns the findings of the check. An error is a problem, so that a check that has failed never looks like one that has passed.
+// Run returns the findings of the check. An error counts as a problem, so that a check never passes by accident.
 func (c Check) Run(ctx context.Context) Findings {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -147,7 +147,7 @@ type neededIndex struct {
 	create string
 }
 
-const noSchema = "The store has no schema yet, or that of another version."
+const noSchema = "There is no up-to-date schema that this user can read."
 
 type pingCloser interface {
 	Ping(ctx context.Context) error

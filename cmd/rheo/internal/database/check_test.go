@@ -35,7 +35,8 @@ func TestVersion(t *testing.T) {
 	t.Parallel()
 	for version, tooOld := range map[string]bool{"5.9": true, "6.0.16": true, "6.2.0": false, "6.10": false, "18beta1": false, "": false} {
 		var found Findings
-		if checkVersion(&found, "Redis", version, 6, 2); found.Has(Problem) != tooOld {
+		checkVersion(&found, "Redis", version, 6, 2)
+		if found.Has(Problem) != tooOld {
 			t.Errorf("%q: %+v", version, found)
 		}
 	}

@@ -103,7 +103,7 @@ func (m *mongo) checkDurability(ctx context.Context, found *Findings) error {
 		found.Addf(Warning, "The replica set has an arbiter. Rheo writes to a majority, so appends can stop while one member is down.").
 			Advise("Replace the arbiter with a member that has data.", "")
 	}
-	found.Otherwisef("Each write waits for the journals of a majority, whatever the URL says.")
+	found.Otherwisef("Each write waits for the journals of a majority.")
 	return nil
 }
 

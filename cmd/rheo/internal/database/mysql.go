@@ -194,7 +194,7 @@ func (m *mysql) dropTables(ctx context.Context, prefix string) error {
 		if engine == "" {
 			kind = "VIEW"
 		}
-		if _, err := m.db.ExecContext(ctx, fmt.Sprintf("DROP %s `%s`", kind, strings.ReplaceAll(name, "`", "``"))); err != nil {
+		if _, err := m.db.ExecContext(ctx, "DROP "+kind+" `"+strings.ReplaceAll(name, "`", "``")+"`"); err != nil {
 			return err
 		}
 	}

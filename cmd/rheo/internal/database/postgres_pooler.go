@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// pooler is what an experiment has shown about a pooler between us and the server. No setting tells a client its mode.
+// pooler describes how a pooler behaves. No setting tells a client its mode, so probePooler tries it out.
 type pooler struct {
 	sharesSessions  bool // a connection can get another session of the server for each transaction
 	losesStatements bool // prepared statements stay behind in the old session

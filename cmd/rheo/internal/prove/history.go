@@ -6,7 +6,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// history is what has happened in a campaign.
+// history records the events of a campaign.
 type history struct {
 	confirmed   []rheo.Event // as Append has returned them
 	handled     []rheo.Event // in the order in which handlers got them
