@@ -189,7 +189,7 @@ type sentError struct {
 func (e *sentError) Error() string { return e.Text }
 
 func (e *sentError) Is(target error) bool {
-	return slices.ContainsFunc(e.Sentinels, func(name string) bool { return sentinels[name] == target }) //nolint:errorlint // errors.Is unwraps
+	return slices.ContainsFunc(e.Sentinels, func(name string) bool { return sentinels[name] == target })
 }
 
 func encodeError(err error) *sentError {
