@@ -34,7 +34,7 @@ func startGalera(ctx context.Context, provider string, nodes []*MySQLServer) err
 	}
 	var running []string
 	for _, node := range nodes {
-		if err := node.account.command(ctx, node.dir, "mkdir", "-p", "data").Run(); err != nil {
+		if err := node.account.newCommand(ctx, node.dir, "mkdir", "-p", "data").Run(); err != nil {
 			return err
 		}
 		var addresses [3]string // for the cluster, for a copy of all data, and for missed changes

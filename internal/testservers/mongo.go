@@ -26,15 +26,15 @@ func StartMongo(ctx context.Context, args ...string) (url string, err error) {
 	if err != nil {
 		return "", err
 	}
-	dir, err := owner.temporary("rheo-mongo-")
+	dir, err := owner.makeTempDir("rheo-mongo-")
 	if err != nil {
 		return "", err
 	}
-	if err := keep(dir); err != nil {
+	if err := startCleaner(dir); err != nil {
 		return "", err
 	}
 	log := filepath.Join(dir, "log")
-	server := owner.command(context.WithoutCancel(ctx), dir, mongod, append([]string{
+	server := owner.newCommand(context.WithoutCancel(ctx), dir, mongod, append([]string{
 		"--bind_ip", "127.0.0.1", "--port", strconv.Itoa(port), "--nounixsocket", "--wiredTigerCacheSizeGB", "1",
 		"--dbpath", dir, "--logpath", log, "--pidfilepath", filepath.Join(dir, "mongod.pid"),
 	}, args...)...)
@@ -43,7 +43,7 @@ func StartMongo(ctx context.Context, args ...string) (url string, err error) {
 	}
 	servers.Go(func() { _ = server.Wait() })
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-	err = await(ctx, 2*time.Minute, func() error {
+	err = pollUntil(ctx, 2*time.Minute, func() error {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		if err != nil {
 			return err

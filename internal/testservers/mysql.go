@@ -86,10 +86,10 @@ func newMySQL(mysqld string) (s *MySQLServer, err error) {
 	if s.port, err = freePort(); err != nil {
 		return nil, err
 	}
-	if s.dir, err = s.account.temporary("rheo-mysql-"); err != nil {
+	if s.dir, err = s.account.makeTempDir("rheo-mysql-"); err != nil {
 		return nil, err
 	}
-	return s, keep(s.dir)
+	return s, startCleaner(s.dir)
 }
 
 // listArguments returns the settings of a small production machine, and more.
@@ -109,7 +109,7 @@ func (s *MySQLServer) createData(ctx context.Context) error {
 	if s.isOracle {
 		name, args = s.program, s.listArguments("--initialize-insecure")
 	}
-	if out, err := s.account.command(ctx, s.dir, name, args...).CombinedOutput(); err != nil {
+	if out, err := s.account.newCommand(ctx, s.dir, name, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", name, err, out)
 	}
 	return nil
@@ -119,7 +119,7 @@ func (s *MySQLServer) startServer(ctx context.Context, more ...string) error {
 	logFile := filepath.Join(s.dir, "error.log")
 	args := s.listArguments("--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.port), "--socket="+s.Socket(), "--log-error="+logFile,
 		"--max-connections=300")
-	server := s.account.command(context.WithoutCancel(ctx), s.dir, s.program, slices.Concat(args, s.settings, more)...)
+	server := s.account.newCommand(context.WithoutCancel(ctx), s.dir, s.program, slices.Concat(args, s.settings, more)...)
 	if err := server.Start(); err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (s *MySQLServer) startServer(ctx context.Context, more ...string) error {
 		close(exited)
 	})
 	s.server, s.exited = server, exited
-	if err = cmp.Or(err, await(starting, 2*time.Minute, func() error { return s.checkReady(starting) })); err != nil {
+	if err = cmp.Or(err, pollUntil(starting, 2*time.Minute, func() error { return s.checkReady(starting) })); err != nil {
 		text, _ := os.ReadFile(logFile)
 		return fmt.Errorf("%s did not start: %w\n%s", s.program, err, text)
 	}

@@ -39,11 +39,11 @@ func startPgBouncer(tb testing.TB, database string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	dir, err := a.temporary("rheo-pgbouncer-")
+	dir, err := a.makeTempDir("rheo-pgbouncer-")
 	if err != nil {
 		return "", err
 	}
-	if err := keep(dir); err != nil {
+	if err := startCleaner(dir); err != nil {
 		return "", err
 	}
 	port, err := freePort()
@@ -55,7 +55,7 @@ func startPgBouncer(tb testing.TB, database string) (string, error) {
 		return "", err
 	}
 	ctx := context.WithoutCancel(tb.Context())
-	cmd := a.command(ctx, dir, path, config)
+	cmd := a.newCommand(ctx, dir, path, config)
 	if err := cmd.Start(); err != nil {
 		return "", err
 	}
@@ -81,7 +81,7 @@ func startPgBouncer(tb testing.TB, database string) (string, error) {
 // waitUntilListening returns when the server accepts connections.
 func waitUntilListening(ctx context.Context, address string, exited <-chan struct{}) error {
 	const patience = 20 * time.Second
-	return await(ctx, patience, func() error {
+	return pollUntil(ctx, patience, func() error {
 		select {
 		case <-exited:
 			return errors.New("it has ended")

@@ -90,13 +90,13 @@ func createCluster(ctx context.Context, settings ...string) (*Cluster, error) {
 	if c.port, err = freePort(); err != nil {
 		return nil, err
 	}
-	if c.dir, err = c.account.temporary("rheo-postgres-"); err != nil {
+	if c.dir, err = c.account.makeTempDir("rheo-postgres-"); err != nil {
 		return nil, err
 	}
-	if err := keep(c.dir); err != nil {
+	if err := startCleaner(c.dir); err != nil {
 		return nil, err
 	}
-	initdb := c.account.command(ctx, c.dir, filepath.Join(c.bin, "initdb"),
+	initdb := c.account.newCommand(ctx, c.dir, filepath.Join(c.bin, "initdb"),
 		"--pgdata", c.dataDir(), "--username", "postgres", "--auth", "trust", "--encoding", "UTF8", "--locale", "C", "--no-sync")
 	if out, err := initdb.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("initdb: %w: %s", err, out)
@@ -137,7 +137,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	for _, s := range append(settings, c.extra...) {
 		args = append(args, "-c", s)
 	}
-	server := c.account.command(context.WithoutCancel(ctx), c.dir, filepath.Join(c.bin, "postgres"), args...)
+	server := c.account.newCommand(context.WithoutCancel(ctx), c.dir, filepath.Join(c.bin, "postgres"), args...)
 	server.Stdout, server.Stderr = log, log
 	if err := server.Start(); err != nil {
 		return err
@@ -151,7 +151,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	const patience = time.Minute
 	starting, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	err = await(starting, patience, func() error {
+	err = pollUntil(starting, patience, func() error {
 		select {
 		case <-exited:
 			giveUp() // stop waiting, so that the caller can start it again
@@ -251,7 +251,7 @@ func suspendProcess(tb testing.TB, pid int) {
 		}
 		return nil
 	}
-	_ = await(context.WithoutCancel(tb.Context()), time.Second, stands) // it is killed in either case
+	_ = pollUntil(context.WithoutCancel(tb.Context()), time.Second, stands) // it is killed in either case
 }
 
 // Restart starts the server again after a Kill, on the same port and data.
@@ -264,7 +264,7 @@ func (c *Cluster) Restart(tb testing.TB) {
 	}
 	// The old processes may need a moment to release their resources.
 	const patience = time.Minute
-	if err := await(context.WithoutCancel(tb.Context()), patience, func() error { return c.start(context.WithoutCancel(tb.Context())) }); err != nil {
+	if err := pollUntil(context.WithoutCancel(tb.Context()), patience, func() error { return c.start(context.WithoutCancel(tb.Context())) }); err != nil {
 		tb.Fatal(err)
 	}
 }

@@ -57,9 +57,9 @@ func serverAccount() (account, error) {
 	return account{}, errors.New("there is no unprivileged user to run a server as")
 }
 
-// command returns a command that runs as the account, and is not reached by the
+// newCommand returns a command that runs as the account, and is not reached by the
 // terminal's interrupt.
-func (a account) command(ctx context.Context, dir, name string, args ...string) *exec.Cmd {
+func (a account) newCommand(ctx context.Context, dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "HOME="+dir)
@@ -78,9 +78,9 @@ var cleaners struct {
 	list []*cleaner
 }
 
-// keep starts the shell that cleans dir up when this process ends: it kills what
+// startCleaner starts the shell that cleans dir up when this process ends: it kills what
 // the files named *.pid and *.kill in it name, and removes it.
-func keep(dir string) error {
+func startCleaner(dir string) error {
 	const script = `cat >/dev/null
 for f in "$1"/*.pid "$1"/*/postmaster.pid; do [ -f "$f" ] && kill -QUIT "$(head -n 1 "$f")" 2>/dev/null; done
 for f in "$1"/*.kill; do [ -f "$f" ] && kill -KILL "$(cat "$f")" 2>/dev/null; done
@@ -130,8 +130,8 @@ func (t Tests) Run() int {
 	return t.m.Run()
 }
 
-// temporary makes a directory that the account owns.
-func (a account) temporary(pattern string) (string, error) {
+// makeTempDir makes a directory that the account owns.
+func (a account) makeTempDir(pattern string) (string, error) {
 	dir, err := os.MkdirTemp("", pattern)
 	if err != nil {
 		return "", err
@@ -152,9 +152,9 @@ func freePort() (int, error) {
 	return port, l.Close()
 }
 
-// await polls until check returns nil, and returns its last error if that takes
+// pollUntil polls until check returns nil, and returns its last error if that takes
 // too long.
-func await(ctx context.Context, limit time.Duration, check func() error) error {
+func pollUntil(ctx context.Context, limit time.Duration, check func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)

@@ -90,10 +90,10 @@ func newRedis(ctx context.Context, settings ...string) (*RedisServer, error) {
 	if r.port, err = freePort(); err != nil {
 		return nil, err
 	}
-	if r.dir, err = r.account.temporary("rheo-redis-"); err != nil {
+	if r.dir, err = r.account.makeTempDir("rheo-redis-"); err != nil {
 		return nil, err
 	}
-	if err := keep(r.dir); err != nil {
+	if err := startCleaner(r.dir); err != nil {
 		return nil, err
 	}
 	if err := r.start(ctx); err != nil {
@@ -113,7 +113,7 @@ func (r *RedisServer) start(ctx context.Context) error {
 			args[i] = "--" + s
 		}
 	}
-	server := r.account.command(context.WithoutCancel(ctx), r.dir, r.program, args...)
+	server := r.account.newCommand(context.WithoutCancel(ctx), r.dir, r.program, args...)
 	if err := server.Start(); err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (r *RedisServer) start(ctx context.Context) error {
 	})
 	r.server, r.exited = server, exited
 	const patience = time.Minute
-	err := await(ctx, patience, func() error {
+	err := pollUntil(ctx, patience, func() error {
 		select {
 		case <-exited:
 			return errors.New("the server has ended")

@@ -131,11 +131,11 @@ func (c *RedisNodes) formCluster(ctx context.Context) error {
 	}
 	const patience = 30 * time.Second
 	for _, r := range c.Replicas {
-		if err := await(ctx, patience, func() error { return r.runExpectingOK(ctx, "CLUSTER", "REPLICATE", id) }); err != nil {
+		if err := pollUntil(ctx, patience, func() error { return r.runExpectingOK(ctx, "CLUSTER", "REPLICATE", id) }); err != nil {
 			return err
 		}
 	}
-	return await(ctx, patience, func() error { return c.checkComplete(ctx) })
+	return pollUntil(ctx, patience, func() error { return c.checkComplete(ctx) })
 }
 
 func (c *RedisNodes) addNode(ctx context.Context, r *RedisServer) error {
