@@ -20,6 +20,7 @@ func (m *maintenance) pollIdleGroups(ctx context.Context, finder store.DueFinder
 			return
 		case <-tick.C:
 		}
+		tick.Reset(pollInterval(m.client.store)) // it may depend on whether the store gets notifications
 		waiting := m.client.listWaiting()
 		if len(waiting) == 0 {
 			continue

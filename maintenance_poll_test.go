@@ -84,3 +84,22 @@ func TestIdleGroupsShareOneLook(t *testing.T) {
 		}
 	})
 }
+
+// While a stream has no old events, nobody asks what its groups need.
+func TestTrimLeavesGroupsAlone(t *testing.T) {
+	t.Parallel()
+	calls := faultstore.New(memstore.New(nil))
+	stream, err := rheo.New(calls, nil).EnsureStream(t.Context(), "orders", &rheo.StreamConfig{MaxAge: time.Hour, MaxEvents: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for old := range 2 {
+		if _, err := stream.Append(t.Context(), rheo.Event{}); err != nil {
+			t.Fatal(err)
+		}
+		removed, err := stream.Trim(t.Context())
+		if asked := len(calls.Calls(faultstore.Groups)); err != nil || int(removed) != old || asked != old {
+			t.Errorf("with %d old events, Trim asks for the groups %d times, removes %d, and returns %v", old, asked, removed, err)
+		}
+	}
+}

@@ -27,7 +27,7 @@ func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
 	defer stop()
 	poll := pollInterval(r.client.store)
 	if _, ok := r.client.ownStore.(store.DueFinder); ok {
-		poll = time.Hour // the client looks for all groups together
+		poll = 24 * time.Hour // the client looks for all groups together
 	}
 	for !r.isStopping() {
 		if r.pause.isOn() {

@@ -30,7 +30,11 @@ func (s *Stream) trimOld(ctx context.Context, info *StreamInfo, pause func(time.
 	if !info.Config.hasLimits() {
 		return 0, nil
 	}
-	finished, err := s.findFinished(ctx, info)
+	finished := finishedEvents{through: make([]int64, len(info.Last))} // without old events, Trim still removes copies that no group needs
+	hasOld, err := s.hasOld(ctx, info)
+	if hasOld {
+		finished, err = s.findFinished(ctx, info)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -54,6 +58,23 @@ func (s *Stream) trimOld(ctx context.Context, info *StreamInfo, pause func(time.
 }
 
 func (c *StreamConfig) hasLimits() bool { return c.MaxAge > 0 || c.MaxEvents > 0 }
+
+// hasOld reports whether MaxAge or MaxEvents no longer allows some event. That costs less than to ask hundreds of groups what they need.
+func (s *Stream) hasOld(ctx context.Context, info *StreamInfo) (bool, error) {
+	if most := info.Config.MaxEvents; most > 0 && info.Events > most {
+		return true, nil
+	}
+	oldest := storedTime(time.Now().Add(-info.Config.MaxAge))
+	for p, first := range info.First {
+		if info.Config.MaxAge <= 0 || info.countIn(p) == 0 {
+			continue
+		}
+		if older, err := s.findOlder(ctx, p, oldest, first); err != nil || older >= first {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
 
 // finishedEvents says which events every group has finished.
 type finishedEvents struct {

@@ -16,13 +16,17 @@ func TestChangeStream(t *testing.T) {
 		t.Skip("this server has no change streams; " + urlVariable + " can name a replica set")
 	}
 	s.create(t, "s", 1)
-	hints, stop := s.newStore(t).Notify("s")
+	watching := s.newStore(t)
+	hints, stop := watching.Notify("s")
 	defer stop()
 	deadline := time.After(20 * time.Second)
 	for i := 0; ; i++ {
 		s.append(t, "s", eventsFor(0, fmt.Sprint(i))...)
 		select {
 		case <-hints:
+			if poll := watching.Capabilities().Timing.PollInterval; poll != 3*time.Second {
+				t.Errorf("with a change stream, the poll interval is %v", poll)
+			}
 			return
 		case <-time.After(200 * time.Millisecond): // the change stream may not have been open yet
 		case <-deadline:

@@ -26,6 +26,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -42,7 +43,8 @@ type Options struct {
 	// WithoutChangeStream finds the events of other processes by polling instead of a change stream. Set it if your MongoDB user may
 	// not read one. A single server has no change streams, so there it makes no difference.
 	WithoutChangeStream bool
-	// PollInterval is the time after which consumers look for new events even if there was no notification. Default: 1s.
+	// PollInterval is the time after which consumers look for new events even if there was no notification. Default: 1s, or 3s while
+	// a change stream is open.
 	PollInterval time.Duration
 	// PayloadIndex makes queries by payload and metadata faster, and appends slower. EnsureSchema creates the index. After that all
 	// processes use it when they start, with or without this option.
@@ -130,11 +132,12 @@ type mongoStore struct {
 	schema      schemaState
 	life        storekit.Lifetime
 
-	hubs      storekit.Hubs
-	listening sync.Once // begins with the first call of Notify
-	streams   sync.Map  // name → *stream
-	groups    sync.Map  // groupName → *group
-	commits   commitCache
+	hubs       storekit.Hubs
+	listening  sync.Once   // begins with the first call of Notify
+	isWatching atomic.Bool // the change stream is open
+	streams    sync.Map    // name → *stream
+	groups     sync.Map    // groupName → *group
+	commits    commitCache
 }
 
 // Capabilities implements [rheo.Store]. Transactions is false, because only the server knows whether it has them. Where it does,
@@ -144,10 +147,14 @@ func (m *mongoStore) Capabilities() store.Capabilities {
 	if !m.options.WithoutChangeStream {
 		mechanisms = append(mechanisms, "change streams")
 	}
+	poll := m.options.PollInterval
+	if poll == 0 && m.isWatching.Load() {
+		poll = 3 * time.Second // a look takes two commands, and the change stream one each second
+	}
 	return store.Capabilities{
 		Guarantees: store.Guarantees{Durable: true, Shared: true},
 		Mechanisms: mechanisms,
-		Timing:     store.Timing{PollInterval: m.options.PollInterval},
+		Timing:     store.Timing{PollInterval: poll},
 	}
 }
 

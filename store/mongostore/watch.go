@@ -39,6 +39,8 @@ func (m *mongoStore) watchLog(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = changes.Close(context.WithoutCancel(ctx)) }()
+	m.isWatching.Store(true)
+	defer m.isWatching.Store(false)
 	m.hubs.WakeAll() // there may be events from the time without a connection
 	for changes.Next(ctx) {
 		var change struct {

@@ -1,6 +1,7 @@
 package redisstore_test
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -12,7 +13,7 @@ import (
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 
-// createGroups creates two streams with 4 partitions and this number of groups each.
+// createGroups creates two streams with 16 partitions and this number of groups each.
 func (s *subject) createGroups(t *testing.T, count int) []store.GroupName {
 	t.Helper()
 	var all []store.GroupName
@@ -22,7 +23,7 @@ func (s *subject) createGroups(t *testing.T, count int) []store.GroupName {
 			names[i] = fmt.Sprint("g", i)
 			all = append(all, store.GroupName{Stream: stream, Group: names[i]})
 		}
-		s.createStream(t, stream, 4, names...)
+		s.createStream(t, stream, 16, names...)
 	}
 	return all
 }
@@ -35,8 +36,8 @@ func (s *subject) expectDue(t *testing.T, groups []store.GroupName, want int) {
 	}
 }
 
-// A process sends one command to look for events of 200 groups.
-func TestFindDueTakesOneCommand(t *testing.T) {
+// An idle process calls FindDue each second, and KeepAlive and Streams each minute. Their commands do not grow with 200 groups.
+func TestIdleCallsTakeFewCommands(t *testing.T) {
 	t.Parallel()
 	server := testservers.OwnRedis(t)
 	s := openSubject(t, newClient(t, server.URL()), redisstore.Options{WithoutBlockingReads: true})
@@ -47,6 +48,15 @@ func TestFindDueTakesOneCommand(t *testing.T) {
 	s.expectDue(t, groups, 100)
 	if commands := m.readCommands(t, s, "end"); len(commands) != 1 {
 		t.Errorf("it took %d commands: %v", len(commands), commands)
+	}
+	for round := range 2 { // the server learns the scripts in the first round
+		_, err := s.Streams(t.Context(), "orders", "payments")
+		if err := errors.Join(err, s.KeepAlive(t.Context(), groups)); err != nil {
+			t.Fatal(err)
+		}
+		if commands := m.readCommands(t, s, "end"); round > 0 && len(commands) != 3 {
+			t.Errorf("Streams and KeepAlive took %d commands, want 3", len(commands))
+		}
 	}
 }
 

@@ -308,7 +308,7 @@ func (rs *redisStore) KeepAlive(ctx context.Context, groups []store.GroupName) e
 	if err := rs.beginCall(ctx); err != nil {
 		return err
 	}
-	var calls []*call
+	var items []scriptItem
 	for _, name := range groups {
 		g, err := rs.findGroup(ctx, name.Stream, name.Group)
 		if errors.Is(err, rheo.ErrNotFound) {
@@ -317,12 +317,9 @@ func (rs *redisStore) KeepAlive(ctx context.Context, groups []store.GroupName) e
 		if err != nil {
 			return err
 		}
-		calls = append(calls, newCall(keepAliveScript, []string{g.keys[0].state}, rs.testTime()))
+		items = append(items, scriptItem{slot: g.keys[0].base, keys: []string{g.keys[0].state}})
 	}
-	if len(calls) == 0 {
-		return nil
-	}
-	_, err := rs.runCalls(ctx, mayChange, calls...)
+	_, err := rs.runForEach(ctx, mayChange, keepAliveScript, items)
 	return err
 }
 

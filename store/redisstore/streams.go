@@ -19,6 +19,7 @@ import (
 var (
 	checkServerScript     = loadScript("check_server")
 	createPartitionScript = loadScript("create_partition")
+	readEndsScript        = loadScript("read_ends")
 	addFieldScript        = loadScript("add_field")
 	replaceFieldScript    = loadScript("replace_field")
 )
@@ -290,37 +291,36 @@ func (rs *redisStore) readLast(ctx context.Context, parts []part) ([]int64, erro
 
 // readEnds returns where each partition begins and ends.
 func (rs *redisStore) readEnds(ctx context.Context, parts []part) ([]partitionEnds, error) {
-	if len(parts) == 0 {
-		return nil, nil
+	replies, err := rs.readEachMeta(ctx, parts)
+	if err != nil {
+		return nil, err
 	}
-	type answer struct {
-		ends    []partitionEnds
-		missing *part // a partition without metadata, if there is one
-	}
-	a, err := runReads(ctx, rs, func() (answer, error) {
-		a := answer{ends: make([]partitionEnds, len(parts))}
-		replies := make([]*redis.SliceCmd, len(parts))
-		pipeline := rs.client.Pipeline()
-		for i, p := range parts {
-			replies[i] = readMeta(ctx, pipeline, p)
+	ends := make([]partitionEnds, len(parts))
+	for i, p := range parts {
+		fields, _ := replies[i].([]any)
+		var exists bool
+		if ends[i], exists = decodeMeta(fields); !exists {
+			return nil, rs.explainLostPartition(ctx, p.stream, p.keys().meta, nil)
 		}
-		_, err := pipeline.Exec(ctx)
-		for i, reply := range replies {
-			var exists bool
-			if a.ends[i], exists = decodeMeta(reply.Val()); !exists {
-				a.missing = &parts[i]
-			}
-		}
-		return a, err
-	})
-	if err == nil && a.missing != nil {
-		err = rs.explainLostPartition(ctx, a.missing.stream, a.missing.keys().meta, nil)
 	}
-	return a.ends, err
+	return ends, nil
 }
 
-func readMeta(ctx context.Context, pipeline redis.Pipeliner, p part) *redis.SliceCmd {
-	return pipeline.HMGet(ctx, p.keys().meta, "first", "high", "kept")
+// readEachMeta returns what readMeta does, for many partitions with one command.
+func (rs *redisStore) readEachMeta(ctx context.Context, parts []part) ([]any, error) {
+	if len(parts) == 1 {
+		fields, err := runReads(ctx, rs, func() ([]any, error) { return readMeta(ctx, rs.client, parts[0]).Result() })
+		return []any{fields}, err
+	}
+	items := make([]scriptItem, len(parts))
+	for i, p := range parts {
+		items[i] = scriptItem{slot: p.keys().base, keys: []string{p.keys().meta}}
+	}
+	return rs.runForEach(ctx, readOnly, readEndsScript, items)
+}
+
+func readMeta(ctx context.Context, from redis.Cmdable, p part) *redis.SliceCmd {
+	return from.HMGet(ctx, p.keys().meta, "first", "high", "kept")
 }
 
 // decodeMeta reads the reply to the command of readMeta. It returns false if the partition has no metadata.

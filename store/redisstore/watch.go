@@ -209,7 +209,7 @@ func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.Uni
 
 // awaitEvents waits for new events. It returns false if there were none for a while.
 func (b *blockingRead) awaitEvents(ctx context.Context, client redis.UniversalClient) (bool, error) {
-	const block = 2 * time.Second
+	const block = 3 * time.Second // each time costs two commands
 	ctx, cancel := context.WithTimeout(ctx, block+replyTimeout)
 	defer cancel()
 	found, err := client.XRead(ctx, b.xreadArgs(block)).Result()

@@ -1,9 +1,12 @@
--- Notes that a process runs consumers of a group now.
--- KEYS: group
+-- Notes that a process runs consumers of some groups now.
+-- KEYS: the groups
 -- ARGV: time in tests
--- Returns 0 if the group does not exist.
-if call('HEXISTS', KEYS[1], 'position') == 0 then
-  return 0
+-- Returns for each group 1, or 0 if it does not exist.
+local now, exists = current_time(ARGV[1]), {}
+for i, state in ipairs(KEYS) do
+  exists[i] = call('HEXISTS', state, 'position')
+  if exists[i] == 1 then
+    call('HSET', state, 'seen', now)
+  end
 end
-call('HSET', KEYS[1], 'seen', (current_time(ARGV[1])))
-return 1
+return exists
