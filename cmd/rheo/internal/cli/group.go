@@ -116,7 +116,7 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 			if err := a.describeGroup(&info); err != nil {
 				return err
 			}
-			if info.Retrying > 0 {
+			if info.InFlight+info.Retrying > 0 {
 				if err := a.printWaiting(ctx, group, args); err != nil {
 					return err
 				}

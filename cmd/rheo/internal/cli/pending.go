@@ -100,10 +100,10 @@ func describePending(e *rheo.PendingEvent) string {
 // waitsForRetry reports whether the event has failed and waits for the next attempt.
 func waitsForRetry(e *rheo.PendingEvent) bool { return e.Consumer == "" && e.Attempts > 0 }
 
-// printWaiting prints why events of the group wait. It looks only at the first ones, because there may be many.
+// printWaiting prints who holds events of the group, and why others wait. It looks only at the first ones, because there may be many.
 func (a *app) printWaiting(ctx context.Context, group *rheo.Group, args []string) error {
 	const most = 10_000
-	counts, keys := make(reasonCounts), make(busyKeys)
+	counts, keys, holders := make(reasonCounts), make(busyKeys), make(leaseHolders)
 	seen := 0
 	for event, err := range group.Pending(ctx) {
 		if err != nil {
@@ -113,10 +113,14 @@ func (a *app) printWaiting(ctx context.Context, group *rheo.Group, args []string
 			counts.add(event.LastError, event.Until)
 		}
 		keys.add(&event)
+		holders.add(&event)
 		seen++
 		if seen == most {
 			break
 		}
+	}
+	if err := holders.print(a, seen == most); err != nil {
+		return err
 	}
 	if err := keys.print(a); err != nil || len(counts) == 0 {
 		return err

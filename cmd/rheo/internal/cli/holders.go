@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/rheo-go/rheo"
+)
+
+// leaseHolders counts the events in flight, by partition and process.
+type leaseHolders map[leaseHolder]int
+
+type leaseHolder struct {
+	partition int
+	process   string
+}
+
+func (h leaseHolders) add(e *rheo.PendingEvent) {
+	if e.Consumer != "" {
+		h[leaseHolder{e.Partition, e.Consumer}]++
+	}
+}
+
+// print shows the counts. IsPartial says that the group may have more events than were added.
+func (h leaseHolders) print(a *app, isPartial bool) error {
+	if len(h) == 0 {
+		return nil
+	}
+	t := newTable(">PARTITION", ">IN FLIGHT", "PROCESS")
+	for _, holder := range slices.SortedFunc(maps.Keys(h), func(x, y leaseHolder) int {
+		return cmp.Or(x.partition-y.partition, cmp.Compare(x.process, y.process))
+	}) {
+		t.add(strconv.Itoa(holder.partition), formatNumber(h[holder]), formatText(holder.process))
+	}
+	title := "processes that hold events"
+	if isPartial {
+		title += " (there may be more)"
+	}
+	if err := a.printText("\n%s:", title); err != nil {
+		return err
+	}
+	return a.printTable(t)
+}
