@@ -15,8 +15,9 @@ import (
 
 // bug is something that a store does wrong in the group billing. It has one of the three functions.
 type bug struct {
-	found string // what a campaign says about it
-	store string // default: the file store
+	found  string // what a campaign says about it
+	store  string // default: the file store
+	events int    // default: 1000
 	// configure changes the groups.
 	configure func(*rheo.GroupConfig)
 	// fetch changes what was fetched.
@@ -26,13 +27,28 @@ type bug struct {
 }
 
 var bugs = map[string]bug{
-	"ignores keys": {found: "was finished before", configure: limitPerKey(0)},
-	"passes an event that waits for its retry": {found: "was finished before", configure: limitPerKey(1)},
-	"gives a key to two processes":             {found: "two processes had", store: sqliteStore, configure: limitPerKey(0)},
-	"leaves out the first event of a key":      {found: "was handled before", fetch: leaveOutFirst},
-	"handles the events of a key side by side": {found: "was handled before", fetch: changeKeys(func(d *rheo.Delivery) string { return d.ID })},
-	"goes on after an event has failed":        {found: "was finished before", fetch: changeKeys(func(d *rheo.Delivery) string { return d.Key + d.Type })},
-	"skips events":                             {found: "no handler has succeeded", fetch: skipEvents},
+	// The order of keys:
+	"ignores keys": {
+		found: "was finished before", events: 400, configure: limitPerKey(0),
+	},
+	"passes an event that waits for its retry": {
+		found: "was finished before", events: 400, configure: limitPerKey(1),
+	},
+	"gives a key to two processes": {
+		found: "two processes had", events: 400, store: sqliteStore, configure: limitPerKey(0),
+	},
+	"leaves out the first event of a key": {
+		found: "was handled before", events: 400, fetch: leaveOutFirst,
+	},
+	"handles the events of a key side by side": {
+		found: "was handled before", events: 400, fetch: changeKeys(func(d *rheo.Delivery) string { return d.ID }),
+	},
+	"goes on after an event has failed": {
+		found: "was finished before", events: 400, fetch: changeKeys(func(d *rheo.Delivery) string { return d.Key + d.Type }),
+	},
+
+	// Leases and attempts:
+	"skips events": {found: "no handler has succeeded", fetch: skipEvents},
 	"delivers events twice": {found: "it was delivered again", fetch: func(
 		_ context.Context, s *buggyStore, deliveries []*rheo.Delivery,
 	) ([]*rheo.Delivery, error) {
@@ -190,7 +206,7 @@ func TestPlantedBugs(t *testing.T) {
 	for name, b := range bugs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := runCampaign(t, cmp.Or(b.store, fileStore), 1, 1000, name, 5*time.Minute)
+			err := runCampaign(t, cmp.Or(b.store, fileStore), 1, cmp.Or(b.events, 1000), name, 5*time.Minute)
 			if err == nil || !strings.Contains(err.Error(), b.found) {
 				t.Errorf("the campaign has found %v, want %q", err, b.found)
 			}

@@ -3,9 +3,11 @@ package chaostest_test
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,7 +15,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// These benchmarks measure a group with OrderingKey while it handles a backlog. Each iteration is a round, and each figure is the median.
+// In these benchmarks, each iteration is a round, and each figure is the median.
 const (
 	backlogKeys = 1000
 	steadyWork  = 10 * time.Millisecond
@@ -36,28 +38,17 @@ func runOnBacklog(b *testing.B, round func(*backlog)) {
 			for b.Loop() {
 				round(l)
 			}
-			b.ReportMetric(0, "ns/op")
-			for unit, values := range l.figures {
-				slices.Sort(values)
-				b.ReportMetric(values[len(values)/2], unit)
-			}
+			l.reportMedians()
 		})
 	}
 }
 
 func newBacklog(b *testing.B, kind string) *backlog {
 	b.Helper()
-	const events = 50_000
+	const events = 100_000
 	l := &backlog{B: b, keys: make(map[place]string), figures: make(map[string][]float64)}
 	l.assignment = assignment{Store: kind, Place: newPlace(b, kind), Events: events, IsSteady: true, Deadline: time.Now().Add(10 * time.Minute)}
-	s, closeStore, err := openStore(b.Context(), kind, l.Place)
-	l.must(err)
-	b.Cleanup(func() { l.must(closeStore()) })
-	if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
-		l.must(database.EnsureSchema(b.Context()))
-	}
-	l.stream, err = rheo.New(s, nil).EnsureStream(b.Context(), streamName, &rheo.StreamConfig{Partitions: 16})
-	l.must(err)
+	l.stream = openStream(b, kind, l.Place, rheo.StreamConfig{Partitions: 16})
 	batch := make([]rheo.Event, backlogKeys)
 	for i := range batch {
 		batch[i].Key = strconv.Itoa(i)
@@ -72,6 +63,26 @@ func newBacklog(b *testing.B, kind string) *backlog {
 	return l
 }
 
+// openStream creates a stream. Its store is open until the benchmark ends.
+func openStream(b *testing.B, kind, place string, config rheo.StreamConfig) (stream *rheo.Stream) {
+	b.Helper()
+	s, closeStore, err := openStore(b.Context(), kind, place)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = closeStore() })
+	if database, ok := s.(interface{ EnsureSchema(context.Context) error }); ok {
+		err = database.EnsureSchema(b.Context())
+	}
+	if err == nil {
+		stream, err = rheo.New(s, nil).EnsureStream(b.Context(), streamName, &config)
+	}
+	if err != nil {
+		b.Fatal(err)
+	}
+	return stream
+}
+
 func (l *backlog) must(err error) {
 	l.Helper()
 	if err != nil {
@@ -81,6 +92,14 @@ func (l *backlog) must(err error) {
 
 func (l *backlog) addFigure(unit string, value float64) {
 	l.figures[unit] = append(l.figures[unit], value)
+}
+
+func (l *backlog) reportMedians() {
+	l.ReportMetric(0, "ns/op")
+	for unit, values := range l.figures {
+		slices.Sort(values)
+		l.ReportMetric(values[len(values)/2], unit)
+	}
 }
 
 // rewindGroup returns a group that has all events before it.
@@ -133,11 +152,11 @@ func BenchmarkJoinAndKill(b *testing.B) {
 	runOnBacklog(b, func(l *backlog) {
 		l.rewindGroup()
 		l.Dir = l.TempDir()
-		began := time.Now().UnixMicro()
 		var kill []func()
 		for number := range joining {
 			kill = append(kill, l.startProcess(number))
 		}
+		began := (<-time.After(phase)).UnixMicro()
 		joinedAt := (<-time.After(phase)).UnixMicro()
 		kill = append(kill, l.startProcess(joining))
 		killedAt := (<-time.After(phase)).UnixMicro()
@@ -234,4 +253,38 @@ func (l *backlog) findLongestPause(histories map[place][]*delivery, from, until 
 		}
 	}
 	return longest
+}
+
+// BenchmarkIndexKeys appends 50,000 events with 10,000 keys in batches of 100, and then loads some keys. It does both without and with the index.
+func BenchmarkIndexKeys(b *testing.B) {
+	for _, kind := range []string{fileStore, sqliteStore, postgresStore, redisStore} {
+		b.Run(kind, func(b *testing.B) {
+			l := &backlog{B: b, figures: make(map[string][]float64)}
+			for b.Loop() {
+				l.measureIndex("without", openStream(b, kind, newPlace(b, kind), rheo.StreamConfig{}))
+				l.measureIndex("with", openStream(b, kind, newPlace(b, kind), rheo.StreamConfig{IndexKeys: true}))
+			}
+			l.reportMedians()
+		})
+	}
+}
+
+func (l *backlog) measureIndex(name string, stream *rheo.Stream) {
+	const events, keys, loads = 50_000, 10_000, 5
+	batch := slices.Repeat([]rheo.Event{{Payload: rheo.JSON(strings.Repeat("x", 198))}}, 100)
+	start := time.Now()
+	for range events / len(batch) {
+		for i := range batch {
+			batch[i].Key = fmt.Sprint("account-", rand.IntN(keys))
+		}
+		_, err := stream.Append(l.Context(), batch...)
+		l.must(err)
+	}
+	l.addFigure("events/s-"+name, events/time.Since(start).Seconds())
+	for _, e := range batch[:loads] {
+		start = time.Now()
+		_, err := rheo.Collect(stream.Query(l.Context(), rheo.Filter{Keys: []string{e.Key}}, nil))
+		l.must(err)
+		l.addFigure("ms/load-"+name, 1000*time.Since(start).Seconds())
+	}
 }

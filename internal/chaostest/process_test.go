@@ -145,7 +145,7 @@ func (p *process) waitForEnd(ctx context.Context) bool {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(max(100*time.Millisecond, time.Duration(p.Events)*2*time.Microsecond)): // a look at a large campaign costs more
 		}
 		stream, err := p.stream.Info(ctx)
 		infos, err2 := p.stream.Groups(ctx)

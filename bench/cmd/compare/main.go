@@ -5,6 +5,7 @@
 //	go run ./cmd/compare --only postgres
 //	go run ./cmd/compare --only postgres --latency 100
 //	go run ./cmd/compare --transactions 1ms --callers 10,50
+//	go run ./cmd/compare --ordering --events 100000 --rounds 5
 //
 // The subjects take turns in each round, so that other work on the machine affects all of them. The tables show the median of the
 // rounds.
@@ -49,6 +50,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	}
 	if o.work > 0 {
 		return compareTransactions(ctx, o, server, out, progress)
+	}
+	if o.ordering {
+		return compareOrdering(ctx, o, server, redis(), out, progress)
 	}
 	if o.latency {
 		return compareLatency(ctx, o, out, progress)

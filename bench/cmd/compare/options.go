@@ -21,6 +21,7 @@ type options struct {
 	rounds   int
 	latency  bool          // instead of throughput
 	work     time.Duration // of handlers in transactions; 0 if they are not measured
+	ordering bool          // the cost of order per key, instead of throughput
 	pace     bench.Pace
 	subjects []bench.Subject
 }
@@ -39,6 +40,7 @@ func parse(args []string, output io.Writer, postgres, redis bench.Server) (optio
 	flags.IntVar(&o.pace.PerSecond, "latency", 0, "measure the latency from append to handler at this rate, such as 100 a second, instead")
 	flags.DurationVar(&o.work, "transactions", 0,
 		"measure handlers on PostgreSQL that work for this time, such as 1ms, and finish their event in a transaction, instead")
+	flags.BoolVar(&o.ordering, "ordering", false, "measure consumers with and without order per key, instead")
 	callers := flags.String("callers", "1,8", "goroutines that append, and as many that consume; several values run one after another")
 	only := flags.String("only", inProcess,
 		"the subjects to measure, with commas between: "+listNames(joinSets(all))+"; or sets of them: "+setNames(all))
