@@ -103,7 +103,8 @@ func (l *load) consume(t *testing.T) {
 	request.LeaseDuration = shortLease
 	for {
 		stopped := l.isStopped()
-		deliveries, _, err := l.Fetch(t.Context(), request)
+		deliveries, report, err := l.Fetch(t.Context(), request)
+		request.Alone = report.SuspectDue || request.Alone && len(deliveries) > 0 // on a busy machine, a lease can end twice
 		if err != nil {
 			checkOutage(t, "fetch", err)
 			continue
