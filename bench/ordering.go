@@ -55,14 +55,14 @@ func OpenBacklogs(ctx context.Context, dir string, postgres, redis Server, event
 			}
 			b.closers, newStore = []io.Closer{db}, func() rheo.Store { return redisstore.New(db.client, nil) }
 		}
-		if err := b.fill(ctx, newStore, events); err != nil {
+		if err := b.fillStream(ctx, newStore, events); err != nil {
 			return all, err
 		}
 	}
 	return all, nil
 }
 
-func (b *Backlog) fill(ctx context.Context, newStore func() rheo.Store, n int) (err error) {
+func (b *Backlog) fillStream(ctx context.Context, newStore func() rheo.Store, n int) (err error) {
 	const partitions = 16
 	var session *rheoSession
 	for range b.MaxClients {

@@ -92,7 +92,7 @@ func newPlan(seed uint64, events int) *plan {
 		{rejects, 2 + events/2000},
 		{panics, 1 + events/5000},
 		{hangs, 1 + events/10_000},
-		{exits, 1 + events/12_500},
+		{exits, min(events/1000, 1+events/12_500)}, // the smallest campaigns do not wait for suspects
 		{deaf, events / 10_000},
 	} {
 		for n := planted.count; n > 0; {

@@ -1,7 +1,7 @@
 -- Streams with IndexKeys have an index by key.
 
 -- indexed_stream is the stream_id if the stream has IndexKeys, and otherwise null. An append copies it from the partition to the events.
--- A query by key names this column in place of stream_id. Then no other index fits, whatever the statistics of the table say.
+-- A query by key names this column in place of stream_id. Then no other index fits, even if the statistics of the table are old.
 ALTER TABLE {partitions} ADD COLUMN indexed_stream bigint;
 ALTER TABLE {events} ADD COLUMN indexed_stream bigint;
 
