@@ -24,6 +24,9 @@ TOOLS := $(BIN)/tools-$(shell { cat internal/tools/go.mod internal/tools/go.sum;
 # Conformance runs that differ from TestConformance in the server or its settings, not in our code.
 VARIANTS := ^TestConformance(SimpleProtocol|ThroughPooler|WithConnectionStrings|OnACluster)$$
 
+# The packages of a module that have tests. With ./... the race detector would also compile FerretDB, which runs without it.
+TESTED := $$(go list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" ./...)
+
 FUZZTIME  ?= 10s
 BENCH     ?= .
 BENCHTIME ?= 1s
@@ -44,7 +47,7 @@ test: testgate servers ## run every module's tests; V=1 shows those that pass, t
 .PHONY: race
 race: testgate servers ## run every module's tests under the race detector, but the conformance suite only once for each store
 	@$(EACH) -j 2 -x bench bash -o pipefail -c 'echo "## tests of $$MODULE, with the race detector"; \
-		CGO_ENABLED=1 go test -race -vet=off -json -count=1 -timeout 25m -skip "$(VARIANTS)" $(TESTFLAGS) ./... | $(GATE)'
+		CGO_ENABLED=1 go test -race -vet=off -json -count=1 -timeout 25m -skip "$(VARIANTS)" $(TESTFLAGS) $(TESTED) | $(GATE)'
 
 .PHONY: test-mongo
 test-mongo: ## run the tests of mongostore on a real replica set; needs mongod on the PATH
