@@ -37,7 +37,7 @@ func (b browserTests) Run() int {
 		chromedp.Flag("host-resolver-rules", "MAP evil.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))...)
 	defer release()
 	var stop context.CancelFunc
-	browser, stop = chromedp.NewContext(allocator)
+	browser, stop = chromedp.NewContext(allocator) //nolint:fatcontext // it is set once, for all tests
 	defer stop()
 	code := b.Tests.Run()
 	if chromedp.FromContext(browser).Browser != nil {

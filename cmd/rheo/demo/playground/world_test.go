@@ -137,7 +137,8 @@ func TestCards(t *testing.T) {
 		v.waitForStory("No consumer is running")
 		v.waitUntil("a backlog", func(s *snapshot) bool { return s.Waiting > 10 })
 		v.click("start?consumer=B", "add", "add", "add", "slow?consumer=E")
-		if s := v.waitForStory("*E* is slow"); len(s.Cards) != maxConsumers || s.CanAdd || s.Cards[0].Text != "Stopped" || s.Cards[1].IsCrashed {
+		s := v.waitUntil("a slow consumer", func(s *snapshot) bool { return s.Cards[len(s.Cards)-1].IsSlow })
+		if len(s.Cards) != maxConsumers || s.CanAdd || s.Cards[0].Text != "Stopped" || s.Cards[1].IsCrashed {
 			v.Errorf("cards %+v", s.Cards)
 		}
 		v.expectAllWarnings()
