@@ -15,26 +15,26 @@ import (
 // Handle calls the handler once with the event, as a consumer would, and returns what it decided. It does not wait for a retry.
 //
 // The event is in a stream of its own, whose name is event.Stream, or else "events". The name of the group is "test".
-func Handle(t testing.TB, handler rheo.Handler, event rheo.Event) Result {
-	t.Helper()
+func Handle(tb testing.TB, handler rheo.Handler, event rheo.Event) Result {
+	tb.Helper()
 	name := cmp.Or(event.Stream, "events")
-	stream := New(t, name).Stream(name)
-	group, err := stream.EnsureGroup(t.Context(), "test", nil)
-	requireNoError(t, err)
-	_, err = stream.Append(t.Context(), event)
-	requireNoError(t, err)
+	stream := New(tb, name).Stream(name)
+	group, err := stream.EnsureGroup(tb.Context(), "test", nil)
+	requireNoError(tb, err)
+	_, err = stream.Append(tb.Context(), event)
+	requireNoError(tb, err)
 
 	var result Result
 	var first sync.Once // after Release(0), the event may come again before the consumer has stopped
-	ctx, stop := context.WithCancel(t.Context())
+	ctx, stop := context.WithCancel(tb.Context())
 	defer stop()
 	recorded := recordResults(handler, func(r Result) { result = r; stop() })
-	requireNoError(t, rheo.NewConsumer(group, func(ctx context.Context, d *rheo.Delivery) (err error) {
+	requireNoError(tb, rheo.NewConsumer(group, func(ctx context.Context, d *rheo.Delivery) (err error) {
 		first.Do(func() { err = recorded(ctx, d) })
 		return err
 	}, nil).Run(ctx))
 	if errors.Is(result.Err, errExited) {
-		requireNoError(t, result.Err)
+		requireNoError(tb, result.Err)
 	}
 	return result
 }
@@ -48,9 +48,9 @@ const maxCalls = 10_000
 // Consume waits while the group is paused. It also waits for retries, which take hours with the defaults of a group. So call it inside
 // [testing/synctest.Test] if the handler may fail. With a real database, give the group a small MaxAttempts instead. If an event is not
 // finished after 10,000 calls, the test ends.
-func Consume(t testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
-	t.Helper()
-	ctx, stop := context.WithCancel(t.Context())
+func Consume(tb testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
+	tb.Helper()
+	ctx, stop := context.WithCancel(tb.Context())
 	defer stop()
 	results := make(chan Result)
 	ended := make(chan struct{})
@@ -73,7 +73,7 @@ func Consume(t testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
 		case r := <-results: // with AckTx, an event is finished before its handler returns
 			all = append(all, r)
 		case <-ended:
-			requireNoError(t, cmp.Or(runErr, err))
+			requireNoError(tb, cmp.Or(runErr, err))
 			return all
 		}
 	}
@@ -91,7 +91,8 @@ func collectResults(ctx context.Context, group *rheo.Group, results <-chan Resul
 				return nil, r.Err
 			}
 			place := [2]int64{int64(r.Event.Partition), r.Event.Sequence}
-			if calls[place]++; calls[place] > maxCalls {
+			calls[place]++
+			if calls[place] > maxCalls {
 				return nil, fmt.Errorf("the event %q is not finished after %d calls of the handler; the last result is %q", r.Event.ID, maxCalls, r)
 			}
 		case <-time.After(wait):

@@ -22,32 +22,32 @@ import (
 // test. There is nothing to close.
 //
 // If you use [testing/synctest.Test], call New inside it.
-func New(t testing.TB, streams ...string) *rheo.Client {
-	t.Helper()
-	client := rheo.New(memstore.New(nil), &rheo.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+func New(tb testing.TB, streams ...string) *rheo.Client {
+	tb.Helper()
+	client := rheo.New(memstore.New(nil), &rheo.Options{Logger: slog.New(slog.NewTextHandler(tb.Output(), nil))})
 	for _, name := range streams {
-		_, err := client.EnsureStream(t.Context(), name, nil)
-		requireNoError(t, err)
+		_, err := client.EnsureStream(tb.Context(), name, nil)
+		requireNoError(tb, err)
 	}
 	return client
 }
 
 // Events returns the selected events of a stream, partition by partition, in the order of the log. The empty filter selects all of them.
-func Events(t testing.TB, stream *rheo.Stream, filter rheo.Filter) []rheo.Event {
-	t.Helper()
-	events, err := rheo.Collect(stream.Query(t.Context(), filter, nil))
-	requireNoError(t, err)
+func Events(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) []rheo.Event {
+	tb.Helper()
+	events, err := rheo.Collect(stream.Query(tb.Context(), filter, nil))
+	requireNoError(tb, err)
 	return events
 }
 
 // RequireAppended returns the one event of the stream that the filter selects. If there is none, or more than one, it ends the test and
 // lists the events of the stream. If you expect another number of events, use [Events].
-func RequireAppended(t testing.TB, stream *rheo.Stream, filter rheo.Filter) rheo.Event {
-	t.Helper()
-	selected := Events(t, stream, filter)
+func RequireAppended(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) rheo.Event {
+	tb.Helper()
+	selected := Events(tb, stream, filter)
 	if len(selected) != 1 {
-		t.Fatalf("rheotest: the filter %s selects %d events of stream %q, want 1. %s",
-			rheo.JSON(filter), len(selected), stream.Name(), describeEvents(Events(t, stream, rheo.Filter{})))
+		tb.Fatalf("rheotest: the filter %s selects %d events of stream %q, want 1. %s",
+			rheo.JSON(filter), len(selected), stream.Name(), describeEvents(Events(tb, stream, rheo.Filter{})))
 	}
 	return selected[0]
 }
@@ -67,9 +67,9 @@ func describeEvents(events []rheo.Event) string {
 	return strings.Join(lines, "\n")
 }
 
-func requireNoError(t testing.TB, err error) {
-	t.Helper()
+func requireNoError(tb testing.TB, err error) {
+	tb.Helper()
 	if err != nil {
-		t.Fatalf("rheotest: %v", err)
+		tb.Fatalf("rheotest: %v", err)
 	}
 }

@@ -27,15 +27,15 @@ func returnError(err error) rheo.Handler {
 	return func(context.Context, *rheo.Delivery) error { return err }
 }
 
-func newGroup(t testing.TB, config *rheo.GroupConfig, events ...rheo.Event) *rheo.Group {
-	t.Helper()
-	orders := rheotest.New(t, "orders").Stream("orders")
-	group, err := orders.EnsureGroup(t.Context(), "billing", config)
+func newGroup(tb testing.TB, config *rheo.GroupConfig, events ...rheo.Event) *rheo.Group {
+	tb.Helper()
+	orders := rheotest.New(tb, "orders").Stream("orders")
+	group, err := orders.EnsureGroup(tb.Context(), "billing", config)
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
-	if _, err := orders.Append(t.Context(), events...); err != nil {
-		t.Fatal(err)
+	if _, err := orders.Append(tb.Context(), events...); err != nil {
+		tb.Fatal(err)
 	}
 	return group
 }

@@ -53,7 +53,8 @@ type shakyStore struct {
 }
 
 func (s *shakyStore) Streams(ctx context.Context, names ...string) ([]rheo.StreamInfo, error) {
-	if s.lookups++; s.lookups == 1 {
+	s.lookups++
+	if s.lookups == 1 {
 		return nil, rheo.ErrUnavailable
 	}
 	return s.Store.Streams(ctx, names...)
@@ -61,7 +62,8 @@ func (s *shakyStore) Streams(ctx context.Context, names ...string) ([]rheo.Strea
 
 func (s *shakyStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) ([]rheo.Event, int, error) {
 	stored, duplicates, err := s.Store.Append(ctx, r, events)
-	if s.appends++; s.appends == 1 {
+	s.appends++
+	if s.appends == 1 {
 		return nil, 0, rheo.ErrAmbiguous
 	}
 	return stored, duplicates, err

@@ -16,7 +16,6 @@ import (
 // TestDocs compares the pages with the repository. The tests of the command line tool run the commands of the pages.
 // docs/adr/0023-tested-docs.md has the rules.
 func TestDocs(t *testing.T) {
-	t.Parallel()
 	root := repositoryRoot(t)
 	d := &docs{root: root, pages: docpages.Read(t, root), sources: readSources(t, root)}
 	d.current = slices.DeleteFunc(slices.Clone(d.pages), docpages.Page.IsHistory)

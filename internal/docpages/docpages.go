@@ -52,7 +52,7 @@ func Read(tb testing.TB, root string) []Page {
 }
 
 var (
-	fencedBlock = regexp.MustCompile("(?ms)^ *```(\\w*)\n(.*?)^ *```$")
+	fencedBlock = regexp.MustCompile("(?ms)^ *```(\\w*)\n(.*?\n) *```$")
 	codeSpan    = regexp.MustCompile("`([^`]+)`")
 	comment     = regexp.MustCompile(`(^|\s)# .*`)
 )
