@@ -95,11 +95,15 @@ func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*De
 	if err != nil {
 		return nil, store.FetchReport{}, err
 	}
+	held := r.leases.len()
 	deliveries, report, err := r.client.store.Fetch(ctx, store.FetchRequest{
 		Stream: r.group.stream.name, Group: r.group.name, Consumer: r.client.process,
 		Partitions: r.partitions, Max: limit, LeaseDuration: r.renewer.duration, Alone: alone, Where: where,
 	})
 	r.keyWaits.Store(report.KeyWaits)
+	if report.KeyWaits && r.leases.len() < held { // the key may have become free while the reply was under way
+		r.settler.retries.add(0)
+	}
 	r.report.eventsDied(ctx, report.Dead)
 	r.report.eventsMissed(ctx, report.Missed)
 	return deliveries, report, err

@@ -255,6 +255,7 @@ func (c *claims) makeDeliveries(s *stream, commits loadedCommits) {
 
 // addReport adds what the fetch has found in the ledgers that were written.
 func (c *claims) addReport(report *store.FetchReport) {
+	report.KeyWaits = report.KeyWaits || c.fetch.Report().KeyWaits // also of other ledgers
 	for _, u := range c.updates {
 		if u.written {
 			storekit.AddClaimed(report, u.partition, u.claimed)

@@ -195,6 +195,7 @@ type claimed struct {
 // claimEvents claims events on the ledger of u, and adds what it gets to all.
 func (f *fetchCall) claimEvents(all []claimed, fetch *storekit.Fetch, u *ledgerUpdate) []claimed {
 	result := f.applyClaim(fetch, u)
+	f.report.KeyWaits = f.report.KeyWaits || result.KeyWaits
 	if !result.Changed() && len(u.acked) == 0 {
 		return all
 	}

@@ -87,7 +87,7 @@ func (f *Fetch) Apply(l *ledger.Ledger, log PartitionLog) ledger.Claimed {
 	if f.group.NeedsKeys() {
 		keys = &ledger.Keys{Of: log.Keys.find, Limit: f.group.MaxPerKey, Late: log.LateKeys}
 	}
-	return l.Claim(ledger.Claim{
+	claimed := l.Claim(ledger.Claim{
 		ID:          f.claim,
 		Consumer:    f.request.Consumer,
 		Now:         f.now.UnixMicro(),
@@ -102,6 +102,8 @@ func (f *Fetch) Apply(l *ledger.Ledger, log PartitionLog) ledger.Claimed {
 		Alone:       f.request.Alone,
 		Keys:        keys,
 	})
+	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits // also if the ledger has not changed
+	return claimed
 }
 
 // Took counts what Apply has claimed in a partition, after the ledger was written.

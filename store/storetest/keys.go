@@ -23,6 +23,7 @@ func keyCases() []testCase {
 		{name: "a process that has lost a suspect cannot finish the next event of its key", run: lostSuspectStaysLost},
 		{name: "a replay waits for events of its keys in flight", run: replayWaitsForKey},
 		{name: "a busy key does not hide the events behind it", run: busyKeyHidesNothing},
+		{name: "each empty fetch reports that a key waits", run: emptyFetchReportsKey},
 		{name: "a filter and the order of keys work together", run: filterWithKeys},
 		{name: "removed events keep their place in the order of their key", run: removedEventHoldsKey},
 		{name: "consumers finish the events of each key in order", run: keysFinishedInOrder},
@@ -76,6 +77,15 @@ func oneFetchPerKey(s *subject) {
 	s.ack(a[0])
 	s.fetchUpTo(2, 3, 6)
 	s.fetchUpTo(10)
+}
+
+// Without the report, a consumer would fetch the next event of the key only after the poll interval.
+func emptyFetchReportsKey(s *subject) {
+	s.createKeyed("aa")
+	s.fetchUpTo(1, 1)
+	s.fetchUpTo(10)
+	_, report := s.fetchReport("g", store.FetchRequest{Max: 10})
+	equal(s, "KeyWaits", report.KeyWaits, true)
 }
 
 func severalEventsOfKey(s *subject) {

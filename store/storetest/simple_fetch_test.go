@@ -95,6 +95,7 @@ func (f *simpleFetch) dueSequences(p int) []int64 {
 		}
 		if !keys.isFree(sequence) {
 			keys.add(sequence, false)
+			f.report.KeyWaits = true
 			continue
 		}
 		found := f.examine(e, place{p, sequence})
