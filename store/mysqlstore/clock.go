@@ -18,7 +18,12 @@ func (m *mysqlStore) databaseTime(ctx context.Context) (time.Time, error) {
 	if now, ok := m.clock.CachedTime(); ok {
 		return now, nil
 	}
-	micros, err := queryRows(ctx, m.pool, scanNumber, "now", m.nowInSQL())
+	return m.readTime(ctx, m.pool)
+}
+
+// readTime asks the database for its time.
+func (m *mysqlStore) readTime(ctx context.Context, q *session) (time.Time, error) {
+	micros, err := queryRows(ctx, q, scanNumber, "now", m.nowInSQL())
 	if err != nil {
 		return time.Time{}, err
 	}

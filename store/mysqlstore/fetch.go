@@ -44,7 +44,6 @@ type fetchCall struct {
 	store   *mysqlStore
 	group   *group
 	request store.FetchRequest
-	now     time.Time
 	writes  uint64 // the value of group.writes before the database was asked what is due
 	plan    *storekit.Fetch
 	claims  []claim
@@ -105,7 +104,7 @@ func (f *fetchCall) findDue(ctx context.Context) (due []*dueRow, err error) {
 	if err != nil {
 		return nil, err
 	}
-	f.now = f.store.clock.AddSample(time.Now(), rows[0].now)
+	now := f.store.clock.AddSample(time.Now(), rows[0].now)
 	row := g.row.Load()
 	if !bytes.Equal(rows[0].config, row.encoded) {
 		row = &groupRow{id: g.id, encoded: rows[0].config}
@@ -114,10 +113,10 @@ func (f *fetchCall) findDue(ctx context.Context) (due []*dueRow, err error) {
 		}
 		g.row.Store(row)
 	}
-	if row.config.Pause.IsActive(f.now) {
+	if row.config.Pause.IsActive(now) {
 		return nil, nil
 	}
-	f.plan = storekit.NewFetch(f.request, g.currentPlan(), f.now)
+	f.plan = storekit.NewFetch(f.request, g.currentPlan(), now)
 	for _, partition := range f.plan.Order(g.turn.Add(1)) {
 		if r := rows[partition]; r != nil && r.isDue {
 			due = append(due, r)
@@ -196,7 +195,11 @@ func (f *fetchCall) cacheLedger(row *ledgerRow) (err error) {
 
 // claimEvents claims events on the ledgers. There is an update for each row, in the same order.
 func (f *fetchCall) claimEvents(ctx context.Context, q *session, due []*dueRow, updates []*ledgerUpdate) error {
-	f.plan, f.claims = storekit.NewFetch(f.request, f.group.currentPlan(), f.now), nil
+	now, err := f.findLeaseStart(ctx, q)
+	if err != nil {
+		return err
+	}
+	f.plan, f.claims = storekit.NewFetch(f.request, f.group.currentPlan(), now), nil
 	if err := f.selectEvents(ctx, q, due, updates); err != nil {
 		return err
 	}
@@ -213,6 +216,15 @@ func (f *fetchCall) claimEvents(ctx context.Context, q *session, due []*dueRow, 
 		}
 	}
 	return nil
+}
+
+// findLeaseStart returns the present time. The fetch may have waited long for its ledgers, and that must not shorten the leases. If it has waited
+// for other processes, an estimate could lie before their leases.
+func (f *fetchCall) findLeaseStart(ctx context.Context, q *session) (time.Time, error) {
+	if q.inTransaction {
+		return f.store.readTime(ctx, q)
+	}
+	return f.store.databaseTime(ctx)
 }
 
 // selectEvents finds the new events that the filter of the group selects, if it has one.

@@ -4,11 +4,14 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
+	"github.com/rheo-go/rheo/store/storetest"
 )
 
 func (p *process) ackInTx(tx mysqlstore.SQLExecutor, leases []store.Lease) error {
@@ -80,6 +83,24 @@ func TestAckTxWithOldSnapshot(t *testing.T) {
 		noError(t, tx.Commit())
 		checkError(t, p.settleIn(p.store, store.Release, leases[1:]), rheo.ErrStaleLease, "")
 	}
+}
+
+func TestWaitingDoesNotShortenLeases(t *testing.T) {
+	clock := storetest.NewClock()
+	p := newProcess(t, newDatabase(t), &mysqlstore.Options{Clock: clock})
+	p.appendTo(0, 0)
+	tx := beginTx(t, p.db)
+	noError(t, p.ackInTx(tx, p.fetchLeases(1)))
+	var fetch sync.WaitGroup
+	fetch.Go(func() {
+		if leases, err := p.tryFetch(1); len(leases) != 1 || leases[0].ExpiresAt.Before(clock.Now()) {
+			t.Errorf("at %v, the fetch returns %+v, %v", clock.Now(), leases, err)
+		}
+	})
+	p.waitForStatement("SET version", "")
+	clock.Advance(2 * time.Hour)
+	noError(t, tx.Commit())
+	fetch.Wait()
 }
 
 // recordingTx has the texts that a library would prepare and keep.

@@ -52,7 +52,8 @@ func (w *watcher) addConsumer(stream string) (mustStart bool) {
 func (w *watcher) removeConsumer(stream string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.consumers[stream]--; w.consumers[stream] == 0 {
+	w.consumers[stream]--
+	if w.consumers[stream] == 0 {
 		delete(w.consumers, stream)
 	}
 }
