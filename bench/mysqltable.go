@@ -83,12 +83,14 @@ func (s *mysqlTableSession) consumeBatch(ctx context.Context, limit int, handle 
 			return 0, err
 		}
 		handle(payload)
-		handled = append(handled, sequence)
+		handled = append(handled, "SELECT "+sequence+" AS seq")
 	}
 	if err := rows.Err(); err != nil || len(handled) == 0 {
 		return 0, err
 	}
-	if _, err := tx.ExecContext(ctx, "DELETE l FROM log l FORCE INDEX (PRIMARY) WHERE seq IN ("+strings.Join(handled, ",")+")"); err != nil {
+	// With WHERE seq IN (...), the server may scan the table, and consumers deadlock.
+	remove := "DELETE l FROM (" + strings.Join(handled, " UNION ALL ") + ") h STRAIGHT_JOIN log l FORCE INDEX (PRIMARY) ON l.seq = h.seq"
+	if _, err := tx.ExecContext(ctx, remove); err != nil {
 		return 0, err
 	}
 	return len(handled), tx.Commit()
