@@ -16,7 +16,7 @@
 //	consumer := rheo.NewConsumer(billing, rheo.HandleJSON(bill), nil)
 //	err = consumer.Run(ctx)
 //
-// To move to another database, change the first line. PostgreSQL, SQLite, Redis and MongoDB have packages of their own under
+// To move to another database, change the first line. PostgreSQL, MySQL, SQLite, Redis and MongoDB have packages of their own under
 // rheo/store.
 //
 // # What you can rely on
