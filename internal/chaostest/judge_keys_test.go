@@ -49,13 +49,14 @@ func checkHandlerOrder(deliveries []keyedDelivery) error {
 	return nil
 }
 
-// checkLeaseOrder returns an error if an event was delivered after a later one was finished.
+// checkLeaseOrder returns an error if an event was delivered after a later one was finished. A fetch reads the clock before it waits for
+// other fetches, so it has leased its events at some time between from and heldFrom.
 func checkLeaseOrder(deliveries []keyedDelivery) error {
 	const rounding = int64(2 * time.Millisecond / time.Microsecond)
 	slices.SortStableFunc(deliveries, func(a, b keyedDelivery) int { return cmp.Compare(a.from, b.from) })
 	var finished keyedDelivery // the latest event of the key that was acknowledged
 	for _, d := range deliveries {
-		if finished.event != nil && d.event.Sequence < finished.event.Sequence && d.from > finished.from+rounding {
+		if finished.event != nil && d.event.Sequence < finished.event.Sequence && d.from > finished.heldFrom+rounding {
 			return fmt.Errorf("event %s was finished before event %s%v%v", finished.event.ID, d.event.ID, finished, d)
 		}
 		if d.stored[codeOf(store.Acknowledge)] && (finished.event == nil || d.event.Sequence > finished.event.Sequence) {
