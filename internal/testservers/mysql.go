@@ -69,7 +69,8 @@ func startMySQL(ctx context.Context, settings []string) (*MySQLServer, error) {
 	if err := s.createData(ctx); err != nil {
 		return nil, err
 	}
-	return s, s.startServer(ctx)
+	err = s.startServer(ctx)
+	return s, err
 }
 
 // newMySQL returns a server without data. If mysqld is empty, it is MariaDB.
