@@ -59,7 +59,8 @@ func removeDeletedPage(t *transaction) (more bool, _ error) {
 	for _, prefix := range t.selectNames(deletedPrefix, nil) {
 		for entry := range t.scanPrefix(prefix) {
 			t.deleteKey(entry.Key)
-			if removed++; removed == pageSize {
+			removed++
+			if removed == pageSize {
 				return true, nil
 			}
 		}

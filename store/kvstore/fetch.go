@@ -53,7 +53,7 @@ func (k *kvStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deli
 
 func (g *group) claimEvents(fetch *storekit.Fetch, memory *fetchMemory, p int) []*rheo.Delivery {
 	l, b := g.getLedger(p), g.stream.getBounds(p)
-	walk := func(first, last int64) iter.Seq2[*rheo.Event, error] { return g.stream.scanEvents(p, first, last) }
+	walk := func(first, last int64) iter.Seq2[*rheo.Event, error] { return g.stream.walkEvents(p, first, last) }
 	selection, err := fetch.SelectEvents(max(l.Cursor(), b.First-1), b.Last, walk)
 	g.tx.noteError(err)
 	log := storekit.PartitionLog{First: b.First, Last: b.Last, Selection: selection, Keys: memory.takeKeys(g.ledgerKey(p))}

@@ -59,7 +59,8 @@ func (d *faultyDB) Update(_ context.Context, run func(kvstore.Tx) error) error {
 }
 
 func (d *faultyDB) countCall() error {
-	if d.calls++; d.calls == d.failAt {
+	d.calls++
+	if d.calls == d.failAt {
 		return errDisk
 	}
 	return nil

@@ -43,14 +43,11 @@ func (s source) Last(_ context.Context, p int) (int64, error) { return s.getBoun
 func (s source) Walk(ctx context.Context, p int, first, last int64, descending bool) iter.Seq2[*rheo.Event, error] {
 	first = max(first, s.getBounds(p).First)
 	if !descending {
-		return s.scanEvents(p, first, last)
+		return s.walkEvents(p, first, last)
 	}
 	return func(yield func(*rheo.Event, error) bool) {
 		for end := last; end >= first && ctx.Err() == nil; end -= pageSize {
-			var page []*rheo.Event
-			for e := range s.scanEvents(p, max(first, end-pageSize+1), end) {
-				page = append(page, e)
-			}
+			page := slices.Collect(s.scanEvents(p, max(first, end-pageSize+1), end))
 			for _, e := range slices.Backward(page) {
 				if !yield(e, nil) {
 					return

@@ -90,14 +90,20 @@ func (s *stream) getEvent(p int, sequence int64) rheo.Event {
 	return rheo.Event{Stream: s.Name, Partition: p, Sequence: sequence}
 }
 
-// scanEvents yields the events with first <= sequence <= last, also erased events and those that only a group still needs. The
-// transaction keeps the error, so the error that storekit expects here is always nil.
-func (s *stream) scanEvents(p int, first, last int64) iter.Seq2[*rheo.Event, error] {
-	return func(yield func(*rheo.Event, error) bool) {
+// scanEvents yields the events with first <= sequence <= last, also erased events and those that only a group still needs.
+func (s *stream) scanEvents(p int, first, last int64) iter.Seq[*rheo.Event] {
+	return func(yield func(*rheo.Event) bool) {
 		for entry := range s.tx.scanRange(s.eventKey(p, first), s.eventKey(p, last)+"\x00") {
-			if e := s.decodeEvent(p, entry); s.tx.err != nil || !yield(&e, nil) {
+			if e := s.decodeEvent(p, entry); s.tx.err != nil || !yield(&e) {
 				return
 			}
 		}
+	}
+}
+
+// walkEvents is scanEvents in the form that storekit needs. It yields no error, because the transaction keeps it.
+func (s *stream) walkEvents(p int, first, last int64) iter.Seq2[*rheo.Event, error] {
+	return func(yield func(*rheo.Event, error) bool) {
+		s.scanEvents(p, first, last)(func(e *rheo.Event) bool { return yield(e, nil) })
 	}
 }
