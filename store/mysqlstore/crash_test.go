@@ -138,7 +138,9 @@ func TestGalera(t *testing.T) {
 		pools = append(pools, db)
 	}
 	ensureSchemaTogether(t, pools...)
-	runGroups(t, newSuite(false, pools...), "sharing", "transactions")
+	t.Run("suite", func(t *testing.T) { // returns when its parallel cases have ended, before a node is killed
+		runGroups(t, newSuite(false, pools...), "sharing", "transactions")
+	})
 
 	var processes []*process
 	for _, node := range nodes {
