@@ -120,7 +120,8 @@ func (c *campaign) readHistories(journals []string) (map[place][]*delivery, erro
 		}
 	}
 	for _, history := range histories {
-		slices.SortStableFunc(history, func(a, b *delivery) int { return cmp.Compare(a.from, b.from) })
+		// A fetch reads the clock before it waits for others, so from can be too early. If its process was stopped, heldFrom is too late.
+		slices.SortStableFunc(history, func(a, b *delivery) int { return cmp.Compare(min(a.heldFrom, a.until), min(b.heldFrom, b.until)) })
 	}
 	return histories, nil
 }
