@@ -1,6 +1,7 @@
 package mongotest_test
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -69,8 +70,33 @@ func newConfig(t *testing.T, o mongostore.Options) storetest.Config {
 	}
 	if realURL() == "" {
 		c.Scale = 0.03 // FerretDB reads whole collections
+	} else if newProcess(t, o).hasTransactions(t) {
+		c.OneWriter = true // in each partition
+		c.BeginTx = func(t *testing.T, s rheo.Store) storetest.Transaction {
+			t.Helper()
+			p, _ := places.Load(s)
+			return beginTransaction(t, p.(place).database.Client())
+		}
 	}
 	return c
+}
+
+func beginTransaction(t *testing.T, client *mongo.Client) storetest.Transaction {
+	t.Helper()
+	ctx := context.WithoutCancel(t.Context()) // the suite rolls back after the test has ended
+	session, err := client.StartSession()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { session.EndSession(ctx) })
+	if err := session.StartTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	return storetest.Transaction{
+		Tx:       mongostore.SessionTx(session),
+		Commit:   func() error { return session.CommitTransaction(ctx) },
+		Rollback: func() error { return session.AbortTransaction(ctx) },
+	}
 }
 
 // unsetEvent removes an event from its document, as $unset does: null takes its place.
