@@ -22,6 +22,7 @@ type maintenance struct {
 	joined chan struct{} // receives a value when a group has got a consumer
 
 	isFailing bool
+	lastSeen  map[string][]int64 // the last sequences of each stream, when it was trimmed last
 }
 
 const (
@@ -31,7 +32,7 @@ const (
 
 func startMaintenance(ctx context.Context, c *Client) *maintenance {
 	ctx, cancel := context.WithCancel(ctx)
-	m := &maintenance{client: c, cancel: cancel, joined: make(chan struct{}, 1)}
+	m := &maintenance{client: c, cancel: cancel, joined: make(chan struct{}, 1), lastSeen: make(map[string][]int64)}
 	m.done.Go(func() { m.run(ctx) })
 	if finder, ok := c.ownStore.(store.DueFinder); ok {
 		m.done.Go(func() { m.pollIdleGroups(ctx, finder) })
@@ -65,6 +66,7 @@ func (m *maintenance) run(ctx context.Context) {
 }
 
 // trimStreams removes old events from all streams whose groups run here. It returns the time until it should do so again.
+// That is longer while nothing is appended or removed, so that idle streams cost next to nothing.
 func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
 	var names []string
 	for _, g := range m.client.listRunning() {
@@ -82,14 +84,17 @@ func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
 	})
 	wait, isDone := keepAliveInterval, true
 	for i := range infos {
-		if infos[i].Config.hasLimits() {
-			wait = trimInterval
+		if infos[i].Config.hasLimits() && !slices.Equal(infos[i].Last, m.lastSeen[infos[i].Name]) {
+			wait, m.lastSeen[infos[i].Name] = trimInterval, infos[i].Last
 		}
 		m.callStore(ctx, func(ctx context.Context) error {
 			removed, err := m.client.Stream(infos[i].Name).trimOld(ctx, &infos[i], func(took time.Duration) {
 				const share = 4 // so that it uses at most a fifth of the time
 				waitUnlessEnded(share*took, ctx.Done())
 			})
+			if removed > 0 {
+				wait = trimInterval
+			}
 			if isInterrupted := removed > 0 && ctx.Err() != nil; isInterrupted {
 				isDone, err = false, nil
 			}

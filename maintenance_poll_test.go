@@ -103,3 +103,22 @@ func TestTrimLeavesGroupsAlone(t *testing.T) {
 		}
 	}
 }
+
+// An idle stream is trimmed about once a minute, and its events are still removed when they are old.
+func TestIdleStreamIsTrimmedRarely(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		stream, err := b.client.EnsureStream(b.t.Context(), "stream", &rheo.StreamConfig{MaxAge: time.Hour})
+		b.must(err)
+		b.append("e")
+		run := b.start(finishEvent, nil)
+		b.pass(time.Hour + time.Minute)
+		run.stop()
+		if n := len(b.store.Calls(faultstore.Trim)); n > 2*60 {
+			b.t.Errorf("%d calls of Trim in an idle hour", n)
+		}
+		if info, err := stream.Info(b.t.Context()); err != nil || info.Events != 0 {
+			b.t.Errorf("%d old events are left, %v", info.Events, err)
+		}
+	})
+}
