@@ -67,7 +67,7 @@ func (w *watcher) continuePolling() []string {
 }
 
 func (m *mysqlStore) pollChanges(ctx context.Context) {
-	const maxSlowdown, pauseAfterFailure = 10, time.Second
+	const maxSlowdown, pauseAfterFailure = 25, time.Second
 	counters := make(map[string]int64)
 	shortest := m.options.WatchInterval
 	for pause := shortest; ; {
