@@ -58,7 +58,7 @@ func newPlace(tb testing.TB, kind string) string {
 	case redisStore:
 		return testservers.OwnRedis(tb).URL()
 	}
-	tb.Fatalf("STORE is %q, must be %s, %s, %s, %s or %s", kind, fileStore, sqliteStore, postgresStore, mysqlStore, redisStore)
+	tb.Fatalf("STORE is %q, must be file, sqlite, postgres, mysql, redis or mongo", kind)
 	return ""
 }
 

@@ -74,7 +74,10 @@ func newWorld(ctx context.Context, s notifyingStore) (*world, error) {
 	if err := w.fillPast(ctx); err != nil {
 		return nil, err
 	}
-	return w, w.publishSnapshot(ctx)
+	if err := w.publishSnapshot(ctx); err != nil {
+		return nil, err
+	}
+	return w, nil
 }
 
 // fillPast appends the first days of the week, and handles them at full speed.
