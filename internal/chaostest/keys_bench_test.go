@@ -130,7 +130,8 @@ func (l *backlog) countOthers(handlers int, work time.Duration) float64 {
 	var first atomic.Pointer[string]
 	var others atomic.Int64
 	l.must(rheo.NewConsumer(group, func(_ context.Context, d *rheo.Delivery) error {
-		if first.CompareAndSwap(nil, &d.Key); *first.Load() == d.Key {
+		first.CompareAndSwap(nil, &d.Key)
+		if *first.Load() == d.Key {
 			select {
 			case <-time.After(work):
 			case <-running.Done():

@@ -59,7 +59,10 @@ func (a *assignment) start(ctx context.Context, log *os.File) (*exec.Cmd, error)
 	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Env = append(os.Environ(), processVariable+"="+string(text))
 	cmd.Stderr = log
-	return cmd, cmd.Start()
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	return cmd, nil
 }
 
 // runAssignment returns the exit code.

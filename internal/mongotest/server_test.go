@@ -46,7 +46,8 @@ type testRun struct{ m *testing.M }
 
 func (r testRun) Run() int {
 	defer testservers.Shutdown()
-	if flag.Parse(); *mongodFlag {
+	flag.Parse()
+	if *mongodFlag {
 		if err := startReplicaSet(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1

@@ -127,7 +127,7 @@ func TestKilledServer(t *testing.T) {
 	l.checkNothingLost(p)
 }
 
-func TestGalera(t *testing.T) {
+func TestGalera(t *testing.T) { //nolint:tparallel // the parts share a cluster, and the last one kills a node
 	t.Parallel()
 	nodes := testservers.Galera(t)
 	database := nodes[0].CreateDatabase(t)
