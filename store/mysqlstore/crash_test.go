@@ -151,6 +151,8 @@ func TestGalera(t *testing.T) { //nolint:tparallel // the parts share a cluster,
 		processes[2].ackLeases(processes[1].fetchLeases(1))
 	}
 
+	checkSettingsAfterConflicts(t, processes)
+
 	l := startLoad(t, processes...)
 	l.waitForRounds(3)
 	l.mayFail.Store(true)
@@ -159,4 +161,22 @@ func TestGalera(t *testing.T) { //nolint:tparallel // the parts share a cluster,
 	l.waitForRounds(2)
 	t.Logf("the other nodes work again %v after the kill", time.Since(killed))
 	l.checkNothingLost(processes[0])
+}
+
+// checkSettingsAfterConflicts lets all nodes write the same row at once. Afterwards, their connections must have the settings of before.
+func checkSettingsAfterConflicts(t *testing.T, processes []*process) {
+	t.Helper()
+	var all sync.WaitGroup
+	for _, p := range processes {
+		p.db.SetMaxOpenConns(1)
+		all.Go(func() {
+			for range 100 {
+				checkEqual(t, "error of KeepAlive", p.store.KeepAlive(t.Context(), []store.GroupName{{Stream: "orders", Group: "g"}}), nil)
+			}
+		})
+	}
+	all.Wait()
+	for _, p := range processes {
+		checkEqual(t, "wsrep_sync_wait of the connection", queryValue[int](t, p.db, "SELECT @@wsrep_sync_wait"), 0)
+	}
 }

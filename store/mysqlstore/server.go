@@ -54,31 +54,43 @@ func newServer(settings map[string]string) (*server, error) {
 		return nil, fmt.Errorf("%w: the connections use READ UNCOMMITTED, so consumers would get events that are rolled back; "+
 			"use another isolation level", rheo.ErrRefused)
 	}
-	var changed []string
-	// A node of a Galera cluster may lack what another node has confirmed. With this value, reads and updates wait for it.
-	const readsAndUpdates = 3
-	if wait, _ := strconv.Atoi(settings["wsrep_sync_wait"]); settings["wsrep_on"] == "ON" && wait&readsAndUpdates != readsAndUpdates {
-		if !strings.Contains(settings["version"], "MariaDB") { // only MariaDB has SET STATEMENT
-			return nil, fmt.Errorf("%w: this node of a Galera cluster may return old data; add wsrep_sync_wait=3 to the connection string",
-				rheo.ErrRefused)
-		}
-		changed = append(changed, "wsrep_sync_wait=3")
-	}
-	// Otherwise AckTx would fail whenever another consumer has changed the ledger since your transaction began.
-	if settings["innodb_snapshot_isolation"] == "ON" {
-		changed = append(changed, "innodb_snapshot_isolation=OFF")
-	}
-	s := &server{isSerializable: level == "SERIALIZABLE"}
-	if len(changed) > 0 {
-		s.prefix = "SET STATEMENT " + strings.Join(changed, ", ") + " FOR "
+	prefix, err := choosePrefix(settings)
+	if err != nil {
+		return nil, err
 	}
 	packet, err := strconv.Atoi(settings["max_allowed_packet"])
 	if err != nil {
 		return nil, fmt.Errorf("%w: cannot read the setting max_allowed_packet: %w", rheo.ErrRefused, err)
 	}
 	const reserve = 1024 // for the protocol
-	s.maxStatement = packet - reserve
-	return s, nil
+	return &server{maxStatement: packet - reserve, prefix: prefix, isSerializable: level == "SERIALIZABLE"}, nil
+}
+
+// choosePrefix returns the text that changes settings for one statement, if the server needs any.
+func choosePrefix(settings map[string]string) (string, error) {
+	// A node of a Galera cluster may lack what another node has confirmed. With this value, reads and updates wait for it.
+	const readsAndUpdates = 3
+	wait, _ := strconv.Atoi(settings["wsrep_sync_wait"])
+	var changed []string
+	switch {
+	case settings["wsrep_on"] != "ON":
+	case strings.Contains(settings["version"], "MariaDB"): // only MariaDB has SET STATEMENT
+		// Even if this connection waits already, the others of the pool may not.
+		changed = append(changed, "wsrep_sync_wait=3")
+		// If MariaDB repeats a statement after a conflict, it leaves the changed settings on your connection. So the store repeats it.
+		changed = append(changed, "wsrep_retry_autocommit=0")
+	case wait&readsAndUpdates != readsAndUpdates:
+		return "", fmt.Errorf("%w: this node of a Galera cluster may return old data; add wsrep_sync_wait=3 to the connection string",
+			rheo.ErrRefused)
+	}
+	// Otherwise AckTx would fail whenever another consumer has changed the ledger since your transaction began.
+	if settings["innodb_snapshot_isolation"] == "ON" {
+		changed = append(changed, "innodb_snapshot_isolation=OFF")
+	}
+	if len(changed) == 0 {
+		return "", nil
+	}
+	return "SET STATEMENT " + strings.Join(changed, ", ") + " FOR ", nil
 }
 
 func checkVersion(version string) error {
