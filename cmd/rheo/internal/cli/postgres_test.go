@@ -256,9 +256,12 @@ func TestTwoConsumers(t *testing.T) {
 			s := &shellOf{t: t, store: newStore(t)}
 			s.appendFeed("alarms")
 			// A process is ahead of the test by what the pipe holds, and by the events that it has leased.
-			consume := []string{"consume", "quakes", "alarms", "--lease-duration", "1s", "--max-in-flight", "50"}
-			killed, other := s.start(consume...), s.start(append(slices.Clone(consume), "--until-empty")...)
+			consume := []string{"consume", "quakes", "alarms", "--max-in-flight", "50"}
 			var first, second []string
+			// The survivor starts first, so that it opens a file store. To kill that process would end the leases of both.
+			other := s.start(append(slices.Clone(consume), "--until-empty")...)
+			second = append(second, other.line())
+			killed := s.start(append(consume, "--lease-duration", "1s")...)
 			for range 300 {
 				first, second = append(first, killed.line()), append(second, other.line())
 			}
