@@ -22,17 +22,25 @@ type maintenance struct {
 	joined chan struct{} // receives a value when a group has got a consumer
 
 	isFailing bool
-	lastSeen  map[string][]int64 // the last sequences of each stream, when it was trimmed last
+	trimmed   map[string]trimmedStream // by name
+}
+
+// trimmedStream is a stream as it was when this process last trimmed it.
+type trimmedStream struct {
+	config     StreamConfig
+	last       []int64
+	restsUntil time.Time // until then it needs no trimming, unless it changes
 }
 
 const (
 	keepAliveInterval = time.Minute
 	trimInterval      = 10 * time.Second
+	maxTrimRest       = time.Hour // a trim also removes the copies of events that no group needs any more
 )
 
 func startMaintenance(ctx context.Context, c *Client) *maintenance {
 	ctx, cancel := context.WithCancel(ctx)
-	m := &maintenance{client: c, cancel: cancel, joined: make(chan struct{}, 1), lastSeen: make(map[string][]int64)}
+	m := &maintenance{client: c, cancel: cancel, joined: make(chan struct{}, 1), trimmed: make(map[string]trimmedStream)}
 	m.done.Go(func() { m.run(ctx) })
 	if finder, ok := c.ownStore.(store.DueFinder); ok {
 		m.done.Go(func() { m.pollIdleGroups(ctx, finder) })
@@ -82,29 +90,42 @@ func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
 		infos, err = m.client.store.Streams(ctx, names...)
 		return err
 	})
-	wait, isDone := keepAliveInterval, true
+	wait := keepAliveInterval
 	for i := range infos {
-		if infos[i].Config.hasLimits() && !slices.Equal(infos[i].Last, m.lastSeen[infos[i].Name]) {
-			wait, m.lastSeen[infos[i].Name] = trimInterval, infos[i].Last
+		if infos[i].Config.hasLimits() {
+			wait = min(wait, m.trimStream(ctx, &infos[i]))
 		}
-		m.callStore(ctx, func(ctx context.Context) error {
-			removed, err := m.client.Stream(infos[i].Name).trimOld(ctx, &infos[i], func(took time.Duration) {
-				const share = 4 // so that it uses at most a fifth of the time
-				waitUnlessEnded(share*took, ctx.Done())
-			})
-			if removed > 0 {
-				wait = trimInterval
-			}
-			if isInterrupted := removed > 0 && ctx.Err() != nil; isInterrupted {
-				isDone, err = false, nil
-			}
-			return err
-		})
-	}
-	if !isDone {
-		return 0 // there was more to remove than the time of a call allows
 	}
 	return backoff{min: wait, max: wait}.delay(1)
+}
+
+// trimStream removes old events from a stream, unless it cannot have any yet. It returns the time until the next round.
+func (m *maintenance) trimStream(ctx context.Context, info *StreamInfo) (wait time.Duration) {
+	wait = keepAliveInterval
+	switch before := m.trimmed[info.Name]; {
+	case !slices.Equal(info.Last, before.last) || info.Config != before.config:
+		wait = trimInterval
+	case time.Now().Before(before.restsUntil):
+		return wait
+	}
+	trimmed := trimmedStream{config: info.Config, last: info.Last}
+	m.callStore(ctx, func(ctx context.Context) error {
+		removed, timeToOld, err := m.client.Stream(info.Name).trimOld(ctx, info, func(took time.Duration) {
+			const share = 4 // so that it uses at most a fifth of the time
+			waitUnlessEnded(share*took, ctx.Done())
+		})
+		switch {
+		case removed > 0 && ctx.Err() != nil:
+			wait, err = 0, nil // there was more to remove than the time of a call allows
+		case removed > 0:
+			wait = trimInterval
+		case err == nil:
+			trimmed.restsUntil = time.Now().Add(min(timeToOld, maxTrimRest))
+		}
+		return err
+	})
+	m.trimmed[info.Name] = trimmed
+	return wait
 }
 
 // callStore makes a call to the store. The next round tries again. If the store cannot be reached, the consumers report it.

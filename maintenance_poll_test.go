@@ -104,20 +104,37 @@ func TestTrimLeavesGroupsAlone(t *testing.T) {
 	}
 }
 
-// An idle stream is trimmed about once a minute, and its events are still removed when they are old.
+// An idle stream is left alone until its first event is old.
 func TestIdleStreamIsTrimmedRarely(t *testing.T) {
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
-		stream, err := b.client.EnsureStream(b.t.Context(), "stream", &rheo.StreamConfig{MaxAge: time.Hour})
+		stream, err := b.client.EnsureStream(b.t.Context(), "stream", &rheo.StreamConfig{MaxAge: 30 * time.Minute})
 		b.must(err)
 		b.append("e")
 		run := b.start(finishEvent, nil)
-		b.pass(time.Hour + time.Minute)
+		b.pass(31 * time.Minute)
 		run.stop()
-		if n := len(b.store.Calls(faultstore.Trim)); n > 2*60 {
-			b.t.Errorf("%d calls of Trim in an idle hour", n)
+		if n := len(b.store.Calls(faultstore.Trim)); n > 5 {
+			b.t.Errorf("%d calls of Trim in an idle half hour", n)
 		}
 		if info, err := stream.Info(b.t.Context()); err != nil || info.Events != 0 {
+			b.t.Errorf("%d old events are left, %v", info.Events, err)
+		}
+	})
+}
+
+func TestIdleStreamGetsShorterMaxAge(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.append("e")
+		run := b.start(finishEvent, nil)
+		for _, maxAge := range []time.Duration{time.Hour, time.Minute} {
+			_, err := b.client.EnsureStream(b.t.Context(), "stream", &rheo.StreamConfig{MaxAge: maxAge})
+			b.must(err)
+			b.pass(2 * time.Minute)
+		}
+		run.stop()
+		if info, err := b.client.Stream("stream").Info(b.t.Context()); err != nil || info.Events != 0 {
 			b.t.Errorf("%d old events are left, %v", info.Events, err)
 		}
 	})

@@ -3,6 +3,7 @@ package rheo
 import (
 	"cmp"
 	"context"
+	"math"
 	"sort"
 	"time"
 
@@ -19,24 +20,24 @@ func (s *Stream) Trim(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, s.wrapError("trim", err)
 	}
-	n, err := s.trimOld(ctx, &info, func(time.Duration) {})
+	n, _, err := s.trimOld(ctx, &info, func(time.Duration) {})
 	return n, s.wrapError("trim", err)
 }
 
 // trimOld removes old events in small steps. It calls pause after each step, with the time that the step has taken. Before each step it looks
-// again what the groups need, because one of them may have moved back meanwhile.
-func (s *Stream) trimOld(ctx context.Context, info *StreamInfo, pause func(time.Duration)) (removed int64, err error) {
+// again what the groups need, because one of them may have moved back meanwhile. It also returns the result of findTimeToOld.
+func (s *Stream) trimOld(ctx context.Context, info *StreamInfo, pause func(time.Duration)) (removed int64, timeToOld time.Duration, err error) {
 	const step = 1000
 	if !info.Config.hasLimits() {
-		return 0, nil
+		return 0, 0, nil
 	}
 	finished := finishedEvents{through: make([]int64, len(info.Last))} // without old events, Trim still removes copies that no group needs
-	hasOld, err := s.hasOld(ctx, info)
-	if hasOld {
+	timeToOld, err = s.findTimeToOld(ctx, info)
+	if err == nil && timeToOld == 0 {
 		finished, err = s.findFinished(ctx, info)
 	}
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	old, err := s.findOld(ctx, info, finished.through)
 	for err == nil && ctx.Err() == nil {
@@ -49,31 +50,35 @@ func (s *Stream) trimOld(ctx context.Context, info *StreamInfo, pause func(time.
 		n, err = s.client.store.Trim(ctx, r)
 		removed += n
 		if err != nil || n < step {
-			return removed, err
+			return removed, timeToOld, err
 		}
 		pause(time.Since(start))
 		finished, err = s.findFinished(ctx, info)
 	}
-	return removed, cmp.Or(ctx.Err(), err)
+	return removed, 0, cmp.Or(ctx.Err(), err)
 }
 
 func (c *StreamConfig) hasLimits() bool { return c.MaxAge > 0 || c.MaxEvents > 0 }
 
-// hasOld reports whether MaxAge or MaxEvents no longer allows some event. That costs less than to ask hundreds of groups what they need.
-func (s *Stream) hasOld(ctx context.Context, info *StreamInfo) (bool, error) {
+// findTimeToOld returns for how long the stream will have no old event, unless somebody appends. It returns 0 if it has one now. That costs
+// less than to ask hundreds of groups what they need.
+func (s *Stream) findTimeToOld(ctx context.Context, info *StreamInfo) (time.Duration, error) {
 	if most := info.Config.MaxEvents; most > 0 && info.Events > most {
-		return true, nil
+		return 0, nil
 	}
+	shortest := time.Duration(math.MaxInt64)
 	oldest := storedTime(time.Now().Add(-info.Config.MaxAge))
 	for p, first := range info.First {
 		if info.Config.MaxAge <= 0 || info.countIn(p) == 0 {
 			continue
 		}
-		if older, err := s.findOlder(ctx, p, oldest, first); err != nil || older >= first {
-			return err == nil, err
+		young, err := s.findFirstSince(ctx, p, oldest, first)
+		if young == nil {
+			return 0, err
 		}
+		shortest = min(shortest, young.Timestamp.Sub(oldest))
 	}
-	return false, nil
+	return shortest, nil
 }
 
 // finishedEvents says which events every group has finished.
@@ -109,17 +114,20 @@ func (s *Stream) findOld(ctx context.Context, info *StreamInfo, until []int64) (
 		if info.Config.MaxAge <= 0 || until[p] < info.First[p] {
 			continue
 		}
-		byAge, err := s.findOlder(ctx, p, oldest, until[p])
-		if err != nil {
+		switch young, err := s.findFirstSince(ctx, p, oldest, until[p]); {
+		case err != nil:
 			return nil, err
+		case young == nil:
+			old[p] = until[p]
+		default:
+			old[p] = max(old[p], young.Sequence-1)
 		}
-		old[p] = max(old[p], byAge)
 	}
 	return old, nil
 }
 
-// findOlder returns the sequence up to which all events of a partition are older than t. It looks no further than until.
-func (s *Stream) findOlder(ctx context.Context, partition int, t time.Time, until int64) (int64, error) {
+// findFirstSince returns the first event of a partition that is not older than t, or nil. It looks no further than the sequence until.
+func (s *Stream) findFirstSince(ctx context.Context, partition int, t time.Time, until int64) (*Event, error) {
 	found, _, err := s.client.store.Query(ctx, store.QueryRequest{
 		Stream: s.name,
 		Where: []store.Predicate{
@@ -130,9 +138,9 @@ func (s *Stream) findOlder(ctx context.Context, partition int, t time.Time, unti
 		Limit: 1,
 	})
 	if err != nil || len(found) == 0 {
-		return until, err
+		return nil, err
 	}
-	return found[0].Sequence - 1, nil
+	return &found[0], nil
 }
 
 // limitPartitions returns how many events each partition may keep, so that the stream has no more than MaxEvents. Only the partitions that
