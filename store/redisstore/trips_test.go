@@ -154,3 +154,26 @@ func TestRoundTrips(t *testing.T) {
 		}
 	}
 }
+
+// If another fetch has most keys of a partition, a fetch does not read far ahead for the few free ones. Later fetches still find them.
+func TestFetchStopsAtManyBusyKeys(t *testing.T) {
+	t.Parallel()
+	const keys = 40
+	s := newSubject(t, redisstore.Options{})
+	s.createStream(t, "orders", 1)
+	if err := s.EnsureGroup(t.Context(), "orders", "g", rheo.GroupConfig{Ordering: rheo.OrderingKey}, []int64{0}); err != nil {
+		t.Fatal(err)
+	}
+	events := newEvents(2*keys + 1)
+	for i := range 2 * keys {
+		events[i].Key = fmt.Sprint(i % keys)
+	}
+	s.appendEvents(t, events...)
+	s.fetchEvents(t, "g", keys)
+	for _, want := range []struct{ passed, leased int }{{16, 0}, {16, 0}, {8, 1}} {
+		deliveries, report, err := s.Fetch(t.Context(), fetchRequest("g", 10))
+		if err != nil || int(report.Skipped) != want.passed || len(deliveries) != want.leased {
+			t.Fatalf("the fetch passes %d events and leases %d, want %+v: %v", report.Skipped, len(deliveries), want, err)
+		}
+	}
+}

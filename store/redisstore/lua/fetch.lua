@@ -172,7 +172,8 @@ end
 -- lease_new_by_key does the same, but only for events whose key is free.
 local function lease_new_by_key()
   local before, passed, sequences, out, n = position, 0, {}, {}, 0
-  while left > 0 and position < high and passed < MOST_PASSED do
+  local is_busy, busy_keys, must_stop = {}, 0, false
+  while left > 0 and position < high and passed < MOST_PASSED and not must_stop do
     local count = max(min(left, PAGE), 100)
     local entries = call('XRANGE', log, position + 1, high, 'COUNT', count)
     local texts, found = read_entries(entries)
@@ -185,17 +186,19 @@ local function lease_new_by_key()
         n, left = n + 1, left - 1
         sequences[n], out[n] = sequence, texts[i]
       elseif chosen == nil then
-        passed = MOST_PASSED
+        must_stop = true
         break
       else
-        passed = passed + 1
+        passed, busy_keys = passed + 1, busy_keys + (is_busy[key] and 0 or 1)
+        is_busy[key] = true
       end
       position = sequence
-      if left == 0 then
+      must_stop = left == 0 or busy_keys == MOST_BUSY_KEYS
+      if must_stop then
         break
       end
     end
-    if #entries < count and left > 0 and passed < MOST_PASSED then
+    if #entries < count and not must_stop then
       position = high
     end
   end

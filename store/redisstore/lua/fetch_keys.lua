@@ -11,6 +11,9 @@
 -- each other without need.
 local MAX_BEHIND = 10000 -- events that may wait in the partition before new ones with a busy key hold up the group
 local MOST_PASSED = 1000 -- new events with a busy key after which a fetch does not look further, because other clients wait meanwhile
+-- After so many different busy keys, a fetch goes on to the next partition. Another fetch probably has most keys of this one. The few free keys
+-- would get far ahead, and then pause until the others have caught up.
+local MOST_BUSY_KEYS = 16
 local KEPT_KEYS = 10000  -- fields of the hash that may be out of date
 
 local find, sub, sha1hex = string.find, string.sub, redis.sha1hex -- because a fetch calls them for each event
