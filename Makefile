@@ -27,6 +27,8 @@ VARIANTS := ^TestConformance(SimpleProtocol|ThroughPooler|WithConnectionStrings|
 # The packages of a module that have tests. With ./... the race detector would also compile FerretDB, which runs without it.
 TESTED := $$(go list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" ./...)
 
+# How many modules are tested at a time. Many tests wait for a lease or a server, so this is more than two cores suggest.
+JOBS      ?= 4
 FUZZTIME  ?= 10s
 BENCH     ?= .
 BENCHTIME ?= 1s
@@ -41,12 +43,12 @@ help: ## list the targets
 
 .PHONY: test
 test: testgate servers ## run every module's tests; V=1 shows those that pass, too
-	@$(EACH) -j 2 bash -o pipefail -c 'echo "## tests of $$MODULE"; short=; [ $$MODULE != bench ] || short=-short; \
+	@$(EACH) -j $(JOBS) bash -o pipefail -c 'echo "## tests of $$MODULE"; short=; [ $$MODULE != bench ] || short=-short; \
 		go test -vet=off -json -count=1 -timeout 25m $$short $(TESTFLAGS) ./... | $(GATE)'
 
 .PHONY: race
 race: testgate servers ## run every module's tests under the race detector, but the conformance suite only once for each store
-	@$(EACH) -j 2 -x bench bash -o pipefail -c 'echo "## tests of $$MODULE, with the race detector"; \
+	@$(EACH) -j $(JOBS) -x bench bash -o pipefail -c 'echo "## tests of $$MODULE, with the race detector"; \
 		CGO_ENABLED=1 go test -race -vet=off -json -count=1 -timeout 25m -skip "$(VARIANTS)" $(TESTFLAGS) $(TESTED) | $(GATE)'
 
 .PHONY: test-mongo
