@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/testservers"
 )
 
 // BenchmarkIdleGroups measures what 100 groups without events cost the server. One operation is one second. It needs Linux.
@@ -28,7 +29,7 @@ func BenchmarkIdleGroups(b *testing.B) {
 				ignore := func(context.Context, *rheo.Delivery) error { return nil }
 				consumers.Go(func() { _ = rheo.NewConsumer(group, ignore, nil).Run(b.Context()) })
 			}
-			<-time.After(2 * time.Second) // the watcher slows down
+			<-time.After(5 * time.Second) // the watcher slows down
 			const show = "SHOW GLOBAL STATUS LIKE 'Questions'"
 			statements, cpu := sumStatus(b, p.db, show), readServerCPU(b, p.db)
 			for b.Loop() {
@@ -52,6 +53,35 @@ func readServerCPU(b *testing.B, db *sql.DB) time.Duration {
 	_, err = fmt.Sscan(strings.Join(strings.Fields(string(stat))[13:15], " "), &user, &system)
 	noError(b, err)
 	return time.Duration(user+system) * 10 * time.Millisecond
+}
+
+// BenchmarkBinaryLog measures how much an event with a payload of 200 bytes adds to the binary log, with its delivery, in batches of 100.
+func BenchmarkBinaryLog(b *testing.B) {
+	b.Run("defaults", func(b *testing.B) { measureBinaryLog(b) })
+	b.Run("rows", func(b *testing.B) { measureBinaryLog(b, "--binlog-format=ROW") })
+	b.Run("only rows", func(b *testing.B) {
+		measureBinaryLog(b, "--binlog-format=ROW", "--loose-binlog-annotate-row-events=OFF")
+	})
+}
+
+func measureBinaryLog(b *testing.B, settings ...string) {
+	b.Helper()
+	server := testservers.OwnMySQL(b, append(settings, "--log-bin=binlog", "--server-id=1")...)
+	p := newProcess(b, server.DSN(server.CreateDatabase(b)), nil)
+	logFile := queryValue[string](b, p.db, "SELECT @@log_bin_basename") + ".000001"
+	readSize := func() float64 {
+		file, err := os.Stat(logFile)
+		noError(b, err)
+		return float64(file.Size())
+	}
+	batch := slices.Repeat([]rheo.Event{{Key: "order-00001", Type: "order.placed", Payload: rheo.JSON(strings.Repeat("x", 198))}}, 100)
+	before := readSize()
+	for b.Loop() {
+		_, err := p.stream.Append(b.Context(), batch...)
+		noError(b, err)
+		p.ackLeases(p.fetchLeases(len(batch)))
+	}
+	b.ReportMetric((readSize()-before)/float64(b.N*len(batch)), "B/event")
 }
 
 // BenchmarkIdleTransaction appends, fetches and settles one event, in turns with and without a transaction that has read and appended.

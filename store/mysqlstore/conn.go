@@ -122,7 +122,8 @@ func (q *session) sendStatement(ctx context.Context, statement clause, does inte
 	if err != nil {
 		return err
 	}
-	e := encoder{text: []byte(server.prefix + q.tag), usesParameters: q.usesParameters}
+	e := newEncoder(server.prefix+q.tag, q.usesParameters)
+	defer encoders.Put(e)
 	e.writeArgument(statement)
 	if size := len(e.text) + e.parameterBytes; size+q.spareBytes > server.maxStatement { // the server would close the connection
 		return fmt.Errorf("%w: a statement has %d bytes, which is too large for the server; raise max_allowed_packet, and restart your program",

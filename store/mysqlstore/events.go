@@ -33,16 +33,18 @@ func rangesOf(places []place) map[int][]store.Range {
 
 // scanEvent reads the columns part, seq, ts, id, event_key, type, metadata and payload.
 func (s *stream) scanEvent(rows *sql.Rows, e *rheo.Event) error {
-	var partition, micros int64
-	var metadata []byte
-	if err := rows.Scan(&partition, &e.Sequence, &micros, &e.ID, &e.Key, &e.Type, &metadata, (*[]byte)(&e.Payload)); err != nil {
+	var r struct { // one allocation for all three
+		partition, micros int64
+		metadata          []byte
+	}
+	if err := rows.Scan(&r.partition, &e.Sequence, &r.micros, &e.ID, &e.Key, &e.Type, &r.metadata, (*[]byte)(&e.Payload)); err != nil {
 		return err
 	}
-	e.Stream, e.Partition, e.Timestamp = s.name, int(partition), time.UnixMicro(micros).UTC()
-	if metadata == nil {
+	e.Stream, e.Partition, e.Timestamp = s.name, int(r.partition), time.UnixMicro(r.micros).UTC()
+	if r.metadata == nil {
 		return nil
 	}
-	if err := json.Unmarshal(metadata, &e.Metadata); err != nil {
+	if err := json.Unmarshal(r.metadata, &e.Metadata); err != nil {
 		return fmt.Errorf("%w: the metadata of event %q is damaged; restore the database from a backup: %w", rheo.ErrRefused, e.ID, err)
 	}
 	return nil
@@ -60,7 +62,7 @@ func (s *stream) insertEvents(ctx context.Context, q *session, statement string,
 			if len(e.Metadata) > 0 {
 				metadata = encodeJSON(e.Metadata)
 			}
-			rows[i] = newRow(s.id, e.Partition, sequence, e.Timestamp.UnixMicro(), e.ID, e.Key, e.Type, metadata, []byte(e.Payload))
+			rows[i] = newRow(s.id, e.Partition, sequence, e.Timestamp.UnixMicro(), &e.ID, &e.Key, &e.Type, metadata, (*[]byte)(&e.Payload))
 		}
 		if _, err := q.exec(ctx, statement, commaList(rows)); err != nil {
 			return err

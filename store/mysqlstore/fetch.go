@@ -16,11 +16,11 @@ import (
 )
 
 // Fetch implements [rheo.Store]. It usually takes three round trips: it asks which partitions have something due, writes a ledger, and reads
-// the events.
+// the events. While the group works through a backlog, most fetches leave out the first.
 func (m *mysqlStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	f := &fetchCall{store: m, request: r}
 	err := m.withGroup(ctx, r.Stream, r.Group, m.readGroup, func(g *group) error {
-		f.group = g
+		f.group, f.turn = g, g.turn.Add(1)
 		return f.leaseEvents(ctx)
 	})
 	if err != nil {
@@ -44,6 +44,7 @@ type fetchCall struct {
 	store   *mysqlStore
 	group   *group
 	request store.FetchRequest
+	turn    uint64 // another one for each fetch of the group
 	writes  uint64 // the value of group.writes before the database was asked what is due
 	plan    *storekit.Fetch
 	claims  []claim
@@ -72,22 +73,34 @@ func scanDue(rows *sql.Rows, r *dueRow) error {
 
 // leaseEvents claims events in a few partitions at a time, until it has leased or skipped some.
 func (f *fetchCall) leaseEvents(ctx context.Context) error {
+	if err := f.leaseCached(ctx); err != nil || f.hasResult() {
+		return err
+	}
 	due, err := f.findDue(ctx)
 	if err != nil {
 		return err
 	}
-	for hasEvents := false; len(due) > 0 && !hasEvents && f.report.Skipped == 0; {
+	for len(due) > 0 && !f.hasResult() {
 		n := countLikely(due, f.request.Max)
 		if err := f.leaseFrom(ctx, due[:n]); err != nil {
 			return err
 		}
-		for _, c := range f.claims {
-			storekit.AddClaimed(&f.report, c.partition, c.Claimed)
-			hasEvents = hasEvents || len(c.Spans) > 0
-		}
+		f.reportClaims()
 		due = due[n:]
 	}
 	return nil
+}
+
+// hasResult reports whether the fetch can return, because it has leased or skipped events.
+func (f *fetchCall) hasResult() bool {
+	return f.report.Skipped > 0 || slices.ContainsFunc(f.claims, func(c claim) bool { return len(c.Spans) > 0 })
+}
+
+// reportClaims adds the claims to the report, after they were written.
+func (f *fetchCall) reportClaims() {
+	for _, c := range f.claims {
+		storekit.AddClaimed(&f.report, c.partition, c.Claimed)
+	}
 }
 
 // findDue returns the partitions that have something to fetch, in the order in which to try them. It also learns the time and the
@@ -105,6 +118,7 @@ func (f *fetchCall) findDue(ctx context.Context) (due []*dueRow, err error) {
 		return nil, err
 	}
 	now := f.store.clock.AddSample(time.Now(), rows[0].now)
+	g.lastLook.Set(now)
 	row := g.row.Load()
 	if !bytes.Equal(rows[0].config, row.encoded) {
 		row = &groupRow{id: g.id, encoded: rows[0].config}
@@ -117,7 +131,7 @@ func (f *fetchCall) findDue(ctx context.Context) (due []*dueRow, err error) {
 		return nil, nil
 	}
 	f.plan = storekit.NewFetch(f.request, g.currentPlan(), now)
-	for _, partition := range f.plan.Order(g.turn.Add(1)) {
+	for _, partition := range f.plan.Order(f.turn) {
 		if r := rows[partition]; r != nil && r.isDue {
 			due = append(due, r)
 		}
@@ -186,7 +200,7 @@ func (f *fetchCall) cacheLedger(row *ledgerRow) (err error) {
 	if c.ledger != nil && (c.version == row.version || c.written > f.writes) {
 		return nil
 	}
-	c.ledger, c.version = nil, row.version
+	c.ledger, c.version, c.last = nil, row.version, 0
 	if row.encoded != nil {
 		c.ledger, err = row.decode()
 	}
@@ -209,6 +223,9 @@ func (f *fetchCall) claimEvents(ctx context.Context, q *session, due []*dueRow, 
 	for i, u := range updates {
 		claimed := f.plan.Apply(u.ledger, due[i].log)
 		u.isChanged, u.dead = claimed.Changed(), claimed.Dead
+		if u.isChanged {
+			u.last = due[i].log.Last
+		}
 		f.claims = append(f.claims, claim{u.partition, claimed})
 		f.plan.Took(u.partition, claimed)
 		if f.plan.Done() {

@@ -16,13 +16,14 @@ import (
 
 // group has what the calls of this process share of a group.
 type group struct {
-	id      int64
-	stream  *stream
-	name    string
-	row     atomic.Pointer[groupRow] // as it was read last
-	ledgers []cachedLedger           // by partition
-	writes  atomic.Uint64            // how often this process has written one of the ledgers
-	turn    atomic.Uint64            // how often this process has fetched
+	id       int64
+	stream   *stream
+	name     string
+	row      atomic.Pointer[groupRow] // as it was read last
+	ledgers  []cachedLedger           // by partition
+	writes   atomic.Uint64            // how often this process has written one of the ledgers
+	turn     atomic.Uint64            // how often this process has fetched
+	lastLook storekit.LastLook
 }
 
 // groupRow is a group as the database has it.

@@ -36,6 +36,9 @@ type cachedLedger struct {
 	version int64
 	written uint64 // the value of group.writes after this process last wrote the ledger
 	keys    storekit.KeyMemory
+	// last is a sequence that the partition had before this version was written, or 0. So if a failover loses that event, it also loses
+	// the version, and no fetch claims an event that does not exist.
+	last int64
 }
 
 // lockCached locks the cached ledgers of the partitions, which are ascending.
@@ -63,6 +66,9 @@ type ledgerUpdate struct {
 	isChanged bool
 	dead      []ledger.Dead // dead letters to add
 	encoded   []byte
+	last      int64 // see cachedLedger
+	// If assumedConfig is not nil, the group must also still have this configuration and pause.
+	assumedConfig []byte
 }
 
 // ledgerChange changes the ledgers of the updates, which are ascending. It may be called again with newer ledgers. If they are locked, q is
@@ -81,17 +87,21 @@ func (m *mysqlStore) changeLedgers(ctx context.Context, g *group, partitions []i
 			return err
 		})
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		g.cacheUpdates(updates)
 	}
+	return err
+}
+
+// cacheUpdates stores the ledgers and their versions, as written to the database.
+func (g *group) cacheUpdates(updates []*ledgerUpdate) {
 	for _, u := range updates {
 		c := &g.ledgers[u.partition]
-		c.ledger, c.version = u.ledger, u.version
+		c.ledger, c.version, c.last = u.ledger, u.version, u.last
 		if u.isChanged {
 			c.written = g.writes.Add(1)
 		}
 	}
-	return nil
 }
 
 // changeCached takes the ledgers out of the cache, changes them, and writes them. For one partition without dead letters, that is one
@@ -103,7 +113,7 @@ func (m *mysqlStore) changeCached(ctx context.Context, g *group, partitions []in
 		if c.ledger == nil {
 			return nil, errOutdated
 		}
-		updates[i], c.ledger = &ledgerUpdate{partition: partition, ledger: c.ledger, version: c.version}, nil
+		updates[i], c.ledger = &ledgerUpdate{partition: partition, ledger: c.ledger, version: c.version, last: c.last}, nil
 	}
 	if err := change(m.pool, updates); err != nil {
 		return nil, err
@@ -166,10 +176,12 @@ func (g *group) swapLedgers(ctx context.Context, q *session, updates []*ledgerUp
 	if g.currentPlan().Ordered {
 		heldUntil = byPartition(partitions, func(i int) any { return updates[i].ledger.Held() })
 	}
+	isUnchanged := newClause("version = $1", byPartition(partitions, func(i int) any { return updates[i].version }))
+	if config := updates[0].assumedConfig; config != nil {
+		isUnchanged = q.store.newStatement("and-has-config", isUnchanged, g.id, config)
+	}
 	version := storekit.RandomVersion()
-	n, err := q.exec(ctx, "swap-ledgers", g.id, commaList(partitions),
-		byPartition(partitions, func(i int) any { return updates[i].version }),
-		version,
+	n, err := q.exec(ctx, "swap-ledgers", g.id, commaList(partitions), isUnchanged, version,
 		byPartition(partitions, func(i int) any { return updates[i].ledger.Cursor() }),
 		byPartition(partitions, func(i int) any { return updates[i].ledger.Frontier() }),
 		byPartition(partitions, func(i int) any { return updates[i].ledger.Due() }),

@@ -38,8 +38,8 @@ type Options struct {
 	// PollInterval is the time after which consumers look for new events even if there was no hint. Default: 1s.
 	PollInterval time.Duration
 	// WatchInterval is how often the store looks whether another process has appended events, with one statement for all consumers. While
-	// nothing happens, it looks up to 25 times less often. -1 turns it off, and then consumers find those events after PollInterval.
-	// Default: 10ms.
+	// nothing happens, it looks up to 25 times less often, and even less with more than 50 streams. -1 turns it off, and then consumers
+	// find those events after PollInterval. Default: 10ms.
 	WatchInterval time.Duration
 	// Clock is for the conformance suite. Default: the clock of the database.
 	Clock storekit.Clock

@@ -3,6 +3,7 @@ package mysqlstore
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"iter"
 	"slices"
 
@@ -58,10 +59,20 @@ func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storekit
 		return m.throughIndex("by_id"), nil
 	case s.indexKeys && plan.Keys() != nil:
 		return m.newStatement("through-keys"), nil
-	case plan.Request.ByTime:
+	case plan.Request.ByTime || !plan.Since.IsZero() || !plan.Before.IsZero():
+		return m.chooseSourceForTime(ctx, s, plan)
+	}
+	return m.throughIndex("PRIMARY"), nil
+}
+
+// chooseSourceForTime uses the index by_time if you have created it. The schema leaves it out, because it slows down each append.
+func (m *mysqlStore) chooseSourceForTime(ctx context.Context, s *stream, plan *storekit.QueryPlan) (clause, error) {
+	columns, err := queryRows(ctx, m.pool, func(*sql.Rows, *struct{}) error { return nil }, "show-time-index")
+	if err != nil || len(columns) == 0 {
+		return m.throughIndex("PRIMARY"), err
+	}
+	if plan.Request.ByTime {
 		return m.throughIndex("by_time"), nil
-	case plan.Since.IsZero() && plan.Before.IsZero():
-		return m.throughIndex("PRIMARY"), nil
 	}
 	const few = 10_000 // the server sorts them for each page
 	count, err := queryRows(ctx, m.pool, scanNumber, "count-by-time", s.id, matchTime(plan), few+1)

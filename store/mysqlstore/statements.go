@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -58,7 +59,7 @@ func loadStatements(prefix string) map[string]string {
 }
 
 // clause is a statement, or a part of one. In its text, $1 to $9 stand for the arguments. An argument is nil, an int, an int64, a string,
-// a []byte, a list or another clause. The text never comes from a user.
+// a []byte, a list or another clause. A pointer to a string or a []byte saves an allocation. The text never comes from a user.
 type clause struct {
 	text string
 	args []any
@@ -155,6 +156,15 @@ type encoder struct {
 	parameterBytes int
 }
 
+// encoders keeps the memory of texts, which are large for each append.
+var encoders = sync.Pool{New: func() any { return new(encoder) }}
+
+func newEncoder(prefix string, usesParameters bool) *encoder {
+	e := encoders.Get().(*encoder)
+	*e = encoder{text: append(e.text[:0], prefix...), usesParameters: usesParameters}
+	return e
+}
+
 func (e *encoder) writeArgument(argument any) {
 	switch a := argument.(type) {
 	case clause:
@@ -180,6 +190,10 @@ func (e *encoder) writeArgument(argument any) {
 		e.writeBytes([]byte(a))
 	case []byte:
 		e.writeBytes(a)
+	case *string:
+		e.writeBytes([]byte(*a))
+	case *[]byte:
+		e.writeBytes(*a)
 	case nil:
 		if e.usesParameters {
 			e.writeParameter("FROM_BASE64(?)", nil) // the same text as with a value
@@ -201,9 +215,6 @@ func (e *encoder) writeNumber(n int64) {
 
 func (e *encoder) writeBytes(b []byte) {
 	const maxHex = 64 << 10 // the server decodes hexadecimal faster, but Base64 lets larger values fit into a statement
-	if cap(e.text)-len(e.text) < 2*len(b) {
-		e.text = slices.Grow(e.text, 3*len(e.text)) // append alone grows a large text in small steps, and copies it each time
-	}
 	switch {
 	case e.usesParameters:
 		e.writeParameter("FROM_BASE64(?)", base64.StdEncoding.EncodeToString(b))

@@ -9,6 +9,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
+	"github.com/rheo-go/rheo/store/storetest"
 )
 
 func TestRoundTrips(t *testing.T) {
@@ -40,17 +41,41 @@ func TestRoundTrips(t *testing.T) {
 		_, err := p.store.FindDue(t.Context(), slices.Repeat([]store.GroupName{{Stream: "orders", Group: "g"}}, 100))
 		noError(t, err)
 	})
-	p.appendTo(0)
-	leases = p.fetchLeases(1)
+	p.appendTo(0, 0, 1, 1)
+	p.fetchLeases(1)
+	p.fetchLeases(1)
+	for range 2 {
+		checkTrips("fetch known events", 2, func() { leases = p.fetchLeases(1) })
+	}
 	tx := beginTx(t, p.db)
 	checkTrips("AppendTx", 3, func() { noError(t, p.stream.AppendTx(t.Context(), mysqlstore.SQLTx(tx), make([]rheo.Event, 100)...)) })
 	checkTrips("AckTx", 2, func() { noError(t, p.ackInTx(tx, leases)) })
 }
 
+// After a failover, the database may lack its last changes. A process that still knows of the lost events must not pass their sequences.
+func TestFetchAfterLostEvents(t *testing.T) {
+	p := newProcess(t, newDatabase(t), &mysqlstore.Options{Clock: storetest.NewClock()})
+	p.appendTo(0, 1)
+	held := p.fetchLeases(2)
+	execSQL(t, p.db, "CREATE TABLE before_failover SELECT * FROM rheo_ledgers")
+	p.appendTo(0, 0, 1, 1)
+	p.fetchLeases(1)
+	p.fetchLeases(1)
+	execSQL(t, p.db, "REPLACE INTO rheo_ledgers SELECT * FROM before_failover")
+	execSQL(t, p.db, "DELETE FROM rheo_events WHERE seq > 1")
+	execSQL(t, p.db, "UPDATE rheo_partitions SET last_seq = 1")
+	p.ackLeases(held) // caches the ledgers again
+	_, err := p.tryFetch(1)
+	noError(t, err)
+	p.appendTo(0, 1)
+	p.fetchLeases(2)
+}
+
 // TestRowsRead checks that calls find their rows through an index, wherever in the log they are.
 func TestRowsRead(t *testing.T) {
 	p := newProcess(t, newDatabase(t), nil)
-	p.db.SetMaxOpenConns(1) // the counters belong to the connection
+	p.db.SetMaxOpenConns(1)                                                            // the counters belong to the connection
+	execSQL(t, p.db, "CREATE INDEX by_time ON rheo_events (stream_id, ts, part, seq)") // as the guide says
 	p.useStream("indexed", true)
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	events := make([]rheo.Event, 6000)

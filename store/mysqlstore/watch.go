@@ -67,7 +67,7 @@ func (w *watcher) continuePolling() []string {
 }
 
 func (m *mysqlStore) pollChanges(ctx context.Context) {
-	const maxSlowdown, pauseAfterFailure = 25, time.Second
+	const pauseAfterFailure = time.Second
 	counters := make(map[string]int64)
 	shortest := m.options.WatchInterval
 	for pause := shortest; ; {
@@ -86,7 +86,8 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 		case hasChanged:
 			pause = shortest
 		default:
-			pause = min(pause+pause/8, maxSlowdown*shortest)
+			maxSlowdown := max(25, len(streams)/2) // each stream makes a look more expensive
+			pause = min(pause+pause/8, time.Duration(maxSlowdown)*shortest)
 		}
 	}
 }

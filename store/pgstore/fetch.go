@@ -139,7 +139,7 @@ func (f *fetchCall) findDue(ctx context.Context, partitions []int) (due dueLedge
 		return dueLedgers{}, nil
 	}
 	due.now = start.now
-	g.lastLook.setNow()
+	g.lastLook.Set(time.Now())
 	for i := range due.rows {
 		g.stream.raiseLast(due.rows[i].partition, due.rows[i].last)
 	}

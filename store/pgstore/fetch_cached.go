@@ -2,31 +2,11 @@ package pgstore
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/storekit"
 )
-
-// lastLook says when a group last asked the database what is due. Other processes append too, so a group must not fetch from its
-// cache for long.
-type lastLook struct {
-	at      atomic.Int64 // nanoseconds since 1970
-	skipped atomic.Int64 // fetches since then
-}
-
-func (l *lastLook) setNow() {
-	l.skipped.Store(0)
-	l.at.Store(time.Now().UnixNano())
-}
-
-// maySkip reports whether a fetch may rely on the cache, and counts it.
-func (l *lastLook) maySkip() bool {
-	const maxSkipped, maxAge = 8, 50 * time.Millisecond
-	age := time.Duration(time.Now().UnixNano() - l.at.Load())
-	return age >= 0 && age < maxAge && l.skipped.Add(1) <= maxSkipped
-}
 
 // fetchCached fetches in one round trip, if this process has the ledgers in its cache and knows of enough events. It returns
 // nothing if it knows of too few, or if other processes were faster.
@@ -39,7 +19,7 @@ func (f *fetchCall) fetchCached(ctx context.Context) ([]*rheo.Delivery, error) {
 		return nil, nil // the cache does not know which events the filter selects
 	}
 	now, ok := f.clock.CachedTime()
-	if !ok || !g.lastLook.maySkip() {
+	if !ok || !g.lastLook.MaySkip(time.Now()) {
 		return nil, nil
 	}
 	const enough = 64 // to find more would cost more than it brings

@@ -25,7 +25,7 @@ type group struct {
 	ledgers  []*cachedLedger // by partition
 	changes  atomic.Uint64   // how often this process has changed one of the ledgers
 	turn     atomic.Uint64   // how often this process has fetched
-	lastLook lastLook
+	lastLook storekit.LastLook
 }
 
 type groupKey struct{ stream, group string }

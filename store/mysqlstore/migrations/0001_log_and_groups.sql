@@ -41,8 +41,7 @@ CREATE TABLE IF NOT EXISTS {events} (
     metadata  MEDIUMBLOB,
     payload   LONGBLOB, -- NULL if the event was erased
     PRIMARY KEY (stream_id, part, seq),
-    UNIQUE KEY by_id (stream_id, id, part),
-    KEY by_time (stream_id, ts, part, seq)
+    UNIQUE KEY by_id (stream_id, id, part)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC;
 
 -- The keys of streams with IndexKeys. An index on the events themselves would slow down all streams.

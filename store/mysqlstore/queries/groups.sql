@@ -59,7 +59,10 @@ SELECT part, version, cursor_seq, ledger FROM {ledgers} FORCE INDEX (PRIMARY) WH
 -- name: swap-ledgers
 -- Each row gets a new version. So it counts as affected, with or without clientFoundRows.
 UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = $4, cursor_seq = $5, frontier = $6, due_at = $7, held_until = $8, ledger = $9
-WHERE group_id = $1 AND part IN ($2) AND version = $3;
+WHERE group_id = $1 AND part IN ($2) AND $3;
+
+-- name: and-has-config
+$1 AND (SELECT config FROM {groups} WHERE id = $2) = $3;
 
 -- name: add-dead-letters
 REPLACE INTO {rejected} (group_id, part, seq, attempts, reason, failed_at) VALUES $1;

@@ -69,6 +69,9 @@ SELECT part, seq, event_key FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = 
 SELECT part, seq, ts, id, event_key, type, metadata, payload FROM $2
 WHERE stream_id = $1 AND payload IS NOT NULL AND $3 ORDER BY $4 LIMIT $5;
 
+-- name: show-time-index
+SHOW INDEX FROM {events} WHERE Key_name = 'by_time';
+
 -- name: count-by-time
 SELECT COUNT(*) FROM (SELECT 1 FROM {events} FORCE INDEX (by_time) WHERE stream_id = $1 AND $2 LIMIT $3) limited;
 
