@@ -39,7 +39,7 @@ func startGalera(ctx context.Context, provider string, nodes []*MySQLServer) err
 		}
 		var addresses [3]string // for the cluster, for a copy of all data, and for missed changes
 		for i := range addresses {
-			port, err := freePort()
+			port, err := ReservePort()
 			if err != nil {
 				return err
 			}

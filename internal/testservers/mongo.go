@@ -22,7 +22,7 @@ func StartMongo(ctx context.Context, args ...string) (url string, err error) {
 	if err != nil {
 		return "", err
 	}
-	port, err := freePort()
+	port, err := ReservePort()
 	if err != nil {
 		return "", err
 	}

@@ -84,7 +84,7 @@ func newMySQL(mysqld string) (s *MySQLServer, err error) {
 	if s.account, err = serverAccount(); err != nil {
 		return nil, err
 	}
-	if s.port, err = freePort(); err != nil {
+	if s.port, err = ReservePort(); err != nil {
 		return nil, err
 	}
 	if s.dir, err = s.account.makeTempDir("rheo-mysql-"); err != nil {

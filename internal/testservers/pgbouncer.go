@@ -46,7 +46,7 @@ func startPgBouncer(tb testing.TB, database string) (string, error) {
 	if err := startCleaner(dir); err != nil {
 		return "", err
 	}
-	port, err := freePort()
+	port, err := ReservePort()
 	if err != nil {
 		return "", err
 	}

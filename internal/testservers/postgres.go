@@ -87,7 +87,7 @@ func createCluster(ctx context.Context, settings ...string) (*Cluster, error) {
 	if c.account, err = serverAccount(); err != nil {
 		return nil, err
 	}
-	if c.port, err = freePort(); err != nil {
+	if c.port, err = ReservePort(); err != nil {
 		return nil, err
 	}
 	if c.dir, err = c.account.makeTempDir("rheo-postgres-"); err != nil {
@@ -112,10 +112,11 @@ func (c *Cluster) dataDir() string { return filepath.Join(c.dir, "data") }
 // settingsForSpeed returns the settings that differ between a run of tests and a benchmark, which measures what users get.
 //
 // Tests end processes and never the machine, so what the server has written to the kernel is as safe as on a disk. They also create many
-// databases, and the server starts a process for each of them in every autovacuum_naptime.
+// databases, and the server starts a process for each of them in every autovacuum_naptime. With mmap, a killed server leaves nothing
+// in /dev/shm.
 func settingsForSpeed() []string {
 	if bench := flag.Lookup("test.bench"); bench != nil && bench.Value.String() == "" {
-		return []string{"fsync=off", "autovacuum_naptime=1min"}
+		return []string{"fsync=off", "autovacuum_naptime=1min", "dynamic_shared_memory_type=mmap"}
 	}
 	return []string{"fsync=on", "autovacuum_naptime=5s"}
 }

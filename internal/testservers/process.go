@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"os/user"
@@ -140,16 +139,6 @@ func (a account) makeTempDir(pattern string) (string, error) {
 		return "", err
 	}
 	return dir, os.Chown(dir, a.uid, a.gid)
-}
-
-// freePort returns a TCP port that nothing uses now.
-func freePort() (int, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // it is done at once
-	if err != nil {
-		return 0, err
-	}
-	port := l.Addr().(*net.TCPAddr).Port
-	return port, l.Close()
 }
 
 // pollUntil polls until check returns nil, and returns its last error if that takes

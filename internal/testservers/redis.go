@@ -87,7 +87,7 @@ func newRedis(ctx context.Context, settings ...string) (*RedisServer, error) {
 	if r.account, err = serverAccount(); err != nil {
 		return nil, err
 	}
-	if r.port, err = freePort(); err != nil {
+	if r.port, err = ReservePort(); err != nil {
 		return nil, err
 	}
 	if r.dir, err = r.account.makeTempDir("rheo-redis-"); err != nil {

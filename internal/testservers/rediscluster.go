@@ -83,7 +83,7 @@ const clusterMasters = 3
 func newRedisCluster(ctx context.Context, replicas int, settings ...string) (*RedisNodes, error) {
 	c := new(RedisNodes)
 	for i := range clusterMasters + replicas {
-		bus, err := freePort()
+		bus, err := ReservePort()
 		if err != nil {
 			return nil, err
 		}

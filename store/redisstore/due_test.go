@@ -3,7 +3,6 @@ package redisstore_test
 import (
 	"errors"
 	"fmt"
-	"net"
 	"strconv"
 	"strings"
 	"testing"
@@ -63,15 +62,11 @@ func TestIdleCallsTakeFewCommands(t *testing.T) {
 // Some clusters look like a single server to the client, but do not allow a script with keys of several slots.
 func TestFindDueWithoutAClusterClient(t *testing.T) {
 	t.Parallel()
-	bus, err := net.Listen("tcp", "127.0.0.1:0")
+	bus, err := testservers.ReservePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	port := strconv.Itoa(bus.Addr().(*net.TCPAddr).Port)
-	if err := bus.Close(); err != nil {
-		t.Fatal(err)
-	}
-	server := testservers.OwnRedis(t, "cluster-enabled", "yes", "cluster-port", port, "cluster-require-full-coverage", "no")
+	server := testservers.OwnRedis(t, "cluster-enabled", "yes", "cluster-port", strconv.Itoa(bus), "cluster-require-full-coverage", "no")
 	if out, err := server.Run(t.Context(), "CLUSTER", "ADDSLOTSRANGE", "0", "16383"); err != nil || out != "OK" {
 		t.Fatal(out, err)
 	}
