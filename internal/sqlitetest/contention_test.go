@@ -1,6 +1,7 @@
 package sqlitetest_test
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 const (
@@ -88,6 +90,28 @@ func TestTwoProcesses(t *testing.T) {
 			checkContention(t, r, outputs[0].String()+outputs[1].String())
 		})
 	}
+}
+
+// Without a timeout, a new connection fails if one of its pragmas finds the file locked. The store must try again.
+func TestConnectWhileLocked(t *testing.T) {
+	t.Parallel()
+	s := moderncDel
+	s.timeout = 0
+	r, path := newShared(t, s)
+	var outputs [2]bytes.Buffer
+	var all sync.WaitGroup
+	for i := range outputs {
+		db := s.open(t, path)
+		db.SetMaxIdleConns(2) // so that it connects often, which is safe within one process
+		all.Go(func() {
+			p := &process{reader: newReader(sqlitestore.New(db, nil)), name: fmt.Sprint("p", i), out: bufio.NewWriter(&outputs[i])}
+			if err := errors.Join(runContender(t.Context(), p), p.store.Close()); err != nil {
+				t.Errorf("store %d: %v", i, err)
+			}
+		})
+	}
+	all.Wait()
+	checkContention(t, r, outputs[0].String()+outputs[1].String())
 }
 
 func checkContention(t *testing.T, r *reader, output string) {

@@ -39,8 +39,10 @@ func (s setting) dataSourceName(path string) string {
 		pragmas.Set("_txlock", "immediate")
 	case "sqlite":
 		pragmas.Add("_pragma", fmt.Sprintf("busy_timeout(%d)", s.timeout))
-		pragmas.Add("_pragma", "journal_mode("+s.journal+")")
-		pragmas.Add("_pragma", "synchronous("+s.sync+")")
+		if s.journal != "" {
+			pragmas.Add("_pragma", "journal_mode("+s.journal+")")
+			pragmas.Add("_pragma", "synchronous("+s.sync+")")
+		}
 		pragmas.Set("_txlock", "immediate")
 	}
 	return "file:" + (&url.URL{Path: path}).EscapedPath() + "?" + pragmas.Encode()
@@ -52,8 +54,9 @@ var (
 	moderncWAL  = setting{"modernc-wal", "sqlite", "WAL", "NORMAL", 5000}
 	moderncDel  = setting{"modernc-delete", "sqlite", "DELETE", "OFF", 5000}
 
-	// The store does not need the timeout. Only your own transactions do.
-	withoutTimeout = setting{"modernc-without-timeout", "sqlite", "DELETE", "OFF", 0}
+	// The store does not need the timeout. Only your own transactions do. This setting keeps the default mode DELETE without a pragma. If a
+	// pragma finds the file locked, the driver closes the connection; see openPool.
+	withoutTimeout = setting{"modernc-without-timeout", "sqlite", "", "", 0}
 )
 
 // settings returns all settings. The race detector makes modernc.org/sqlite too slow, so there it leaves that out.
@@ -74,9 +77,19 @@ func findSetting(name string) (setting, bool) {
 	return setting{}, false
 }
 
+// openPool follows the guide: without WAL, the pool keeps its connections. If SQLite closes one just when another one locks the file,
+// the process loses that lock, and two processes write at once.
+func (s setting) openPool(path string) (*sql.DB, error) {
+	db, err := sql.Open(s.driver, s.dataSourceName(path))
+	if err == nil && s.journal != "WAL" {
+		db.SetMaxIdleConns(1000)
+	}
+	return db, err
+}
+
 func (s setting) open(tb testing.TB, path string) *sql.DB {
 	tb.Helper()
-	db, err := sql.Open(s.driver, s.dataSourceName(path))
+	db, err := s.openPool(path)
 	if err != nil {
 		tb.Fatal(err)
 	}

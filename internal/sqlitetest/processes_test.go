@@ -3,7 +3,6 @@ package sqlitetest_test
 import (
 	"bufio"
 	"context"
-	"database/sql"
 	"fmt"
 	"os"
 	"os/exec"
@@ -49,7 +48,7 @@ func playRole(role string) int {
 
 func tryRole(ctx context.Context, role string) error {
 	s, _ := findSetting(os.Getenv(settingVariable))
-	db, err := sql.Open(s.driver, s.dataSourceName(os.Getenv(fileVariable)))
+	db, err := s.openPool(os.Getenv(fileVariable))
 	if err != nil {
 		return err
 	}

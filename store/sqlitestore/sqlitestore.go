@@ -9,7 +9,8 @@
 //	client := rheo.New(store, nil)
 //
 // An event is as durable as a row of your own tables: PRAGMA synchronous decides. The store works in every journal mode. In WAL
-// mode, readers and the writer do not wait for each other.
+// mode, readers and the writer do not wait for each other. Use it if several processes open the file: in the other modes, SQLite
+// can lose its lock when your pool closes a connection.
 //
 // # Transactions
 //
