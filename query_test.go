@@ -78,10 +78,11 @@ func TestBadQueryOptions(t *testing.T) {
 // Collect returns the values before the error, and the error.
 func TestCollect(t *testing.T) {
 	t.Parallel()
+	failure := errors.New("failure")
 	values, err := rheo.Collect(func(yield func(int, error) bool) {
-		_ = yield(1, nil) && yield(2, nil) && yield(3, errHandler)
+		_ = yield(1, nil) && yield(2, nil) && yield(3, failure)
 	})
-	if !slices.Equal(values, []int{1, 2}) || !errors.Is(err, errHandler) {
+	if !slices.Equal(values, []int{1, 2}) || !errors.Is(err, failure) {
 		t.Errorf("%v, %v", values, err)
 	}
 	if values, err := rheo.Collect(func(func(int, error) bool) {}); values != nil || err != nil {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/testhook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -33,6 +34,14 @@ type suspectTurn struct {
 
 // processTurn is shared by all clients of the process, because one event that ends the process ends the leases of all of them.
 var processTurn = newSuspectTurn()
+
+func init() {
+	testhook.SimulateProcess = func(client any) {
+		if c, ok := client.(*Client); ok {
+			c.turn = newSuspectTurn()
+		}
+	}
+}
 
 func newSuspectTurn() *suspectTurn { return &suspectTurn{fetching: make(map[*run]bool)} }
 

@@ -1,0 +1,85 @@
+package consumertest
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// startFast starts a consumer that has handled many events in no time, and so fetches as many as MaxInFlight allows.
+func (b *testbed) startFast(handler rheo.Handler, options *rheo.ConsumerOptions) *running {
+	b.append(numbered("fast", 200)...)
+	run := b.start(func(ctx context.Context, d *rheo.Delivery) error {
+		if strings.HasPrefix(d.ID, "fast") {
+			return nil
+		}
+		return handler(ctx, d)
+	}, options)
+	synctest.Wait()
+	b.expectLag(0)
+	return run
+}
+
+// Two processes share slow events evenly, although each could hold all of them.
+func TestSlowEventsAreSharedEvenly(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.append(numbered("e", 100)...)
+		first, second := newCalls(), newCalls()
+		one := b.start(first.of(newBlocked(time.Minute).handle), nil)
+		another := b.startAnother(second.of(newBlocked(time.Minute).handle), nil)
+		time.Sleep(5*time.Minute + time.Second)
+		b.expectLag(0)
+		one.stop()
+		another.stop()
+		if a, c := len(first.list()), len(second.list()); a != 50 || c != 50 {
+			b.t.Errorf("%d and %d events", a, c)
+		}
+	})
+}
+
+// A process that has fetched many events because they were fast gives them back when the next ones are slow.
+func TestSlowEventsAfterFastOnes(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.append(numbered("fast", 10_000)...)
+		b.append(numbered("slow", 200)...)
+		slow := make([]atomic.Int64, 2) // the slow events that each process has begun
+		handlerOf := func(process int) rheo.Handler {
+			return func(_ context.Context, d *rheo.Delivery) error {
+				if strings.HasPrefix(d.ID, "fast") {
+					time.Sleep(time.Millisecond)
+					return nil
+				}
+				slow[process].Add(1)
+				time.Sleep(30 * time.Second)
+				return nil
+			}
+		}
+		run := b.start(handlerOf(0), nil)
+		for slow[0].Load() < 10 {
+			time.Sleep(time.Millisecond)
+		}
+		synctest.Wait()
+		if n := run.inFlight(); n != 200 {
+			b.t.Errorf("the first process holds %d events, want all slow ones", n)
+		}
+		another := b.startAnother(handlerOf(1), nil)
+		time.Sleep(2 * time.Second)
+		if n := slow[1].Load(); n != 10 {
+			b.t.Errorf("after 2 s, the second process works on %d events", n)
+		}
+		time.Sleep(5 * time.Minute)
+		b.expectLag(0)
+		run.stop()
+		another.stop()
+		if n := slow[0].Load(); n < 90 || n > 110 || slow[1].Load() != 200-n {
+			b.t.Errorf("%d and %d slow events", n, slow[1].Load())
+		}
+	})
+}

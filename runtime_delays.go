@@ -1,0 +1,117 @@
+package rheo
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// backoff is a delay that doubles from min to max with each failure. It varies at random by up to a quarter, so that what failed
+// together does not come back together.
+type backoff struct {
+	min, max time.Duration
+}
+
+// storeBackoff is the time to wait after a failed call to the store. It stays short, so that consumers go on soon after the store does.
+var storeBackoff = backoff{min: 100 * time.Millisecond, max: 2 * time.Second}
+
+// delay returns how long to wait after n failures in a row.
+func (b backoff) delay(n int) time.Duration {
+	d := b.min
+	for ; n > 1 && d < b.max; n-- {
+		d *= 2
+	}
+	d = min(d, b.max)
+	if spread := int64(d / 4); spread > 0 {
+		d -= time.Duration(rand.Int64N(spread))
+	}
+	return d
+}
+
+// retries remembers when events that this process gave back become due, so that the run fetches then and not at the next poll. If
+// there are too many, it forgets the last ones.
+type retries struct {
+	now     chan struct{} // receives a value when an event is due at once
+	changed chan struct{} // receives a value when due has changed
+
+	mu  sync.Mutex
+	due []time.Time // ascending
+}
+
+const maxRetries = 1000
+
+func newRetries() *retries {
+	return &retries{now: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+}
+
+// add notes that an event becomes due after the delay.
+func (r *retries) add(delay time.Duration) {
+	if delay <= 0 {
+		trySend(r.now)
+		return
+	}
+	at := time.Now().Add(delay).Truncate(time.Millisecond).Add(time.Millisecond) // so that many at the same time count as one
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	i, found := slices.BinarySearchFunc(r.due, at, time.Time.Compare)
+	if found || i == maxRetries {
+		return
+	}
+	r.due = slices.Insert(r.due[:min(len(r.due), maxRetries-1)], i, at) // if it is full, the last one makes room
+	trySend(r.changed)
+}
+
+// next returns the earliest time after since, or zero if there is none. It forgets earlier times.
+func (r *retries) next(since time.Time) time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	i, _ := slices.BinarySearchFunc(r.due, since.Add(1), time.Time.Compare)
+	r.due = slices.Delete(r.due, 0, i)
+	if len(r.due) == 0 {
+		return time.Time{}
+	}
+	return r.due[0]
+}
+
+// trySend sends a value to c, which has room for one, unless it has one already.
+func trySend(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// minRate is the lowest RateLimit: about one event a day.
+const minRate = 0.00001
+
+// rateLimit spreads the fetches of a run over time. It limits fetches and not handlers, so events wait in the store, where other
+// processes can get them. The zero value limits nothing.
+type rateLimit struct {
+	perSecond float64
+	nextFetch time.Time
+}
+
+// maxFetch returns how many events one fetch may lease: the share of aheadTime, and at least one.
+func (l *rateLimit) maxFetch() int {
+	if l.perSecond == 0 {
+		return store.MaxBatch
+	}
+	return int(min(max(l.perSecond*aheadTime.Seconds(), 1), store.MaxBatch))
+}
+
+// recordFetch delays the next fetch by the time that these events have used up.
+func (l *rateLimit) recordFetch(began time.Time, batches [][]*heldLease) {
+	if l.perSecond > 0 {
+		l.nextFetch = began.Add(time.Duration(float64(countLeases(batches)) * float64(time.Second) / l.perSecond))
+	}
+}
+
+func countLeases(batches [][]*heldLease) (n int) {
+	for _, batch := range batches {
+		n += len(batch)
+	}
+	return n
+}

@@ -1,0 +1,112 @@
+package rheo
+
+import (
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+func TestBackoff(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		backoff backoff
+		n       int
+		most    time.Duration
+	}{
+		{backoff{time.Second, time.Minute}, 0, time.Second},
+		{backoff{time.Second, time.Minute}, 1, time.Second},
+		{backoff{time.Second, time.Minute}, 2, 2 * time.Second},
+		{backoff{time.Second, time.Minute}, 6, 32 * time.Second},
+		{backoff{time.Second, time.Minute}, 7, time.Minute},
+		{backoff{time.Second, time.Minute}, math.MaxInt, time.Minute},
+		{backoff{time.Second, time.Second}, 9, time.Second},
+		{backoff{1, 1}, 1, 1},
+		{backoff{1, store.MaxDelay}, math.MaxInt, store.MaxDelay},
+	} {
+		least, most := test.most, time.Duration(0)
+		for range 2000 {
+			d := test.backoff.delay(test.n)
+			if d < test.most*3/4 || d > test.most {
+				t.Fatalf("%v: delay(%d) = %v, want up to a quarter less than %v", test.backoff, test.n, d, test.most)
+			}
+			least, most = min(least, d), max(most, d)
+		}
+		if whole := test.most; whole > 1000 && most-least < whole/5 {
+			t.Errorf("%v: delay(%d) varies by only %v", test.backoff, test.n, most-least)
+		}
+	}
+}
+
+func received(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func TestRetries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRetries()
+		asked := time.Now()
+		if due := r.next(asked); !due.IsZero() {
+			t.Errorf("next without retries: %v", due)
+		}
+		for _, delay := range []time.Duration{0, -1} {
+			r.add(delay)
+			if !received(r.now) || received(r.changed) {
+				t.Errorf("a delay of %v is not due at once", delay)
+			}
+		}
+		for _, ms := range []int{30, 10, 20, 10, 10} {
+			r.add(time.Duration(ms) * time.Millisecond)
+		}
+		if !received(r.changed) || received(r.now) || len(r.due) != 3 {
+			t.Errorf("due: %v", r.due)
+		}
+		if due := r.next(asked).Sub(asked); due != 11*time.Millisecond {
+			t.Errorf("next after %v, want one millisecond more than the delay, so that it is never early", due)
+		}
+		// A retry that became due since the store was asked still counts.
+		time.Sleep(15 * time.Millisecond)
+		if due := r.next(asked).Sub(asked); due != 11*time.Millisecond {
+			t.Errorf("next after %v", due)
+		}
+		if due := r.next(time.Now()).Sub(asked); due != 21*time.Millisecond {
+			t.Errorf("next after %v", due)
+		}
+		if due := r.next(asked.Add(time.Hour)); !due.IsZero() {
+			t.Errorf("next after all: %v", due)
+		}
+	})
+}
+
+// If there are too many, the last ones are forgotten. Their events wait for a poll.
+func TestRetriesAreBounded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRetries()
+		asked := time.Now()
+		for n := range maxRetries {
+			r.add(time.Hour + time.Duration(n)*time.Second)
+		}
+		r.add(2 * time.Hour)
+		r.add(time.Second)
+		r.add(2 * time.Second)
+		if len(r.due) != maxRetries {
+			t.Errorf("%d remembered", len(r.due))
+		}
+		if due := r.next(asked).Sub(asked); due != 1001*time.Millisecond {
+			t.Errorf("next after %v", due)
+		}
+		last := r.due[len(r.due)-1].Sub(asked)
+		if want := time.Hour + (maxRetries-3)*time.Second + time.Millisecond; last != want {
+			t.Errorf("the last after %v, want %v", last, want)
+		}
+	})
+}
