@@ -41,13 +41,20 @@ func TestFutureSchema(t *testing.T) {
 	for _, s := range settings() {
 		db := s.open(t, newPath(t))
 		newClient(t, db)
-		if _, err := db.ExecContext(t.Context(), "INSERT INTO rheo_schema (version) VALUES (99)"); err != nil {
+		if _, err := db.ExecContext(t.Context(), "INSERT INTO rheo_schema (version) VALUES (98), (-98)"); err != nil { // it only adds
+			t.Fatal(err)
+		}
+		client, _ := newClient(t, db)
+		if _, err := client.EnsureStream(t.Context(), "s", nil); err != nil {
+			t.Errorf("%s: after a migration that only adds: %v", s.name, err)
+		}
+		if _, err := db.ExecContext(t.Context(), "INSERT INTO rheo_schema (version) VALUES (99), (100), (-100)"); err != nil {
 			t.Fatal(err)
 		}
 		store := newStore(t, db, nil)
-		expectError(t, s.name, store.EnsureSchema(t.Context()), rheo.ErrRefused, "upgrade Rheo")
+		expectError(t, s.name, store.EnsureSchema(t.Context()), rheo.ErrRefused, "a newer version wrote this")
 		_, err := rheo.New(store, nil).Streams(t.Context())
-		expectError(t, s.name, err, rheo.ErrRefused, "upgrade Rheo")
+		expectError(t, s.name, err, rheo.ErrRefused, "a newer version wrote this")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // These errors say what is wrong with stored data. damageError adds where.
@@ -13,15 +14,14 @@ var (
 	errChecksum  = errors.New("wrong checksum")
 	errMalformed = errors.New("malformed")
 	errMissing   = errors.New("missing")
-	errNewer     = errors.New("written by a newer release")
+	errNewer     = errors.New("the format of a newer release")
 )
 
 // damageError returns the error of a call that needs damaged data. The format and args name the place in the database.
 func (db *database) damageError(cause error, format string, args ...any) error {
 	place := fmt.Sprintf(format, args...)
 	if errors.Is(cause, errNewer) || errors.Is(cause, ledger.ErrVersion) {
-		return fmt.Errorf("%w: this release of Rheo cannot read %s, in %s; use a newer one: %w",
-			rheo.ErrRefused, db.path, place, cause)
+		return storekit.NewerVersionError(fmt.Errorf("%s, in %s: %w", db.path, place, cause))
 	}
 	return fmt.Errorf("%w: %s is damaged, in %s; restore the directory from a backup: %w", rheo.ErrRefused, db.path, place, cause)
 }
@@ -49,8 +49,7 @@ func fileError(path, format string, args ...any) error {
 
 // newerFormatError returns the error for a file that this release cannot read.
 func newerFormatError(path string, version, known int) error {
-	return fmt.Errorf("%w: %s has format %d, and this release of Rheo reads up to %d: %w",
-		rheo.ErrRefused, path, version, known, errNewer)
+	return storekit.NewerVersionError(fmt.Errorf("%s has format %d, and this program reads up to %d: %w", path, version, known, errNewer))
 }
 
 // ioError returns the error for a write or another operation on a file that has failed and changed nothing.

@@ -22,6 +22,7 @@ const (
 	formatFile = "FORMAT"
 	formatText = "rheo embedded store, format %d\n" // embedded was the name of this package
 	// formatVersion is the version of all files. Format 1 is older than Rheo 0.1.0, and format 2 could not remove anything; see upgrade.go.
+	// It stays if a change only adds buckets or fields of JSON, so that a rollback works.
 	formatVersion = 3
 )
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // pageSize is the number of entries that one scan reads.
@@ -75,7 +77,9 @@ func (k *kvStore) runUpdate(ctx context.Context, run func(*transaction) error) e
 func (t *transaction) noteError(err error) { t.err = cmp.Or(t.err, err) }
 
 func (t *transaction) noteDamage(key string, err error) {
-	if err != nil {
+	if errors.Is(err, ledger.ErrVersion) {
+		t.noteError(storekit.NewerVersionError(fmt.Errorf("the value of the key %q: %w", key, err)))
+	} else if err != nil {
 		t.noteError(fmt.Errorf("%w: the value of the key %q is damaged; restore it from a backup: %w", rheo.ErrRefused, key, err))
 	}
 }

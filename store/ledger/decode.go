@@ -45,8 +45,7 @@ func open(data []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: no data", ErrCorrupt)
 	}
 	if data[0] < versionPlain || data[0] > versionMissed {
-		return nil, fmt.Errorf("%w: %d, and this release knows versions up to %d; was it written by a newer release?",
-			ErrVersion, data[0], versionMissed)
+		return nil, fmt.Errorf("%w: %d, and this release knows versions up to %d", ErrVersion, data[0], versionMissed)
 	}
 	end := len(data) - checksumSize
 	if end < 1 {

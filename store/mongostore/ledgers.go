@@ -55,7 +55,10 @@ func (d *ledgerDocument) setLedger(l *ledger.Ledger) {
 
 func (d *ledgerDocument) decodeLedger() (*ledger.Ledger, error) {
 	l := new(ledger.Ledger)
-	if err := l.UnmarshalBinary(d.Data); err != nil {
+	switch err := l.UnmarshalBinary(d.Data); {
+	case errors.Is(err, ledger.ErrVersion):
+		return nil, storekit.NewerVersionError(fmt.Errorf("the ledger %s: %w", d.ID, err))
+	case err != nil:
 		return nil, fmt.Errorf("%w: cannot decode the ledger %s: %w", rheo.ErrRefused, d.ID, err)
 	}
 	return l, nil

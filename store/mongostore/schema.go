@@ -13,9 +13,11 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// schemaVersion increases when documents or indexes change so that an older version of this package cannot use them.
+// schemaVersion increases when documents or indexes change so that an older version of this package cannot use them. It
+// stays if a change only adds collections, indexes or fields, so that a rollback works.
 const schemaVersion = 2
 
 const (
@@ -141,11 +143,8 @@ func (m *mongoStore) checkVersion(ctx context.Context) error {
 		return nil
 	case err != nil:
 		return m.readError(ctx, err)
-	case found.Version > schemaVersion:
-		return fmt.Errorf("%w: the collections with prefix %q have version %d, but this program knows only version %d; update the program",
-			rheo.ErrRefused, m.options.Prefix, found.Version, schemaVersion)
 	}
-	return nil
+	return storekit.SchemaVersion{Latest: found.Version, Required: found.Version}.Check(schemaVersion)
 }
 
 func (m *mongoStore) createIndexes(ctx context.Context) error {

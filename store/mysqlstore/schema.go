@@ -2,6 +2,7 @@ package mysqlstore
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"iter"
@@ -111,15 +112,16 @@ func (m *mysqlStore) findMissingMigrations(ctx context.Context) ([]string, error
 	for _, migration := range Migrations(&m.options) {
 		all = append(all, migration)
 	}
-	version, err := queryRows(ctx, m.pool, scanNumber, "schema-version")
+	version, err := queryRows(ctx, m.pool, scanVersion, "schema-version")
 	switch {
 	case errorCode(err) == codeNoTable:
 		return all, nil
 	case err != nil:
 		return nil, err
-	case version[0] > int64(len(all)):
-		return nil, fmt.Errorf("%w: the schema has version %d and is newer than this program, which knows version %d; update the program",
-			rheo.ErrRefused, version[0], len(all))
 	}
-	return all[version[0]:], nil
+	return all[min(version[0].Latest, len(all)):], version[0].Check(len(all))
+}
+
+func scanVersion(rows *sql.Rows, v *storekit.SchemaVersion) error {
+	return rows.Scan(&v.Latest, &v.Required)
 }

@@ -43,8 +43,10 @@ func TestSchemaVersions(t *testing.T) {
 	checkError(t, err, rheo.ErrRefused, "call EnsureSchema")
 	noError(t, p.store.EnsureSchema(t.Context()))
 	checkEqual(t, "events", len(p.readLog()), 1)
-	execSQL(t, p.db, "INSERT INTO rheo_migrations VALUES (99)")
-	checkError(t, p.store.EnsureSchema(t.Context()), rheo.ErrRefused, "update the program")
+	execSQL(t, p.db, "INSERT INTO rheo_migrations VALUES (98), (-98)") // it only adds
+	noError(t, errors.Join(p.store.EnsureSchema(t.Context()), p.store.Ping(t.Context())))
+	execSQL(t, p.db, "INSERT INTO rheo_migrations VALUES (99), (100), (-100)")
+	checkError(t, p.store.EnsureSchema(t.Context()), rheo.ErrRefused, "a newer version wrote this")
 }
 
 func TestUnusableDatabases(t *testing.T) {

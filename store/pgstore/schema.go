@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Each migration also records
@@ -145,18 +146,18 @@ type queryRower interface {
 
 // missingMigrations returns the migrations that the database does not have.
 func (p *pgStore) missingMigrations(ctx context.Context, q queryRower) (missing []migration, err error) {
-	current := 0
+	var current storekit.SchemaVersion
 	// If the table did not exist, reading it would end the transaction.
 	if exists, err := p.relationExists(ctx, q, "migrations"); err != nil {
 		return nil, err
 	} else if exists {
-		if err := q.QueryRow(ctx, p.sql("schema_version")).Scan(&current); err != nil {
+		if err := q.QueryRow(ctx, p.sql("schema_version")).Scan(&current.Latest, &current.Required); err != nil {
 			return nil, err
 		}
 	}
 	latest := 0
 	for _, m := range p.names.allMigrations(p.options.PayloadIndex) {
-		exists := m.version <= current
+		exists := m.version <= current.Latest
 		if m.version == 0 { // do not rely on IF NOT EXISTS, which would wait for every append that is under way
 			if exists, err = p.relationExists(ctx, q, "events_payload"); err != nil {
 				return nil, err
@@ -167,9 +168,8 @@ func (p *pgStore) missingMigrations(ctx context.Context, q queryRower) (missing 
 		}
 		latest = max(latest, m.version)
 	}
-	if current > latest {
-		return nil, fmt.Errorf("%w: the schema has version %d and is newer than this program, which knows version %d; update the program",
-			rheo.ErrRefused, current, latest)
+	if err := current.Check(latest); err != nil {
+		return nil, err
 	}
 	return missing, nil
 }

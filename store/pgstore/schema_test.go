@@ -140,10 +140,21 @@ func TestUpgrade(t *testing.T) {
 func TestSchemaOfANewerProgram(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, pgstore.Options{})
-	if _, err := d.pool.Exec(t.Context(), "INSERT INTO rheo_migrations (version) VALUES (1000)"); err != nil {
+	migrate := func(sql string) error {
+		if _, err := d.pool.Exec(t.Context(), sql); err != nil {
+			t.Fatal(err)
+		}
+		return d.store.EnsureSchema(t.Context())
+	}
+	if err := migrate("ALTER TABLE rheo_events ADD later text; INSERT INTO rheo_migrations (version) VALUES (999), (-999)"); err != nil {
+		t.Fatalf("after a migration that only adds: %v", err)
+	}
+	if _, err := d.createStream(t, "orders", 1, "billing").Append(t.Context(), rheo.Event{}); err != nil {
 		t.Fatal(err)
 	}
-	checkError(t, "schema of a newer program", d.store.EnsureSchema(t.Context()), rheo.ErrRefused, "newer", "1000")
+	d.mustFetch(t, "orders", "billing", 1)
+	err := migrate("INSERT INTO rheo_migrations (version) VALUES (1000), (1001), (-1001)")
+	checkError(t, "after a migration that does more", err, rheo.ErrRefused, "a newer version wrote this", "1001")
 }
 
 func TestUnusableDatabases(t *testing.T) {

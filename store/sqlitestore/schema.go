@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 //go:embed migrations/0001_log_and_groups.sql
@@ -56,7 +57,7 @@ func (s *sqliteStore) ensureSchema(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if version >= len(migrations) {
+	if version.Latest >= len(migrations) {
 		return s.checkVersion(version)
 	}
 	return s.write(ctx, s.applyMigrations)
@@ -68,10 +69,10 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 	if err != nil {
 		return err
 	}
-	if version > len(migrations) {
+	if version.Latest > len(migrations) {
 		return s.checkVersion(version)
 	}
-	for _, m := range migrations[version:] {
+	for _, m := range migrations[version.Latest:] {
 		// Not every driver accepts several statements at once.
 		for _, statement := range strings.SplitAfter(addPrefix(s.options.Prefix, m.text), ";\n") {
 			if strings.TrimSpace(statement) == "" {
@@ -87,12 +88,12 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 }
 
 // readVersion returns the version of the schema, or 0 if there is none.
-func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version int, err error) {
+func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version storekit.SchemaVersion, err error) {
 	var tables int
 	if _, err = from.queryRow(ctx, "count-tables", []any{&tables}, s.options.Prefix+"schema"); err != nil || tables == 0 {
-		return 0, err
+		return version, err
 	}
-	_, err = from.queryRow(ctx, "schema-version", []any{&version})
+	_, err = from.queryRow(ctx, "schema-version", []any{&version.Latest, &version.Required})
 	return version, err
 }
 
@@ -105,17 +106,14 @@ func (s *sqliteStore) checkSchema(ctx context.Context) error {
 	return s.checkVersion(version)
 }
 
-func (s *sqliteStore) checkVersion(version int) error {
+func (s *sqliteStore) checkVersion(version storekit.SchemaVersion) error {
 	switch {
-	case version == 0:
+	case version.Latest == 0:
 		return fmt.Errorf("%w: the database has no tables with the prefix %q; call EnsureSchema or run rheo migrate",
 			rheo.ErrRefused, s.options.Prefix)
-	case version < len(migrations):
+	case version.Latest < len(migrations):
 		return fmt.Errorf("%w: the schema of the database has version %d, and this version of Rheo needs %d; call EnsureSchema or run rheo migrate",
-			rheo.ErrRefused, version, len(migrations))
-	case version > len(migrations):
-		return fmt.Errorf("%w: the schema of the database has version %d, and this version of Rheo knows only %d; upgrade Rheo",
-			rheo.ErrRefused, version, len(migrations))
+			rheo.ErrRefused, version.Latest, len(migrations))
 	}
-	return nil
+	return version.Check(len(migrations))
 }

@@ -2,6 +2,7 @@ package sqlitestore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 
@@ -123,7 +124,10 @@ func decodeLedger(state []byte, cursor int64, partition int) (*ledger.Ledger, er
 	if len(state) == 0 {
 		return l, nil
 	}
-	if err := l.UnmarshalBinary(state); err != nil {
+	switch err := l.UnmarshalBinary(state); {
+	case errors.Is(err, ledger.ErrVersion):
+		return nil, storekit.NewerVersionError(fmt.Errorf("the ledger of partition %d: %w", partition, err))
+	case err != nil:
 		return nil, fmt.Errorf("%w: the ledger of partition %d is damaged; restore the database from a backup, or use Seek: %w",
 			rheo.ErrRefused, partition, err)
 	}

@@ -1,6 +1,7 @@
 package storekit
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 
@@ -15,7 +16,10 @@ func DecodeLedger(encoded []byte, cursor int64, partition int) (*ledger.Ledger, 
 	if len(encoded) == 0 {
 		return l, nil
 	}
-	if err := l.UnmarshalBinary(encoded); err != nil {
+	switch err := l.UnmarshalBinary(encoded); {
+	case errors.Is(err, ledger.ErrVersion):
+		return nil, NewerVersionError(fmt.Errorf("the ledger of partition %d: %w", partition, err))
+	case err != nil:
 		return nil, fmt.Errorf("%w: the ledger of partition %d is damaged; restore the database from a backup: %w", rheo.ErrRefused, partition, err)
 	}
 	return l, nil

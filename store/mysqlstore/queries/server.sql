@@ -4,7 +4,9 @@ SHOW SESSION VARIABLES WHERE Variable_name IN (
     'wsrep_on', 'wsrep_sync_wait');
 
 -- name: schema-version
-SELECT COALESCE(MAX(version), 0) FROM {migrations};
+-- The row -N says that migration N only added things.
+SELECT COALESCE(MAX(version), 0), COALESCE(MAX(CASE WHEN -version NOT IN (SELECT version FROM {migrations}) THEN version END), 0)
+FROM {migrations};
 
 -- name: create-schema-lease
 CREATE TABLE IF NOT EXISTS {schema_lease} (id INT NOT NULL PRIMARY KEY, holder BIGINT NOT NULL, expires_at BIGINT NOT NULL) ENGINE = InnoDB;

@@ -1,1 +1,3 @@
-SELECT coalesce(max(version), 0) FROM {migrations}
+-- The row -N says that migration N only added things.
+SELECT coalesce(max(version), 0), coalesce(max(version) FILTER (WHERE -version NOT IN (SELECT version FROM {migrations})), 0)
+FROM {migrations}

@@ -5,4 +5,6 @@ SELECT coalesce(file, '') FROM pragma_database_list WHERE name = 'main';
 SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?;
 
 -- name: schema-version
-SELECT coalesce(max(version), 0) FROM {schema};
+-- The row -N says that migration N only added things.
+SELECT coalesce(max(version), 0), coalesce(max(CASE WHEN -version NOT IN (SELECT version FROM {schema}) THEN version END), 0)
+FROM {schema};

@@ -1,0 +1,31 @@
+package storekit
+
+import (
+	"fmt"
+
+	"github.com/rheo-go/rheo"
+)
+
+// SchemaVersion is what the table of migrations says about a database.
+//
+// Each migration N inserts the row N. If older programs can go on working after it, because it only adds things, it also inserts
+// the row -N. A store without such a table has one number for its format, which rises only if older programs must stay away.
+type SchemaVersion struct {
+	// Latest is the last migration that was applied, or 0.
+	Latest int
+	// Required is the last migration that did more than add things. A program must know it.
+	Required int
+}
+
+// Check returns [rheo.ErrRefused] if a program that knows the migrations up to known is too old for the database.
+func (v SchemaVersion) Check(known int) error {
+	if v.Required <= known {
+		return nil
+	}
+	return NewerVersionError(fmt.Errorf("the schema has version %d and is newer than this program, which knows version %d", v.Latest, known))
+}
+
+// NewerVersionError returns the error for intact data that only a newer version of Rheo can use. The cause says which data.
+func NewerVersionError(cause error) error {
+	return fmt.Errorf("%w: a newer version wrote this: %w; upgrade Rheo and update the program", rheo.ErrRefused, cause)
+}
