@@ -64,6 +64,8 @@ type GroupInfo struct {
 	Name      string      `json:"name"`
 	Config    GroupConfig `json:"config"`
 	CreatedAt time.Time   `json:"created_at"`
+	// ID tells the group from all others that have had its name, or will have it. It is empty if the store has no such IDs.
+	ID string `json:"id,omitempty"`
 	// Unfinished is the number of events that the group still has to handle. It includes InFlight and Retrying.
 	Unfinished int64 `json:"unfinished"`
 	// InFlight is the number of events that a consumer works on now.

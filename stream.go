@@ -40,6 +40,8 @@ type StreamInfo struct {
 	Name      string       `json:"name"`
 	Config    StreamConfig `json:"config"`
 	CreatedAt time.Time    `json:"created_at"`
+	// ID tells the stream from all others that have had its name, or will have it. It is empty if the store has no such IDs.
+	ID string `json:"id,omitempty"`
 	// Events is the number of events in the stream.
 	Events int64 `json:"events"`
 	// First and Last hold the sequence of the first and the last event of each partition. If a partition is empty, First is the sequence of

@@ -65,6 +65,9 @@ var ErrOtherLast = errors.New("there are other events")
 // AppendRequest says where to append events. Each event has its ID, partition and timestamp.
 type AppendRequest struct {
 	Stream string
+	// StreamID is the ID in the rheo.StreamInfo that the request relies on. If the stream has another one, the store returns
+	// rheo.ErrNotFound and changes nothing. If it is empty, any stream with the name will do.
+	StreamID string
 	// Expected is the sequence that the last event of a partition must have. If the store would add an event to a partition
 	// whose last event has another sequence, it returns rheo.ErrConflict and ErrOtherLast, and stores nothing. Partitions that are not in the
 	// map have no such condition.
@@ -74,6 +77,7 @@ type AppendRequest struct {
 // ReadRequest asks for up to Limit events of a partition that follow the sequence After.
 type ReadRequest struct {
 	Stream    string
+	StreamID  string // as in AppendRequest
 	Partition int
 	After     int64
 	Limit     int
@@ -110,6 +114,7 @@ type Predicate struct {
 // FetchRequest asks for up to Max events.
 type FetchRequest struct {
 	Stream, Group string
+	GroupID       string // like AppendRequest.StreamID, for the ID in rheo.GroupInfo
 	Consumer      string // the name of the process, for people to see
 	Partitions    []int  // only these; all if empty
 	Max           int
@@ -232,16 +237,18 @@ type PendingEvent struct {
 
 // TrimRequest asks to remove the oldest events of a stream: in each partition those up to the sequence in Through, and at most Limit in all.
 type TrimRequest struct {
-	Stream  string
-	Through []int64
-	Limit   int64
+	Stream   string
+	StreamID string // as in AppendRequest
+	Through  []int64
+	Limit    int64
 }
 
 // EraseRequest asks to remove the content of events. It selects them by their partition. The ranges of a partition are sorted and do not touch
 // each other. All ranges together have at most MaxBatch events.
 type EraseRequest struct {
-	Stream string
-	Ranges map[int][]Range
+	Stream   string
+	StreamID string // as in AppendRequest
+	Ranges   map[int][]Range
 }
 
 // GroupName names a group of a stream.
