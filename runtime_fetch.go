@@ -85,7 +85,24 @@ func (r *run) leaseEvents(ctx context.Context, limit int, alone bool) ([][]*held
 	if len(deliveries) == 0 {
 		return nil, report, nil
 	}
-	return r.holdDeliveries(ctx, deliveries), report, nil
+	isReordered := r.followOrdering(Ordering(report.Ordering))
+	batches := r.holdDeliveries(ctx, deliveries)
+	if isReordered { // the run has asked for as many events as suited the old ordering
+		r.settler.releaseUnstarted(slices.Concat(batches...))
+		return nil, report, nil
+	}
+	return batches, report, nil
+}
+
+// followOrdering makes the run use the ordering by which the store has leased events, and reports whether that is a change.
+func (r *run) followOrdering(ordering Ordering) bool {
+	config := *r.config.Load()
+	if ordering == "" || ordering == config.Ordering {
+		return false
+	}
+	config.Ordering = ordering
+	r.config.Store(&config)
+	return true
 }
 
 func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*Delivery, store.FetchReport, error) {
@@ -98,14 +115,14 @@ func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*De
 	held := r.leases.len()
 	deliveries, report, err := r.client.store.Fetch(ctx, store.FetchRequest{
 		Stream: r.group.stream.name, Group: r.group.name, Consumer: r.client.process,
-		Partitions: r.partitions, Max: limit, LeaseDuration: r.renewer.duration, Alone: alone, Where: where,
+		Partitions: r.partitions, Max: limit, LeaseDuration: r.renewer.duration, Alone: alone, Where: where, StoredFilter: true,
 	})
 	r.keyWaits.Store(report.KeyWaits)
 	if report.KeyWaits && r.leases.len() < held { // the key may have become free while the reply was under way
 		r.settler.retries.add(0)
 	}
 	r.report.eventsDied(ctx, report.Dead)
-	r.report.eventsMissed(ctx, report.Missed)
+	r.report.logLosses(ctx, &report)
 	return deliveries, report, err
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/store"
 )
 
 // Health describes a consumer or receiver of this process.
@@ -140,11 +141,19 @@ func (r *reporter) leasesLeft(ctx context.Context, leases *atomic.Int64) {
 	}
 }
 
-// eventsMissed reports events that were removed before the group could read them.
-func (r *reporter) eventsMissed(ctx context.Context, count int64) {
-	if count > 0 {
+// logLosses warns of events that the log has lost before the group could read them.
+func (r *reporter) logLosses(ctx context.Context, report *store.FetchReport) {
+	if trimmed := report.Missed - report.Deleted; trimmed > 0 {
 		r.logger.LogAttrs(ctx, slog.LevelWarn, "events were removed before the group could read them, because it had no consumer for longer than AbandonedAfter",
-			slog.Int64("events", count))
+			slog.Int64("events", trimmed))
+	}
+	if report.Deleted > 0 {
+		r.logger.LogAttrs(ctx, slog.LevelWarn, "events were deleted from the database before the group had finished them; use retention or Erase to remove events",
+			slog.Int64("events", report.Deleted))
+	}
+	if len(report.Shortened) > 0 {
+		r.logger.LogAttrs(ctx, slog.LevelWarn, "the log has become shorter, as after a failover or a restore; the group goes on with the events that the database has",
+			slog.Any("partitions", report.Shortened))
 	}
 }
 

@@ -105,3 +105,6 @@ type Store interface {
 	// has only its stream, partition and sequence.
 	DeadLetters(ctx context.Context, stream, group string, after *DeadLetter, limit int) ([]DeadLetter, error)
 }
+
+// Predicates returns the filter in the form that stores work with, or what is wrong with it. You need it only to write a store.
+func (f *Filter) Predicates() ([]store.Predicate, error) { return f.parse() }

@@ -121,9 +121,16 @@ type FetchRequest struct {
 	LeaseDuration time.Duration
 	// Alone asks for one suspect and nothing else; see [FetchReport]. The process must handle nothing else meanwhile.
 	Alone bool
-	// Where is the filter of the group. The fetch passes new events that do not meet it: they are finished without a lease. It does not
-	// apply to events that the group has had before.
+	// Where is the filter of the group, as the caller knows it. The fetch passes new events that do not meet the filter: they are finished
+	// without a lease. It does not apply to events that the group has had before. If the store has a filter for the group, that one counts
+	// in place of Where; see storekit.FilterOf.
 	Where []Predicate
+	// StoredFilter says that Where does not count even if the store has no filter for the group, because somebody may have removed it.
+	// Consumers set it.
+	StoredFilter bool
+	// MaxBytes ends the fetch with the event that makes all of them so large: their payloads, keys and metadata. So it never keeps
+	// the fetch from returning one event. 0 means no limit.
+	MaxBytes int
 }
 
 // FetchReport says what a fetch has found besides the events that it returns.
@@ -143,8 +150,14 @@ type FetchReport struct {
 	// Skipped is the number of events that the group has passed without a delivery: its filter does not select them, the log no longer
 	// has them, or they wait behind others with the same key. If a fetch returns no events but has skipped some, there may be more: fetch again at once.
 	Skipped int64
-	// Missed is the number of events among them that the log has lost before the group could read them, by [TrimRequest].
+	// Missed is the number of events among them that the log has lost before the group could read them.
 	Missed int64
+	// Deleted is the number of missed events that no [TrimRequest] has removed: somebody has deleted them from the database.
+	Deleted int64
+	// Shortened has the partitions whose log has become shorter since the store last looked, as after a failover or a restore.
+	Shortened []int
+	// Ordering is the rheo.Ordering by which the events were leased. If it is empty, consumers use the one that they have read.
+	Ordering string
 }
 
 // DeadRange has events in a row that have become dead letters for the same reason.

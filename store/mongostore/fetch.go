@@ -63,6 +63,12 @@ func (m *mongoStore) fetchFrom(ctx context.Context, g *group, r store.FetchReque
 		if err := m.writeLedgers(ctx, c.updates); err != nil {
 			return nil, err
 		}
+		// A new primary can answer from the past until it has committed a write.
+		if ranges := c.claimedRanges(); c.isWritten() && !commits.hasAll(g.stream, ranges) {
+			if commits, err = m.loadCommits(ctx, g.stream, ranges); err != nil {
+				return nil, addDoubt(err, true)
+			}
+		}
 		c.makeDeliveries(g.stream, commits)
 		if c.isWritten() {
 			return c, nil

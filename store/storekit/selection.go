@@ -4,8 +4,18 @@ import (
 	"iter"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 )
+
+// FilterOf returns the filter that counts for a fetch. Stored has the predicates of the filter that the store has for the group now. The
+// caller may know an older one, and would pass events that the group wants.
+func FilterOf(r store.FetchRequest, stored []store.Predicate) []store.Predicate {
+	if r.StoredFilter || len(stored) > 0 {
+		return stored
+	}
+	return r.Where
+}
 
 // MaxSelected limits how many events of a partition one fetch compares with the filter of a group, so that it returns soon.
 const MaxSelected = 10_000
