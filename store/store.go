@@ -65,9 +65,9 @@ var ErrOtherLast = errors.New("there are other events")
 // AppendRequest says where to append events. Each event has its ID, partition and timestamp.
 type AppendRequest struct {
 	Stream string
-	// StreamID is the ID in the rheo.StreamInfo that the request relies on. If the stream has another one, the store returns
-	// rheo.ErrNotFound and changes nothing. If it is empty, any stream with the name will do.
-	StreamID string
+	// Partitions is the number of partitions among which the events were divided. If the stream has another number, it was deleted and
+	// created again: the store returns rheo.ErrNotFound and stores nothing. If it is 0, there is no such condition.
+	Partitions int `json:",omitzero"`
 	// Expected is the sequence that the last event of a partition must have. If the store would add an event to a partition
 	// whose last event has another sequence, it returns rheo.ErrConflict and ErrOtherLast, and stores nothing. Partitions that are not in the
 	// map have no such condition.
@@ -76,8 +76,10 @@ type AppendRequest struct {
 
 // ReadRequest asks for up to Limit events of a partition that follow the sequence After.
 type ReadRequest struct {
-	Stream    string
-	StreamID  string // as in AppendRequest
+	Stream string
+	// StreamID is the ID in the rheo.StreamInfo that the request relies on. If the stream has another one, the store returns
+	// rheo.ErrNotFound. If it is empty, any stream with the name will do.
+	StreamID  string `json:",omitzero"`
 	Partition int
 	After     int64
 	Limit     int
@@ -114,7 +116,7 @@ type Predicate struct {
 // FetchRequest asks for up to Max events.
 type FetchRequest struct {
 	Stream, Group string
-	GroupID       string // like AppendRequest.StreamID, for the ID in rheo.GroupInfo
+	GroupID       string `json:",omitzero"` // like ReadRequest.StreamID, for the ID in rheo.GroupInfo
 	Consumer      string // the name of the process, for people to see
 	Partitions    []int  // only these; all if empty
 	Max           int
@@ -251,7 +253,7 @@ type PendingEvent struct {
 // TrimRequest asks to remove the oldest events of a stream: in each partition those up to the sequence in Through, and at most Limit in all.
 type TrimRequest struct {
 	Stream   string
-	StreamID string // as in AppendRequest
+	StreamID string `json:",omitzero"` // as in ReadRequest
 	Through  []int64
 	Limit    int64
 }
@@ -260,7 +262,7 @@ type TrimRequest struct {
 // each other. All ranges together have at most MaxBatch events.
 type EraseRequest struct {
 	Stream   string
-	StreamID string // as in AppendRequest
+	StreamID string `json:",omitzero"` // as in ReadRequest
 	Ranges   map[int][]Range
 }
 
