@@ -22,7 +22,8 @@ type DeadLetter struct {
 }
 
 // DeadLetters returns the events that the group has given up on, partition by partition, in the order of the log. The empty
-// filter selects all of them.
+// filter selects all of them. If IDs, Keys or Types is empty but not nil, it returns [ErrInvalid], so that you do not discard or
+// redrive all dead letters by mistake.
 func (g *Group) DeadLetters(ctx context.Context, filter Filter) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
 		for letter, err := range g.deadLetters(ctx, filter) {
@@ -37,9 +38,7 @@ func (g *Group) deadLetters(ctx context.Context, filter Filter) iter.Seq2[DeadLe
 	const pageSize = 100
 	return func(yield func(DeadLetter, error) bool) {
 		where, err := filter.parse()
-		if err == nil {
-			err = g.checkCall(ctx)
-		}
+		err = cmp.Or(err, filter.checkLists(), g.checkCall(ctx))
 		var last *DeadLetter
 		for err == nil {
 			var page []DeadLetter

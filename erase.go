@@ -3,6 +3,7 @@ package rheo
 import (
 	"context"
 	"iter"
+	"slices"
 
 	"github.com/rheo-go/rheo/store"
 )
@@ -11,7 +12,10 @@ import (
 // if a person asks you to delete their data. To see first what it will erase, pass the same filter to [Stream.Query].
 //
 // The events keep their place, ID, type and time. Groups and queries skip them, and no group has an error text of them any more. If you append
-// an erased ID again, nothing is stored. If the filter is empty, Erase returns [ErrInvalid].
+// an erased ID again, nothing is stored.
+//
+// If the filter or one of its lists is empty, or a list has an empty string, Erase returns [ErrInvalid]. A nil list is not set, so the other
+// fields alone select the events. To erase a list of people that may be nil, use [Stream.EraseKeys].
 //
 // Backups, replicas and archives keep what they have. The guide docs/guides/personal-data.md says what to do about them.
 func (s *Stream) Erase(ctx context.Context, filter Filter) (int64, error) {
@@ -19,12 +23,28 @@ func (s *Stream) Erase(ctx context.Context, filter Filter) (int64, error) {
 	return n, s.wrapError("erase events of", err)
 }
 
+// EraseKeys erases all events with one of these keys, as [Stream.Erase] does. Without keys it does nothing. If a key is empty, it erases
+// nothing and returns [ErrInvalid].
+func (s *Stream) EraseKeys(ctx context.Context, keys ...string) (erased int64, err error) {
+	if slices.Contains(keys, "") {
+		return 0, s.wrapError("erase events of", invalidf("key", "is empty, so nothing was erased"))
+	}
+	const most = 1000 // a database limits the values in one statement
+	for some := range slices.Chunk(keys, most) {
+		n, err := s.Erase(ctx, Filter{Keys: some})
+		if erased += n; err != nil {
+			return erased, err
+		}
+	}
+	return erased, nil
+}
+
 func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) {
 	if err := s.checkCall(ctx); err != nil {
 		return 0, err
 	}
-	if filter.isEmpty() {
-		return 0, invalidf("filter", "must not be empty; to remove all events, delete the stream")
+	if err := filter.checkSelection("to remove all events, delete the stream"); err != nil {
+		return 0, err
 	}
 	erased, err := s.eraseEach(ctx, s.query(ctx, filter, QueryOptions{}))
 	if err != nil {

@@ -17,6 +17,9 @@ import (
 // Filter selects events. An event must meet every field that is set. The zero value selects all events.
 //
 // The same filter works for [Stream.Query], [Stream.Tail], [Stream.Erase], [Group.Replay] and [Group.DeadLetters], and in [GroupConfig].
+//
+// A nil list is not set. For Query, Tail and groups, an empty list is not set either. Erase and Replay refuse an empty list, and an empty
+// string in a list, so that a mistake cannot select more events. To select the events without a key, use the condition key = "".
 type Filter struct {
 	// IDs, Keys and Types select events with one of these values.
 	IDs   []string `json:"ids,omitempty"`
@@ -56,13 +59,62 @@ func (f *Filter) isEmpty() bool {
 	return len(f.IDs) == 0 && len(f.Keys) == 0 && len(f.Types) == 0 && f.Since.IsZero() && f.Before.IsZero() && len(f.Where) == 0
 }
 
+// filterList is one of the lists of a filter.
+type filterList struct {
+	name, field string
+	values      []string
+}
+
+func (f *Filter) listValues() []filterList {
+	return []filterList{{"IDs", "id", f.IDs}, {"Keys", "key", f.Keys}, {"Types", "type", f.Types}}
+}
+
+const emptyList = "is an empty list, so nothing was done; to leave it out, set it to nil"
+
+// checkLists refuses a list that is empty but not nil. Its author means no event, and the list would select all.
+func (f *Filter) checkLists() error {
+	for _, list := range f.listValues() {
+		if list.values != nil && len(list.values) == 0 {
+			return invalidf("Filter."+list.name, emptyList)
+		}
+	}
+	return nil
+}
+
+// checkSelection refuses what is probably a mistake in a filter whose events will be changed. Advice is for those who mean all events.
+func (f *Filter) checkSelection(advice string) error {
+	const emptyString = `has an empty string, so nothing was done; if you mean it, use the condition %s = ""`
+	if err := f.checkLists(); err != nil {
+		return err
+	}
+	if f.isEmpty() {
+		return invalidf("filter", "must not be empty; %s", advice)
+	}
+	if f.Where != nil && len(f.Where) == 0 {
+		return invalidf("Filter.Where", emptyList)
+	}
+	for _, list := range f.listValues() {
+		if slices.Contains(list.values, "") {
+			return invalidf("Filter."+list.name, emptyString, list.field)
+		}
+	}
+	for _, c := range f.Where {
+		switch p, err := c.parse(); {
+		case err != nil:
+			return err
+		case p.Op == "in" && len(p.Values) == 0 && !reflect.ValueOf(c.Value).IsNil():
+			return invalidf("condition on "+c.Field, "has an empty list, so nothing was done")
+		case p.Op == "in" && slices.Contains(p.Values, any("")):
+			return invalidf("condition on "+c.Field, emptyString, c.Field)
+		}
+	}
+	return nil
+}
+
 // parse returns the filter in the form that stores get, or what is wrong with it.
 func (f *Filter) parse() ([]store.Predicate, error) {
 	var where []store.Predicate
-	for _, list := range []struct {
-		field  string
-		values []string
-	}{{"id", f.IDs}, {"key", f.Keys}, {"type", f.Types}} {
+	for _, list := range f.listValues() {
 		if len(list.values) > 0 {
 			p := store.Predicate{Field: list.field, Op: "in"}
 			for _, value := range list.values {

@@ -114,3 +114,52 @@ func TestBadConditions(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptySelectionNeverWidens(t *testing.T) {
+	t.Parallel()
+	ctx, stream := t.Context(), newStream(t, nil)
+	group, err := stream.EnsureGroup(ctx, "g", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := stream.Append(ctx, rheo.Event{Type: "a", Key: "alice"}, rheo.Event{Type: "a", Key: "bob"}, rheo.Event{Type: "a"}); err != nil {
+		t.Fatal(err)
+	}
+	a := []string{"a"}
+	for _, filter := range []rheo.Filter{
+		{Keys: []string{}, Types: a},
+		{IDs: []string{}, Types: a},
+		{Types: []string{}, Since: time.Unix(0, 0)},
+		{Where: []rheo.Condition{}, Types: a},
+		{Keys: []string{"alice", ""}},
+		{Where: []rheo.Condition{{Field: "key", Op: "in", Value: []string{""}}}},
+		{Where: []rheo.Condition{{Field: "key", Op: "in", Value: []string{}}}},
+	} {
+		if n, err := stream.Erase(ctx, filter); n != 0 || !errors.Is(err, rheo.ErrInvalid) {
+			t.Errorf("Erase(%+v): %d, %v", filter, n, err)
+		}
+		if _, err := group.Replay(ctx, filter); !errors.Is(err, rheo.ErrInvalid) {
+			t.Errorf("Replay(%+v): %v", filter, err)
+		}
+	}
+	if _, err := rheo.Collect(group.DeadLetters(ctx, rheo.Filter{Keys: []string{}})); !errors.Is(err, rheo.ErrInvalid) {
+		t.Errorf("DeadLetters of no keys: %v", err)
+	}
+	if n, err := stream.EraseKeys(ctx); n != 0 || err != nil {
+		t.Errorf("EraseKeys of nobody: %d, %v", n, err)
+	}
+	if n, err := stream.EraseKeys(ctx, "alice", ""); n != 0 || !errors.Is(err, rheo.ErrInvalid) {
+		t.Errorf("EraseKeys with an empty key: %d, %v", n, err)
+	}
+	if all, err := rheo.Collect(stream.Query(ctx, rheo.Filter{Keys: []string{}}, nil)); len(all) != 3 || err != nil {
+		t.Errorf("Query with an empty list: %d events, %v", len(all), err)
+	}
+	if n, err := stream.EraseKeys(ctx, "alice"); n != 1 || err != nil {
+		t.Errorf("EraseKeys: %d, %v", n, err)
+	}
+	for _, filter := range []rheo.Filter{{Where: []rheo.Condition{{Field: "key", Op: "=", Value: ""}}}, {Types: a}} {
+		if n, err := stream.Erase(ctx, filter); n != 1 || err != nil {
+			t.Errorf("Erase(%+v): %d, %v", filter, n, err)
+		}
+	}
+}

@@ -10,7 +10,8 @@ import (
 // not notice. Use it after you have fixed a bug. To see first what it will deliver, pass the same filter to [Stream.Query].
 //
 // Replay delivers only events that the filter of the group selects. It returns how many it will deliver again. Events that the group has never had do not count: they are still to
-// come. If the filter is empty, Replay returns [ErrInvalid]. To start over from the beginning, use [Group.Seek].
+// come. If the filter or one of its lists is empty, or a list has an empty string, Replay returns [ErrInvalid].
+// To start over from the beginning, use [Group.Seek].
 func (g *Group) Replay(ctx context.Context, filter Filter) (int64, error) {
 	n, err := g.replayEvents(ctx, filter)
 	return n, g.wrapError("replay", err)
@@ -20,8 +21,8 @@ func (g *Group) replayEvents(ctx context.Context, filter Filter) (int64, error) 
 	if err := g.checkCall(ctx); err != nil {
 		return 0, err
 	}
-	if filter.isEmpty() {
-		return 0, invalidf("filter", "must not be empty; to start over from the beginning, use Seek")
+	if err := filter.checkSelection("to start over from the beginning, use Seek"); err != nil {
+		return 0, err
 	}
 	info, err := g.readInfo(ctx)
 	if err != nil {

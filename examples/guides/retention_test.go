@@ -25,7 +25,7 @@ func TestLimits(t *testing.T) {
 func TestErase(t *testing.T) {
 	ctx, orders := t.Context(), newOrders(t, 1, 2)
 	must(t, publishOrder(ctx, orders, Order{ID: "other", Customer: "customer-8"}))
-	n, err := orders.Erase(ctx, rheo.Filter{Keys: []string{"customer-7"}})
+	n, err := orders.EraseKeys(ctx, "customer-7")
 	must(t, err)
 	expect(t, n, "2")
 	expect(t, listIDs(t, orders), "[other/placed]")

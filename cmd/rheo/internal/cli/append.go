@@ -67,7 +67,10 @@ func (a *app) newAppendCommand() *cobra.Command {
 	cmd.Flags().Var(&paths.id, "id", "where the ID is (default: a new ID for each event)")
 	cmd.Flags().Var(&paths.key, "key", "where the key is; it decides about the partition")
 	cmd.Flags().Var(&paths.eventType, "type", "where the type is")
-	cmd.Flags().Var(&paths.time, "time", "where the time is: RFC 3339, or milliseconds since 1970 (default: now)")
+	cmd.Flags().Var(&paths.time, "time", "where the time is (default: now)")
+	paths.times.hasFlags = true
+	addChoice(cmd, &paths.times.unit, "time-unit", []string{"s", "ms", "us", "ns"}, "what a number at --time counts since 1970 (default: s from 1e9 on, ms from 1e11 on)")
+	addChoice(cmd, &paths.times.order, "date-order", []string{"dmy", "mdy"}, "whether a date such as 01/02/2026 begins with the day or the month")
 	addInt(cmd, &batchSize, "batch-size", defaultBatchSize, 1, store.MaxBatch, "how many events to append at once")
 	addInt(cmd, &partition, "partition", routeByKey, 0, store.MaxPartitions-1, "append all events to this partition (default: by key)")
 	cmd.Flags().Lookup("partition").DefValue = ""

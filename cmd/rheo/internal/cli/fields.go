@@ -15,6 +15,7 @@ import (
 // fieldPaths says where a line of input has the fields of its event. An empty path means nowhere.
 type fieldPaths struct {
 	id, key, eventType, time path
+	times                    timeReader
 }
 
 // path leads to a value in a JSON document, as in "properties.net". A backslash before a dot makes it part of a name.
@@ -72,7 +73,7 @@ func (f *fieldPaths) newEvent(text []byte) (rheo.Event, error) {
 	if e.Type, err = findText(document, f.eventType, "--type"); err != nil {
 		return rheo.Event{}, err
 	}
-	e.Timestamp, err = findTime(document, f.time)
+	e.Timestamp, err = findTime(document, f.time, f.times)
 	return e, err
 }
 
@@ -94,28 +95,19 @@ func findText(document any, p path, flag string) (string, error) {
 }
 
 // findTime returns the time at the path.
-func findTime(document any, p path) (time.Time, error) {
+func findTime(document any, p path, times timeReader) (time.Time, error) {
 	if p == nil {
 		return time.Time{}, nil
 	}
 	value := findValue(document, p)
-	switch value := value.(type) {
-	case nil:
+	if value == nil {
 		return time.Time{}, fmt.Errorf("there is nothing at --time %s", p.String())
-	case string:
-		if t, err := time.Parse(time.RFC3339Nano, value); err == nil {
-			return checkYear(t)
-		}
-	case json.Number:
-		if ms, err := value.Int64(); err == nil {
-			return checkYear(time.UnixMilli(ms))
-		}
-		const most = 1e15 // more milliseconds than any valid year has
-		if ms, err := value.Float64(); err == nil && ms > -most && ms < most {
-			return checkYear(time.UnixMicro(int64(ms * 1000)))
-		}
 	}
-	return time.Time{}, fmt.Errorf("--time %s is %s; it must be milliseconds since 1970, or text in RFC 3339", p.String(), formatJSON(value))
+	t, err := times.parseTime(fmt.Sprint(value))
+	if err != nil {
+		return time.Time{}, fmt.Errorf("--time %s: %s %w", p.String(), formatJSON(value), err)
+	}
+	return t, nil
 }
 
 // findValue returns the value at the path, or nil if there is none. In a list, a name is an index that counts from 0.

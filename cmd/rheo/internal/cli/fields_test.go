@@ -69,7 +69,7 @@ func TestEventFields(t *testing.T) {
 		`{"id":"a","p":{"net":"us","type":"q","time":1517486400000}}`:          {ID: "a", Key: "us", Type: "q", Timestamp: noon},
 		`{"id":12345678901234567890,"p":{"time":"2018-02-01T13:00:00+01:00"}}`: {ID: "12345678901234567890", Timestamp: noon},
 		`{"id":"a","p":{"net":null,"type":null,"time":1517486400000.5}}`:       {ID: "a", Timestamp: noon.Add(500 * time.Microsecond)},
-		`{"id":"ü","p":{"net":7,"time":-1}}`:                                   {ID: "ü", Key: "7", Timestamp: time.UnixMilli(-1)},
+		`{"id":"ü","p":{"net":7,"time":1517486400}}`:                           {ID: "ü", Key: "7", Timestamp: noon},
 	} {
 		e, err := paths.newEvent([]byte(line))
 		if err != nil || e.ID != want.ID || e.Key != want.Key || e.Type != want.Type || !e.Timestamp.Equal(want.Timestamp) || string(e.Payload) != line {
@@ -84,9 +84,9 @@ func TestEventFields(t *testing.T) {
 		`{"id":"a","p":{"net":true}}`:             "--key p.net is true",
 		`{"id":"a","p":{"type":{}}}`:              "--type p.type is {}",
 		`{"id":"a","p":{}}`:                       "there is nothing at --time p.time",
-		`{"id":"a","p":{"time":"yesterday"}}`:     `--time p.time is "yesterday"; it must be milliseconds since 1970, or text in RFC 3339`,
-		`{"id":"a","p":{"time":1e300}}`:           "--time p.time is 1e300",
-		`{"id":"a","p":{"time":true}}`:            "--time p.time is true",
+		`{"id":"a","p":{"time":"yesterday"}}`:     `--time p.time: "yesterday" is not a time`,
+		`{"id":"a","p":{"time":1e300}}`:           "--time p.time: 1e300 is not in the years",
+		`{"id":"a","p":{"time":true}}`:            "--time p.time: true is not a time",
 		`{"id":"a","p":{"time":999999999999999}}`: "years 1 to 9999",
 	} {
 		if _, err := paths.newEvent([]byte(line)); err == nil || !strings.Contains(err.Error(), want) {

@@ -100,39 +100,6 @@ func addInts(cmd *cobra.Command, to *[]int, name string, value []int, low, high 
 	cmd.Flags().Var(intsFlag{to, low, high, new(bool)}, name, usage)
 }
 
-// durationFlag is a duration within limits.
-type durationFlag struct {
-	to        *time.Duration
-	low, high time.Duration
-}
-
-func (f durationFlag) String() string {
-	if f.to == nil || *f.to == 0 {
-		return ""
-	}
-	return f.to.String()
-}
-
-func (durationFlag) Type() string { return "DURATION" }
-
-func (f durationFlag) Set(s string) error {
-	d, err := parseDuration(s)
-	if err != nil || d < f.low || d > f.high {
-		return fmt.Errorf("must be a duration from %v to %v, such as 500ms, 30s or 5m", f.low, f.high)
-	}
-	*f.to = d
-	return nil
-}
-
-// parseDuration also reads whole days, such as 30d.
-func parseDuration(s string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		n, err := strconv.ParseInt(days, 10, 16)
-		return time.Duration(n) * day, err
-	}
-	return time.ParseDuration(s)
-}
-
 // limitFlag is a limit. The value "none" removes it.
 type limitFlag struct {
 	pflag.Value
@@ -162,45 +129,6 @@ func addDelay(cmd *cobra.Command, to *time.Duration, name, usage string) {
 	cmd.Flags().Var(durationFlag{to, time.Millisecond, store.MaxDelay}, name, usage)
 }
 
-// timeFlag is a point in time.
-type timeFlag struct{ to *time.Time }
-
-func (f timeFlag) String() string { return "" }
-func (f timeFlag) Type() string   { return "TIME" }
-
-func (f timeFlag) Set(s string) (err error) {
-	*f.to, err = parseTime(s)
-	return err
-}
-
-var timeLayouts = []string{
-	time.RFC3339Nano, "2006-01-02T15:04:05.999999999", "2006-01-02 15:04:05.999999999", "2006-01-02T15:04", "2006-01-02 15:04", time.DateOnly,
-}
-
-// parseTime reads a time in RFC 3339, of which the end may be missing, a duration before now, or milliseconds since 1970. If there
-// is no time zone, it means UTC.
-func parseTime(s string) (time.Time, error) {
-	if ms, err := strconv.ParseInt(s, 10, 64); err == nil {
-		return checkYear(time.UnixMilli(ms).UTC())
-	}
-	if d, err := time.ParseDuration(s); err == nil {
-		return time.Now().Add(-d.Abs()).UTC(), nil
-	}
-	for _, layout := range timeLayouts {
-		if t, err := time.Parse(layout, s); err == nil {
-			return checkYear(t.UTC())
-		}
-	}
-	return time.Time{}, fmt.Errorf("%q is not a time; write 2018-02-01T12:00:00Z, 2018-02-01, or 24h for a day ago", s)
-}
-
-func checkYear(t time.Time) (time.Time, error) {
-	if t.Year() < 1 || t.Year() > 9999 {
-		return time.Time{}, errors.New("the time must be in the years 1 to 9999")
-	}
-	return t, nil
-}
-
 // positionFlag is a place in a stream.
 type positionFlag struct{ to *rheo.Position }
 
@@ -219,6 +147,7 @@ what "rheo tail" has printed: the last sequence of each partition, as in 12.0.7.
 var sequences = regexp.MustCompile(`^\d+(\.\d+)*$`)
 
 func parsePosition(s string) (rheo.Position, error) {
+	s = strings.TrimSpace(s)
 	switch {
 	case s == "beginning":
 		return rheo.Beginning, nil
@@ -282,7 +211,7 @@ func addFilter(cmd *cobra.Command, f *rheo.Filter) {
 	cmd.Flags().StringArrayVar(&f.IDs, "id", nil, "events with this `ID`")
 	cmd.Flags().StringArrayVar(&f.Keys, "key", nil, "events with this `KEY`")
 	cmd.Flags().StringArrayVar(&f.Types, "type", nil, "events of this `TYPE`")
-	cmd.Flags().Var(timeFlag{&f.Since}, "since", "events since this time: 2018-02-01, or 24h for a day")
+	cmd.Flags().Var(timeFlag{&f.Since}, "since", "events since this time: 2018-02-01, or 7d for a week")
 	cmd.Flags().Var(timeFlag{&f.Before}, "before", "events before this time")
 	cmd.Flags().Var(whereFlag{&f.Where}, "where", "events that meet this condition")
 }
@@ -292,7 +221,7 @@ func (a *app) newFilterCommand(
 	use, short string, args cobra.PositionalArgs, filter *rheo.Filter, advice func(args []string) string,
 	run func(ctx context.Context, args []string) error,
 ) *cobra.Command {
-	cmd := a.newCommand(use, short, args, run)
+	cmd := a.refuseEmptyFlags(a.newCommand(use, short, args, run))
 	runCommand := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !hasFilter(cmd) {

@@ -117,7 +117,7 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 				return err
 			}
 			if info.InFlight+info.Retrying > 0 {
-				if err := a.printWaiting(ctx, group, args); err != nil {
+				if err := a.printWaiting(ctx, group, info.Config.Ordering, args); err != nil {
 					return err
 				}
 			}
@@ -218,7 +218,7 @@ func (a *app) newGroupSeekCommand() *cobra.Command {
 	cmd.Long = seekHelp
 	cmd.Example = `  rheo group seek quakes alarms 24h --confirm`
 	addConfirm(cmd, &confirmed)
-	return cmd
+	return a.refuseEmptyFlags(cmd)
 }
 
 func (a *app) newGroupDeleteCommand() *cobra.Command {
@@ -246,5 +246,5 @@ func (a *app) newGroupDeleteCommand() *cobra.Command {
 		})
 	cmd.Long = "Deletes a group. The events of the stream stay, and other groups do not notice.\nConsumers of the group end with an error."
 	addConfirm(cmd, &confirmed)
-	return cmd
+	return a.refuseEmptyFlags(cmd)
 }

@@ -101,7 +101,7 @@ func describePending(e *rheo.PendingEvent) string {
 func waitsForRetry(e *rheo.PendingEvent) bool { return e.Consumer == "" && e.Attempts > 0 }
 
 // printWaiting prints who holds events of the group, and why others wait. It looks only at the first ones, because there may be many.
-func (a *app) printWaiting(ctx context.Context, group *rheo.Group, args []string) error {
+func (a *app) printWaiting(ctx context.Context, group *rheo.Group, ordering rheo.Ordering, args []string) error {
 	const most = 10_000
 	counts, keys, holders := make(reasonCounts), make(busyKeys), make(leaseHolders)
 	seen := 0
@@ -112,7 +112,9 @@ func (a *app) printWaiting(ctx context.Context, group *rheo.Group, args []string
 		if waitsForRetry(&event) {
 			counts.add(event.LastError, event.Until)
 		}
-		keys.add(&event)
+		if ordering != rheo.OrderingNone {
+			keys.add(&event)
+		}
 		holders.add(&event)
 		seen++
 		if seen == most {

@@ -51,7 +51,7 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 	if r.warning != "" {
 		addConfirm(cmd, &confirmed)
 	}
-	return cmd
+	return a.refuseEmptyFlags(cmd)
 }
 
 // findEvents returns the events to repair, without their payloads. If there is no event for an ID, it is probably a typing error, and

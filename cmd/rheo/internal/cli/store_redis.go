@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"strings"
 	"sync"
-	"time"
 
 	driver "github.com/redis/go-redis/v9"
 
@@ -94,7 +93,7 @@ func parseRedisParameters(query url.Values) (*redisstore.Options, error) {
 	query.Del(prefixParameter)
 	if window := query.Get("rheo_window"); window != "" {
 		var err error
-		if options.IdempotencyWindow, err = time.ParseDuration(window); err != nil {
+		if options.IdempotencyWindow, err = parseDuration(window); err != nil {
 			return nil, usagef("rheo_window is %q, must be a duration such as 24h", window)
 		}
 	}

@@ -186,5 +186,5 @@ func (a *app) newStreamDeleteCommand() *cobra.Command {
 			})
 		})
 	addConfirm(cmd, &confirmed)
-	return cmd
+	return a.refuseEmptyFlags(cmd)
 }

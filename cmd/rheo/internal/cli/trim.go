@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"time"
 
 	"github.com/spf13/cobra"
 )
@@ -38,6 +37,3 @@ func (a *app) newTrimCommand() *cobra.Command {
 	cmd.Long = trimHelp
 	return cmd
 }
-
-// day is the unit in which people think about keeping events.
-const day = 24 * time.Hour

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"fmt"
+	"math/big"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// day is the unit in which people think about keeping events.
+const day = 24 * time.Hour
+
+// durationUnits has the length of each unit. A month has 30 days, and a year 365.
+var durationUnits = func() map[string]time.Duration {
+	units := make(map[string]time.Duration)
+	for length, names := range map[time.Duration]string{
+		time.Nanosecond: "ns", time.Microsecond: "us µs μs", time.Millisecond: "ms millisecond milliseconds",
+		time.Second: "s sec secs second seconds", time.Minute: "m min mins minute minutes", time.Hour: "h hr hrs hour hours",
+		day: "d day days", 7 * day: "w week weeks", 30 * day: "mo mon mons month months", 365 * day: "y yr yrs year years",
+	} {
+		for name := range strings.FieldsSeq(names) {
+			units[name] = length
+		}
+	}
+	return units
+}()
+
+var (
+	// amountOfUnit matches "1.5h", and "1,200 days" as Rheo prints it.
+	amountOfUnit = regexp.MustCompile(`^([1-9]\d{0,2}(?:,\d{3})+ |\d+\.?\d*|\.\d+) ?(\pL+) ?`)
+	// clockDuration matches the end of an interval of PostgreSQL, and a TIME of MySQL.
+	clockDuration = regexp.MustCompile(`(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)$`)
+	isoDuration   = regexp.MustCompile(`^P((?:\d+Y)?(?:\d+M)?(?:\d+W)?(?:\d+D)?)(?:T((?:\d+H)?(?:\d+M)?(?:[\d.]+S)?))?$`)
+)
+
+// parseDuration is the reader for all durations. It reads 90s, 1d12h, 4w, "3 days", "1 day 02:30:00" and P7D.
+func parseDuration(s string) (time.Duration, error) {
+	text := strings.TrimSpace(s)
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, nil
+	}
+	text, isNegative := strings.CutPrefix(text, "-")
+	if isNegative && clockDuration.MatchString(text) && strings.Contains(text, " ") {
+		text = "" // in "-1 days 02:00:00", PostgreSQL's sign belongs to the days only
+	}
+	if m := isoDuration.FindStringSubmatch(text); m != nil {
+		text = strings.ToLower(strings.Replace(m[1], "M", "mon", 1) + m[2])
+	}
+	d, ok := addUnits(clockDuration.ReplaceAllString(text, "${1}h${2}m${3}s"))
+	if !ok {
+		return 0, fmt.Errorf("%q is not a duration; write 30s, 5m, 12h, 7d or 4w", s)
+	}
+	if isNegative {
+		return -d, nil
+	}
+	return d, nil
+}
+
+// addUnits returns the sum of numbers that each have a unit.
+func addUnits(text string) (sum time.Duration, ok bool) {
+	total := new(big.Rat)
+	for ok = text != ""; text != ""; {
+		m := amountOfUnit.FindStringSubmatch(text)
+		if m == nil || m[2] == "M" { // minutes for some, months for others
+			return 0, false
+		}
+		amount, isNumber := new(big.Rat).SetString(strings.TrimSpace(strings.ReplaceAll(m[1], ",", "")))
+		unit, isUnit := durationUnits[strings.ToLower(m[2])]
+		if !isNumber || !isUnit {
+			return 0, false
+		}
+		total.Add(total, amount.Mul(amount, big.NewRat(int64(unit), 1)))
+		text = text[len(m[0]):]
+	}
+	whole := new(big.Int).Quo(total.Num(), total.Denom())
+	return time.Duration(whole.Int64()), ok && whole.IsInt64()
+}
+
+// formatLimit returns a duration as people would type it.
+func formatLimit(d time.Duration) string {
+	switch {
+	case d > day && d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	case d > 0 && d%time.Hour == 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d > 0 && d%time.Minute == 0:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	}
+	return d.String()
+}
+
+// durationFlag is a duration within limits.
+type durationFlag struct {
+	to        *time.Duration
+	low, high time.Duration
+}
+
+func (f durationFlag) String() string {
+	if f.to == nil || *f.to == 0 {
+		return ""
+	}
+	return f.to.String()
+}
+
+func (durationFlag) Type() string { return "DURATION" }
+
+func (f durationFlag) Set(s string) error {
+	d, err := parseDuration(s)
+	if err == nil && d >= f.low && d <= f.high {
+		*f.to = d
+		return nil
+	}
+	var examples []string
+	for _, example := range []time.Duration{500 * time.Millisecond, 30 * time.Second, 15 * time.Minute, 12 * time.Hour, 30 * day} {
+		if example >= f.low && example <= f.high {
+			examples = append(examples, formatLimit(example))
+		}
+	}
+	return fmt.Errorf("must be a duration from %s to %s, such as %s", formatLimit(f.low), formatLimit(f.high), strings.Join(examples, ", "))
+}
