@@ -29,7 +29,7 @@ import (
 // The stores that a campaign can use.
 const (
 	fileStore     = "file"
-	mongoStore    = "mongo" // needs mongod on the PATH
+	mongoStore    = "mongo"
 	sqliteStore   = "sqlite"
 	postgresStore = "postgres"
 	mysqlStore    = "mysql"
@@ -43,11 +43,7 @@ func newPlace(tb testing.TB, kind string) string {
 	case fileStore:
 		return tb.TempDir()
 	case mongoStore:
-		url, err := testservers.StartMongo(tb.Context())
-		if err != nil {
-			tb.Fatal(err)
-		}
-		return url
+		return testservers.OwnMongoSet(tb, 1).URL()
 	case sqliteStore:
 		return filepath.Join(tb.TempDir(), "rheo.db")
 	case postgresStore:

@@ -1,8 +1,8 @@
 // Package testservers starts the servers that tests need: real ones, in a
 // directory of their own, on a private socket and port, as an unprivileged user,
-// durable as in production. A test gets at one with [Postgres], [PgBouncer], [MySQL], [Galera], [Redis]
-// or [RedisCluster]; without the server's programs it is skipped, or fails if RHEO_TEST_REQUIRE is
-// set. A package whose tests use them says so:
+// durable as in production. A test gets at one with [Postgres], [PgBouncer], [MySQL], [Galera], [Redis],
+// [RedisCluster] or [Mongo]; without the server's programs it is skipped, or fails if RHEO_TEST_REQUIRE is
+// set (for MongoDB: RHEO_TEST_REQUIRE_MONGO). A package whose tests use them says so:
 //
 //	func TestMain(m *testing.M) {
 //		goleak.VerifyTestMain(testservers.Main(m))

@@ -1,58 +1,245 @@
 package testservers
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
+	"sync"
+	"testing"
 	"time"
 )
 
-// StartMongo starts the mongod on the PATH with these additional arguments, and returns its URL. The server ends with [Shutdown].
-// Debian has no package of MongoDB, so make test does not need it.
-func StartMongo(ctx context.Context, args ...string) (url string, err error) {
-	mongod, err := exec.LookPath("mongod")
-	if err != nil {
-		return "", fmt.Errorf("install MongoDB, for example the package mongodb of conda-forge: %w", err)
+var errNoMongo = errors.New("MongoDB is not installed: run make servers, put mongod on the PATH, or set RHEO_TEST_MONGO_URL")
+
+// mongoSettings allow fail points, and turn off work that no test needs.
+var mongoSettings = []string{
+	"--bind_ip", "127.0.0.1", "--nounixsocket", "--quiet", "--slowms", "60000", "--wiredTigerCacheSizeGB", "1",
+	"--wiredTigerJournalCompressor", "none", "--wiredTigerCollectionBlockCompressor", "none",
+	"--setParameter", "enableTestCommands=1", "--setParameter", "diagnosticDataCollectionEnabled=false",
+}
+
+var sharedMongo struct {
+	sync.Mutex
+	url string
+	err error
+}
+
+// Mongo returns the URL of the replica set that the tests of this process share: RHEO_TEST_MONGO_URL, or a set with one member that is
+// started for the first test that asks.
+//
+// The server is the mongod on the PATH, or the one that make servers has put into rheo/mongodb in the user's cache. Without one, the
+// test is skipped. It fails if RHEO_TEST_REQUIRE_MONGO is set.
+func Mongo(tb testing.TB) string {
+	tb.Helper()
+	if given := os.Getenv("RHEO_TEST_MONGO_URL"); given != "" {
+		return given
 	}
-	owner, err := serverAccount()
-	if err != nil {
-		return "", err
-	}
-	port, err := ReservePort()
-	if err != nil {
-		return "", err
-	}
-	dir, err := owner.makeTempDir("rheo-mongo-")
-	if err != nil {
-		return "", err
-	}
-	if err := startCleaner(dir); err != nil {
-		return "", err
-	}
-	log := filepath.Join(dir, "log")
-	server := owner.newCommand(context.WithoutCancel(ctx), dir, mongod, append([]string{
-		"--bind_ip", "127.0.0.1", "--port", strconv.Itoa(port), "--nounixsocket", "--wiredTigerCacheSizeGB", "1",
-		"--dbpath", dir, "--logpath", log, "--pidfilepath", filepath.Join(dir, "mongod.pid"),
-	}, args...)...)
-	if err := server.Start(); err != nil {
-		return "", err
-	}
-	servers.Go(func() { _ = server.Wait() })
-	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-	err = pollUntil(ctx, 2*time.Minute, func() error {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-		if err != nil {
-			return err
+	sharedMongo.Lock()
+	defer sharedMongo.Unlock()
+	if sharedMongo.url == "" && sharedMongo.err == nil {
+		var set MongoSet
+		if set, sharedMongo.err = startMongoSet(tb.Context(), 1); sharedMongo.err == nil {
+			sharedMongo.url = set[0].URL()
 		}
-		return conn.Close()
+	}
+	checkMongo(tb, sharedMongo.err)
+	return sharedMongo.url
+}
+
+// OwnMongoSet returns a replica set that the test has for itself. The first member is the primary. The arguments are those of mongod.
+func OwnMongoSet(tb testing.TB, members int, args ...string) MongoSet {
+	tb.Helper()
+	set, err := startMongoSet(tb.Context(), members, args...)
+	checkMongo(tb, err)
+	for _, member := range set {
+		tb.Cleanup(member.Kill)
+	}
+	return set
+}
+
+// SingleMongo returns a server that belongs to no replica set, so it has no transactions. The test has it for itself.
+func SingleMongo(tb testing.TB, args ...string) *MongoServer {
+	tb.Helper()
+	m, err := startMongo(tb.Context(), args...)
+	checkMongo(tb, err)
+	tb.Cleanup(m.Kill)
+	return m
+}
+
+func checkMongo(tb testing.TB, err error) {
+	tb.Helper()
+	if errors.Is(err, errNoMongo) && os.Getenv("RHEO_TEST_REQUIRE_MONGO") == "" {
+		tb.Skip(err)
+	}
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// MongoSet has the members of a replica set.
+type MongoSet []*MongoServer
+
+const mongoSetName = "rheo"
+
+// URL returns a URL that leads to whichever member is the primary.
+func (s MongoSet) URL() string {
+	addresses := make([]string, len(s))
+	for i, member := range s {
+		addresses[i] = member.Address()
+	}
+	return "mongodb://" + strings.Join(addresses, ",") + "/?replicaSet=" + mongoSetName
+}
+
+func startMongoSet(ctx context.Context, size int, args ...string) (MongoSet, error) {
+	set := make(MongoSet, size)
+	members := make([]bsonDocument, size)
+	for i := range set {
+		var err error
+		if set[i], err = startMongo(ctx, append([]string{"--replSet", mongoSetName, "--oplogSize", "256"}, args...)...); err != nil {
+			return nil, err
+		}
+		members[i] = bsonDocument{}.withInt("_id", i).withString("host", set[i].Address())
+	}
+	config := bsonDocument{}.withString("_id", mongoSetName).withArray("members", members)
+	if _, err := runMongoCommand(ctx, set[0].Address(), bsonDocument{}.withDocument("replSetInitiate", config)); err != nil {
+		return nil, fmt.Errorf("cannot make a replica set: %w", err)
+	}
+	for _, member := range set[1:] {
+		if err := member.waitUntil(ctx, "secondary"); err != nil {
+			return nil, err
+		}
+	}
+	if size > 1 { // otherwise the members wait ten seconds before they elect a primary
+		err := pollUntil(ctx, mongoPatience, func() error {
+			_, err := runMongoCommand(ctx, set[0].Address(), bsonDocument{}.withInt("replSetStepUp", 1))
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("cannot elect a primary: %w", err)
+		}
+	}
+	return set, set[0].waitUntil(ctx, "isWritablePrimary")
+}
+
+// MongoServer is one mongod with its data.
+type MongoServer struct {
+	program string
+	args    []string
+	dir     string // of the data and the log
+	port    int
+
+	mu     sync.Mutex
+	server *exec.Cmd // nil while it is down
+	exited chan struct{}
+}
+
+const mongoPatience = 2 * time.Minute
+
+func findMongo() (string, error) {
+	if program, err := exec.LookPath("mongod"); err == nil {
+		return program, nil
+	}
+	cache := cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache"))
+	if program, err := exec.LookPath(filepath.Join(cache, "rheo", "mongodb", "bin", "mongod")); err == nil {
+		return program, nil
+	}
+	return "", errNoMongo
+}
+
+func startMongo(ctx context.Context, args ...string) (m *MongoServer, err error) {
+	m = &MongoServer{args: args}
+	if m.program, err = findMongo(); err != nil {
+		return nil, err
+	}
+	if m.port, err = ReservePort(); err != nil {
+		return nil, err
+	}
+	if m.dir, err = os.MkdirTemp("", "rheo-mongo-"); err != nil {
+		return nil, err
+	}
+	if err := startCleaner(m.dir); err != nil {
+		return nil, err
+	}
+	return m, m.start(ctx)
+}
+
+func (m *MongoServer) start(ctx context.Context) error {
+	place := []string{
+		"--port", strconv.Itoa(m.port), "--dbpath", m.dir, "--logappend", "--logpath", filepath.Join(m.dir, "log"), "--pidfilepath", m.pidFile(),
+	}
+	// MongoDB runs as the user of the tests, also as root, because no other account can read that user's cache.
+	server := account{}.newCommand(context.WithoutCancel(ctx), m.dir, m.program, slices.Concat(mongoSettings, place, m.args)...)
+	if err := server.Start(); err != nil {
+		return err
+	}
+	exited := make(chan struct{})
+	servers.Go(func() {
+		_ = server.Wait()
+		close(exited)
+	})
+	m.server, m.exited = server, exited
+	return m.waitUntil(ctx, "")
+}
+
+func (m *MongoServer) pidFile() string { return filepath.Join(m.dir, "mongod.kill") }
+
+// waitUntil waits until the server answers the command hello, and until this field of the reply is true, unless it is "".
+func (m *MongoServer) waitUntil(ctx context.Context, field string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	err := pollUntil(ctx, mongoPatience, func() error {
+		select {
+		case <-m.exited:
+			cancel()
+			return errors.New("the server has ended")
+		default:
+		}
+		reply, err := runMongoCommand(ctx, m.Address(), bsonDocument{}.withInt("hello", 1))
+		if err == nil && field != "" && !reply.isTrue(field) {
+			err = fmt.Errorf("%s is false", field)
+		}
+		return err
 	})
 	if err != nil {
-		text, _ := os.ReadFile(log) //nolint:gosec // our own
-		return "", fmt.Errorf("MongoDB did not start: %w\n%s", err, text)
+		log, _ := os.ReadFile(filepath.Join(m.dir, "log")) //nolint:gosec // our own
+		return fmt.Errorf("MongoDB did not start: %w\n%s", err, log[max(0, len(log)-4096):])
 	}
-	return "mongodb://" + address + "/?directConnection=true", nil
+	return nil
+}
+
+// Address returns the host and port of the server.
+func (m *MongoServer) Address() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(m.port)) }
+
+// URL returns a URL that leads to this server only.
+func (m *MongoServer) URL() string { return "mongodb://" + m.Address() + "/?directConnection=true" }
+
+// Kill ends the server as a crash would, by SIGKILL.
+func (m *MongoServer) Kill() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.server == nil {
+		return
+	}
+	_ = m.server.Process.Kill()
+	<-m.exited
+	_ = os.Remove(m.pidFile()) // another process may get the ID
+	m.server = nil
+}
+
+// Restart starts the server again after a Kill, on the same port and data. It does not wait for an election.
+func (m *MongoServer) Restart(tb testing.TB) {
+	tb.Helper()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.server == nil {
+		checkMongo(tb, m.start(context.WithoutCancel(tb.Context())))
+	}
 }

@@ -28,9 +28,8 @@ type collections struct {
 }
 
 func collectionsOf(database *mongo.Database, prefix string) collections {
-	journaled := true
 	own := options.Collection().
-		SetWriteConcern(&writeconcern.WriteConcern{W: writeconcern.WCMajority, Journal: &journaled}).
+		SetWriteConcern(onMajorityDisks()).
 		SetReadConcern(readconcern.Majority()).
 		SetReadPreference(readpref.Primary()).
 		SetBSONOptions(&options.BSONOptions{}).
@@ -46,6 +45,11 @@ func collectionsOf(database *mongo.Database, prefix string) collections {
 		log:         named("log"),
 		deletions:   named("deletions"),
 	}
+}
+
+func onMajorityDisks() *writeconcern.WriteConcern {
+	journaled := true
+	return &writeconcern.WriteConcern{W: writeconcern.WCMajority, Journal: &journaled}
 }
 
 // joinID returns an _id made of names and numbers. It is a JSON array, so different parts never give the same _id.

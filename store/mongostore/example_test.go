@@ -51,22 +51,18 @@ func ExampleSessionTx() {
 }
 
 // A handler writes an invoice and acknowledges the event in the same transaction. So there is exactly one invoice for each order.
-func ExampleSessionTx_acknowledge() {
-	newHandler := func(client *mongo.Client, invoices *mongo.Collection) rheo.Handler {
-		return func(ctx context.Context, d *rheo.Delivery) error {
-			return client.UseSession(ctx, func(ctx context.Context) error {
-				session := mongo.SessionFromContext(ctx)
-				_, err := session.WithTransaction(ctx, func(ctx context.Context) (any, error) {
-					if _, err := invoices.InsertOne(ctx, bson.D{{Key: "order", Value: d.Key}}); err != nil {
-						return nil, err
-					}
-					return nil, rheo.AckTx(ctx, mongostore.SessionTx(session), d)
-				})
-				return err
-			})
-		}
+func ExampleHandleSessionTx() {
+	type order struct {
+		Total int `json:"total"`
 	}
-	_ = newHandler
+	bill := func(ctx context.Context, billing *rheo.Group, invoices *mongo.Collection) error {
+		handler := mongostore.HandleSessionTx(invoices.Database().Client(), func(ctx context.Context, d *rheo.Delivery, o order) error {
+			_, err := invoices.InsertOne(ctx, bson.M{"order": d.Key, "total": o.Total}) // ctx has the session
+			return err
+		})
+		return rheo.NewConsumer(billing, handler, nil).Run(ctx)
+	}
+	_ = bill
 }
 
 // You can create the indexes with your own migration tool.

@@ -2,8 +2,7 @@ package cli
 
 import "testing"
 
-// TestMongoURL checks that a wrong URL is reported at once, without the password. The tests with a server are in
-// internal/mongotest.
+// TestMongoURL checks that a wrong URL is reported at once, without the password.
 func TestMongoURL(t *testing.T) {
 	t.Parallel()
 	const patient = "&serverSelectionTimeoutMS=200"

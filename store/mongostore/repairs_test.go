@@ -1,4 +1,4 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"context"

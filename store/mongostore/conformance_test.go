@@ -1,9 +1,8 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -16,69 +15,52 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
-// newConfig returns a configuration for the conformance suite, with new collections for each case.
+// newConfig returns a configuration for the conformance suite, with empty collections for each case.
 func newConfig(t *testing.T, o mongostore.Options) storetest.Config {
 	t.Helper()
-	var clients [len(servers)]*mongo.Client
-	for i := range clients {
-		clients[i] = connect(t, newProxy(t), nil)
+	database := shared.open(t)
+	var prefixes sync.Map // store → prefix
+	prefixOf := func(s rheo.Store) string {
+		prefix, _ := prefixes.Load(s)
+		return prefix.(string)
 	}
-	type place struct {
-		database *mongo.Database
-		prefix   string
-	}
-	var places sync.Map // store → place
-	var next atomic.Int64
-	open := func(p place, clock storekit.Clock) rheo.Store {
+	open := func(prefix string, clock storekit.Clock) rheo.Store {
 		o := o
-		o.Prefix, o.Clock = p.prefix, clock
-		s := mongostore.New(p.database, &o)
-		places.Store(s, p)
+		o.Prefix, o.Clock = prefix, clock
+		s := mongostore.New(database, &o)
+		prefixes.Store(s, prefix)
 		return s
 	}
-	join := func(_ *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
-		p, _ := places.Load(s)
-		return open(p.(place), clock)
-	}
-	c := storetest.Config{
+	return storetest.Config{
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
-			prefix := newPrefix()
-			p := place{clients[next.Add(1)%int64(len(clients))].Database(databaseFor(prefix)), prefix}
-			dropAfter(t, p.database, p.prefix)
-			return open(p, clock)
+			return open(shared.borrowPrefix(t, o), clock)
 		},
 		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			if err := s.(*mongostore.Store).Close(); err != nil {
 				t.Fatal(err)
 			}
-			return join(t, s, clock)
+			return open(prefixOf(s), clock)
 		},
-		Join: join,
+		Join: func(_ *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store { return open(prefixOf(s), clock) },
 		RemoveRows: func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()
-			p, _ := places.Load(s)
 			for _, sequence := range sequences {
-				unsetEvent(t, p.(place).database.Collection(p.(place).prefix+"log"), stream, partition, sequence)
+				unsetEvent(t, database.Collection(prefixOf(s)+"log"), stream, partition, sequence)
 			}
 			// An erasure empties the cache, which still has the events, even if it erases nothing.
 			if _, err := s.Erase(t.Context(), store.EraseRequest{Stream: stream}); err != nil {
 				t.Fatal(err)
 			}
 		},
-	}
-	if realURL() == "" {
-		c.Scale = 0.03 // FerretDB reads whole collections
-	} else if newProcess(t, o).hasTransactions(t) {
-		c.OneWriter = true // in each partition
-		c.BeginTx = func(t *testing.T, s rheo.Store) storetest.Transaction {
+		BeginTx: func(t *testing.T, _ rheo.Store) storetest.Transaction {
 			t.Helper()
-			p, _ := places.Load(s)
-			return beginTransaction(t, p.(place).database.Client())
-		}
+			return beginTransaction(t, database.Client())
+		},
+		OneWriter: true, // in each partition
+		Scale:     0.03,
 	}
-	return c
 }
 
 func beginTransaction(t *testing.T, client *mongo.Client) storetest.Transaction {
@@ -126,4 +108,11 @@ func TestConformance(t *testing.T) {
 	config := newConfig(t, mongostore.Options{PayloadIndex: true})
 	storetest.Run(t, config)
 	storetest.RunModel(t, config)
+}
+
+func BenchmarkMongo(b *testing.B) {
+	storetest.Benchmark(b, func(b *testing.B) rheo.Store {
+		b.Helper()
+		return mongostore.New(shared.open(b), &mongostore.Options{Prefix: newPrefix()})
+	})
 }

@@ -1,4 +1,4 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"context"
@@ -52,13 +52,11 @@ func TestMissingPermission(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- s.runConsumer(t) }()
 	s.append(t, "s", eventsFor(0, "a")...)
-	s.proxy.edit(nil, func(message []byte) []byte {
-		return editBody(message, func(body bson.D) bson.D {
-			if slices.ContainsFunc(body, func(e bson.E) bool { return e.Key == "maxWireVersion" }) {
-				return body
-			}
-			return bson.D{{Key: "ok", Value: 0.0}, {Key: "code", Value: int32(13)}, {Key: "errmsg", Value: "not authorized on rheo_test"}}
-		})
+	s.proxy.editReplies(func(body bson.D) bson.D {
+		if slices.ContainsFunc(body, func(e bson.E) bool { return e.Key == "maxWireVersion" }) {
+			return body
+		}
+		return bson.D{{Key: "ok", Value: 0.0}, {Key: "code", Value: int32(13)}, {Key: "errmsg", Value: "not authorized on rheo_test"}}
 	})
 	expectError(t, <-ended, rheo.ErrRefused, "role readWrite")
 }

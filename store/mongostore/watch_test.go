@@ -1,4 +1,4 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"fmt"
@@ -12,9 +12,6 @@ import (
 func TestChangeStream(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
-	if !s.hasTransactions(t) {
-		t.Skip("this server has no change streams; " + urlVariable + " can name a replica set")
-	}
 	s.create(t, "s", 1)
 	watching := s.newStore(t)
 	hints, stop := watching.Notify("s")
@@ -32,21 +29,5 @@ func TestChangeStream(t *testing.T) {
 		case <-deadline:
 			t.Fatal("there was no hint")
 		}
-	}
-}
-
-// TestNotifyWithoutChangeStream checks that a process receives hints about its own appends on every server, and that Close waits
-// for everything that Notify has started.
-func TestNotifyWithoutChangeStream(t *testing.T) {
-	t.Parallel()
-	s := newProcess(t, mongostore.Options{})
-	s.create(t, "s", 1)
-	hints, stop := s.Notify("s")
-	defer stop()
-	s.append(t, "s", eventsFor(0, "a")...)
-	select {
-	case <-hints:
-	case <-t.Context().Done():
-		t.Error("there was no hint")
 	}
 }

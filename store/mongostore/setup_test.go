@@ -1,13 +1,11 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,28 +19,14 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
-var prefixCount atomic.Int64
-
-// newPrefix returns a prefix for collections that no other test uses.
-func newPrefix() string {
-	return fmt.Sprintf("t%d_%d_", time.Now().UnixNano()%1_000_000, prefixCount.Add(1))
-}
-
 // connect returns a client that is connected through the proxy. The function adjust may change its options.
 func connect(tb testing.TB, p *proxy, adjust func(*options.ClientOptions)) *mongo.Client {
 	tb.Helper()
-	uri := "mongodb://" + p.address() + "/?directConnection=true"
-	if realURL() != "" {
-		u, err := url.Parse(realURL())
-		if err != nil {
-			tb.Fatal(err)
-		}
-		q := u.Query()
-		q.Del("replicaSet")
-		q.Set("directConnection", "true")
-		u.Host, u.RawQuery = p.address(), q.Encode()
-		uri = u.String()
-	}
+	return connectTo(tb, p.url(), adjust)
+}
+
+func connectTo(tb testing.TB, uri string, adjust func(*options.ClientOptions)) *mongo.Client {
+	tb.Helper()
 	o := options.Client().ApplyURI(uri)
 	if adjust != nil {
 		adjust(o)
@@ -61,20 +45,6 @@ func connect(tb testing.TB, p *proxy, adjust func(*options.ClientOptions)) *mong
 	return client
 }
 
-// databaseFor returns the name of the database that has the collections with a prefix. On FerretDB each prefix has its own, because
-// every command takes longer if the database has more collections. On another server all tests use the same database.
-func databaseFor(prefix string) string {
-	if realURL() == "" {
-		return "rheo_" + strings.TrimSuffix(prefix, "_")
-	}
-	if u, err := url.Parse(realURL()); err == nil {
-		if name := strings.Trim(u.Path, "/"); name != "" {
-			return name
-		}
-	}
-	return "rheo_test"
-}
-
 // process is a store as one of several processes has it, with its own client and proxy.
 type process struct {
 	*mongostore.Store
@@ -85,7 +55,7 @@ type process struct {
 	clock    *storetest.Clock // moves only when the test says so
 }
 
-// newProcess opens a store with new collections.
+// newProcess opens a store with empty collections. If the test changes their indexes, it must set o.Prefix to newPrefix().
 func newProcess(tb testing.TB, o mongostore.Options) *process {
 	tb.Helper()
 	return newProcessAt(tb, newProxy(tb), nil, o)
@@ -95,9 +65,11 @@ func newProcess(tb testing.TB, o mongostore.Options) *process {
 func newProcessAt(tb testing.TB, p *proxy, adjust func(*options.ClientOptions), o mongostore.Options) *process {
 	tb.Helper()
 	clock := storetest.NewClock()
-	o.Prefix, o.Clock = newPrefix(), clock
-	s := &process{proxy: p, database: connect(tb, p, adjust).Database(databaseFor(o.Prefix)), options: o, clock: clock}
-	dropAfter(tb, s.database, o.Prefix)
+	o.Clock = clock
+	if o.Prefix == "" {
+		o.Prefix = shared.borrowPrefix(tb, o)
+	}
+	s := &process{proxy: p, database: connect(tb, p, adjust).Database(shared.open(tb).Name()), options: o, clock: clock}
 	s.open(tb)
 	if err := s.EnsureSchema(tb.Context()); err != nil {
 		tb.Fatal(err)
@@ -129,40 +101,10 @@ func (s *process) newStore(tb testing.TB) *process {
 func (s *process) newNeighbor(tb testing.TB) *process {
 	tb.Helper()
 	other := *s
-	other.proxy = newProxyTo(tb, s.proxy.server, s.proxy.oneCommand)
+	other.proxy = newProxyTo(tb, s.proxy.server.String())
 	other.database = connect(tb, other.proxy, nil).Database(s.database.Name())
 	other.open(tb)
 	return &other
-}
-
-// dropAfter drops the collections after the test.
-func dropAfter(tb testing.TB, database *mongo.Database, prefix string) {
-	tb.Helper()
-	tb.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(tb.Context()), 30*time.Second)
-		defer cancel()
-		if realURL() == "" {
-			_ = database.Drop(ctx) // this only saves memory: the server ends with the tests, and some have cut the connection
-			return
-		}
-		client, err := mongo.Connect(options.Client().ApplyURI(realURL())) // without the proxy, which the test may have broken
-		if err != nil {
-			tb.Fatal(err)
-		}
-		defer func() { _ = client.Disconnect(ctx) }()
-		database := client.Database(database.Name())
-		names, err := database.ListCollectionNames(ctx, bson.D{})
-		if err != nil {
-			tb.Error(err)
-		}
-		for _, name := range names {
-			if strings.HasPrefix(name, prefix) {
-				if err := database.Collection(name).Drop(ctx); err != nil {
-					tb.Error(err)
-				}
-			}
-		}
-	})
 }
 
 // collection returns one of the store's collections.
@@ -306,6 +248,13 @@ func (s *process) expectDeadLetters(t *testing.T, stream string, want ...string)
 	expectIDs(t, "dead letters", got, want)
 	if n := s.groupInfo(t, stream).DeadLetters; n != int64(len(want)) {
 		t.Errorf("the group counts %d dead letters, want %d", n, len(want))
+	}
+}
+
+func (s *process) expectDocuments(t *testing.T, collection string, filter bson.M, want int64) {
+	t.Helper()
+	if n, err := s.collection(collection).CountDocuments(t.Context(), filter); err != nil || n != want {
+		t.Errorf("%s has %d documents with %v, want %d: %v", collection, n, filter, want, err)
 	}
 }
 

@@ -1,32 +1,18 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/testservers"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
-
-// hasTransactions reports whether the server has transactions and change streams.
-func (s *process) hasTransactions(t *testing.T) bool {
-	t.Helper()
-	var reply struct {
-		SetName string `bson:"setName"`
-		Message string `bson:"msg"`
-	}
-	if err := s.database.RunCommand(t.Context(), bson.D{{Key: "hello", Value: 1}}).Decode(&reply); err != nil {
-		t.Fatal(err)
-	}
-	return reply.SetName != "" || reply.Message == "isdbgrid"
-}
 
 func (s *process) startSession(t *testing.T) *mongo.Session {
 	t.Helper()
@@ -58,15 +44,15 @@ func (s *process) receive(t *testing.T, stream string, n int) []*rheo.Delivery {
 	return deliveries
 }
 
-// TestNoTransactions checks the error on a single server, which has no transactions.
-func TestNoTransactions(t *testing.T) {
+// TestSingleServer uses a server that has neither transactions nor change streams.
+func TestSingleServer(t *testing.T) {
 	t.Parallel()
-	s := newProcess(t, mongostore.Options{})
-	if s.hasTransactions(t) {
-		t.Skip("this server has transactions")
-	}
+	s := newProcessAt(t, newProxyTo(t, testservers.SingleMongo(t).URL()), nil, mongostore.Options{Prefix: newPrefix()})
 	s.create(t, "s", 1, "g")
+	hints, stop := s.Notify("s")
+	defer stop()
 	s.append(t, "s", eventsFor(0, "a")...)
+	<-hints
 	deliveries := s.receive(t, "s", 1)
 	tx := mongostore.SessionTx(s.startSession(t))
 	expectError(t, s.client.Stream("s").AppendTx(t.Context(), tx, rheo.Event{ID: "b"}), rheo.ErrUnsupported, "single MongoDB server")
@@ -79,9 +65,6 @@ func TestNoTransactions(t *testing.T) {
 func TestSessions(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
-	if !s.hasTransactions(t) {
-		t.Skip("this server has no transactions; " + urlVariable + " can name a replica set")
-	}
 	s.create(t, "s", 1, "g")
 	s.append(t, "s", eventsFor(0, "a", "b")...)
 	deliveries := s.receive(t, "s", 2)
@@ -122,55 +105,31 @@ func TestSessions(t *testing.T) {
 	expectError(t, s.client.Stream("s").AppendTx(t.Context(), mongostore.SessionTx(nil), rheo.Event{ID: "e"}), rheo.ErrInvalid, "nil")
 }
 
-// actAsReplicaSet makes FerretDB look like a replica set. The proxy removes from the commands what FerretDB does not know about
-// transactions, so they run at once, and a rollback does nothing.
-func (p *proxy) actAsReplicaSet() {
-	request := func(message []byte) []byte {
-		return editBody(message, func(body bson.D) bson.D {
-			if body[0].Key == "commitTransaction" || body[0].Key == "abortTransaction" {
-				body[0].Key = "ping"
-			}
-			return slices.DeleteFunc(body, func(e bson.E) bool {
-				return slices.Contains([]string{"txnNumber", "startTransaction", "autocommit"}, e.Key)
-			})
-		})
-	}
-	reply := func(message []byte) []byte {
-		return editBody(message, func(body bson.D) bson.D {
-			if slices.ContainsFunc(body, func(e bson.E) bool { return e.Key == "maxWireVersion" }) {
-				body = append(body, bson.E{Key: "setName", Value: "rs"})
-			}
-			return body
-		})
-	}
-	p.edit(request, reply)
-}
-
-// newReplicaSetProcess opens a store on a server that looks like a replica set. It has the stream "s" with the events a and b.
-func newReplicaSetProcess(t *testing.T) *process {
+// newProcessWithEvents opens a store that has the stream "s" with the events a and b.
+func newProcessWithEvents(t *testing.T) *process {
 	t.Helper()
-	if realURL() != "" {
-		t.Skip("TestSessions uses the transactions of this server")
-	}
-	p := newProxy(t)
-	p.actAsReplicaSet()
-	s := newProcessAt(t, p, func(o *options.ClientOptions) { o.SetRetryWrites(false) }, mongostore.Options{WithoutChangeStream: true})
+	s := newProcess(t, mongostore.Options{WithoutChangeStream: true})
 	s.create(t, "s", 1, "g")
 	s.append(t, "s", eventsFor(0, "a", "b")...)
 	return s
 }
 
+func isInTransaction(command bson.Raw) bool {
+	_, err := command.LookupErr("autocommit")
+	return err == nil
+}
+
 // TestTransactionCommands checks that the commands of AppendTx and AckTx belong to your transaction.
 func TestTransactionCommands(t *testing.T) {
 	t.Parallel()
-	s := newReplicaSetProcess(t)
+	s := newProcessWithEvents(t)
 	deliveries := s.receive(t, "s", 2)
 	var mu sync.Mutex
 	var inTx []string
 	s.proxy.watchRequests(func(command string, body bson.Raw) {
 		mu.Lock()
 		defer mu.Unlock()
-		if _, err := body.LookupErr("txnNumber"); err == nil {
+		if isInTransaction(body) {
 			inTx = append(inTx, command)
 		}
 	})
@@ -194,7 +153,7 @@ func TestTransactionCommands(t *testing.T) {
 // TestConflictInTransaction appends an event to the log as the transaction sees it: the transaction itself has added one with the same ID.
 func TestConflictInTransaction(t *testing.T) {
 	t.Parallel()
-	s := newReplicaSetProcess(t)
+	s := newProcessWithEvents(t)
 	session := s.startSession(t)
 	tx := mongostore.SessionTx(session)
 	_, err := session.WithTransaction(t.Context(), func(ctx context.Context) (any, error) {
@@ -215,7 +174,7 @@ func TestConflictInTransaction(t *testing.T) {
 // driver must repeat the transaction.
 func TestTransactionIsRepeated(t *testing.T) {
 	t.Parallel()
-	s := newReplicaSetProcess(t)
+	s := newProcessWithEvents(t)
 	deliveries := s.receive(t, "s", 2)
 	other := s.newNeighbor(t)
 	once := map[string]func(){
@@ -226,12 +185,11 @@ func TestTransactionIsRepeated(t *testing.T) {
 			}
 		},
 	}
-	s.proxy.setFate(func(command string) fate {
-		if interfere := once[command]; interfere != nil {
+	s.proxy.watchRequests(func(command string, body bson.Raw) {
+		if interfere := once[command]; interfere != nil && isInTransaction(body) {
 			delete(once, command)
 			interfere()
 		}
-		return pass
 	})
 	session := s.startSession(t)
 	tx := mongostore.SessionTx(session)
@@ -254,9 +212,6 @@ func TestTransactionIsRepeated(t *testing.T) {
 func TestSessionInContext(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
-	if !s.hasTransactions(t) {
-		t.Skip("this server has no transactions; " + urlVariable + " can name a replica set")
-	}
 	s.create(t, "s", 1)
 	errAborted := errors.New("aborted")
 	_, err := s.startSession(t).WithTransaction(t.Context(), func(ctx context.Context) (any, error) {

@@ -1,16 +1,21 @@
-package mongotest_test
+package mongostore_test
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
 	"maps"
 	"net"
+	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/rheo-go/rheo/internal/testservers"
 )
 
 // fate says what the proxy does with a command.
@@ -25,10 +30,9 @@ const (
 // proxy is between a client and the server. It reads only the frame of the protocol: each message begins with its length, and
 // each request has one reply.
 type proxy struct {
-	server     *server
-	oneCommand bool // let one command through at a time, together with all other such proxies of the server
-	listener   net.Listener
-	running    sync.WaitGroup
+	server   *url.URL
+	listener net.Listener
+	running  sync.WaitGroup
 
 	mu          sync.Mutex
 	connections map[net.Conn]struct{}
@@ -36,25 +40,27 @@ type proxy struct {
 	decide      func(command string) fate
 	onRequest   func(command string, body bson.Raw)
 	onReply     func(body bson.Raw)
-	editRequest func(message []byte) []byte
-	editReply   func(message []byte) []byte
+	editReply   func(body bson.D) bson.D
 }
 
-// newProxy starts a proxy to one of the servers. If this is FerretDB, it lets one command through at a time.
+// newProxy starts a proxy to the server that the tests share.
 func newProxy(tb testing.TB) *proxy {
 	tb.Helper()
-	return newProxyTo(tb, chooseServer(tb), realURL() == "")
+	return newProxyTo(tb, testservers.Mongo(tb))
 }
 
-func newProxyTo(tb testing.TB, s *server, oneCommand bool) *proxy {
+func newProxyTo(tb testing.TB, uri string) *proxy {
 	tb.Helper()
+	server, err := url.Parse(uri)
+	if err != nil || server.Scheme != "mongodb" || strings.Contains(server.Host, ",") || server.Query().Has("tls") || server.Query().Has("ssl") {
+		tb.Skip("the proxy needs the URL of one server, without TLS")
+	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		tb.Fatal(err)
 	}
 	p := &proxy{
-		server: s, oneCommand: oneCommand, listener: listener,
-		connections: make(map[net.Conn]struct{}), counts: make(map[string]int),
+		server: server, listener: listener, connections: make(map[net.Conn]struct{}), counts: make(map[string]int),
 	}
 	p.running.Go(p.accept)
 	tb.Cleanup(func() {
@@ -65,8 +71,15 @@ func newProxyTo(tb testing.TB, s *server, oneCommand bool) *proxy {
 	return p
 }
 
-// address returns where the proxy listens, for the URL of a client.
-func (p *proxy) address() string { return p.listener.Addr().String() }
+// url returns the URL of the server, led through the proxy.
+func (p *proxy) url() string {
+	u, q := *p.server, p.server.Query()
+	q.Del("replicaSet")
+	q.Set("directConnection", "true")
+	q.Set("serverMonitoringMode", "poll") // otherwise one request has many replies
+	u.Host, u.RawQuery = p.listener.Addr().String(), q.Encode()
+	return u.String()
+}
 
 // setFate calls decide for each command from now on. If decide is nil, all commands pass.
 func (p *proxy) setFate(decide func(command string) fate) {
@@ -89,11 +102,11 @@ func (p *proxy) watchReplies(f func(body bson.Raw)) {
 	p.onReply = f
 }
 
-// edit changes each message from now on with these functions. Either can be nil.
-func (p *proxy) edit(request, reply func(message []byte) []byte) {
+// editReplies changes the body of each reply from now on.
+func (p *proxy) editReplies(change func(body bson.D) bson.D) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.editRequest, p.editReply = request, reply
+	p.editReply = change
 }
 
 // takeCounts returns how often each command was sent since the last call.
@@ -126,7 +139,7 @@ func (p *proxy) accept() {
 // serve passes on the messages of one connection.
 func (p *proxy) serve(client net.Conn) {
 	defer client.Close()
-	upstream, err := net.Dial(p.server.network, p.server.address)
+	upstream, err := net.Dial("tcp", net.JoinHostPort(p.server.Hostname(), cmp.Or(p.server.Port(), "27017")))
 	if err != nil {
 		return
 	}
@@ -149,41 +162,17 @@ func (p *proxy) serve(client net.Conn) {
 		if fate == loseRequest {
 			return
 		}
-		editRequest, editReply := p.edits()
-		reply, err := p.runCommand(upstream, editRequest(request))
+		if _, err := upstream.Write(request); err != nil {
+			return
+		}
+		reply, err := readMessage(upstream)
 		if err != nil || fate == loseReply {
 			return
 		}
-		p.noteReply(reply)
-		if _, err := client.Write(editReply(reply)); err != nil {
+		if _, err := client.Write(p.noteReply(reply)); err != nil {
 			return
 		}
 	}
-}
-
-func (p *proxy) edits() (request, reply func([]byte) []byte) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	request, reply = p.editRequest, p.editReply
-	unchanged := func(message []byte) []byte { return message }
-	if request == nil {
-		request = unchanged
-	}
-	if reply == nil {
-		reply = unchanged
-	}
-	return request, reply
-}
-
-func (p *proxy) runCommand(upstream net.Conn, request []byte) (reply []byte, err error) {
-	if p.oneCommand {
-		p.server.oneCommand.Lock()
-		defer p.server.oneCommand.Unlock()
-	}
-	if _, err := upstream.Write(request); err != nil {
-		return nil, err
-	}
-	return readMessage(upstream)
 }
 
 // noteRequest counts a command and returns its fate. It ignores the commands with which the driver itself watches the server.
@@ -206,12 +195,17 @@ func (p *proxy) noteRequest(request []byte) fate {
 	return decide(command)
 }
 
-func (p *proxy) noteReply(reply []byte) {
+// noteReply returns the reply as the client gets it.
+func (p *proxy) noteReply(reply []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, body := parseMessage(reply); p.onReply != nil && body != nil {
 		p.onReply(body)
 	}
+	if p.editReply != nil {
+		return editBody(reply, p.editReply)
+	}
+	return reply
 }
 
 const headerBytes = 16

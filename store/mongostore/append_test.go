@@ -1,4 +1,4 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"bytes"
@@ -19,11 +19,10 @@ import (
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
-// TestAppendToWeakServer runs commands at the same time on FerretDB, whose updates are not atomic. Appends need only the unique
-// index.
-func TestAppendToWeakServer(t *testing.T) {
+// TestAppendsOfManyProcesses lets writers compete for the same sequences and IDs.
+func TestAppendsOfManyProcesses(t *testing.T) {
 	t.Parallel()
-	s := newProcessAt(t, newProxyTo(t, chooseServer(t), false), nil, mongostore.Options{})
+	s := newProcess(t, mongostore.Options{})
 	s.create(t, "s", 2)
 	const writers, batches = 6, 8
 	var wg sync.WaitGroup
@@ -73,31 +72,29 @@ func TestAppendsShareCommands(t *testing.T) {
 	}
 }
 
-// refusedEvent returns an event that the server refuses after refuseEvents.
+// refusedEvent returns an event that the server refuses in a newRefusingProcess.
 func refusedEvent(partition int, id string) rheo.Event {
 	e := eventsFor(partition, id)[0]
 	e.Type = "refuse-me"
 	return e
 }
 
-// refuseEvents makes the server refuse each commit with a refusedEvent. The proxy renames a field of the event so that it begins
-// with a dollar, which FerretDB does not allow.
-func (s *process) refuseEvents(t *testing.T) {
+// newRefusingProcess opens a store whose log refuses each commit with a refusedEvent.
+func newRefusingProcess(t *testing.T) *process {
 	t.Helper()
-	if realURL() != "" {
-		t.Skip("only FerretDB refuses such a field")
+	s := newProcess(t, mongostore.Options{Prefix: newPrefix()})
+	validator := bson.M{"events.type": bson.M{"$ne": "refuse-me"}}
+	command := bson.D{{Key: "collMod", Value: s.collection("log").Name()}, {Key: "validator", Value: validator}}
+	if err := s.database.RunCommand(t.Context(), command).Err(); err != nil {
+		t.Fatal(err)
 	}
-	const field, renamed = "\x02type\x00\x0a\x00\x00\x00refuse-me", "\x02$ype\x00\x0a\x00\x00\x00refuse-me"
-	s.proxy.edit(func(request []byte) []byte {
-		return bytes.ReplaceAll(request, []byte(field), []byte(renamed))
-	}, nil)
+	return s
 }
 
 // TestAppendRefusedInPart checks the result if the server stores the events of one partition and refuses those of another one.
 func TestAppendRefusedInPart(t *testing.T) {
 	t.Parallel()
-	s := newProcess(t, mongostore.Options{})
-	s.refuseEvents(t)
+	s := newRefusingProcess(t)
 	s.create(t, "s", 2)
 	stored, duplicates, err := s.tryAppend(t.Context(), "s", eventsFor(0, "a")[0], refusedEvent(1, "b"))
 	if !errors.Is(err, rheo.ErrAmbiguous) || len(stored) != 2 || stored[0].Sequence != 1 || stored[1].Sequence != 0 || duplicates != 0 {
@@ -115,8 +112,7 @@ func TestAppendRefusedInPart(t *testing.T) {
 // refuses a commit that has events of all of them.
 func TestAppendsRefusedTogether(t *testing.T) {
 	t.Parallel()
-	s := newProcess(t, mongostore.Options{})
-	s.refuseEvents(t)
+	s := newRefusingProcess(t)
 	for round := 0; ; round++ {
 		stream := fmt.Sprint("stream ", round)
 		s.create(t, stream, 2)

@@ -1,4 +1,4 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"fmt"
@@ -76,7 +76,7 @@ func TestQueriesUseIndexes(t *testing.T) {
 // that starts later fills the index, even if its options do not mention it.
 func TestIndexCreatedLater(t *testing.T) {
 	t.Parallel()
-	s := newProcess(t, mongostore.Options{})
+	s := newProcess(t, mongostore.Options{Prefix: newPrefix()})
 	s.create(t, "s", 1)
 	event := func(id, payload string) rheo.Event {
 		e := eventsFor(0, id)[0]

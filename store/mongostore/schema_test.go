@@ -1,4 +1,4 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"errors"
@@ -22,7 +22,7 @@ func (s *process) dropLogIndex(t *testing.T) {
 // TestEnsureSchema checks that EnsureSchema creates all of Indexes, and that a second call creates nothing.
 func TestEnsureSchema(t *testing.T) {
 	t.Parallel()
-	s := newProcess(t, mongostore.Options{PayloadIndex: true})
+	s := newProcess(t, mongostore.Options{Prefix: newPrefix(), PayloadIndex: true})
 	indexes, err := mongostore.Indexes(&s.options)
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestEnsureSchema(t *testing.T) {
 // TestDroppedLogIndex checks that a new process appends nothing as long as the unique index is missing.
 func TestDroppedLogIndex(t *testing.T) {
 	t.Parallel()
-	s := newProcess(t, mongostore.Options{})
+	s := newProcess(t, mongostore.Options{Prefix: newPrefix()})
 	s.create(t, "s", 1, "g")
 	s.append(t, "s", eventsFor(0, "a")...)
 	s.dropLogIndex(t)
@@ -73,7 +73,7 @@ func TestDroppedLogIndex(t *testing.T) {
 // TestLogIndexNotUnique checks that another index with the same name does not count.
 func TestLogIndexNotUnique(t *testing.T) {
 	t.Parallel()
-	s := newProcess(t, mongostore.Options{})
+	s := newProcess(t, mongostore.Options{Prefix: newPrefix()})
 	s.dropLogIndex(t)
 	keys := bson.D{{Key: "stream", Value: 1}, {Key: "partition", Value: 1}, {Key: "first", Value: 1}}
 	if _, err := s.collection("log").Indexes().CreateOne(t.Context(), mongo.IndexModel{Keys: keys, Options: options.Index().SetName("place")}); err != nil {
@@ -89,7 +89,7 @@ func TestLogIndexNotUnique(t *testing.T) {
 // the unique index was missing.
 func TestTwoCommitsInOnePlace(t *testing.T) {
 	t.Parallel()
-	s := newProcess(t, mongostore.Options{})
+	s := newProcess(t, mongostore.Options{Prefix: newPrefix()})
 	s.dropLogIndex(t)
 	for _, id := range []string{"x", "y"} {
 		d := bson.D{{Key: "_id", Value: id}, {Key: "stream", Value: "s"}, {Key: "partition", Value: 0}, {Key: "first", Value: int64(1)}}
@@ -102,10 +102,7 @@ func TestTwoCommitsInOnePlace(t *testing.T) {
 
 func TestWithoutSchema(t *testing.T) {
 	t.Parallel()
-	p := newProxy(t)
-	prefix := newPrefix()
-	s := &process{database: connect(t, p, nil).Database(databaseFor(prefix)), options: mongostore.Options{Prefix: prefix}}
-	dropAfter(t, s.database, s.options.Prefix)
+	s := &process{database: shared.open(t), options: mongostore.Options{Prefix: newPrefix()}}
 	s.open(t)
 	if _, err := s.client.Stream("s").Info(t.Context()); !errors.Is(err, rheo.ErrNotFound) {
 		t.Errorf("an unknown stream: %v", err)

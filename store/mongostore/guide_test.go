@@ -1,4 +1,4 @@
-package mongotest_test
+package mongostore_test
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 // TestGuideSetUp runs code of docs/guides/mongo.md.
 func TestGuideSetUp(t *testing.T) {
 	t.Parallel()
-	ctx, database := t.Context(), connect(t, newProxy(t), nil).Database("rheo_guide_"+newPrefix())
-	dropAfter(t, database, "rheo_")
+	ctx, database := t.Context(), shared.open(t).Client().Database("rheo_guide_"+newPrefix())
+	defer func() { _ = database.Drop(ctx) }()
 
 	run := func() error {
 		store := mongostore.New(database, nil)
@@ -36,9 +36,6 @@ func TestGuideSetUp(t *testing.T) {
 func TestGuideTransaction(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
-	if !s.hasTransactions(t) {
-		s = newReplicaSetProcess(t)
-	}
 	s.create(t, "orders", 1)
 	ctx, session, collection, orders := t.Context(), s.startSession(t), s.collection("orders"), s.client.Stream("orders")
 
@@ -53,4 +50,33 @@ func TestGuideTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.expectLog(t, "orders", 0, "o-1/placed")
+}
+
+type Order struct {
+	ID    string `json:"id"`
+	Total int    `json:"total"`
+}
+
+// TestGuideHandler runs code of docs/guides/mongo.md.
+func TestGuideHandler(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "orders", 1, "g")
+	mongoClient, invoices := s.database.Client(), s.collection("invoices")
+
+	handler := mongostore.HandleSessionTx(mongoClient, func(ctx context.Context, d *rheo.Delivery, order Order) error {
+		_, err := invoices.InsertOne(ctx, bson.M{"order": order.ID, "total": order.Total})
+		return err
+	})
+
+	if _, err := s.client.Stream("orders").Append(t.Context(), rheo.Event{Payload: rheo.JSON(Order{"o-1", 12})}); err != nil {
+		t.Fatal(err)
+	}
+	d := s.receive(t, "orders", 1)[0]
+	if err := handler(t.Context(), d); err != nil {
+		t.Fatal(err)
+	}
+	expectError(t, handler(t.Context(), d), rheo.ErrStaleLease, "")
+	s.expectLag(t, "orders", 0)
+	s.expectDocuments(t, "invoices", bson.M{"order": "o-1", "total": 12}, 1)
 }
