@@ -24,7 +24,7 @@ TOOLS := $(BIN)/tools-$(shell { cat internal/tools/go.mod internal/tools/go.sum;
 # Conformance runs that differ from TestConformance in the server or its settings, not in our code.
 VARIANTS := ^TestConformance(SimpleProtocol|ThroughPooler|WithConnectionStrings|OnACluster)$$
 
-# The packages of a module that have tests. With ./... the race detector would also compile FerretDB, which runs without it.
+# The packages of a module that have tests.
 TESTED := $$(go list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" ./...)
 
 # How many modules are tested at a time. Many tests wait for a lease or a server, so this is more than two cores suggest.
@@ -50,10 +50,6 @@ test: testgate servers ## run every module's tests; V=1 shows those that pass, t
 race: testgate servers ## run every module's tests under the race detector, but the conformance suite only once for each store
 	@$(EACH) -j $(JOBS) -x bench bash -o pipefail -c 'echo "## tests of $$MODULE, with the race detector"; \
 		CGO_ENABLED=1 go test -race -vet=off -json -count=1 -timeout 25m -skip "$(VARIANTS)" $(TESTFLAGS) $(TESTED) | $(GATE)'
-
-.PHONY: test-mongo
-test-mongo: ## run the tests of mongostore on a real replica set; needs mongod on the PATH
-	@cd internal/mongotest && GOWORK=off go test -count=1 -timeout 25m $(TESTFLAGS) . -mongod
 
 .PHONY: vet
 vet: ## run go vet on every module
