@@ -61,6 +61,9 @@ func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) 
 			return erased, err
 		}
 	}
+	if confirmer, ok := s.client.ownStore.(store.Confirmer); ok && erased == 0 {
+		return 0, confirmer.Confirm(ctx, s.name)
+	}
 	return erased, nil
 }
 

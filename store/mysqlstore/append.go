@@ -48,6 +48,11 @@ func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events [
 			duplicates++
 		}
 	}
+	if duplicates > 0 && duplicates == len(events) { // the transaction may have written nothing
+		if err := m.Confirm(ctx, r.Stream); err != nil {
+			return nil, 0, err
+		}
+	}
 	return stored, duplicates, nil
 }
 

@@ -67,6 +67,7 @@ type backend interface {
 	store.Notifier
 	store.DueFinder
 	store.DropNotifier
+	store.Confirmer
 }
 
 // New returns a store that uses your pool. It does not connect, and it never closes the pool.

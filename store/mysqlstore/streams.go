@@ -133,6 +133,16 @@ func (m *mysqlStore) changeStream(ctx context.Context, s *stream, change func(*s
 	return err
 }
 
+// Confirm implements [store.Confirmer]. With semi-synchronous replication, a commit can be visible while it waits for a replica. Only a
+// transaction that has changed a row waits, too.
+func (m *mysqlStore) Confirm(ctx context.Context, stream string) error {
+	if err := m.beginCall(ctx); err != nil {
+		return err
+	}
+	_, err := m.pool.exec(ctx, "touch-stream", stream)
+	return err
+}
+
 // EnsureStream implements [rheo.Store].
 func (m *mysqlStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
 	for {
@@ -147,8 +157,11 @@ func (m *mysqlStore) EnsureStream(ctx context.Context, name string, wanted rheo.
 			return err
 		}
 		merged, err := storekit.MergeStreamConfig(&row.config, wanted)
-		if err != nil || merged == row.config {
+		if err != nil {
 			return err
+		}
+		if merged == row.config {
+			return m.Confirm(ctx, name)
 		}
 		if n, err := m.pool.exec(ctx, "configure-stream", row.id, row.encoded, encodeJSON(merged)); err != nil || n > 0 {
 			return err

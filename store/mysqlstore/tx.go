@@ -101,11 +101,11 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	if err != nil {
 		return nil, 0, err
 	}
-	added, _, err := known.addNew(pending)
-	if err != nil {
+	if _, _, err := known.addNew(pending); err != nil {
 		return nil, 0, err
 	}
-	if err := s.insertEvents(ctx, t.tx, "insert-pending", added); err != nil {
+	// Duplicates are dropped later. If your transaction wrote nothing, its commit would not wait for a replica that lacks the first event.
+	if err := s.insertEvents(ctx, t.tx, "insert-pending", pending); err != nil {
 		return nil, 0, err
 	}
 	return stored, 0, nil

@@ -11,15 +11,29 @@ import (
 const maxTries = 20
 
 // roundTrip sends the statements that queue adds to the batch, in one round trip. The functions of the queued statements receive the
-// results. It may call queue several times. It needs no BEGIN and COMMIT: PostgreSQL treats the statements of one batch as a
-// transaction.
+// results. It may call queue several times. The statements are one transaction.
 func (c *poolConn) roundTrip(ctx context.Context, i intent, queue func(*pgx.Batch)) error {
 	return c.withRetries(ctx, func(conn *pgx.Conn) (bool, error) {
+		defer rollback(ctx, conn)
 		batch := new(pgx.Batch)
+		batch.Queue(beginStatement)
 		queue(batch)
-		err := conn.SendBatch(ctx, batch).Close()
-		return canRetry(err), storeError(ctx, err, i)
+		return commitBatch(ctx, conn, batch, i)
 	})
+}
+
+// beginStatement overrides the default level of the database. At other levels, a statement that has waited for a row would fail.
+const beginStatement = "BEGIN ISOLATION LEVEL READ COMMITTED"
+
+// commitBatch sends the last statements of a transaction, and its commit.
+func commitBatch(ctx context.Context, conn *pgx.Conn, batch *pgx.Batch, i intent) (again bool, err error) {
+	batch.Queue("COMMIT")
+	err = conn.SendBatch(ctx, batch).Close()
+	if err == nil && i == writing {
+		// Your pool may send a cancel request when ctx ends. Then the server stops waiting for its standby, and reports success.
+		err = ctx.Err()
+	}
+	return canRetry(err), storeError(ctx, err, i)
 }
 
 // transactionSettings apply to one transaction. If a process stops between the two round trips, the server ends its transaction
@@ -27,33 +41,34 @@ func (c *poolConn) roundTrip(ctx context.Context, i intent, queue func(*pgx.Batc
 const transactionSettings = "SELECT set_config('idle_in_transaction_session_timeout', '3s', true), " +
 	"set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)"
 
-// runTransaction makes a round trip for each step in one transaction, but none for a step that adds no statements. The statements that read
-// adds lock and read; those that the last step adds write. If that adds none, or if a step returns an error, nothing changes. It may call all
-// of them several times.
+// runTransaction makes a round trip for each step in one transaction, but none for an earlier step that adds no statements. The statements
+// that read adds lock and read; those that the last step adds write. If a step returns an error, nothing changes. It may call all of them
+// several times.
+//
+// It commits even if there is nothing to write. The locked rows may show a change that no standby has yet, and the commit waits for that.
 func (c *poolConn) runTransaction(ctx context.Context, read func(*pgx.Batch), steps ...func(*pgx.Batch) error) error {
 	return c.withRetries(ctx, func(conn *pgx.Conn) (bool, error) {
 		defer rollback(ctx, conn)
 		batch := new(pgx.Batch)
-		batch.Queue("BEGIN ISOLATION LEVEL READ COMMITTED")
+		batch.Queue(beginStatement)
 		batch.Queue(transactionSettings)
 		read(batch)
 		if err := conn.SendBatch(ctx, batch).Close(); err != nil {
 			return canRetry(err), storeError(ctx, err, reading)
 		}
 		for i, step := range steps {
-			batch, does := new(pgx.Batch), reading
+			batch := new(pgx.Batch)
 			if err := step(batch); err != nil {
 				return false, err
+			}
+			if i == len(steps)-1 {
+				return commitBatch(ctx, conn, batch, writing)
 			}
 			if batch.Len() == 0 {
 				continue
 			}
-			if i == len(steps)-1 {
-				batch.Queue("COMMIT")
-				does = writing
-			}
 			if err := conn.SendBatch(ctx, batch).Close(); err != nil {
-				return canRetry(err), storeError(ctx, err, does)
+				return canRetry(err), storeError(ctx, err, reading)
 			}
 		}
 		return false, nil

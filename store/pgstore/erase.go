@@ -23,6 +23,7 @@ func (p *pgStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64
 	var ledgers []groupLedger
 	err = p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, nil))
+		batch.Queue(p.sql("confirm"), s.name)
 		batch.Queue(p.sql("erase_lock"), s.id, partitions).Query(readGroupLedgers(s, &ledgers))
 	}, func(batch *pgx.Batch) error {
 		if !exists {
@@ -46,6 +47,14 @@ func (p *pgStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64
 	}
 	p.notifyWatchers(r.Stream)
 	return erased, nil
+}
+
+// Confirm implements [store.Confirmer].
+func (p *pgStore) Confirm(ctx context.Context, stream string) error {
+	if err := p.begin(ctx); err != nil {
+		return err
+	}
+	return p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { batch.Queue(p.sql("confirm"), stream) })
 }
 
 // groupLedger is the ledger of any group of a stream.

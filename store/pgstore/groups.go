@@ -43,6 +43,7 @@ func (p *pgStore) EnsureGroup(ctx context.Context, streamName, name string, want
 	for {
 		var existing storedConfig
 		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("confirm"), s.name)
 			batch.Queue(p.sql("group_create"), s.id, s.name, name, encodeConfig(config), p.clock.NowParameter(), after)
 			batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&existing.found, &existing.id, &existing.encoded))
 		})

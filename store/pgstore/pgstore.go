@@ -60,6 +60,7 @@ type backend interface {
 	store.DueFinder
 	store.DropNotifier
 	store.TxFinisher
+	store.Confirmer
 }
 
 // New returns a store that uses your pool. It does not connect, and it never closes the pool.

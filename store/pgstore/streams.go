@@ -49,6 +49,7 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 		var partitions int
 		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 			batch.Queue(p.sql("stream_create"), name, config.Partitions, encodeConfig(config), p.clock.NowParameter())
+			batch.Queue(p.sql("confirm"), name)
 			batch.Queue(p.sql("stream_find"), name).QueryRow(scanRow(&existing.found, &existing.id, &partitions, &existing.encoded))
 		})
 		if err != nil {

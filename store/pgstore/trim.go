@@ -18,7 +18,6 @@ func (p *pgStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64,
 	var first, last []int64
 	err = p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
 		first, last = nil, nil
-		batch.Queue(p.sql("settings"), true)
 		batch.Queue(p.sql("trim_bounds"), s.id, s.name).Query(func(rows pgx.Rows) error {
 			var from, to int64
 			_, err := pgx.ForEachRow(rows, []any{nil, &from, &to}, func() error {

@@ -14,6 +14,9 @@ UPDATE {streams} SET config = $3, changes = changes + 1 WHERE id = $1 AND config
 -- Other nodes of a Galera cluster notice a change, but no SELECT FOR UPDATE.
 UPDATE {streams} SET changes = changes + 1 WHERE id = $1;
 
+-- name: touch-stream
+UPDATE {streams} SET changes = changes + 1 WHERE name = $1;
+
 -- name: streams
 SELECT s.name, s.config, s.created_at, p.first_seq, p.last_seq, p.part = 0 AND EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
 FROM {streams} s STRAIGHT_JOIN {partitions} p ON p.stream_id = s.id

@@ -1,0 +1,90 @@
+package pgstore_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/pgstore"
+)
+
+// The standby of this server never answers. A commit that has stopped waiting for it is visible, so a repeated call finds its work done.
+func TestRepeatedCallsWaitForTheStandby(t *testing.T) {
+	t.Parallel()
+	url := testservers.OwnPostgres(t, "synchronous_standby_names=absent", "synchronous_commit=local").Database(t)
+	local := openDatabase(t, url, pgstore.Options{WithoutNotify: true}, nil)
+	replicated := openDatabase(t, url, pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) {
+		c.ConnConfig.RuntimeParams["synchronous_commit"] = "on"
+		c.ConnConfig.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
+			return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: patience}
+		}
+	})
+	local.createStream(t, "orders", 1, "g")
+	if _, err := local.createStream(t, "unread", 1).Append(t.Context(), rheo.Event{Key: "ada"}, rheo.Event{}); err != nil {
+		t.Fatal(err)
+	}
+	second := store.EraseRequest{Stream: "unread", Ranges: map[int][]store.Range{0: {{From: 2, To: 2}}}}
+	for name, call := range map[string]func(context.Context, *database) error{
+		"EnsureStream": func(ctx context.Context, d *database) error { return errorOf(d.EnsureStream(ctx, "orders", nil)) },
+		"EnsureGroup": func(ctx context.Context, d *database) error {
+			return errorOf(d.Stream("orders").EnsureGroup(ctx, "g", nil))
+		},
+		"Resume": func(ctx context.Context, d *database) error { return d.Stream("orders").Group("g").Resume(ctx) },
+		"RetryNow": func(ctx context.Context, d *database) error {
+			return errorOf(d.Stream("orders").Group("g").RetryNow(ctx))
+		},
+		"Append": func(ctx context.Context, d *database) error {
+			return errorOf(d.Stream("orders").Append(ctx, rheo.Event{ID: "1"}))
+		},
+		"Erase": func(ctx context.Context, d *database) error {
+			return errorOf(d.Stream("unread").Erase(ctx, rheo.Filter{Keys: []string{"ada"}}))
+		},
+		"Erase by sequence": func(ctx context.Context, d *database) error { return errorOf(d.store.Erase(ctx, second)) },
+	} {
+		if err := call(t.Context(), local); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if err := local.interruptCommit(t, func(ctx context.Context) error { return call(ctx, replicated) }); !errors.Is(err, rheo.ErrAmbiguous) {
+			t.Errorf("a repeated %s returns %v, want ErrAmbiguous", name, err)
+		}
+	}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+// interruptCommit ends the context of the call when its commit waits for a standby.
+func (d *database) interruptCommit(t *testing.T, call func(context.Context) error) error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience+time.Minute)
+	result := make(chan error, 1)
+	go func() { result <- call(ctx) }()
+	waitUntil(t, "the call waits or returns", func() (waits bool) {
+		err := d.pool.QueryRow(t.Context(), "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')").Scan(&waits)
+		return err != nil || waits || len(result) > 0
+	})
+	cancel()
+	return <-result
+}
+
+// At the level SERIALIZABLE, an append that has waited for its partition would fail.
+func TestDefaultIsolationLevelDoesNotMatter(t *testing.T) {
+	t.Parallel()
+	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) {
+		c.ConnConfig.RuntimeParams["default_transaction_isolation"] = "serializable"
+	})
+	orders := d.createStream(t, "orders", 1)
+	runSQL(t, d.url, "ALTER TABLE rheo_events ADD CHECK (current_setting('transaction_isolation') = 'read committed')")
+	for range 2 {
+		if _, err := orders.Append(t.Context(), rheo.Event{ID: "1"}, rheo.Event{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
