@@ -62,17 +62,25 @@ func (s *Stream) AppendTx(ctx context.Context, tx Tx, events ...Event) error {
 
 // bindTx returns the store with its calls in the transaction.
 func (c *Client) bindTx(ctx context.Context, tx Tx) (Store, error) {
+	bound, err := c.bindOwnStore(ctx, tx)
+	if err == nil && c.observer != nil {
+		bound = &observedStore{Store: bound, observer: c.observer, suffix: txSuffix}
+	}
+	return bound, err
+}
+
+// txSuffix ends the name of an operation that runs in a transaction of the user.
+const txSuffix = "_tx"
+
+// bindOwnStore is like bindTx, but nobody observes the calls.
+func (c *Client) bindOwnStore(ctx context.Context, tx Tx) (Store, error) {
 	if err := c.checkCall(ctx); err != nil {
 		return nil, err
 	}
 	if tx == nil {
 		return nil, invalidf("transaction", "must not be nil")
 	}
-	bound, err := tx.Bind(c.ownStore)
-	if err == nil && c.observer != nil {
-		bound = &observedStore{Store: bound, observer: c.observer, suffix: "_tx"}
-	}
-	return bound, err
+	return tx.Bind(c.ownStore)
 }
 
 // routeByKey stands for a partition: each event goes where its key belongs.
@@ -125,20 +133,16 @@ func checkRepeatedIDs(given, prepared []Event) error {
 	if len(given) < 2 {
 		return nil
 	}
-	type place struct {
-		partition int
-		id        string
-	}
-	var first map[place]int
+	var first map[eventID]int
 	for i := range given {
 		if given[i].ID == "" {
 			continue
 		}
 		if first == nil {
-			first = make(map[place]int, len(given))
+			first = make(map[eventID]int, len(given))
 		}
 		e := &prepared[i]
-		at := place{e.Partition, e.ID}
+		at := idOf(e)
 		j, repeated := first[at]
 		if !repeated {
 			first[at] = i
@@ -278,21 +282,22 @@ func countAppended(stored []Event, duplicates int, err error) int {
 	return n - duplicates
 }
 
+// reportDrop reports an event that was accepted in a transaction or for later, and whose ID another event has taken meanwhile.
+func (c *Client) reportDrop(ctx context.Context, e store.DroppedEvent) {
+	const message = "an event was dropped, because the stream has another event with the same ID; give each event an ID of its own"
+	c.logger.LogAttrs(ctx, slog.LevelWarn, message,
+		slog.String("stream", e.Stream), slog.String("event", e.ID), slog.String("type", e.Type), slog.Int("partition", e.Partition))
+	if c.observer != nil {
+		c.observer.Notice(ctx, observe.Notice{
+			Kind: observe.EventDropped, Stream: e.Stream, Count: 1,
+			Event: observe.Event{ID: e.ID, Type: e.Type, Partition: e.Partition},
+		})
+	}
+}
+
 // reportDrops reports events that the store drops after a transaction has appended them.
 func (c *Client) reportDrops() {
-	notifier, ok := c.ownStore.(store.DropNotifier)
-	if !ok {
-		return
+	if notifier, ok := c.ownStore.(store.DropNotifier); ok {
+		notifier.OnDrop(c.reportDrop)
 	}
-	notifier.OnDrop(func(ctx context.Context, e store.DroppedEvent) {
-		const message = "an event was dropped, because the stream has another event with the same ID; give each event an ID of its own"
-		c.logger.LogAttrs(ctx, slog.LevelWarn, message,
-			slog.String("stream", e.Stream), slog.String("event", e.ID), slog.String("type", e.Type), slog.Int("partition", e.Partition))
-		if c.observer != nil {
-			c.observer.Notice(ctx, observe.Notice{
-				Kind: observe.EventDropped, Stream: e.Stream, Count: 1,
-				Event: observe.Event{ID: e.ID, Type: e.Type, Partition: e.Partition},
-			})
-		}
-	})
 }

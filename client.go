@@ -33,6 +33,8 @@ type Client struct {
 	running     map[*run]struct{}
 	maintenance *maintenance // nil if nothing runs
 
+	scheduledSoon chan struct{} // receives a value when this process has scheduled an event that is due soon
+
 	turn *suspectTurn // of the process
 }
 
@@ -65,6 +67,8 @@ func New(store Store, options *Options) *Client {
 		maxPayload: cmp.Or(o.MaxPayload, defaultMaxPayload),
 		running:    make(map[*run]struct{}),
 		turn:       processTurn,
+
+		scheduledSoon: make(chan struct{}, 1),
 	}
 	if store == nil {
 		c.err = invalidf("store", "must not be nil")

@@ -12,7 +12,7 @@ import (
 // if a person asks you to delete their data. To see first what it will erase, pass the same filter to [Stream.Query].
 //
 // The events keep their place, ID, type and time. Groups and queries skip them, and no group has an error text of them any more. If you append
-// an erased ID again, nothing is stored.
+// an erased ID again, nothing is stored. Selected events that are still scheduled are cancelled, and count, too; see [Stream.Scheduled].
 //
 // If the filter or one of its lists is empty, or a list has an empty string, Erase returns [ErrInvalid]. A nil list is not set, so the other
 // fields alone select the events. To erase a list of people that may be nil, use [Stream.EraseKeys].
@@ -46,8 +46,12 @@ func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) 
 	if err := filter.checkSelection("to remove all events, delete the stream"); err != nil {
 		return 0, err
 	}
-	erased, err := s.eraseEach(ctx, s.query(ctx, filter, QueryOptions{}))
+	erased, err := s.eraseScheduled(ctx, filter)
 	if err != nil {
+		return erased, err
+	}
+	n, err := s.eraseEach(ctx, s.query(ctx, filter, QueryOptions{}))
+	if erased += n; err != nil {
 		return erased, err
 	}
 	groups, err := s.client.store.Groups(ctx, s.name)

@@ -45,6 +45,9 @@ func startMaintenance(ctx context.Context, c *Client) *maintenance {
 	if finder, ok := c.ownStore.(store.DueFinder); ok {
 		m.done.Go(func() { m.pollIdleGroups(ctx, finder) })
 	}
+	if scheduler, ok := c.ownStore.(Scheduler); ok {
+		m.done.Go(func() { m.appendDueEvents(ctx, scheduler) })
+	}
 	return m
 }
 
@@ -76,12 +79,7 @@ func (m *maintenance) run(ctx context.Context) {
 // trimStreams removes old events from all streams whose groups run here. It returns the time until it should do so again.
 // That is longer while nothing is appended or removed, so that idle streams cost next to nothing.
 func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
-	var names []string
-	for _, g := range m.client.listRunning() {
-		if !slices.Contains(names, g.Stream) {
-			names = append(names, g.Stream)
-		}
-	}
+	names := m.client.listRunningStreams()
 	if len(names) == 0 {
 		return keepAliveInterval
 	}
@@ -138,6 +136,18 @@ func (m *maintenance) callStore(ctx context.Context, call func(context.Context) 
 		m.client.logger.LogAttrs(ctx, slog.LevelWarn, "cannot remove old events; trying again from time to time", slog.Any("error", err))
 	}
 	m.isFailing = isFailing
+}
+
+// listRunningStreams returns the streams that have a consumer or a receiver in this process.
+func (c *Client) listRunningStreams() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	names := make([]string, 0, len(c.running))
+	for r := range c.running {
+		names = append(names, r.group.stream.name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // listRunning returns the groups that have a consumer or a receiver in this process.

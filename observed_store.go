@@ -221,3 +221,41 @@ func (s *observedStore) DeadLetters(ctx context.Context, stream, group string, a
 		return s.Store.DeadLetters(ctx, stream, group, after, limit)
 	}, describeCount)
 }
+
+// observedScheduler reports the calls of a scheduler that change something or read events.
+type observedScheduler struct {
+	Scheduler
+	calls *observedStore
+}
+
+func (s *observedScheduler) Schedule(ctx context.Context, r store.ScheduleRequest, events []ScheduledEvent) error {
+	operation := observe.Operation{Name: "store.schedule" + s.calls.suffix, Stream: r.Stream, Count: len(events)}
+	_, err := observeCall(ctx, s.calls, operation, func(ctx context.Context) ([]ScheduledEvent, error) {
+		if err := s.Scheduler.Schedule(ctx, r, events); err != nil {
+			return nil, err
+		}
+		return events, nil
+	}, describeCount)
+	return err
+}
+
+func (s *observedScheduler) Unschedule(ctx context.Context, r store.ScheduleRequest, events []ScheduledEvent) ([]string, error) {
+	operation := observe.Operation{Name: "store.unschedule" + s.calls.suffix, Stream: r.Stream, Count: len(events)}
+	return observeCall(ctx, s.calls, operation, func(ctx context.Context) ([]string, error) {
+		return s.Scheduler.Unschedule(ctx, r, events)
+	}, describeCount)
+}
+
+func (s *observedScheduler) AppendScheduled(ctx context.Context, stream string, events []ScheduledEvent) (int, error) {
+	operation := observe.Operation{Name: "store.append_scheduled", Stream: stream, Count: len(events)}
+	return observeCall(ctx, s.calls, operation, func(ctx context.Context) (int, error) {
+		return s.Scheduler.AppendScheduled(ctx, stream, events)
+	}, func(n int, result *observe.Result) { result.Count = n })
+}
+
+func (s *observedScheduler) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]ScheduledEvent, error) {
+	operation := observe.Operation{Name: "store.scheduled", Stream: r.Stream, Count: r.Limit}
+	return observeCall(ctx, s.calls, operation, func(ctx context.Context) ([]ScheduledEvent, error) {
+		return s.Scheduler.Scheduled(ctx, r)
+	}, describeCount)
+}

@@ -10,8 +10,9 @@ import (
 // Tx is your own database transaction, in the form that [Stream.AppendTx] and [AckTx] need. The package of your store makes
 // one, for example pgstore.PgxTx or sqlitestore.SQLTx.
 type Tx interface {
-	// Bind returns a store whose Streams, Append and Settle run in the transaction. Rheo calls no other method of it. Bind
-	// returns [ErrUnsupported] if the transaction belongs to another kind of database than s. You need not call it yourself.
+	// Bind returns a store whose Streams, Append and Settle run in the transaction. If it is a [Scheduler], so do Schedule, Unschedule
+	// and FindIDs. Rheo calls no other method of it. Bind returns [ErrUnsupported] if the transaction belongs to another kind of
+	// database than s. You need not call it yourself.
 	Bind(s Store) (Store, error)
 }
 
@@ -108,3 +109,29 @@ type Store interface {
 
 // Predicates returns the filter in the form that stores work with, or what is wrong with it. You need it only to write a store.
 func (f *Filter) Predicates() ([]store.Predicate, error) { return f.parse() }
+
+// Scheduler is a [Store] that can keep scheduled events. It only stores them: Rheo decides what is due, and when to look. The rules for the
+// methods of Store apply. DeleteStream also removes the scheduled events of the stream.
+//
+// A key and a name identify a scheduled event in its stream, and always lead to the same partition. No call has them twice. Where a call
+// passes a Version, it means the event only if that still has this version.
+type Scheduler interface {
+	// Schedule stores events, and replaces those with the same key and name. Each has all its fields, but its timestamp may be zero.
+	Schedule(ctx context.Context, r store.ScheduleRequest, events []ScheduledEvent) error
+	// Unschedule removes events, and returns the IDs of those that it has removed. It needs only their partition, key, name and version.
+	Unschedule(ctx context.Context, r store.ScheduleRequest, events []ScheduledEvent) (ids []string, err error)
+	// AppendScheduled removes those of the events that still wait, and appends them as they are passed, like [Store.Append]. For each event,
+	// both happen or neither. It returns how many it has removed. The events have different IDs, and come in the order of Scheduled. It
+	// may leave out events that an open transaction has changed, but none because another call of it is under way.
+	AppendScheduled(ctx context.Context, stream string, events []ScheduledEvent) (int, error)
+	// Scheduled returns one page of events. A page without events is the last one.
+	Scheduled(ctx context.Context, r store.ScheduledRequest) ([]ScheduledEvent, error)
+	// NextScheduled returns when the first event of each stream is due, and the time of the store. It leaves out streams that have no
+	// scheduled events, or do not exist. Each process calls it every second, so it should be one statement.
+	NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error)
+	// CountScheduled returns the number of scheduled events.
+	CountScheduled(ctx context.Context, stream string) (int64, error)
+	// FindIDs returns the events that Append would return for these IDs of each partition, because the log has them. If an event is
+	// committed and has no sequence yet, its sequence is -1.
+	FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]Event, error)
+}

@@ -43,13 +43,15 @@ func Handle(tb testing.TB, handler rheo.Handler, event rheo.Event) Result {
 const maxCalls = 10_000
 
 // Consume runs a consumer until the group has no unfinished events. It returns one result for each call of the handler. The group can
-// be in any store. The handler gets one event at a time, so your test needs no locks.
+// be in any store. The handler gets one event at a time, so your test needs no locks. Scheduled events count if they are due when
+// Consume begins; see [Advance].
 //
 // Consume waits while the group is paused. It also waits for retries, which take hours with the defaults of a group. So call it inside
 // [testing/synctest.Test] if the handler may fail. With a real database, give the group a small MaxAttempts instead. If an event is not
 // finished after 10,000 calls, the test ends.
 func Consume(tb testing.TB, group *rheo.Group, handler rheo.Handler) []Result {
 	tb.Helper()
+	appendDue(tb, group.Stream())
 	ctx, stop := context.WithCancel(tb.Context())
 	defer stop()
 	results := make(chan Result)

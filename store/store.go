@@ -266,6 +266,23 @@ type EraseRequest struct {
 	Ranges   map[int][]Range
 }
 
+// ScheduleRequest says where to schedule or cancel events. Its fields have the same meaning as in [AppendRequest].
+type ScheduleRequest struct {
+	Stream     string
+	Partitions int
+}
+
+// ScheduledRequest asks for one page of scheduled events that are due at or before Until, sorted by their time and version.
+type ScheduledRequest struct {
+	Stream string
+	Until  time.Time
+	// AfterTime and AfterVersion name the last event of the page before. They are zero for the first page.
+	AfterTime    time.Time
+	AfterVersion string
+	// The page ends with the event that reaches Limit events, or Bytes of payloads and metadata. See storekit.ScheduledPage.
+	Limit, Bytes int
+}
+
 // GroupName names a group of a stream.
 type GroupName struct{ Stream, Group string }
 
@@ -340,4 +357,6 @@ const (
 	MaxPartitions = 1024
 	// MaxDelay is the longest time until a retry.
 	MaxDelay = 365 * 24 * time.Hour
+	// MaxScheduleYears is how far ahead an event can be scheduled.
+	MaxScheduleYears = 10
 )

@@ -18,6 +18,7 @@ type stream struct {
 	partitions []*partition
 	groups     sync.Map // name → *group
 	watchers   storekit.Hub
+	schedule   schedule
 
 	mu     sync.Mutex
 	config rheo.StreamConfig

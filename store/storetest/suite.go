@@ -87,6 +87,7 @@ var (
 	transactions  = ability{"transactions", func(s *subject) bool { return s.config.BeginTx != nil || s.guarantees().Transactions }}
 	notifier      = ability{"store.Notifier", func(s *subject) bool { return hasInterface[store.Notifier](s.store) }}
 	dueFinder     = ability{"store.DueFinder", func(s *subject) bool { return hasInterface[store.DueFinder](s.store) }}
+	scheduler     = ability{"rheo.Scheduler", func(s *subject) bool { return hasInterface[rheo.Scheduler](s.store) }}
 	removableRows = ability{"data that others can change", func(s *subject) bool { return s.config.RemoveRows != nil }}
 	closer        = ability{"io.Closer", func(s *subject) bool { return hasInterface[io.Closer](s.store) }}
 )
@@ -168,13 +169,14 @@ func allGroups() []group {
 		{"retention", retentionCases()},
 		{"erase", eraseCases()},
 		{"deletion", deletionCases()},
+		{"schedule", scheduleCases()},
 		{"filters", filterCases()},
 		{"input", inputCases()},
 		{"context", contextCases()},
 		{"notify", notifyCases()},
 		{"due", dueCases()},
-		{"durability", durabilityCases()},
-		{"sharing", sharingCases()},
-		{"transactions", transactionCases()},
+		{"durability", append(durabilityCases(), durableScheduleCase())},
+		{"sharing", append(sharingCases(), sharedScheduleCase())},
+		{"transactions", append(transactionCases(), scheduleTxCases()...)},
 	}
 }

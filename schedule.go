@@ -1,0 +1,377 @@
+package rheo
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/match"
+	"github.com/rheo-go/rheo/store"
+)
+
+// ScheduledEvent is an event that waits outside the log, and is appended when it is due. Until then, groups, queries and retention do
+// not see it. If its Timestamp is zero, it gets the time at which it is appended.
+type ScheduledEvent struct {
+	Event
+	// At is the time when the event is due, by the clock of the store. If it has passed, the event is due at once. It can be at most
+	// 10 years ahead.
+	At time.Time `json:"at"`
+	// Name lets you replace or cancel the event. Each key has its own names, so every customer can have a "reminder". The name is free
+	// again once the event is appended. An event without a key goes to the partition of its name. Default: the ID.
+	Name string `json:"name"`
+	// Version changes each time the name is scheduled, and orders events that are due at the same time. Leave it to Rheo.
+	Version string `json:"version,omitempty"`
+}
+
+// ScheduleInfo describes the scheduled events of a stream.
+type ScheduleInfo struct {
+	// Waiting is the number of scheduled events.
+	Waiting int64 `json:"waiting"`
+	// Next is the time when the first of them is due, or was. It is zero if none waits.
+	Next time.Time `json:"next,omitzero"`
+	// Late is how long the first of them has been due, by the clock of the store. It is below a second while a consumer of the stream runs.
+	Late time.Duration `json:"late,omitempty"`
+}
+
+// Schedule stores events that are appended later: never before their time, and exactly once. Every process that runs a consumer or a
+// receiver of the stream appends those that are due.
+//
+// If an event with the same key and name waits, the new one replaces it. So you can postpone an event, and repeat a call that has failed:
+// pass the returned events, which have their IDs and names.
+//
+// IDs work as in [Stream.Append]. If the log has the ID already, nothing is scheduled, and the returned event has its sequence. So if
+// you use a name again and again, leave the ID empty. The errors are those of Append, and [ErrUnsupported] if the store is no [Scheduler].
+func (s *Stream) Schedule(ctx context.Context, events ...ScheduledEvent) ([]ScheduledEvent, error) {
+	scheduled, err := s.scheduleIn(ctx, s.client.ownStore, "", events)
+	if err != nil && scheduled == nil {
+		scheduled = slices.Clone(events) // an empty result would lose them when the caller repeats the call
+	}
+	return scheduled, s.wrapError("schedule in", err)
+}
+
+// ScheduleTx is like [Stream.Schedule], in your transaction. The events are scheduled if and only if it commits. For tx see
+// [Stream.AppendTx].
+func (s *Stream) ScheduleTx(ctx context.Context, tx Tx, events ...ScheduledEvent) error {
+	bound, err := s.client.bindOwnStore(ctx, tx)
+	if err == nil {
+		_, err = s.scheduleIn(ctx, bound, txSuffix, events)
+	}
+	return s.wrapError("schedule in", err)
+}
+
+func (s *Stream) scheduleIn(ctx context.Context, in Store, suffix string, events []ScheduledEvent) (scheduled []ScheduledEvent, err error) {
+	scheduler, err := s.findScheduler(ctx, in, suffix)
+	if err != nil {
+		return nil, err
+	}
+	err = s.withPartitions(ctx, in, func(partitions int) (err error) {
+		scheduled, err = s.scheduleEvents(ctx, scheduler, partitions, events)
+		return err
+	})
+	return scheduled, err
+}
+
+// withPartitions calls do with the number of partitions. If the stream was created again with another number, it calls do once more.
+func (s *Stream) withPartitions(ctx context.Context, in Store, do func(partitions int) error) error {
+	partitions, err := s.countPartitions(ctx, in)
+	if err != nil {
+		return err
+	}
+	if err = do(partitions); !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	s.client.partitions.Delete(s.name)
+	if partitions, err = s.countPartitions(ctx, in); err != nil {
+		return err
+	}
+	return do(partitions)
+}
+
+func (s *Stream) scheduleEvents(ctx context.Context, scheduler Scheduler, partitions int, events []ScheduledEvent) ([]ScheduledEvent, error) {
+	prepared, withID, err := s.prepareScheduled(ctx, events, partitions)
+	if err != nil {
+		return nil, err
+	}
+	logged, err := s.findLogged(ctx, scheduler, withID)
+	if err != nil {
+		return prepared, err
+	}
+	for i := range prepared {
+		if first, ok := logged[idOf(&prepared[i].Event)]; ok {
+			if err := checkSameContent(&first, &prepared[i].Event); err != nil {
+				return prepared, nameEvent(&prepared[i].Event, i, len(prepared), err)
+			}
+			prepared[i].Event = first
+		}
+	}
+	waiting := lastOfEachName(prepared)
+	if len(waiting) == 0 {
+		return prepared, nil
+	}
+	if err := scheduler.Schedule(ctx, store.ScheduleRequest{Stream: s.name, Partitions: partitions}, waiting); err != nil {
+		return prepared, err
+	}
+	s.client.noteScheduled(waiting)
+	return prepared, nil
+}
+
+// prepareScheduled completes and checks the events. It also returns those whose ID the caller has set: the log cannot have the others.
+func (s *Stream) prepareScheduled(ctx context.Context, events []ScheduledEvent, partitions int) (prepared, withID []ScheduledEvent, err error) {
+	if len(events) > store.MaxBatch {
+		return nil, nil, invalidf("batch", "has %d events, the limit is %d", len(events), store.MaxBatch)
+	}
+	var metadata map[string]string
+	if s.client.injector != nil {
+		metadata = s.client.injector.Inject(ctx)
+	}
+	prepared, now := slices.Clone(events), time.Now()
+	for i := range prepared {
+		e := &prepared[i]
+		err := cmp.Or(s.prepareEvent(&e.Event, 0, partitions, metadata), checkDueTime(e.At, now))
+		e.Name = cmp.Or(e.Name, e.ID)
+		if err = cmp.Or(err, checkName("name", e.Name)); err != nil {
+			return nil, nil, nameEvent(&events[i].Event, i, len(events), err)
+		}
+		if events[i].Timestamp.IsZero() {
+			e.Timestamp = time.Time{}
+		}
+		e.At = storedTime(e.At.Add(time.Microsecond - 1)) // rounded up, so that it is never early
+		e.Partition, e.Version = partitionOf(cmp.Or(e.Key, e.Name), partitions), s.client.ids.next(now)
+		if events[i].ID != "" {
+			withID = append(withID, *e)
+		}
+	}
+	return prepared, withID, nil
+}
+
+func checkDueTime(at, now time.Time) error {
+	switch {
+	case at.IsZero():
+		return invalidf("time", "is missing; set At")
+	case at.Unix() < 0:
+		return invalidf("time", "is %s, must not be before 1970", at.UTC().Format(time.RFC3339))
+	case at.After(now.AddDate(store.MaxScheduleYears, 0, 0)):
+		return invalidf("time", "is %s, must be at most %d years ahead", at.UTC().Format(time.RFC3339), store.MaxScheduleYears)
+	}
+	return nil
+}
+
+// lastOfEachName returns what a store must keep of a batch: no event that the log has, and none that a later one replaces.
+func lastOfEachName(events []ScheduledEvent) []ScheduledEvent {
+	kept := make([]ScheduledEvent, 0, len(events))
+	seen := make(map[[2]string]bool, len(events))
+	for _, e := range slices.Backward(events) {
+		if name := [2]string{e.Key, e.Name}; e.Sequence == 0 && !seen[name] {
+			seen[name], kept = true, append(kept, e)
+		}
+	}
+	slices.Reverse(kept)
+	return kept
+}
+
+// eventID is unique in a stream.
+type eventID struct {
+	partition int
+	id        string
+}
+
+func idOf(e *Event) eventID { return eventID{e.Partition, e.ID} }
+
+// findLogged returns the events of the log that have the same IDs.
+func (s *Stream) findLogged(ctx context.Context, scheduler Scheduler, events []ScheduledEvent) (map[eventID]Event, error) {
+	if len(events) == 0 {
+		return nil, nil //nolint:nilnil // a nil map can be read
+	}
+	ids := make(map[int][]string)
+	for i := range events {
+		ids[events[i].Partition] = append(ids[events[i].Partition], events[i].ID)
+	}
+	for partition, list := range ids {
+		slices.Sort(list)
+		ids[partition] = slices.Compact(list)
+	}
+	found, err := scheduler.FindIDs(ctx, s.name, ids)
+	logged := make(map[eventID]Event, len(found))
+	for i := range found {
+		logged[idOf(&found[i])] = found[i]
+	}
+	return logged, err
+}
+
+// checkSameContent returns ErrConflict if an event differs from the one that the log has with its ID. An erased event has no payload.
+func checkSameContent(logged, given *Event) error {
+	if logged.Payload == nil {
+		return nil
+	}
+	if different := match.Difference((*match.Event)(logged), (*match.Event)(given)); different != "" {
+		return fmt.Errorf("%w: partition %d has another event with the ID %q: its %s differs; to use a name again, set Name and leave the ID empty",
+			ErrConflict, logged.Partition, logged.ID, different)
+	}
+	return nil
+}
+
+// Cancel removes the scheduled event with this key and name. The key is empty if the event has none.
+//
+// If it returns true, the event is never appended. If it returns false, no such event waits: it has been appended, or was cancelled
+// before, or was never scheduled. After [ErrAmbiguous], call it again, and if that returns false, query the stream to see which.
+func (s *Stream) Cancel(ctx context.Context, key, name string) (cancelled bool, err error) {
+	cancelled, err = s.cancelIn(ctx, s.client.ownStore, "", key, name)
+	return cancelled, s.wrapError("cancel an event of", err)
+}
+
+// CancelTx is like [Stream.Cancel], in your transaction. If it returns true, the event is not appended while the transaction is open. If
+// the transaction rolls back, the event waits as before.
+func (s *Stream) CancelTx(ctx context.Context, tx Tx, key, name string) (cancelled bool, err error) {
+	bound, err := s.client.bindOwnStore(ctx, tx)
+	if err == nil {
+		cancelled, err = s.cancelIn(ctx, bound, txSuffix, key, name)
+	}
+	return cancelled, s.wrapError("cancel an event of", err)
+}
+
+func (s *Stream) cancelIn(ctx context.Context, in Store, suffix, key, name string) (bool, error) {
+	scheduler, err := s.findScheduler(ctx, in, suffix)
+	if err = cmp.Or(err, checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
+		return false, err
+	}
+	named := []ScheduledEvent{{Name: name, Event: Event{Key: key}}}
+	var ids []string
+	err = s.withPartitions(ctx, in, func(partitions int) (err error) {
+		named[0].Partition = partitionOf(cmp.Or(key, name), partitions)
+		ids, err = scheduler.Unschedule(ctx, store.ScheduleRequest{Stream: s.name, Partitions: partitions}, named)
+		return err
+	})
+	if err != nil || len(ids) == 0 {
+		return false, err
+	}
+	// An event waits and is in the log, too, if it was scheduled again at the moment when it was appended.
+	named[0].ID = ids[0]
+	logged, err := s.findLogged(ctx, scheduler, named)
+	if err != nil && suffix != txSuffix {
+		err = fmt.Errorf("%w: the event no longer waits, but the log cannot be read: %w", ErrAmbiguous, err)
+	}
+	return err == nil && len(logged) == 0, err
+}
+
+// Scheduled returns the selected events that wait, in the order in which they are due. For the filter, the timestamp of an event that has
+// none is its At. A condition on the sequence selects nothing. It reads page by page, so you may stop at any time.
+func (s *Stream) Scheduled(ctx context.Context, filter Filter) iter.Seq2[ScheduledEvent, error] {
+	return func(yield func(ScheduledEvent, error) bool) {
+		for page, err := range s.scheduledPages(ctx, filter) {
+			if err != nil {
+				yield(ScheduledEvent{}, s.wrapError("list the scheduled events of", err))
+			}
+			for i := range page {
+				if !yield(page[i], nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// A page of scheduled events is read in one call, and appended in one step.
+const scheduledPageEvents, scheduledPageBytes = 1000, 4 << 20
+
+// scheduledPages yields the selected events of each page that has some. An error comes last, without events.
+func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]ScheduledEvent, error] {
+	return func(yield func([]ScheduledEvent, error) bool) {
+		scheduler, err := s.findScheduler(ctx, s.client.ownStore, "")
+		where, invalid := filter.parse()
+		if err = cmp.Or(err, invalid); err != nil {
+			yield(nil, err)
+			return
+		}
+		if slices.ContainsFunc(where, func(p store.Predicate) bool { return p.Field == "sequence" }) {
+			return
+		}
+		r := store.ScheduledRequest{Stream: s.name, Until: endTimestamp.Add(-time.Second), Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
+		for {
+			page, err := scheduler.Scheduled(ctx, r)
+			if err != nil {
+				yield(nil, err)
+			}
+			if err != nil || len(page) == 0 {
+				return
+			}
+			r.AfterTime, r.AfterVersion = page[len(page)-1].At, page[len(page)-1].Version
+			page = slices.DeleteFunc(page, func(e ScheduledEvent) bool {
+				e.setTimestamp(e.At)
+				return !meetsAll(where, &e.Event)
+			})
+			if len(page) > 0 && !yield(page, nil) {
+				return
+			}
+		}
+	}
+}
+
+// setTimestamp sets the timestamp if the event has none.
+func (e *ScheduledEvent) setTimestamp(t time.Time) {
+	if e.Timestamp.IsZero() {
+		e.Timestamp = t
+	}
+}
+
+// eraseScheduled removes the selected events that wait. Call it before you erase the log: an event that it misses is there by then.
+func (s *Stream) eraseScheduled(ctx context.Context, filter Filter) (erased int64, err error) {
+	for page, err := range s.scheduledPages(ctx, filter) {
+		if errors.Is(err, ErrUnsupported) {
+			return erased, nil
+		}
+		if err != nil {
+			return erased, err
+		}
+		scheduler, err := s.findScheduler(ctx, s.client.ownStore, "")
+		if err != nil {
+			return erased, err
+		}
+		ids, err := scheduler.Unschedule(ctx, store.ScheduleRequest{Stream: s.name}, page)
+		if erased += int64(len(ids)); err != nil {
+			return erased, err
+		}
+	}
+	return erased, nil
+}
+
+// ScheduleInfo says how many events are scheduled, and whether due ones are late. It counts them, so call it at most every few seconds.
+func (s *Stream) ScheduleInfo(ctx context.Context) (ScheduleInfo, error) {
+	info, err := s.describeScheduled(ctx)
+	return info, s.wrapError("describe the scheduled events of", err)
+}
+
+func (s *Stream) describeScheduled(ctx context.Context) (info ScheduleInfo, err error) {
+	scheduler, err := s.findScheduler(ctx, s.client.ownStore, "")
+	if err != nil {
+		return ScheduleInfo{}, err
+	}
+	if info.Waiting, err = scheduler.CountScheduled(ctx, s.name); err != nil || info.Waiting == 0 {
+		return ScheduleInfo{}, err
+	}
+	next, now, err := scheduler.NextScheduled(ctx, []string{s.name})
+	if info.Next = next[s.name]; err != nil || info.Next.IsZero() {
+		return ScheduleInfo{}, err
+	}
+	info.Late = max(0, now.Sub(info.Next))
+	return info, nil
+}
+
+// findScheduler returns the store as a scheduler, observed if there is an observer. The suffix ends the names of its operations.
+func (s *Stream) findScheduler(ctx context.Context, in Store, suffix string) (Scheduler, error) {
+	if err := s.checkCall(ctx); err != nil {
+		return nil, err
+	}
+	scheduler, ok := in.(Scheduler)
+	switch {
+	case !ok:
+		return nil, fmt.Errorf("%w: the store %T cannot keep scheduled events; if it wraps another store, it must pass on the methods of rheo.Scheduler",
+			ErrUnsupported, s.client.ownStore)
+	case s.client.observer != nil:
+		return &observedScheduler{scheduler, &observedStore{observer: s.client.observer, suffix: suffix}}, nil
+	}
+	return scheduler, nil
+}
