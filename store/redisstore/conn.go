@@ -1,10 +1,12 @@
 package redisstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha1" //nolint:gosec // Redis names a script by this hash
 	"embed"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -126,7 +128,9 @@ type command struct{ *redis.Cmd }
 // NoRetry implements [redis.Cmder].
 func (command) NoRetry() bool { return true }
 
-// sendCommands sends commands together. Each has its own error afterwards.
+var errNoReply = errors.New("a command has got no reply")
+
+// sendCommands sends commands together. Each has a reply or an error afterwards.
 func (rs *redisStore) sendCommands(ctx context.Context, commands []command) {
 	if len(commands) == 1 {
 		_ = rs.client.Process(ctx, commands[0]) // the command has the error
@@ -136,7 +140,12 @@ func (rs *redisStore) sendCommands(ctx context.Context, commands []command) {
 	for _, c := range commands {
 		_ = pipeline.Process(ctx, c) // this only puts it into the pipeline
 	}
-	_, _ = pipeline.Exec(ctx) // each command has its error
+	_, err := pipeline.Exec(ctx)
+	for _, c := range commands {
+		if c.Err() == nil && c.Val() == nil { // if the server refuses a new connection, only Exec has the error
+			c.SetErr(cmp.Or(err, errNoReply))
+		}
+	}
 }
 
 // runUntilDone runs f and returns when it is done or ctx has ended. It needs a goroutine, because go-redis does not look at ctx

@@ -15,13 +15,26 @@ if not saved[1] then
 end
 local position, cursor, suspects = tonumber(saved[1]), tonumber(saved[2]), tonumber(saved[3] or NEVER)
 
--- XPENDING returns how long ago an entry was delivered, so the time must not change meanwhile.
-local now, server, list
-repeat
-  now, server = current_time(ARGV[2])
-  list = call('XPENDING', log, group, after + 1, '+', limit)
-until server_time() == server or limit > PAGE
+local now = current_time(ARGV[2])
+local list = call('XPENDING', log, group, after + 1, '+', limit)
 
+-- find_list_time returns the time of the server from which the list counts how long entries have been idle. It asks for the first entry
+-- again, because so short a command mostly begins and ends in the same ms. On a slow server, the result is a little too late.
+local function find_list_time()
+  local first, found = list[1], NEVER
+  for _ = 1, 10 do
+    local before = server_time()
+    local idle = call('XPENDING', log, group, first[1], first[1], 1)[1][3]
+    local after = server_time()
+    found = min(found, after - idle + first[3])
+    if before == after then
+      break
+    end
+  end
+  return found
+end
+
+local server = list[1] and find_list_time()
 local sequences, out = {}, {}
 for i, p in ipairs(list) do
   sequences[i] = sequence_of(p[1])
