@@ -37,7 +37,15 @@ func openDatabase(path string) (*database, error) {
 	if err := checkPages(path); err != nil {
 		return nil, err
 	}
-	return openBolt(path, os.O_RDWR)
+	db, err := openBolt(path, os.O_RDWR)
+	if err != nil {
+		return nil, err
+	}
+	// A killed process can leave a commit that is not on the disk yet. A repeated append would find its event there, and write nothing.
+	if err := db.bolt.Sync(); err != nil {
+		return nil, errors.Join(ioError("sync", path, err), db.bolt.Close())
+	}
+	return db, nil
 }
 
 func openBolt(path string, flag int) (db *database, err error) {
