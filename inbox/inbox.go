@@ -18,14 +18,12 @@
 //
 // Add a condition on event_id or handled_at to select events. Events that are not delivered again are not affected.
 //
-// It works with PostgreSQL, and with SQLite 3.35 or later.
+// It works with PostgreSQL, MySQL and MariaDB, and with SQLite 3.35 or later.
 package inbox
 
 import (
 	"context"
 	"database/sql"
-	_ "embed"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,23 +34,22 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-var (
-	//go:embed sql/table.sql
-	createTable string
-	//go:embed sql/note.sql
-	noteEvents string
-	//go:embed sql/remove_old.sql
-	removeOld string
-)
-
-// EnsureTable creates the table rheo_inbox if it does not exist. Call it when your program starts.
+// EnsureTable creates the table rheo_inbox if it does not exist. Call it when your program starts. If your role cannot create tables and
+// the table is missing, the error has the statement that creates it.
 func EnsureTable(ctx context.Context, db *sql.DB) error {
-	_, err := db.ExecContext(ctx, createTable)
-	if err != nil { // PostgreSQL returns an error if another process creates the table at the same time
-		_, err = db.ExecContext(ctx, createTable)
-	}
+	d, err := findDialect(ctx, db)
 	if err != nil {
 		return fmt.Errorf("rheo: create the table rheo_inbox: %w", err)
+	}
+	create := createTable
+	if d == mysql {
+		create = createTableMySQL
+	}
+	if _, err := db.ExecContext(ctx, create); err != nil {
+		// The database checks the permission first. PostgreSQL also returns an error if another process creates the table at the same time.
+		if _, errMissing := db.ExecContext(ctx, "SELECT 1 FROM rheo_inbox WHERE 1 = 0"); errMissing != nil {
+			return fmt.Errorf("rheo: create the table rheo_inbox: %w; to create it with another role, run:\n%s", err, create)
+		}
 	}
 	return nil
 }
@@ -60,9 +57,34 @@ func EnsureTable(ctx context.Context, db *sql.DB) error {
 // RemoveOld removes notes that are older than age, and returns how many. Call it once a day. Choose an age that is longer than any
 // outage of your consumers, for example 30 days: an event that is delivered again after that has its effect again.
 func RemoveOld(ctx context.Context, db *sql.DB, age time.Duration) (int64, error) {
-	result, err := db.ExecContext(ctx, removeOld, time.Now().Add(-age).Unix())
+	n, err := removeBefore(ctx, db, time.Now().Add(-age))
 	if err != nil {
 		return 0, fmt.Errorf("rheo: remove old rows of the table rheo_inbox: %w", err)
+	}
+	return n, nil
+}
+
+func removeBefore(ctx context.Context, db *sql.DB, before time.Time) (int64, error) {
+	d, err := findDialect(ctx, db)
+	if err != nil {
+		return 0, err
+	}
+	statement, options := removeOld, new(sql.TxOptions)
+	if d == mysql {
+		statement = strings.Replace(removeOld, "$1", "?", 1)
+		options.Isolation = sql.LevelReadCommitted // otherwise the statement locks all rows that it reads, and the gaps between them
+	}
+	tx, err := db.BeginTx(ctx, options)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = tx.Rollback() }() // does nothing after the commit
+	result, err := tx.ExecContext(ctx, statement, before.Unix())
+	if err == nil {
+		err = tx.Commit()
+	}
+	if err != nil {
+		return 0, err
 	}
 	return result.RowsAffected()
 }
@@ -73,9 +95,10 @@ func RemoveOld(ctx context.Context, db *sql.DB, age time.Duration) (int64, error
 // If handle returns an error, everything rolls back. The error means the same as that of any [rheo.Handler]. Do not commit or roll back
 // in handle. For other libraries or a [rheo.BatchHandler], call [rheo.AckTx] yourself.
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
+	known := new(knownDialect)
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
 		return storekit.RunSQLTx(ctx, db, func(tx *sql.Tx) error {
-			if err := rheo.AckTx(ctx, SQLTx(tx), d); err != nil {
+			if err := rheo.AckTx(ctx, inboxTx{tx, known}, d); err != nil {
 				return err
 			}
 			return handle(ctx, tx, d, payload)
@@ -93,7 +116,7 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 // so that the transaction rolls back and the consumer finishes the event.
 //
 // [rheo.Stream.AppendTx] returns [rheo.ErrUnsupported], because the stream is not in your database.
-func SQLTx(tx SQLExecutor) rheo.Tx { return inboxTx{tx} }
+func SQLTx(tx SQLExecutor) rheo.Tx { return inboxTx{tx, new(knownDialect)} }
 
 // SQLExecutor runs a statement in your transaction. It must also have the method Commit, so that a database is not mistaken for a
 // transaction.
@@ -101,7 +124,10 @@ type SQLExecutor interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-type inboxTx struct{ tx SQLExecutor }
+type inboxTx struct {
+	tx      SQLExecutor
+	dialect *knownDialect
+}
 
 // Bind implements [rheo.Tx].
 func (t inboxTx) Bind(rheo.Store) (rheo.Store, error) {
@@ -117,10 +143,21 @@ func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []
 	if err := storekit.CheckSQLTx(t.tx); err != nil {
 		return nil, err
 	}
+	d, err := t.dialect.find(ctx, t.tx)
+	if err != nil {
+		return nil, fmt.Errorf("note the event in the table rheo_inbox: %w", err)
+	}
+	if d == sqlite && hasEnded(ctx, t.tx) {
+		return nil, storekit.ErrRolledBack
+	}
+	note := noteReturning
+	if d == mysql {
+		note = noteWithToken
+	}
 	const most = 200 // in one statement; SQLite needs too long for thousands of parameters
 	added := make(map[place]bool, len(events))
 	for some := range slices.Chunk(events, most) {
-		if err := t.noteSome(ctx, stream, group, some, added); err != nil {
+		if err := note(ctx, t.tx, stream, group, some, added); err != nil {
 			return nil, fmt.Errorf("note the event in the table rheo_inbox, which inbox.EnsureTable creates: %w", err)
 		}
 	}
@@ -129,38 +166,4 @@ func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []
 		isRepeated[i] = !added[placeOf(&events[i])]
 	}
 	return isRepeated, nil
-}
-
-// place names an event within a stream.
-type place struct {
-	partition int
-	id        string
-}
-
-func placeOf(e *observe.Event) place { return place{e.Partition, e.ID} }
-
-// noteSome notes events with one statement, and sets added for those that the table did not have.
-func (t inboxTx) noteSome(ctx context.Context, stream, group string, events []observe.Event, added map[place]bool) (err error) {
-	const firstRow = "($1, $2, $3, $4, $5)"
-	text := []string{firstRow}
-	args := []any{stream, group, time.Now().Unix()}
-	for i := range events {
-		if i > 0 {
-			text = append(text, fmt.Sprintf("($1, $2, $3, $%d, $%d)", len(args)+1, len(args)+2))
-		}
-		args = append(args, events[i].Partition, events[i].ID)
-	}
-	rows, err := t.tx.QueryContext(ctx, strings.Replace(noteEvents, firstRow, strings.Join(text, ", "), 1), args...)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, rows.Close()) }()
-	for rows.Next() {
-		var p place
-		if err := rows.Scan(&p.partition, &p.id); err != nil {
-			return err
-		}
-		added[p] = true
-	}
-	return rows.Err()
 }

@@ -1,4 +1,4 @@
 INSERT INTO rheo_inbox (stream, consumer_group, handled_at, event_partition, event_id)
-VALUES ($1, $2, $3, $4, $5)
+VALUES {rows}
 ON CONFLICT DO NOTHING
 RETURNING event_partition, event_id

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -109,5 +110,24 @@ func TestInboxOfTwoConsumers(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Errorf("the second transaction, after the first (committed: %t): %v", isCommitted, err)
 		}
+	}
+}
+
+func TestInboxWithRoleThatCannotCreateTables(t *testing.T) {
+	t.Parallel()
+	ctx, url := t.Context(), testservers.Postgres(t).Database(t)
+	admin := stdlib.OpenDBFromPool(newPool(t, url, nil))
+	defer admin.Close()
+	limited := stdlib.OpenDBFromPool(newPool(t, url, func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["role"] = "pg_read_all_data" }))
+	defer limited.Close()
+	if _, err := admin.ExecContext(ctx, "REVOKE CREATE ON SCHEMA public FROM PUBLIC"); err != nil {
+		t.Fatal(err)
+	}
+	_, statement, found := strings.Cut(fmt.Sprint(inbox.EnsureTable(ctx, limited)), "run:\n")
+	if _, err := admin.ExecContext(ctx, statement); err != nil || !found {
+		t.Fatalf("the error has the statement %q: %v", statement, err)
+	}
+	if err := inbox.EnsureTable(ctx, limited); err != nil {
+		t.Error(err)
 	}
 }

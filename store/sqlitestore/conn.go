@@ -25,6 +25,9 @@ type session struct {
 	// lockTimeout limits how long a statement waits while another connection holds a lock. If it is 0, the statement fails at
 	// once.
 	lockTimeout time.Duration
+	// isUsersTx says that a statement runs to its end even if its context ends. If it were interrupted, SQLite would roll back the
+	// whole transaction.
+	isUsersTx bool
 	// unused is true until the store has used the database for the first time.
 	unused atomic.Bool
 
@@ -64,7 +67,7 @@ func (s *session) queryRows(ctx context.Context, name string, dest []any, use fu
 
 // queryText is like queryRows for a statement that has no name. It does not keep the prepared statement.
 func (s *session) queryText(ctx context.Context, text string, dest []any, use func() error, args ...any) error {
-	return s.readRows(ctx, func() (*sql.Rows, error) { return s.queryer.QueryContext(ctx, text, args...) }, dest, use)
+	return s.readRows(ctx, func() (*sql.Rows, error) { return s.queryer.QueryContext(s.statementContext(ctx), text, args...) }, dest, use)
 }
 
 func (s *session) readRows(ctx context.Context, query func() (*sql.Rows, error), dest []any, use func() error) error {
@@ -109,10 +112,18 @@ func (s *session) waitForLock(ctx context.Context, statement func() error) error
 	}
 }
 
+// statementContext returns the context for the driver. If ctx has ended already, the statement does not begin.
+func (s *session) statementContext(ctx context.Context) context.Context {
+	if s.isUsersTx && ctx.Err() == nil {
+		return context.WithoutCancel(ctx)
+	}
+	return ctx
+}
+
 // tryExec returns the driver's error as it is.
 func (s *session) tryExec(ctx context.Context, name string, args ...any) (sql.Result, error) {
 	if !s.prepares {
-		return s.queryer.ExecContext(ctx, s.texts[name], args...)
+		return s.queryer.ExecContext(s.statementContext(ctx), s.texts[name], args...)
 	}
 	statement, err := s.prepareStatement(ctx, name)
 	if err != nil {
@@ -123,7 +134,7 @@ func (s *session) tryExec(ctx context.Context, name string, args ...any) (sql.Re
 
 func (s *session) startQuery(ctx context.Context, name string, args []any) (*sql.Rows, error) {
 	if !s.prepares {
-		return s.queryer.QueryContext(ctx, s.texts[name], args...)
+		return s.queryer.QueryContext(s.statementContext(ctx), s.texts[name], args...)
 	}
 	statement, err := s.prepareStatement(ctx, name)
 	if err != nil {

@@ -11,7 +11,9 @@ import (
 )
 
 // SQLTx makes your transaction usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The transaction must be on the database of the
-// store. If a call returns an error, the transaction is as it was before the call.
+// store. If a call returns an error, nothing of it is stored.
+// If a write is interrupted or the disk is full, SQLite may roll back your whole transaction. Then later calls return
+// [rheo.ErrUnavailable], and you must begin again.
 //
 //	sqlitestore.SQLTx(tx)                    // *sql.Tx, sqlx, sqlc
 //	sqlitestore.SQLTx(tx.Statement.ConnPool) // GORM
@@ -52,7 +54,7 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 func (s *sqliteStore) inTx(tx SQLExecutor) *sqliteStore {
 	// The wait for a lock is limited, because the connection that holds it may itself wait for your transaction.
 	const lockTimeout = 5 * time.Second
-	session := &session{queryer: tx, texts: s.session.texts, lockTimeout: lockTimeout}
+	session := &session{queryer: tx, texts: s.session.texts, lockTimeout: lockTimeout, isUsersTx: true}
 	return &sqliteStore{
 		options: s.options,
 		err:     s.err,
@@ -66,6 +68,9 @@ func (s *sqliteStore) inTx(tx SQLExecutor) *sqliteStore {
 
 // writeInTx calls change in your transaction. If change fails, it leaves nothing of it behind.
 func (s *session) writeInTx(ctx context.Context, change func(ctx context.Context, tx *transaction) error) error {
+	if err := s.checkTxIsOpen(ctx); err != nil {
+		return err
+	}
 	if _, err := s.exec(ctx, "savepoint"); err != nil {
 		return err
 	}
@@ -84,6 +89,20 @@ func (s *session) writeInTx(ctx context.Context, change func(ctx context.Context
 		_, _ = s.exec(ctx, "release")
 	}
 	return err
+}
+
+// checkTxIsOpen returns an error if SQLite has rolled back your transaction, which database/sql does not notice. A savepoint would
+// then begin a new one, and its release would commit. SQL has only one way to find out: BEGIN fails inside a transaction.
+func (s *session) checkTxIsOpen(ctx context.Context) error {
+	_, err := s.tryExec(ctx, "begin-deferred")
+	if err == nil {
+		rollback(context.WithoutCancel(ctx), s)
+		return storekit.ErrRolledBack
+	}
+	if code, known := resultCode(err); known && code&0xff != codeError {
+		return explainError(ctx, err)
+	}
+	return nil
 }
 
 // checkSameFile returns [rheo.ErrInvalid] if a transaction is on another database than the store.

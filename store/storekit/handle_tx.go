@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// ErrRolledBack means that the database has ended a transaction that its owner still uses.
+var ErrRolledBack = fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk; "+
+	"roll back and begin again", rheo.ErrUnavailable)
+
 // HandleSQLTx returns a handler that begins a transaction, calls handle, acknowledges the event in the transaction, and commits. The
 // function bind makes the transaction usable for your store.
 func HandleSQLTx[T any](

@@ -1,6 +1,9 @@
 -- name: begin
 BEGIN IMMEDIATE;
 
+-- name: begin-deferred
+BEGIN DEFERRED;
+
 -- name: commit
 COMMIT;
 

@@ -1,0 +1,134 @@
+package inbox
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo/observe"
+)
+
+var (
+	//go:embed sql/dialect.sql
+	selectDialect string
+	//go:embed sql/table.sql
+	createTable string
+	//go:embed sql/table_mysql.sql
+	createTableMySQL string
+	//go:embed sql/note.sql
+	insertNotes string
+	//go:embed sql/note_mysql.sql
+	insertNotesMySQL string
+	//go:embed sql/noted_mysql.sql
+	selectNotesMySQL string
+	//go:embed sql/remove_old.sql
+	removeOld string
+)
+
+// dialect is the kind of a database, as dialect.sql returns it.
+type dialect int
+
+const (
+	sqlite dialect = 0
+	mysql  dialect = 2
+)
+
+// findDialect asks the database, because a transaction does not show its driver.
+func findDialect(ctx context.Context, db SQLExecutor) (d dialect, err error) {
+	err = queryRows(ctx, db, selectDialect, nil, []any{&d}, func() {})
+	return d, err
+}
+
+// knownDialect remembers the dialect for the transactions of one database.
+type knownDialect struct{ found atomic.Pointer[dialect] }
+
+func (k *knownDialect) find(ctx context.Context, db SQLExecutor) (dialect, error) {
+	if d := k.found.Load(); d != nil {
+		return *d, nil
+	}
+	d, err := findDialect(ctx, db)
+	if err == nil {
+		k.found.Store(&d)
+	}
+	return d, err
+}
+
+// hasEnded reports whether SQLite has rolled back a transaction by itself. A note would then be committed at once, without its effect.
+func hasEnded(ctx context.Context, tx SQLExecutor) bool {
+	ctx = context.WithoutCancel(ctx)
+	if runStatement(ctx, tx, "BEGIN") != nil { // it fails inside a transaction
+		return false
+	}
+	_ = runStatement(ctx, tx, "ROLLBACK") // if it fails, the rollback of the caller ends the empty transaction
+	return true
+}
+
+// place names an event within a stream.
+type place struct {
+	partition int
+	id        string
+}
+
+func placeOf(e *observe.Event) place { return place{e.Partition, e.ID} }
+
+// noteReturning notes events with one statement, and sets added for those that the table did not have.
+func noteReturning(ctx context.Context, tx SQLExecutor, stream, group string, events []observe.Event, added map[place]bool) error {
+	rows := make([]string, len(events))
+	args := []any{stream, group, time.Now().Unix()}
+	for i := range events {
+		rows[i] = fmt.Sprintf("($1, $2, $3, $%d, $%d)", len(args)+1, len(args)+2)
+		args = append(args, events[i].Partition, events[i].ID)
+	}
+	return readPlaces(ctx, tx, withRows(insertNotes, rows), args, added)
+}
+
+// noteWithToken does the same on MySQL, where an insert does not return its rows.
+func noteWithToken(ctx context.Context, tx SQLExecutor, stream, group string, events []observe.Event, added map[place]bool) error {
+	now, token := time.Now().Unix(), rand.Int64()
+	var rows, places []string
+	var rowArgs []any
+	placeArgs := []any{stream, group, token}
+	for i := range events {
+		e := &events[i]
+		rows, rowArgs = append(rows, "(?, ?, ?, ?, ?, ?)"), append(rowArgs, stream, group, e.Partition, e.ID, now, token)
+		places, placeArgs = append(places, "(?, ?)"), append(placeArgs, e.Partition, e.ID)
+	}
+	if err := runStatement(ctx, tx, withRows(insertNotesMySQL, rows), rowArgs...); err != nil {
+		return err
+	}
+	return readPlaces(ctx, tx, withRows(selectNotesMySQL, places), placeArgs, added)
+}
+
+func withRows(statement string, rows []string) string {
+	return strings.Replace(statement, "{rows}", strings.Join(rows, ", "), 1)
+}
+
+func readPlaces(ctx context.Context, tx SQLExecutor, query string, args []any, places map[place]bool) error {
+	var p place
+	return queryRows(ctx, tx, query, args, []any{&p.partition, &p.id}, func() { places[p] = true })
+}
+
+func runStatement(ctx context.Context, db SQLExecutor, statement string, args ...any) error {
+	return queryRows(ctx, db, statement, args, nil, func() {})
+}
+
+// queryRows reads each row into dest, and calls use.
+func queryRows(ctx context.Context, db SQLExecutor, query string, args, dest []any, use func()) (err error) {
+	rows, err := db.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	for rows.Next() {
+		if err := rows.Scan(dest...); err != nil {
+			return err
+		}
+		use()
+	}
+	return rows.Err()
+}
