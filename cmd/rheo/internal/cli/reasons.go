@@ -3,10 +3,10 @@ package cli
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
 // reasonCount has the events that have failed for the same reason.
@@ -40,44 +40,12 @@ func (c reasonCounts) merge(r *reasonCount) {
 	}
 }
 
-// anything stands for any text in a reason.
-const anything = "…"
-
-// wordWithDigit matches what is often different for each event: the number of an order, an address, an amount.
-var wordWithDigit = regexp.MustCompile(`[\w./:@%+-]*\d([\w./:@%+-]*\w)?`)
-
-// wordPlace is the place of a word with a digit in all reasons that differ only in such words.
-type wordPlace struct {
-	pattern string // the reason with … in place of these words
-	index   int
-}
-
-// listSimilar returns the reasons, the most frequent first. If reasons differ only in a word with a digit, and there are more than a few
-// such words, they have the same cause and count as one reason.
+// listSimilar returns the reasons, the most frequent first. Errors that have the same cause count as one reason.
 func (c reasonCounts) listSimilar() []*reasonCount {
-	const few = 3
-	words := make(map[wordPlace]map[string]bool)
-	for reason := range c {
-		place := wordPlace{pattern: wordWithDigit.ReplaceAllLiteralString(reason, anything)}
-		for _, word := range wordWithDigit.FindAllString(reason, -1) {
-			if words[place] == nil {
-				words[place] = make(map[string]bool)
-			}
-			words[place][word] = true
-			place.index++
-		}
-	}
 	similar := make(reasonCounts)
-	for reason, count := range c {
-		place := wordPlace{pattern: wordWithDigit.ReplaceAllLiteralString(reason, anything)}
-		merged := *count
-		merged.Reason = wordWithDigit.ReplaceAllStringFunc(reason, func(word string) string {
-			if len(words[place]) > few {
-				word = anything
-			}
-			place.index++
-			return word
-		})
+	for text, reason := range reasons.Group(maps.Keys(c)) {
+		merged := *c[text]
+		merged.Reason = reason
 		similar.merge(&merged)
 	}
 	return slices.SortedFunc(maps.Values(similar), func(x, y *reasonCount) int {
@@ -85,16 +53,6 @@ func (c reasonCounts) listSimilar() []*reasonCount {
 	})
 }
 
-// containsReason reports whether a reason contains the text. The text can be copied from the output, in which lines are joined and "…"
-// stands for anything.
-func containsReason(reason, text string) bool {
-	reason = formatText(reason)
-	for part := range strings.SplitSeq(text, anything) {
-		_, rest, found := strings.Cut(reason, part)
-		if !found {
-			return false
-		}
-		reason = rest
-	}
-	return true
-}
+// containsReason reports whether a reason contains the text. The text can be copied from the output, in which lines are joined, "…"
+// stands for anything, and "-" for no reason.
+func containsReason(reason, text string) bool { return reasons.Contains(cmp.Or(reason, "-"), text) }
