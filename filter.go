@@ -139,6 +139,16 @@ func (f *Filter) parse() ([]store.Predicate, error) {
 	return where, nil
 }
 
+// Matcher returns a function that reports whether the filter selects an event that you already have. It returns [ErrInvalid] for a filter
+// that [Stream.Query] would refuse.
+func (f *Filter) Matcher() (func(e *Event) bool, error) {
+	where, err := f.parse()
+	if err != nil {
+		return nil, err
+	}
+	return func(e *Event) bool { return meetsAll(where, e) }, nil
+}
+
 // meetsAll reports whether the event meets all predicates.
 func meetsAll(where []store.Predicate, e *Event) bool {
 	return match.All(where, (*match.Event)(e))

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/rheo-go/rheo"
 )
@@ -27,7 +26,7 @@ type action struct {
 	// IsFinal is true if there is no action that takes it back.
 	IsFinal bool
 	// concerns returns the failures among which the selection chooses. It is nil if the action works without.
-	concerns func(d *Dashboard, ctx context.Context, id groupID) ([]failure, error)
+	concerns func(d *Dashboard, ctx context.Context, s *selection) ([]failure, error)
 	run      func(g *rheo.Group, ctx context.Context, failures []failure) (int, error)
 }
 
@@ -45,7 +44,7 @@ var actions = map[string]action{
 	redrive: {
 		Name: redrive, Verb: "Redrive", Past: "will be delivered again", Thing: "event",
 		Explain:  "%s gets them again, beginning with attempt 1. If the cause is not fixed, they become dead letters once more.",
-		concerns: (*Dashboard).deadLetters,
+		concerns: (*Dashboard).searchedLetters,
 		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
 			return g.Redrive(ctx, asDeadLetters(failures)...)
 		},
@@ -54,7 +53,7 @@ var actions = map[string]action{
 		Name: discard, Verb: "Discard", Past: "discarded", Thing: "dead letter", IsFinal: true,
 		Explain: "%s will not handle these events. They stay in the stream, and other groups do not notice. " +
 			"To deliver them after all, replay them.",
-		concerns: (*Dashboard).deadLetters,
+		concerns: (*Dashboard).searchedLetters,
 		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
 			return g.Discard(ctx, asDeadLetters(failures)...)
 		},
@@ -74,7 +73,7 @@ var actions = map[string]action{
 		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
 			events := make([]rheo.PendingEvent, len(failures))
 			for i := range failures {
-				events[i].Event = failures[i].Event
+				events[i].Event = failures[i].event()
 			}
 			return g.GiveUp(ctx, events...)
 		},
@@ -90,70 +89,23 @@ var actions = map[string]action{
 func asDeadLetters(failures []failure) []rheo.DeadLetter {
 	letters := make([]rheo.DeadLetter, len(failures))
 	for i := range failures {
-		letters[i].Event = failures[i].Event
+		letters[i].Event = failures[i].event()
 	}
 	return letters
 }
 
-func (d *Dashboard) retries(ctx context.Context, id groupID) ([]failure, error) {
-	g, err := d.group(id).Info(ctx)
+func (d *Dashboard) searchedLetters(ctx context.Context, s *selection) ([]failure, error) {
+	found, err := d.deadLetters(ctx, s.groupID, &s.Search)
+	return found.failures, err
+}
+
+func (d *Dashboard) retries(ctx context.Context, s *selection) ([]failure, error) {
+	g, err := d.group(s.groupID).Info(ctx)
 	if err != nil {
 		return nil, err
 	}
 	pending, err := d.pendingEvents(ctx, &g)
-	return retriesOf(id, pending), err
-}
-
-// selection says which failures of a group an action concerns. The URL carries it.
-type selection struct {
-	groupID
-	// Event selects one event. Its sequence is 0 if Reason selects.
-	Event place
-	// Reason is the text of a reason. If Until is not zero, it selects only events that failed before, so that dead letters that the person
-	// has not seen stay.
-	Reason string
-	Until  time.Time
-}
-
-func (id groupID) query() url.Values { return url.Values{"stream": {id.Stream}, "group": {id.Group}} }
-
-func (s selection) query() url.Values {
-	q := s.groupID.query()
-	if s.Event.Sequence > 0 {
-		q.Set("event", s.Event.String())
-	}
-	if s.Reason != "" {
-		q.Set("reason", s.Reason)
-	}
-	if !s.Until.IsZero() {
-		q.Set("until", s.Until.UTC().Format(time.RFC3339Nano))
-	}
-	return q
-}
-
-func parseSelection(q url.Values) (selection, error) {
-	s := selection{groupID: groupID{q.Get("stream"), q.Get("group")}, Reason: q.Get("reason")}
-	var err error
-	if text := q.Get("until"); text != "" {
-		s.Until, err = time.Parse(time.RFC3339Nano, text)
-	}
-	if text := q.Get("event"); text != "" && err == nil {
-		s.Event, err = parsePlace(text)
-	}
-	if err != nil {
-		return selection{}, fmt.Errorf("%w: the link is damaged: %w", rheo.ErrInvalid, err)
-	}
-	return s, nil
-}
-
-// choose returns the selected ones of the failures.
-func (s selection) choose(failures []failure) []failure {
-	return slices.DeleteFunc(slices.Clone(failures), func(f failure) bool {
-		if s.Event.Sequence > 0 {
-			return placeOf(&f.Event) != s.Event
-		}
-		return !s.Until.IsZero() && f.At.After(s.Until) || !hasReason(f.Error, s.Reason)
-	})
+	return retriesOf(s.groupID, pending), err
 }
 
 // String returns the place as URLs have it.
@@ -191,18 +143,21 @@ func (v *view) offer(name string, s selection, chosen ...failure) offer {
 	}
 }
 
-// actionCommand returns the command that does the same as an action. It has the IDs of the events, or their reason if they are many.
-// Without either, the command would concern all events of the group.
+// actionCommand returns the command that does the same as an action. It has the IDs of the events, or what selects them if they are many.
+// It returns "" if no short command concerns these events and no others.
 func (v *view) actionCommand(name string, s selection, chosen []failure) string {
-	const few = 3
+	const few, most = 3, 2 * lettersOnPage
 	words := []string{name, s.Stream, s.Group}
+	flags, hasFlags := s.flags()
 	switch {
 	case actions[name].concerns == nil:
-	case len(chosen) > few && s.Reason != "":
-		words = append(words, "--reason", s.Reason)
+	case len(chosen) > few && hasFlags && !v.searchesShownPayload(&s.Search):
+		words = append(words, flags...)
+	case len(chosen) > most || len(chosen) == 0:
+		return ""
 	default:
 		for i := range chosen {
-			words = append(words, "--id", chosen[i].Event.ID)
+			words = append(words, "--id", chosen[i].ID)
 		}
 	}
 	return v.Command(words...)
@@ -230,12 +185,9 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 	}
 	d.options.Logger.LogAttrs(r.Context(), slog.LevelInfo, "somebody has changed events in the dashboard", slog.String("user", v.User),
 		slog.String("action", a.Name), slog.String("stream", s.Stream), slog.String("group", s.Group), slog.Int("events", n),
-		slog.String("reason", s.Reason))
-	next, q := "group", s.groupID.query()
-	if a.Thing == "dead letter" || a.Name == redrive {
-		next = "dead-letters"
-	}
-	if a.Name == redrive && s.Event.Sequence > 0 {
+		slog.String("reason", s.Reason), slog.String("search", formatCommand(s.Search.flags()...)))
+	next, q := s.returnPage(a)
+	if a.Name == redrive && len(s.Events) == 1 {
 		next, q = "try", s.query()
 	}
 	q.Set("did", a.Name)
@@ -251,15 +203,22 @@ func (v *view) runAction(ctx context.Context, a action, s selection, form url.Va
 	case pause, resume:
 		return v.runPause(ctx, a, s.groupID, form)
 	}
-	var chosen []failure
-	if a.concerns != nil {
-		all, err := a.concerns(v.Dashboard, ctx, s.groupID)
-		if err != nil {
-			return 0, err
-		}
-		chosen = s.choose(all)
+	if a.concerns == nil {
+		return a.run(v.group(s.groupID), ctx, nil)
 	}
-	return a.run(v.group(s.groupID), ctx, chosen)
+	chosen, err := v.choose(ctx, a, &s)
+	if err != nil {
+		return 0, err
+	}
+	const perCall = 1000 // so that the consumers of the group do not wait for one long call
+	done := 0
+	for some := range slices.Chunk(chosen, perCall) {
+		n, err := a.run(v.group(s.groupID), ctx, some)
+		if done += n; err != nil {
+			return done, fmt.Errorf("stopped after %s: %w", countOf(done, a.Thing), err)
+		}
+	}
+	return done, nil
 }
 
 // Done says what the last action has done, if the person comes from there.

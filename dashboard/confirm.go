@@ -28,16 +28,14 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	if a.Name == pause || a.Name == resume {
 		return v.confirmPause(ctx, a, s.groupID)
 	}
-	concerns := a.concerns
-	if concerns == nil {
-		concerns = (*Dashboard).retries
+	var chosen []failure
+	if a.concerns == nil {
+		chosen, err = v.retries(ctx, &s)
+	} else {
+		chosen, err = v.choose(ctx, a, &s)
 	}
-	chosen, err := concerns(v.Dashboard, ctx, s.groupID)
 	if err != nil {
 		return nil, err
-	}
-	if a.concerns != nil {
-		chosen = s.choose(chosen)
 	}
 	if len(chosen) == 0 {
 		return nil, fmt.Errorf("%w: somebody or something has dealt with these events already", rheo.ErrNotFound)
@@ -45,20 +43,10 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	what := a.Verb + " " + countOf(len(chosen), a.Thing) + a.When
 	page := &confirmPage{
 		Title: what + "?", Text: fmt.Sprintf(a.Explain, s.Group), Button: what, URL: a.Name + "?" + s.query().Encode(), IsFinal: a.IsFinal,
-		Command: v.actionCommand(a.Name, s, chosen), Back: v.backFrom(a, s.groupID),
+		Command: v.actionCommand(a.Name, s, chosen), Back: s.returnURL(a),
 	}
-	if a.Name == redrive && len(chosen) > 1 {
-		one := s
-		one.Event = placeOf(&chosen[0].Event)
-		page.TryOne = redrive + "?" + one.query().Encode()
+	if a.Name == redrive && len(chosen) > 1 && len(s.Events) == 0 {
+		page.TryOne = redrive + "?" + s.only(chosen[0].place).query().Encode()
 	}
 	return page, nil
-}
-
-// backFrom returns the page that shows what the action concerns.
-func (v *view) backFrom(a action, id groupID) string {
-	if a.Name == redrive || a.Name == discard {
-		return "dead-letters?" + id.query().Encode()
-	}
-	return "group?" + id.query().Encode()
 }

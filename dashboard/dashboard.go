@@ -15,6 +15,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -30,6 +31,7 @@ type Dashboard struct {
 	reads     reads
 	history   history
 	letters   consumerLetters
+	logPanic  sync.Once
 }
 
 // Options configures a [Dashboard].
@@ -43,6 +45,10 @@ type Options struct {
 	// Hosts has the names under which people reach the pages, for example "admin.example.com". Requests for other names are refused, so that
 	// no other website can read your events through the browser of a colleague. Localhost and IP addresses always work.
 	Hosts []string
+	// ShowPayload returns the payload of an event as people may see it. Use it to mask personal data, or to decode Protobuf. The pages show
+	// and search only its result, which is JSON or else plain text. It must not change the event, and must be safe for concurrent use.
+	// Keys, metadata and errors are shown as they are. Default: the stored payload.
+	ShowPayload func(e rheo.Event) []byte
 	// Command is how the commands to copy begin. Default: "rheo".
 	Command string
 	// Logger receives who has changed what. Default: [slog.Default].

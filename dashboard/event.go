@@ -53,8 +53,18 @@ const (
 	causesTimeout = 2 * time.Second
 )
 
-// readEvent returns the event at a place. If the stream has removed it, the named group may still have it as a dead letter.
+// readEvent returns the event at a place, with the payload that people may see.
 func (d *Dashboard) readEvent(ctx context.Context, id groupID, at place) (*rheo.Event, error) {
+	event, err := d.readStoredEvent(ctx, id, at)
+	if err != nil {
+		return nil, err
+	}
+	event.Payload = d.showPayload(*event)
+	return event, nil
+}
+
+// readStoredEvent returns the event at a place. If the stream has removed it, the named group may still have it as a dead letter.
+func (d *Dashboard) readStoredEvent(ctx context.Context, id groupID, at place) (*rheo.Event, error) {
 	for event, err := range d.client.Stream(id.Stream).Query(ctx, at.filter("="), &rheo.QueryOptions{Limit: 1}) {
 		return &event, err
 	}
@@ -90,7 +100,7 @@ func (v *view) showEvent(ctx context.Context, stream string, at place, f *failur
 	text, complete := formatJSON(event.Payload, maxShown)
 	e.IsCut = !complete
 	for line := range strings.SplitSeq(showControls(text), "\n") {
-		e.Lines = append(e.Lines, payloadLine{line, f != nil && namesValue(f.Error, line)})
+		e.Lines = append(e.Lines, payloadLine{line, f != nil && namesValue(f.Message(), line)})
 	}
 	for i, name := range slices.Sorted(maps.Keys(event.Metadata)) {
 		if i == maxMetadata {
@@ -100,7 +110,7 @@ func (v *view) showEvent(ctx context.Context, stream string, at place, f *failur
 		e.Metadata = append(e.Metadata, [2]string{name, event.Metadata[name]})
 	}
 	if f != nil {
-		one := selection{groupID: f.groupID, Event: at}
+		one := selection{groupID: f.groupID}.only(at)
 		if e.Actions = []offer{v.offer(redrive, one, *f), v.offer(discard, one, *f)}; f.IsRetry {
 			e.Actions = []offer{v.offer(giveUp, one, *f)}
 		}

@@ -7,31 +7,48 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
-// maxFailures is how many failures of a group the pages read.
-const maxFailures = 10_000
+const (
+	// maxFailures is how many pending events of a group the pages read.
+	maxFailures = 10_000
+	// maxDeadLetters is how many dead letters of a group the pages keep. A search looks at all, and keeps as many of those that match.
+	maxDeadLetters = 100_000
+)
 
-// deadLetters returns the events that a group has given up on. There may be more.
-func (d *Dashboard) deadLetters(ctx context.Context, id groupID) ([]failure, error) {
-	return share(ctx, d, "dead "+id.Stream+"\n"+id.Group, func(ctx context.Context, _ []failure) ([]failure, error) {
+// foundLetters has the dead letters of a group that a search has found.
+type foundLetters struct {
+	failures []failure
+	isCut    bool // there are too many, or the time was over before the last one was read
+}
+
+// deadLetters returns the events that a group has given up on, and that the search selects.
+func (d *Dashboard) deadLetters(ctx context.Context, id groupID, s *search) (foundLetters, error) {
+	filter, matches, err := d.parseShownSearch(s)
+	if err != nil {
+		return foundLetters{}, err
+	}
+	return share(ctx, d, "dead "+id.Group+"\n"+s.query(id.Stream).Encode(), func(ctx context.Context, _ foundLetters) (foundLetters, error) {
 		var all []failure
-		for letter, err := range d.group(id).DeadLetters(ctx, rheo.Filter{}) {
-			if err != nil {
-				return all, ignoreTimeout(err, len(all))
+		for letter, err := range d.group(id).DeadLetters(ctx, filter) {
+			if err != nil || len(all) == maxDeadLetters {
+				return foundLetters{all, true}, ignoreTimeout(err, len(all))
 			}
-			all = append(all, newFailure(id, letter.Event, letter.Attempts, letter.Reason, letter.FailedAt))
-			if len(all) == maxFailures {
-				break
+			if !matches(letter.Event) || s.Error != "" && !reasons.Contains(letter.Reason, s.Error) {
+				continue
 			}
+			if len(all) > 0 && all[len(all)-1].Error == letter.Reason { // thousands of equal stacks need the memory of one
+				letter.Reason = all[len(all)-1].Error
+			}
+			all = append(all, newFailure(id, &letter.Event, letter.Attempts, letter.Reason, letter.FailedAt))
 		}
-		return all, nil
+		return foundLetters{failures: all}, nil
 	})
 }
 
-func newFailure(id groupID, event rheo.Event, attempts int, reason string, at time.Time) failure {
-	event.Payload, event.Metadata = nil, nil
-	return failure{groupID: id, Event: event, Attempts: attempts, Error: reason, At: at}
+func newFailure(id groupID, e *rheo.Event, attempts int, reason string, at time.Time) failure {
+	return failure{groupID: id, place: placeOf(e), ID: e.ID, Type: e.Type, Key: e.Key, Attempts: attempts, Error: reason, At: at}
 }
 
 // ignoreTimeout returns nil if there is something to show.
@@ -47,7 +64,7 @@ func retriesOf(id groupID, pending []pendingEvent) []failure {
 	var all []failure
 	for i := range pending {
 		if e := &pending[i]; isRetry(&e.PendingEvent) {
-			f := newFailure(id, e.Event, e.Attempts, e.LastError, e.Until)
+			f := newFailure(id, &e.Event, e.Attempts, e.LastError, e.Until)
 			f.IsRetry = true
 			all = append(all, f)
 		}
@@ -64,6 +81,9 @@ type place struct {
 	Partition int
 	Sequence  int64
 }
+
+// event returns an event with which Rheo finds the one at the place.
+func (p place) event() rheo.Event { return rheo.Event{Partition: p.Partition, Sequence: p.Sequence} }
 
 // findPending returns the event at the place, if it is pending. The events are in the order of the log.
 func findPending(events iter.Seq2[rheo.PendingEvent, error], at place) (*rheo.PendingEvent, error) {

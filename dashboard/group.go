@@ -190,11 +190,11 @@ func (v *view) showRetries(reasons []*reason) []reasonView {
 	for i, r := range reasons {
 		views[i] = newReasonView(r, func(f *failure) string {
 			q := f.groupID.query()
-			q.Set("event", placeOf(&f.Event).String())
+			q.Set("event", f.place.String())
 			return "group?" + q.Encode() + "#event"
 		})
 		if len(r.Failures) > 1 {
-			views[i].Actions = []offer{v.offer(giveUp, selection{groupID: r.groupID, Reason: r.Text}, r.Failures...)}
+			views[i].Actions = []offer{v.offer(giveUp, selection{groupID: r.groupID, Reason: r.Text, HasReason: true}, r.Failures...)}
 		}
 	}
 	return views

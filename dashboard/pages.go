@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
 // page is a page that people can look at. The template NAME.html has its text.
@@ -34,6 +35,7 @@ var pages = map[string]page{
 	"stream":       {"stream", true, (*view).loadStream},
 	"group":        {"group", true, (*view).loadGroup},
 	"dead-letters": {"deadletters", true, (*view).loadDeadLetters},
+	"letters":      {"letters", false, (*view).loadLetters},
 	"try":          {"try", true, (*view).loadTry},
 	"confirm":      {"confirm", false, (*view).loadConfirm},
 	"replay":       {"replay", false, (*view).loadReplay},
@@ -160,7 +162,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	shared := template.New("").Funcs(template.FuncMap{
 		"number": formatNumber[int64], "count": countOf[int64], "rate": formatRate, "duration": formatDuration, "age": ageOf,
 		"wait": formatWait, "time": formatTime, "seconds": formatSeconds, "short": formatShort, "exact": formatExactTime,
-		"seen": formatSeen, "work": formatWork,
+		"headline": reasons.Headline, "seen": formatSeen, "work": formatWork,
 		"line": formatLine, "show": showControls, "shorten": shorten, "axis": func() []axisMark { return axisOfAges },
 	})
 	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "pictures.html", "event.html"))

@@ -31,9 +31,9 @@ func TestPagesOfEmptyStore(t *testing.T) {
 func TestPages(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		b.fill()
-		b.pass(10 * time.Minute)
+		b.pass(8 * time.Minute)
 		b.see("", "2 groups need attention", "keeps failing at 1 event", "card service is down",
-			"has given up on 5 events", "no address for …", "has had no consumer for", `<span class="n">5</span>`)
+			"has given up on 5 events", "no address for …", "has no consumer", `<span class="n">5</span>`)
 		b.see("stream?stream=orders", "OrderPlaced", "customer-19", "rheo tail orders", "<dd>20</dd>")
 		b.see("stream?stream=orders&type=Other", "No event matches")
 		b.see("stream?stream=orders&field=payload.total&op=%3E%3D&value=19", "customer-19",

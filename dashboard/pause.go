@@ -33,7 +33,7 @@ func (v *view) confirmPause(ctx context.Context, a action, id groupID) (*confirm
 	return &confirmPage{
 		Title: a.Verb + " " + id.Group + "?", Text: countVerb(g.Unfinished, "event", "is", "are") + " unfinished. " + fmt.Sprintf(a.Explain, id.Group),
 		Button: a.Verb, URL: a.Name + "?" + id.query().Encode(), IsPause: a.Name == pause,
-		Command: v.Command("group", a.Name, id.Stream, id.Group), Back: v.backFrom(a, id),
+		Command: v.Command("group", a.Name, id.Stream, id.Group), Back: selection{groupID: id}.returnURL(a),
 	}, nil
 }
 

@@ -28,6 +28,8 @@ const (
 	normalAge = time.Minute
 	// lateAge is the same while consumers are working through a backlog.
 	lateAge = 5 * time.Minute
+	// unreadAfter is how long a group may go without a sign of a consumer. Running consumers tell the store of themselves more often.
+	unreadAfter = 10 * time.Minute
 	// recently is how long a dead letter is news.
 	recently = 24 * time.Hour
 )
@@ -45,6 +47,8 @@ func (d *Dashboard) findProblems(ctx context.Context, g *rheo.GroupInfo) ([]prob
 	age := ageOf(g.OldestUnfinished)
 	if g.Paused != "" {
 		_ = add(describePause(g), nil)
+	} else if g.Idle >= unreadAfter && g.InFlight == 0 {
+		_ = add(describeIdle(g, "has had no consumer for "+formatDuration(g.Idle)), nil)
 	} else if g.Retrying > 0 && age > normalAge {
 		if err := add(d.findRetries(ctx, g)); err != nil {
 			return nil, err
@@ -62,18 +66,23 @@ func (d *Dashboard) findProblems(ctx context.Context, g *rheo.GroupInfo) ([]prob
 	waiting := countVerb(countWaiting(g), "event", "waits", "wait")
 	switch points := d.history.pointsOf(groupID{g.Stream, g.Name}); {
 	case g.InFlight == 0 && age > normalAge && (len(points) == 0 || points[len(points)-1].Handled == 0):
-		says := "has no consumer"
-		if g.Idle > lateAge { // while consumers run, the store may hear of them only every few minutes
-			says = "has had no consumer for " + formatDuration(g.Idle)
-		}
-		_ = add(&problem{
-			Kind: "idle", Says: says, Intro: fmt.Sprintf("%s, the oldest for %s.", waiting, formatDuration(age)),
-			More: "Check that its processes run, and that they can reach the store.",
-		}, nil)
+		_ = add(describeIdle(g, "has no consumer"), nil)
 	case age > lateAge:
 		_ = add(&problem{Kind: "late", Says: "is " + formatDuration(age) + " behind", Intro: waiting + ".", More: describeSpeed(points)}, nil)
 	}
 	return problems, nil
+}
+
+// describeIdle returns the problem of a group that nobody runs.
+func describeIdle(g *rheo.GroupInfo, says string) *problem {
+	p := &problem{
+		Kind: "idle", Says: says, Intro: "No event waits.",
+		More: "Check that its processes run, and that they can reach the store. If nobody needs the group, delete it.",
+	}
+	if g.Unfinished > 0 {
+		p.Intro = countVerb(g.Unfinished, "event", "waits", "wait") + ", the oldest for " + formatDuration(ageOf(g.OldestUnfinished)) + "."
+	}
+	return p
 }
 
 // describeSpeed says whether the group will catch up.
@@ -108,7 +117,7 @@ func (d *Dashboard) findRetries(ctx context.Context, g *rheo.GroupInfo) (*proble
 	first := &reasons[0].Failures[len(reasons[0].Failures)-1]
 	p := &problem{
 		Kind: "retry", Says: "keeps failing at " + failing, Intro: introduceReason(reasons), Error: reasons[0].Text,
-		Strip: d.drawPartition(g, pending, first.Event.Partition),
+		Strip: d.drawPartition(g, pending, first.Partition),
 	}
 	if len(reasons) == 1 && len(reasons[0].Failures) == 1 {
 		if p.Intro = fmt.Sprintf("Attempt %d failed:", first.Attempts); g.Config.MaxAttempts > 0 {
@@ -154,13 +163,13 @@ func introduceReason(reasons []*reason) string {
 
 // findDeadLetters describes the events that the group has given up on recently. It returns nil if there are none.
 func (d *Dashboard) findDeadLetters(ctx context.Context, g *rheo.GroupInfo) (*problem, error) {
-	letters, err := d.deadLetters(ctx, groupID{g.Stream, g.Name})
+	letters, err := d.deadLetters(ctx, groupID{g.Stream, g.Name}, &search{})
 	if err != nil {
 		return nil, err
 	}
 	var recent []failure
 	first := time.Now()
-	for _, f := range letters {
+	for _, f := range letters.failures {
 		if time.Since(f.At) < recently {
 			recent = append(recent, f)
 			if f.At.Before(first) {
@@ -171,9 +180,12 @@ func (d *Dashboard) findDeadLetters(ctx context.Context, g *rheo.GroupInfo) (*pr
 	if len(recent) == 0 {
 		return nil, nil
 	}
-	reasons := groupReasons(recent)
+	reasons, events := groupReasons(recent), countOf(len(recent), "event")
+	if letters.isCut {
+		events = "at least " + events
+	}
 	return &problem{
-		Kind: "dead", Says: fmt.Sprintf("has given up on %s since %s", countOf(len(recent), "event"), formatTime(first)),
+		Kind: "dead", Says: fmt.Sprintf("has given up on %s since %s", events, formatTime(first)),
 		Intro: introduceReason(reasons), Error: reasons[0].Text, Bars: countFailures(recent),
 	}, nil
 }

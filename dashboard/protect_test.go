@@ -186,7 +186,8 @@ func TestHostileInput(t *testing.T) {
 		must(group.Stream().Append(b.Context(), rheo.Event{Payload: []byte(deep)}))
 		b.consume(group, rejectAll)
 		for _, path := range []string{
-			"", "dead-letters", "stream?stream=orders", "group?stream=orders&group=billing", "find?q=%3Cscript%3Ealert(1)%3C/script%3E",
+			"", "dead-letters", "letters", "stream?stream=orders&columns=text,metadata.note", "stream?stream=orders",
+			"group?stream=orders&group=billing", "find?q=%3Cscript%3Ealert(1)%3C/script%3E",
 			"stream?stream=orders&event=0-1", "stream?stream=orders&event=0-2", "stream?stream=orders&event=0-3", "stream?stream=orders&event=0-4",
 			"stream?stream=orders&event=0-5", "stream?stream=orders&event=0-6", "dead-letters?event=0-3&of-stream=orders&of-group=billing",
 			"stream?stream=orders&type=%22%3E%3Cscript%3Ealert(1)%3C/script%3E",

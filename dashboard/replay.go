@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,24 +34,30 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 		page.Search.Since = "1h"
 	}
 	page.Command = v.Command(append([]string{"replay", id.Stream, id.Group}, page.Search.flags()...)...)
-	filter, err := page.Search.filter()
+	// The group gets the events that were counted, and not those that come until the person has decided.
+	fixed := page.Search.withFixedTimes()
+	fixed.Before = cmp.Or(fixed.Before, time.Now().UTC().Format(time.RFC3339Nano))
+	filter, err := v.parseReplay(&fixed)
 	if err != nil {
 		return nil, err
 	}
-	// The group gets the events that were counted, and not those that come until the person has decided.
-	fixed := page.Search
-	if !filter.Since.IsZero() {
-		fixed.Since = filter.Since.UTC().Format(time.RFC3339Nano)
-	}
-	if filter.Before.IsZero() {
-		filter.Before = time.Now()
-	}
-	fixed.Before = filter.Before.UTC().Format(time.RFC3339Nano)
 	q := fixed.query(id.Stream)
 	q.Set("group", id.Group)
 	page.URL = replay + "?" + q.Encode()
 	page.Count, page.IsMore, err = v.countEvents(ctx, g, filter)
 	return page, err
+}
+
+// parseReplay returns the filter of a replay. The store applies it, and knows neither errors nor what Options.ShowPayload makes of a payload.
+func (v *view) parseReplay(s *search) (rheo.Filter, error) {
+	switch {
+	case s.IsEmpty() || s.Error != "":
+		return rheo.Filter{}, fmt.Errorf("%w: choose the events to replay by their type, key, time or other fields", rheo.ErrInvalid)
+	case v.searchesShownPayload(s):
+		return rheo.Filter{}, fmt.Errorf("%w: this dashboard does not show payloads as they are stored, so it cannot replay by their fields; "+
+			"choose the events by their type, key, time or metadata", rheo.ErrInvalid)
+	}
+	return s.filter()
 }
 
 // countEvents returns how many events a replay would deliver again, or how many it has found in a few seconds.
@@ -92,7 +99,7 @@ func asConditions(f *rheo.Filter) []rheo.Condition {
 // runReplay delivers the events of the search in the URL again.
 func (v *view) runReplay(ctx context.Context, id groupID) (int, error) {
 	search := parseSearch(v.Query)
-	filter, err := search.filter()
+	filter, err := v.parseReplay(&search)
 	if err != nil {
 		return 0, err
 	}

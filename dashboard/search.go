@@ -16,6 +16,7 @@ import (
 type search struct {
 	Type, Key, Since, Before string
 	Conditions               []condition
+	Error                    string // a part of the error; only for dead letters
 }
 
 // condition is a line of the search form: a field, an operator and a value.
@@ -25,7 +26,8 @@ type condition struct{ Field, Op, Value string }
 var operators = []string{"=", "!=", ">", ">=", "<", "<=", "in", "exists"}
 
 func parseSearch(q url.Values) search {
-	s := search{Type: q.Get("type"), Key: q.Get("key"), Since: q.Get("since"), Before: q.Get("before")}
+	s := search{Type: q.Get("type"), Key: q.Get("key"), Error: q.Get("error")}
+	s.Since, s.Before = strings.TrimSpace(q.Get("since")), strings.TrimSpace(q.Get("before"))
 	for i, field := range q["field"] {
 		c := condition{Field: strings.TrimSpace(field)}
 		if i < len(q["op"]) {
@@ -34,7 +36,7 @@ func parseSearch(q url.Values) search {
 		if i < len(q["value"]) {
 			c.Value = q["value"][i]
 		}
-		if c.Field != "" {
+		if c.Field != "" || c.Value != "" {
 			s.Conditions = append(s.Conditions, c)
 		}
 	}
@@ -43,7 +45,7 @@ func parseSearch(q url.Values) search {
 
 // IsEmpty reports whether the search selects everything.
 func (s *search) IsEmpty() bool {
-	return s.Type == "" && s.Key == "" && s.Since == "" && s.Before == "" && len(s.Conditions) == 0
+	return s.Type == "" && s.Key == "" && s.Since == "" && s.Before == "" && s.Error == "" && len(s.Conditions) == 0
 }
 
 // Rows returns the conditions and an empty one, so that people can add the next without JavaScript.
@@ -55,7 +57,7 @@ func (*search) Operators() []string { return operators }
 // query returns the search as the URL has it.
 func (s *search) query(stream string) url.Values {
 	q := url.Values{"stream": {stream}}
-	for name, value := range map[string]string{"type": s.Type, "key": s.Key, "since": s.Since, "before": s.Before} {
+	for name, value := range map[string]string{"type": s.Type, "key": s.Key, "since": s.Since, "before": s.Before, "error": s.Error} {
 		if value != "" {
 			q.Set(name, value)
 		}
@@ -85,6 +87,9 @@ func (s *search) filter() (rheo.Filter, error) {
 		return f, err
 	}
 	for _, c := range s.Conditions {
+		if c.Field == "" { // without the condition, the search would find more than the person wants
+			return f, fmt.Errorf("%w: the value %q needs a field, such as payload.customer", rheo.ErrInvalid, c.Value)
+		}
 		value, err := c.parseValue()
 		if err != nil {
 			return f, fmt.Errorf("%w: %s %s: %w", rheo.ErrInvalid, c.Field, c.Op, err)
@@ -92,6 +97,25 @@ func (s *search) filter() (rheo.Filter, error) {
 		f.Where = append(f.Where, rheo.Condition{Field: c.Field, Op: c.Op, Value: value})
 	}
 	return f, nil
+}
+
+// withFixedTimes returns the search with times in place of "24h", so that it finds the same events when the person has decided.
+func (s *search) withFixedTimes() search {
+	fix := func(text *string) {
+		if t, err := parseTime(*text); err == nil && !t.IsZero() {
+			*text = t.UTC().Format(time.RFC3339Nano)
+		}
+	}
+	fixed := *s
+	fix(&fixed.Since)
+	fix(&fixed.Before)
+	fixed.Conditions = slices.Clone(s.Conditions)
+	for i := range fixed.Conditions {
+		if c := &fixed.Conditions[i]; c.Field == "timestamp" {
+			fix(&c.Value)
+		}
+	}
+	return fixed
 }
 
 // parseValue returns the value as the field has it. In a payload, a text that is JSON means that value: 5 is a number, "5" a text.
@@ -155,7 +179,7 @@ func parseTime(text string) (time.Time, error) {
 // flags returns the flags of the command line that select the same events.
 func (s *search) flags() []string {
 	var flags []string
-	for _, f := range [][2]string{{"--type", s.Type}, {"--key", s.Key}} {
+	for _, f := range [][2]string{{"--type", s.Type}, {"--key", s.Key}, {"--reason", s.Error}} {
 		if f[1] != "" {
 			flags = append(flags, f[0], f[1])
 		}

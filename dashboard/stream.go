@@ -1,11 +1,11 @@
 package dashboard
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,7 +20,8 @@ type streamPage struct {
 	Keeps   string // which events the stream keeps
 	Advice  string // what to do about the group that keeps old events
 	Search  search
-	Rows    []rheo.Event
+	Columns []string // the chosen fields
+	Rows    []eventRow
 	Older   string // the URL of the events before these; "" if there are none
 	IsOld   bool   // the page does not show the newest events
 	Fields  []string
@@ -55,22 +56,22 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	if g := s.findGroup(s.HeldBy); g != nil && g.Paused != "" {
 		page.Advice = "The group is paused. Resume it, or delete it if nobody needs it."
 	}
-	page.Command = v.Command(append([]string{"tail", name}, page.Search.flags()...)...)
+	if page.Columns, err = parseColumns(v.Query.Get("columns")); err != nil {
+		return nil, err
+	}
 	before, err := parseSequences(v.Query.Get("until"), len(s.Last))
 	if err != nil {
 		return nil, err
 	}
 	page.IsOld = before != nil
-	if page.IsOld || page.Search.Before != "" {
-		page.Command = v.Command(append([]string{"query", name}, page.Search.flags()...)...)
-	}
-	found, err := v.findNewest(ctx, s, &page.Search, before)
+	page.Command = v.searchCommand(page)
+	found, err := v.findNewest(ctx, s, page, before)
 	if err != nil {
 		return nil, err
 	}
-	page.Rows, page.Fields = found.rows, listFields(found.rows)
+	page.Rows, page.Fields = found.rows, found.fields()
 	if found.hasMore {
-		q := page.Search.query(name)
+		q := page.query()
 		q.Set("until", formatSequences(found.continueBefore()))
 		page.Older = "stream?" + q.Encode()
 	}
@@ -85,21 +86,49 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	return page, nil
 }
 
+// searchCommand returns the command that shows the same events, if there is one.
+func (v *view) searchCommand(page *streamPage) string {
+	name := "tail"
+	if page.IsOld || page.Search.Before != "" {
+		name = "query"
+	}
+	if v.searchesShownPayload(&page.Search) {
+		return ""
+	}
+	return v.Command(append([]string{name, page.Title}, page.Search.flags()...)...)
+}
+
+// query returns the search and the columns as the URL has them.
+func (p *streamPage) query() url.Values {
+	q := p.Search.query(p.Title)
+	if len(p.Columns) > 0 {
+		q.Set("columns", p.ColumnsText())
+	}
+	return q
+}
+
+// ColumnsText returns the chosen fields as the form has them.
+func (p *streamPage) ColumnsText() string { return strings.Join(p.Columns, ", ") }
+
 // newest has the newest events that a search has found.
 type newest struct {
-	rows    []rheo.Event // the newest first
-	last    []int64      // of each partition, the sequence up to which it was searched
-	hasMore bool         // there are earlier ones
+	rows    []eventRow // the newest first
+	last    []int64    // of each partition, the sequence up to which it was searched
+	hasMore bool       // there are earlier ones
 }
 
 // findNewest returns the last events of a search, or the last ones before the given sequences. When it is called again, it reads only
 // what is new.
-func (v *view) findNewest(ctx context.Context, s *streamProgress, search *search, before []int64) (newest, error) {
-	filter, err := search.filter()
+func (v *view) findNewest(ctx context.Context, s *streamProgress, page *streamPage, before []int64) (newest, error) {
+	filter, matches, err := v.parseShownSearch(&page.Search)
 	if err != nil {
 		return newest{}, err
 	}
-	key := "newest " + search.query(s.Name).Encode() + formatSequences(before)
+	options := &rheo.QueryOptions{Descending: true, Limit: maxRows + 1}
+	if v.searchesShownPayload(&page.Search) {
+		options.Limit = 0
+	}
+	key := "newest " + page.query().Encode() + " " + formatSequences(before)
 	return share(ctx, v.Dashboard, key, func(ctx context.Context, known newest) (newest, error) {
 		now := newest{rows: known.rows, last: s.Last, hasMore: known.hasMore}
 		if before != nil {
@@ -116,12 +145,18 @@ func (v *view) findNewest(ctx context.Context, s *streamProgress, search *search
 			f := filter
 			f.Where = append(slices.Clone(f.Where), rheo.Condition{Field: "partition", Op: "=", Value: partition},
 				rheo.Condition{Field: "sequence", Op: ">", Value: after}, rheo.Condition{Field: "sequence", Op: "<=", Value: last})
-			found, err := rheo.Collect(v.client.Stream(s.Name).Query(ctx, f, &rheo.QueryOptions{Descending: true, Limit: maxRows + 1}))
-			if err != nil {
-				return known, err
-			}
-			for i := range found {
-				found[i].Payload = bytes.Clone(found[i].Payload[:min(len(found[i].Payload), 4<<10)]) // a row shows only the beginning
+			var found []eventRow
+			for e, err := range v.client.Stream(s.Name).Query(ctx, f, options) {
+				if err != nil {
+					return known, err
+				}
+				if matches(e) {
+					e.Payload = v.showPayload(e)
+					found = append(found, newEventRow(e, page.Columns))
+				}
+				if len(found) > maxRows {
+					break
+				}
 			}
 			now.rows = mergeNewest(now.rows, found)
 		}
@@ -133,10 +168,10 @@ func (v *view) findNewest(ctx context.Context, s *streamProgress, search *search
 }
 
 // mergeNewest joins two lists of events, the newest first. The events of a partition keep their order, even if their times do not ascend.
-func mergeNewest(a, b []rheo.Event) []rheo.Event {
-	merged := make([]rheo.Event, 0, len(a)+len(b))
+func mergeNewest(a, b []eventRow) []eventRow {
+	merged := make([]eventRow, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
-		if isNewer(&a[0], &b[0]) {
+		if isNewer(&a[0].Event, &b[0].Event) {
 			merged, a = append(merged, a[0]), a[1:]
 		} else {
 			merged, b = append(merged, b[0]), b[1:]
@@ -193,14 +228,9 @@ func (p *streamPage) OverdueWidth() float64 {
 	return round(max(0.5, 100*float64(p.Info.Overdue)/float64(max(1, p.Info.Events))))
 }
 
-// Summary returns the beginning of the payload of a row.
-func (*streamPage) Summary(payload json.RawMessage) string {
-	return showControls(summarizeJSON(payload))
-}
-
 // URL returns the page with an event in detail.
 func (p *streamPage) URL(e *rheo.Event) string {
-	q := p.Search.query(p.Info.Name)
+	q := p.query()
 	q.Set("event", placeOf(e).String())
 	return "stream?" + q.Encode() + "#event"
 }
@@ -210,11 +240,21 @@ func (p *streamPage) IsSelected(e *rheo.Event) bool {
 	return p.Event != nil && placeOf(&p.Event.Event) == placeOf(e)
 }
 
+// fields returns the names of the fields in the first few rows.
+func (n *newest) fields() []string {
+	const few = 5
+	var events []rheo.Event
+	for _, row := range n.rows[:min(len(n.rows), few)] {
+		events = append(events, row.Event)
+	}
+	return listFields(events...)
+}
+
 // listFields returns the names of fields that the payloads have, so that the form can suggest them.
-func listFields(events []rheo.Event) []string {
-	const few, most = 5, 40
+func listFields(events ...rheo.Event) []string {
+	const most = 40
 	fields := make(map[string]bool)
-	for i := range events[:min(len(events), few)] {
+	for i := range events {
 		var payload any
 		if json.Unmarshal(events[i].Payload, &payload) == nil {
 			addFields(fields, "payload", payload)

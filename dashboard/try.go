@@ -3,6 +3,8 @@ package dashboard
 import (
 	"context"
 	"fmt"
+
+	"github.com/rheo-go/rheo"
 )
 
 // tryPage shows what becomes of one dead letter that was redriven, and then offers the rest.
@@ -19,16 +21,19 @@ func (v *view) loadTry(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(s.Events) != 1 {
+		return nil, fmt.Errorf("%w: the link must name one event", rheo.ErrInvalid)
+	}
 	g, err := v.findGroup(ctx, s.groupID)
 	if err != nil {
 		return nil, err
 	}
-	state, err := v.findState(ctx, g, s.Event)
+	state, err := v.findState(ctx, g, s.Events[0])
 	if err != nil {
 		return nil, err
 	}
-	page := &tryPage{State: state.Name, Error: state.Error, Back: "dead-letters?" + s.groupID.query().Encode()}
-	which := "event " + formatNumber(s.Event.Sequence)
+	page := &tryPage{State: state.Name, Error: state.Error, Back: s.returnURL(actions[redrive])}
+	which := "event " + formatNumber(s.Events[0].Sequence)
 	switch state.Name {
 	case stateDone:
 		page.Title, page.Text = "It worked", s.Group+" has handled "+which+"."
@@ -44,17 +49,16 @@ func (v *view) loadTry(ctx context.Context) (any, error) {
 	return page, v.offerRest(ctx, page, s)
 }
 
-// offerRest adds the button that redrives the other events with the same reason.
+// offerRest adds the button that redrives the other events of the selection.
 func (v *view) offerRest(ctx context.Context, page *tryPage, s selection) error {
-	s.Event = place{}
-	letters, err := v.deadLetters(ctx, s.groupID)
-	if err != nil || s.Reason == "" {
-		return err
+	if s.Events = nil; s.isEmpty() {
+		return nil
 	}
-	if rest := len(s.choose(letters)); rest > 0 {
+	letters, err := v.choose(ctx, actions[redrive], &s)
+	if rest := len(letters); rest > 0 {
 		page.Rest = &offer{
 			Label: "Redrive the other " + formatNumber(rest), URL: redrive + "?" + s.query().Encode(), IsPost: true, IsMain: page.State == stateDone,
 		}
 	}
-	return nil
+	return err
 }

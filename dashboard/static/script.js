@@ -91,6 +91,29 @@ async function ask(url) {
   dialog.showModal();
 }
 
+addEventListener("submit", event => {
+  const form = event.target;
+  if (!("ask" in form.dataset)) return;
+  event.preventDefault();
+  const url = form.getAttribute("action") + "?" + new URLSearchParams(new FormData(form, event.submitter));
+  ask(url).catch(() => { location = url; });
+});
+
+// The buttons of a list work only while a row is selected.
+function showSelection(form) {
+  const boxes = [...form.querySelectorAll("tbody input")], selected = boxes.filter(box => box.checked).length;
+  Object.assign(form.querySelector("[data-all]"), { checked: selected === boxes.length, indeterminate: selected > 0 && selected < boxes.length });
+  for (const button of form.querySelectorAll("button")) button.disabled = selected === 0;
+}
+
+for (const form of document.querySelectorAll("[data-ask]")) {
+  addEventListener("pageshow", () => showSelection(form));
+  form.addEventListener("change", ({ target }) => {
+    if ("all" in target.dataset) for (const box of form.querySelectorAll("tbody input")) box.checked = target.checked;
+    showSelection(form);
+  });
+}
+
 addEventListener("click", event => {
   const element = event.target.closest("[data-copy], [data-dialog], [data-cancel]");
   if (!element || event.ctrlKey || event.metaKey || event.shiftKey) return;

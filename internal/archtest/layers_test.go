@@ -71,7 +71,7 @@ var mayImport = map[layer][]layer{
 	suite:       {core, contract, ledger, kit, internal},
 	store:       {core, contract, ledger, kit, internal},
 	internal:    {core, contract, ledger, kit, internal},
-	integration: {core, contract, kit},
+	integration: {core, contract, kit, internal},
 	command:     {core, contract, suite, store, integration}, // rheo prove runs the suite
 	testkit:     {core, contract, store},
 	example:     {core, contract, store, integration},

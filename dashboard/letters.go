@@ -1,0 +1,106 @@
+package dashboard
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+)
+
+// lettersOnPage is how many dead letters a page lists.
+const lettersOnPage = 50
+
+// lettersPage lists the dead letters of one group that a search has found. It does not change while it is open, so that a row stays
+// what it was when the person selected it.
+type lettersPage struct {
+	groupID
+	Title   string
+	Warning string
+	Form    letterForm
+	Others  []link // the other groups in which the search has found dead letters
+	Actions []offer
+	Rows    []shownFailure
+	Pager   pager
+	List    string     // the query of this page
+	Event   *eventView // the selected one
+}
+
+type link struct{ Text, URL string }
+
+// pager leads to the other pages of a list.
+type pager struct {
+	Text                        string
+	First, Previous, Next, Last string // URLs; empty if there is no such page
+}
+
+// loadLetters returns one page of the dead letters that the search in the URL finds.
+func (v *view) loadLetters(ctx context.Context) (any, error) {
+	s := selection{groupID: v.groupID(), Reason: v.Query.Get("reason"), HasReason: v.Query.Has("reason"), Search: parseSearch(v.Query)}
+	page := &lettersPage{Title: "No dead letter matches", Form: letterForm{selection: s}}
+	groups, err := v.findLetters(ctx, &s.Search)
+	if err != nil {
+		return nil, err
+	}
+	var letters []failure
+	for _, g := range groups {
+		s.groupID = g.groupID
+		switch found := s.filter(g.failures); {
+		case len(found) == 0:
+		case letters == nil:
+			letters, page.groupID, page.Warning = found, g.groupID, g.warning()
+			page.Title = countOf(g.total, "dead letter")
+			if int64(len(found)) < g.total {
+				page.Title = formatNumber(len(found)) + " of " + page.Title
+			}
+		default:
+			page.Others = append(page.Others, link{formatNumber(len(found)) + " in " + g.String(), "letters?" + s.query().Encode()})
+		}
+	}
+	if letters == nil {
+		return page, nil
+	}
+	sortLastFirst(letters)
+	s.groupID = page.groupID
+	if err := v.listLetters(ctx, page, s.query(), letters); err != nil {
+		return nil, err
+	}
+	s.List, s.IsAll = page.List, s.isEmpty()
+	s.Search = s.Search.withFixedTimes()
+	page.Actions = v.offerRepairs(s, letters)
+	return page, nil
+}
+
+// listLetters fills in the rows of the page that the URL names. The query q selects the letters.
+func (v *view) listLetters(ctx context.Context, page *lettersPage, q url.Values, letters []failure) (err error) {
+	last := (len(letters)-1)/lettersOnPage + 1
+	number, _ := strconv.Atoi(v.Query.Get("page"))
+	number = min(max(number, 1), last)
+	from, to := (number-1)*lettersOnPage, min(number*lettersOnPage, len(letters))
+	pageURL := func(n int) string {
+		q.Set("page", strconv.Itoa(n))
+		return "letters?" + q.Encode()
+	}
+	page.Pager.Text = fmt.Sprintf("%s to %s of %s", formatNumber(from+1), formatNumber(to), formatNumber(len(letters)))
+	if number > 1 {
+		page.Pager.First, page.Pager.Previous = pageURL(1), pageURL(number-1)
+	}
+	if number < last {
+		page.Pager.Next, page.Pager.Last = pageURL(number+1), pageURL(last)
+	}
+	here := pageURL(number)
+	page.List = q.Encode()
+	at, _ := parsePlace(v.Query.Get("event"))
+	selected := max(0, slices.IndexFunc(letters[from:to], func(f failure) bool { return f.place == at }))
+	for i := range to - from {
+		f := &letters[from+i]
+		page.Rows = append(page.Rows, shownFailure{failure: f, URL: here + "&event=" + f.place.String() + "#event", IsSelected: i == selected})
+	}
+	f := page.Rows[selected].failure
+	if page.Event, err = v.showEvent(ctx, f.Stream, f.place, f); err != nil {
+		return err
+	}
+	page.Event.Actions = v.offerRepairs(selection{groupID: f.groupID, List: page.List}.only(f.place), []failure{*f})
+	page.Form.Fields = listFields(page.Event.Event)
+	return nil
+}
