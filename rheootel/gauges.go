@@ -3,11 +3,11 @@ package rheootel
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/rheo-go/rheo"
@@ -52,8 +52,8 @@ func (g *gauges) listInstruments() []metric.Observable {
 // RegisterGauges adds metrics that are read at each collection: how many events the consumers of client hold, and the progress of
 // the groups that you name. All processes see the same progress, so it is enough if one of them reports it.
 //
-// If the store does not answer for a group, that group has no values, and OpenTelemetry's error handler receives the error. Call
-// Unregister before you close the store.
+// If the store does not answer for a group, that group has no values, and OpenTelemetry's error handler receives the error. All
+// other metrics are exported as usual. Call Unregister before you close the store.
 func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (metric.Registration, error) {
 	var with GaugeOptions
 	if options != nil {
@@ -73,11 +73,12 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 		o.observeConsumers(to, &g, client)
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		var failures []error
 		for _, group := range groups {
-			failures = append(failures, o.observeGroup(ctx, to, &g, group))
+			if err := o.observeGroup(ctx, to, &g, group); err != nil {
+				otel.Handle(err)
+			}
 		}
-		return errors.Join(failures...)
+		return nil // after an error, a periodic reader would export none of the metrics of the process
 	}, g.listInstruments()...)
 	if err != nil {
 		return nil, fmt.Errorf("rheootel: register gauges: %w", err)

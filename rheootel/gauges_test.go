@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.opentelemetry.io/otel"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheootel"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -85,8 +87,11 @@ func (s specialStore) Groups(ctx context.Context, stream string, names ...string
 }
 
 // If the store does not answer for a group, the collection ends after the timeout, and has the values of the groups before.
+// The errors go to the error handler, because a periodic reader exports nothing of a collection that fails.
 func TestGaugesTimeout(t *testing.T) {
-	t.Parallel()
+	var handled error
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { handled = errors.Join(handled, err) }))
+	defer otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {}))
 	synctest.Test(t, func(t *testing.T) {
 		p := newProcess(t, specialStore{newStore()}, rheootel.Options{})
 		p.createGroup(rheo.GroupConfig{})
@@ -96,8 +101,8 @@ func TestGaugesTimeout(t *testing.T) {
 		p.must(err)
 		start := time.Now()
 		metrics, err := p.collect()
-		if !errors.Is(err, rheo.ErrNotFound) || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the error of the collection: %v", err)
+		if err != nil || !errors.Is(handled, rheo.ErrNotFound) || !errors.Is(handled, context.DeadlineExceeded) {
+			t.Errorf("the collection has returned %v, and the handler has got %v", err, handled)
 		}
 		if took := time.Since(start); took != 5*time.Second {
 			t.Errorf("the collection took %v", took)
