@@ -24,18 +24,19 @@ type heldEvent struct {
 
 type heldKey struct{}
 
-func newMessage(ctx context.Context, h *heldEvent) (*message.Message, error) {
-	payload, err := decodePayload(h.delivery.Payload, h.delivery.Metadata[MetadataEncoding])
+// newMessage returns the message for an event.
+func newMessage(ctx context.Context, e *rheo.Event) (*message.Message, error) {
+	payload, err := decodePayload(e.Payload, e.Metadata[MetadataEncoding])
 	if err != nil {
 		return nil, err
 	}
-	msg := message.NewMessage(h.delivery.ID, payload)
-	for name, value := range h.delivery.Metadata {
-		if name != MetadataEncoding {
+	msg := message.NewMessage(messageUUID(e.ID, e.Metadata), payload)
+	for name, value := range e.Metadata {
+		if name != MetadataEncoding && name != MetadataUUID {
 			msg.Metadata[name] = value
 		}
 	}
-	msg.SetContext(context.WithValue(ctx, heldKey{}, h))
+	msg.SetContext(ctx)
 	return msg, nil
 }
 

@@ -65,7 +65,7 @@ func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 	}
 	events := make([]rheo.Event, len(messages))
 	for i, m := range messages {
-		events[i] = p.newEvent(m)
+		events[i] = p.newEvent(topic, m)
 	}
 	ctx := messages[0].Context()
 	if err := p.ensureTopic(ctx, topic); err != nil {
@@ -86,9 +86,9 @@ func (p *Publisher) ensureTopic(ctx context.Context, topic string) error {
 	return nil
 }
 
-func (p *Publisher) newEvent(m *message.Message) rheo.Event {
+func (p *Publisher) newEvent(topic string, m *message.Message) rheo.Event {
 	e := rheo.Event{
-		ID:   m.UUID,
+		ID:   eventID(topic, m),
 		Key:  m.Metadata.Get(p.config.KeyMetadata),
 		Type: m.Metadata.Get(p.config.TypeMetadata),
 	}
@@ -99,6 +99,12 @@ func (p *Publisher) newEvent(m *message.Message) rheo.Event {
 	delete(e.Metadata, MetadataEncoding) // it would be wrong for the new payload
 	if encoding != "" {
 		e.Metadata[MetadataEncoding] = encoding
+	}
+	if delete(e.Metadata, MetadataUUID); e.ID != m.UUID {
+		e.Metadata[MetadataUUID] = m.UUID
+	}
+	if reason, ok := e.Metadata[metadataReason]; ok {
+		e.Metadata[metadataReason] = storableReason(reason)
 	}
 	return e
 }

@@ -25,10 +25,11 @@ type SubscriberConfig struct {
 	// them.
 	ExistingTopics bool
 	// OnNack says what a nack means, like the result of a [rheo.Handler]. It applies unless [Reject] or [RetryAfter] was called for the
-	// message. Default: deliver the message again at once, as users of Watermill expect; put Watermill's retry middleware before it.
+	// message. Default: the message comes again at once after its first three nacks, as users of Watermill expect. After that it waits
+	// for the retry delays of the group, so that an outage makes no dead letters.
 	OnNack func(d *rheo.Delivery) error
-	// Prefetch is the number of messages that a subscription keeps ready, so that it need not wait for the store after each message.
-	// Default: 128.
+	// Prefetch is the largest number of messages that a subscription keeps ready, so that it need not wait for the store after each
+	// message. It keeps only those that it will pass within 100ms, and leaves the others to other subscriptions. Default: 128.
 	Prefetch int
 	// CloseTimeout limits how long Close waits for the store to accept the last acknowledgements. Default: 30s.
 	CloseTimeout time.Duration
@@ -63,11 +64,20 @@ func NewSubscriber(client *rheo.Client, config SubscriberConfig) *Subscriber {
 	config.CloseTimeout = cmp.Or(config.CloseTimeout, 30*time.Second)
 	config.Logger = cmp.Or(config.Logger, slog.Default())
 	if config.OnNack == nil {
-		config.OnNack = func(*rheo.Delivery) error { return rheo.RetryAfter(0, errNacked) }
+		config.OnNack = retrySoonThenSlowly
 	}
 	s := &Subscriber{client: client, config: config}
 	s.closing, s.close = context.WithCancel(context.Background()) //nolint:forbidigo // it lasts until Close, and belongs to no call
 	return s
+}
+
+// retrySoonThenSlowly is the default of OnNack.
+func retrySoonThenSlowly(d *rheo.Delivery) error {
+	const atOnce = 3
+	if d.Attempt <= atOnce {
+		return rheo.RetryAfter(0, errNacked)
+	}
+	return errNacked
 }
 
 func (c *SubscriberConfig) validate() error {

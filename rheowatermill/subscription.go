@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -18,6 +19,8 @@ type subscription struct {
 	receiver *rheo.Receiver
 	out      chan<- *message.Message
 	logger   *slog.Logger
+	pace     *pace
+	stalled  *time.Ticker // ticks while the subscriber needs longer than surplusTime for a message
 
 	received     chan *rheo.Delivery // closed when the receiver has ended
 	acknowledged chan *rheo.Delivery // closed when no more messages are passed
@@ -25,7 +28,7 @@ type subscription struct {
 
 func newSubscription(config *SubscriberConfig, group *rheo.Group, out chan<- *message.Message) *subscription {
 	return &subscription{
-		config: config, out: out,
+		config: config, out: out, pace: newPace(config.Prefetch), stalled: time.NewTicker(surplusTime),
 		receiver:     rheo.NewReceiver(group, &rheo.ReceiverOptions{MaxInFlight: 2*config.Prefetch + 1}),
 		logger:       config.Logger.With("topic", group.Stream().Name(), "group", group.Name()),
 		received:     make(chan *rheo.Delivery, config.Prefetch),
@@ -36,6 +39,7 @@ func newSubscription(config *SubscriberConfig, group *rheo.Group, out chan<- *me
 // run returns when ctx has ended, or when the receiver has failed, and everything is settled.
 func (s *subscription) run(ctx context.Context) {
 	defer func() { _ = s.receiver.Close() }() // gives back what is not settled
+	defer s.stalled.Stop()
 	var others sync.WaitGroup
 	defer others.Wait()
 	defer close(s.acknowledged)
@@ -45,20 +49,39 @@ func (s *subscription) run(ctx context.Context) {
 		if ctx.Err() == nil {
 			s.passMessage(ctx, d)
 		}
+		if s.pace.isSurplus(len(s.received)) {
+			s.giveBackWaiting(ctx)
+		}
+		s.pace.drop(1)
 	}
 }
 
-// receive asks only for as many events as there is room for, so that no event waits here that another subscriber could have.
+// giveBackWaiting leaves the events that were received ahead to other subscriptions.
+func (s *subscription) giveBackWaiting(ctx context.Context) {
+	var waiting []*rheo.Delivery
+	for range len(s.received) {
+		waiting = append(waiting, <-s.received)
+	}
+	s.settleEvents(ctx, rheo.Release(0), waiting...)
+	s.pace.drop(len(waiting))
+}
+
+// receive asks only for the events that the subscriber will begin soon, so that no event waits here that another subscriber could have.
 func (s *subscription) receive(ctx context.Context) {
 	defer close(s.received)
 	for {
-		deliveries, err := s.receiver.Receive(ctx, max(1, cap(s.received)-len(s.received)))
+		wanted := s.pace.waitForRoom(ctx)
+		if wanted == 0 {
+			return
+		}
+		deliveries, err := s.receiver.Receive(ctx, wanted)
 		if err != nil {
 			if ctx.Err() == nil {
 				s.logger.LogAttrs(ctx, slog.LevelError, "subscription ended", slog.Any("error", err))
 			}
 			return
 		}
+		s.pace.held.Add(int64(len(deliveries)))
 		for _, d := range deliveries {
 			s.received <- d
 		}
@@ -69,7 +92,7 @@ func (s *subscription) receive(ctx context.Context) {
 func (s *subscription) passMessage(ctx context.Context, d *rheo.Delivery) {
 	leased := s.receiver.Context(ctx, d)
 	h := &heldEvent{delivery: d}
-	msg, err := newMessage(leased, h)
+	msg, err := newMessage(context.WithValue(leased, heldKey{}, h), &d.Event)
 	if err != nil {
 		s.settleEvents(ctx, rheo.Reject(err), d)
 		return
@@ -77,16 +100,7 @@ func (s *subscription) passMessage(ctx context.Context, d *rheo.Delivery) {
 	if leased.Err() != nil { // another consumer has got the event, or ctx has ended
 		return
 	}
-	select {
-	case s.out <- msg:
-	case <-leased.Done():
-		return
-	}
-	select {
-	case <-msg.Acked():
-	case <-msg.Nacked():
-	case <-leased.Done():
-	}
+	s.waitForAnswer(leased, msg)
 	// The context may have ended at the same moment as the subscriber acknowledged.
 	select {
 	case <-msg.Acked():
@@ -94,6 +108,28 @@ func (s *subscription) passMessage(ctx context.Context, d *rheo.Delivery) {
 	case <-msg.Nacked():
 		s.settleEvents(ctx, h.nackOutcome(s.config.OnNack), d)
 	default:
+	}
+}
+
+// waitForAnswer sends a message to the subscriber, and returns when it is acknowledged or nacked, or when ctx ends.
+func (s *subscription) waitForAnswer(ctx context.Context, msg *message.Message) {
+	began := time.Now()
+	defer func() { s.pace.noteTime(time.Since(began)) }()
+	s.stalled.Reset(surplusTime)
+	for out := s.out; ; {
+		select {
+		case out <- msg:
+			out = nil
+		case <-s.stalled.C:
+			s.pace.noteTime(time.Since(began))
+			s.giveBackWaiting(ctx)
+		case <-msg.Acked():
+			return
+		case <-msg.Nacked():
+			return
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 

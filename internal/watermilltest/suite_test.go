@@ -87,7 +87,7 @@ func newPubSub(t *testing.T, s rheo.Store, with setting, group string) (message.
 	subscriber := rheowatermill.NewSubscriber(client, rheowatermill.SubscriberConfig{
 		Group: group, Topic: topic, Logger: logger,
 		// The suite nacks messages hundreds of times and wants them back each time.
-		GroupConfig: &rheo.GroupConfig{MaxAttempts: 10_000, Ordering: with.ordering},
+		GroupConfig: &rheo.GroupConfig{MaxAttempts: 10_000, MinRetryDelay: time.Millisecond, MaxRetryDelay: time.Millisecond, Ordering: with.ordering},
 	})
 	t.Cleanup(func() { // some cases of the suite do not close what they open
 		if err := subscriber.Close(); err != nil {

@@ -1,0 +1,161 @@
+package rheowatermill_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/components/requeuer"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheowatermill"
+)
+
+// inBubble runs a test in which nobody waits for the clock.
+func inBubble(t *testing.T, config rheowatermill.SubscriberConfig, test func(ps *pubsub)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { test(newPubSub(t, rheowatermill.PublisherConfig{}, config)) })
+}
+
+// publishMany publishes messages of 50 keys.
+func (ps *pubsub) publishMany(prefix string, n int) {
+	ps.Helper()
+	messages := make([]*message.Message, n)
+	for i := range messages {
+		messages[i] = message.NewMessage(fmt.Sprint(prefix, i), nil)
+		messages[i].Metadata.Set("key", fmt.Sprint(i%50))
+	}
+	ps.publish(messages...)
+}
+
+// handle starts a subscription that nacks a message if the handler returns false.
+func (ps *pubsub) handle(handler func(m *message.Message) bool) {
+	messages, ended := ps.subscribe(), make(chan struct{})
+	ps.Cleanup(func() { <-ended })
+	go func() {
+		defer close(ended)
+		for m := range messages {
+			if handler(m) {
+				m.Ack()
+			}
+			m.Nack()
+		}
+	}()
+}
+
+func (ps *pubsub) expectAllHandled() {
+	ps.Helper()
+	if info := ps.closeAndInfo(); info.Unfinished != 0 || info.DeadLetters != 0 {
+		ps.Errorf("%d unfinished, %d dead letters", info.Unfinished, info.DeadLetters)
+	}
+}
+
+func TestOutageMakesNoDeadLetters(t *testing.T) {
+	inBubble(t, rheowatermill.SubscriberConfig{}, func(ps *pubsub) {
+		ps.publishMany("m", 100)
+		back := time.Now().Add(10 * time.Minute)
+		ps.handle(func(*message.Message) bool { return time.Now().After(back) })
+		time.Sleep(30 * time.Minute)
+		ps.expectAllHandled()
+	})
+}
+
+func TestSubscriptionsShareBacklog(t *testing.T) {
+	for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey} {
+		for _, wereFast := range []bool{false, true} {
+			t.Run(fmt.Sprint(ordering, " fast before ", wereFast), func(t *testing.T) {
+				inBubble(t, rheowatermill.SubscriberConfig{GroupConfig: &rheo.GroupConfig{Ordering: ordering}}, func(ps *pubsub) {
+					for range 10 {
+						ps.handle(func(m *message.Message) bool {
+							if time.Sleep(time.Microsecond); strings.HasPrefix(m.UUID, "slow") {
+								time.Sleep(200 * time.Millisecond)
+							}
+							return true
+						})
+					}
+					if wereFast {
+						ps.publishMany("fast", 300)
+						time.Sleep(time.Second)
+					}
+					ps.publishMany("slow", 100)
+					time.Sleep(5 * time.Second) // one subscription needs 20
+					ps.expectAllHandled()
+				})
+			})
+		}
+	}
+}
+
+func TestStalledSubscriptionGivesBack(t *testing.T) {
+	inBubble(t, rheowatermill.SubscriberConfig{}, func(ps *pubsub) {
+		ps.publishMany("m", 100)
+		messages := ps.subscribe()
+		ps.next(messages).Ack() // so fast that the subscription receives all others
+		stalled := ps.next(messages)
+		ps.handle(func(*message.Message) bool { return true })
+		time.Sleep(5 * time.Second)
+		stalled.Ack()
+		ps.expectAllHandled()
+	})
+}
+
+func TestPoisonQueueAndRequeuer(t *testing.T) {
+	inBubble(t, rheowatermill.SubscriberConfig{}, func(ps *pubsub) {
+		router, routerErr := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
+		poison, poisonErr := middleware.PoisonQueue(ps.publisher, "poison")
+		again, err := requeuer.NewRequeuer(requeuer.Config{
+			Subscriber: ps.newSubscriber(rheowatermill.SubscriberConfig{}), SubscribeTopic: "poison", Publisher: ps.publisher,
+			GeneratePublishTopic: func(requeuer.GeneratePublishTopicParams) (string, error) { return "topic", nil },
+		}, watermill.NopLogger{})
+		if err := errors.Join(routerErr, poisonErr, err); err != nil {
+			ps.Fatal(err)
+		}
+		var rounds []string
+		router.AddConsumerHandler("billing", "topic", ps.subscriber, func(m *message.Message) error {
+			if rounds = append(rounds, m.UUID+m.Metadata.Get(rheowatermill.MetadataUUID)+" "+m.Metadata.Get(requeuer.RetriesKey)); len(rounds) < 4 {
+				return errors.New("not text: \xff\x00" + strings.Repeat("ü", 50_000))
+			}
+			return nil
+		}).AddMiddleware(poison)
+		ctx, stop := context.WithTimeout(ps.Context(), time.Minute)
+		defer stop()
+		ps.publish(message.NewMessage("m", nil))
+		var running sync.WaitGroup
+		running.Go(func() { routerErr = router.Run(ctx) })
+		err = again.Run(ctx)
+		running.Wait()
+		if got := strings.Join(rounds, ", "); got != "m , m 1, m 2, m 3" || err != nil || routerErr != nil {
+			ps.Errorf("rounds %q; %v, %v", got, err, routerErr)
+		}
+		ps.expectAllHandled()
+	})
+}
+
+// A handler publishes its message into its own topic, and repeats each call.
+func TestPublishAgainTwice(t *testing.T) {
+	inBubble(t, rheowatermill.SubscriberConfig{}, func(ps *pubsub) {
+		ps.publish(message.NewMessage("m", nil))
+		var rounds atomic.Int64
+		ps.handle(func(m *message.Message) bool {
+			if rounds.Add(1) < 3 {
+				ps.publish(m)
+				ps.publish(m)
+			}
+			return m.UUID == "m"
+		})
+		time.Sleep(time.Minute)
+		if ps.expectAllHandled(); rounds.Load() != 3 {
+			ps.Errorf("%d rounds", rounds.Load())
+		}
+	})
+}
