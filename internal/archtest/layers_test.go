@@ -45,6 +45,7 @@ var layers = map[string]layer{
 	"rheosuture":    integration,
 	"rheowatermill": integration,
 	"rheootel":      integration,
+	"rheohttp":      integration,
 	"inbox":         integration,
 	"dashboard":     integration,
 
