@@ -60,7 +60,7 @@ func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) 
 	}
 	defer closeOnDone(ctx, conn)()
 	var out reply
-	r.Events = slices.Clone(r.Events) // writeMessage changes them
+	r.Events, r.Scheduled = slices.Clone(r.Events), slices.Clone(r.Scheduled) // writeMessage changes them
 	if err = writeMessage(conn, r); err == nil {
 		err = readMessage(json.NewDecoder(conn), &out)
 	}

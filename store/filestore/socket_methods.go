@@ -53,12 +53,37 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 	case "DeadLetters":
 		out.DeadLetters, err = f.DeadLetters(ctx, r.Stream, r.Group, r.AfterLetter, r.Limit)
 	default:
+		return f.callScheduler(ctx, r)
+	}
+	return out, err
+}
+
+// callScheduler is callMethod for the methods of [rheo.Scheduler].
+func (f *fileStore) callScheduler(ctx context.Context, r *request) (out reply, err error) {
+	switch r.Method {
+	case "Schedule":
+		err = f.Schedule(ctx, r.Schedule, r.Scheduled)
+	case "Unschedule":
+		out.IDs, err = f.Unschedule(ctx, r.Schedule, r.Scheduled)
+	case "AppendScheduled":
+		var n int
+		n, err = f.AppendScheduled(ctx, r.Stream, r.Scheduled)
+		out.Count = int64(n)
+	case "Scheduled":
+		out.Scheduled, err = f.Scheduled(ctx, r.ScheduledPage)
+	case "NextScheduled":
+		out.Next, out.Now, err = f.NextScheduled(ctx, r.Names)
+	case "CountScheduled":
+		out.Count, err = f.CountScheduled(ctx, r.Stream)
+	case "FindIDs":
+		out.Events, err = f.FindIDs(ctx, r.Stream, r.IDs)
+	default:
 		err = unknownRequestError(fmt.Errorf("unknown method %q", r.Method))
 	}
 	return out, err
 }
 
-// The following methods implement [rheo.Store]. Each builds the request for its case in callMethod.
+// The following methods implement [rheo.Store] and [rheo.Scheduler]. Each builds the request for its case in callMethod.
 
 func (j *joinedStore) EnsureStream(ctx context.Context, name string, config rheo.StreamConfig) error {
 	_, err := j.callOwner(ctx, &request{Method: "EnsureStream", Stream: name, StreamConfig: config})
@@ -158,4 +183,39 @@ func (j *joinedStore) Seek(ctx context.Context, stream, group string, after []in
 func (j *joinedStore) DeadLetters(ctx context.Context, stream, group string, after *rheo.DeadLetter, limit int) ([]rheo.DeadLetter, error) {
 	out, err := j.callOwner(ctx, &request{Method: "DeadLetters", Stream: stream, Group: group, AfterLetter: after, Limit: limit})
 	return out.DeadLetters, err
+}
+
+func (j *joinedStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
+	_, err := j.callOwner(ctx, &request{Method: "Schedule", Schedule: r, Scheduled: events})
+	return err
+}
+
+func (j *joinedStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Unschedule", Schedule: r, Scheduled: events})
+	return out.IDs, err
+}
+
+func (j *joinedStore) AppendScheduled(ctx context.Context, stream string, events []rheo.ScheduledEvent) (int, error) {
+	out, err := j.callOwner(ctx, &request{Method: "AppendScheduled", Stream: stream, Scheduled: events})
+	return int(out.Count), err
+}
+
+func (j *joinedStore) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]rheo.ScheduledEvent, error) {
+	out, err := j.callOwner(ctx, &request{Method: "Scheduled", ScheduledPage: r})
+	return out.Scheduled, err
+}
+
+func (j *joinedStore) NextScheduled(ctx context.Context, streams []string) (map[string]time.Time, time.Time, error) {
+	out, err := j.callOwner(ctx, &request{Method: "NextScheduled", Names: streams})
+	return out.Next, out.Now, err
+}
+
+func (j *joinedStore) CountScheduled(ctx context.Context, stream string) (int64, error) {
+	out, err := j.callOwner(ctx, &request{Method: "CountScheduled", Stream: stream})
+	return out.Count, err
+}
+
+func (j *joinedStore) FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
+	out, err := j.callOwner(ctx, &request{Method: "FindIDs", Stream: stream, IDs: ids})
+	return out.Events, err
 }

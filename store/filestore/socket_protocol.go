@@ -63,10 +63,18 @@ type request struct {
 	Settle       store.SettleRequest  `json:",omitzero"`
 	Pending      store.PendingRequest `json:",omitzero"`
 	Repair       store.RepairRequest  `json:",omitzero"`
+
+	Schedule      store.ScheduleRequest  `json:",omitzero"`
+	ScheduledPage store.ScheduledRequest `json:",omitzero"`
+	Scheduled     []rheo.ScheduledEvent  `json:",omitzero"`
+	IDs           map[int][]string       `json:",omitzero"`
 }
 
 func (r *request) isReadOnly() bool {
-	return slices.Contains([]string{"Streams", "Groups", "Read", "Query", "Pending", "DeadLetters"}, r.Method)
+	return slices.Contains([]string{
+		"Streams", "Groups", "Read", "Query", "Pending", "DeadLetters",
+		"Scheduled", "NextScheduled", "CountScheduled", "FindIDs",
+	}, r.Method)
 }
 
 // reply has the results of a method.
@@ -83,6 +91,11 @@ type reply struct {
 	LeaseErrors errorList            `json:",omitzero"`
 	Pending     []store.PendingEvent `json:",omitzero"`
 	DeadLetters []rheo.DeadLetter    `json:",omitzero"`
+
+	Scheduled []rheo.ScheduledEvent `json:",omitzero"`
+	IDs       []string              `json:",omitzero"`
+	Next      map[string]time.Time  `json:",omitzero"`
+	Now       time.Time             `json:",omitzero"`
 }
 
 // message is a request or a reply.
@@ -90,10 +103,10 @@ type message interface {
 	listPayloads() []*json.RawMessage
 }
 
-func (r *request) listPayloads() []*json.RawMessage { return payloadsOf(r.Events) }
+func (r *request) listPayloads() []*json.RawMessage { return payloadsOf(r.Events, r.Scheduled) }
 
 func (r *reply) listPayloads() []*json.RawMessage {
-	payloads := payloadsOf(r.Events)
+	payloads := payloadsOf(r.Events, r.Scheduled)
 	for _, d := range r.Deliveries {
 		payloads = append(payloads, &d.Payload)
 	}
@@ -103,10 +116,13 @@ func (r *reply) listPayloads() []*json.RawMessage {
 	return payloads
 }
 
-func payloadsOf(events []rheo.Event) []*json.RawMessage {
+func payloadsOf(events []rheo.Event, scheduled []rheo.ScheduledEvent) []*json.RawMessage {
 	payloads := make([]*json.RawMessage, len(events))
 	for i := range events {
 		payloads[i] = &events[i].Payload
+	}
+	for i := range scheduled {
+		payloads = append(payloads, &scheduled[i].Payload)
 	}
 	return payloads
 }

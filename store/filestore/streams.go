@@ -30,6 +30,8 @@ import (
 //	                      0 (one byte)                first sequence, if not 1
 //	i, stream, partition  greatest ID of a leaf       leaf of the index: see idindex.go
 //	k, stream, partition  key, sequence               nothing: see query_keys.go
+//	t, stream, 0          time, version               scheduled event: see schedule.go   events
+//	n, stream, 0          key, name                   time, version
 var (
 	metaBucket        = []byte("meta")
 	streamsBucket     = []byte("streams")
@@ -44,6 +46,8 @@ const (
 	eventsLetter = 'e'
 	indexLetter  = 'i'
 	keysLetter   = 'k'
+	timesLetter  = 't'
+	namesLetter  = 'n'
 )
 
 func bucketName(letter byte, stream, partition uint32) []byte {

@@ -38,3 +38,12 @@ func ScheduledBytes(e *rheo.ScheduledEvent) int {
 	}
 	return n
 }
+
+// EventsOf returns the events without their names and times.
+func EventsOf(scheduled []rheo.ScheduledEvent) []rheo.Event {
+	events := make([]rheo.Event, len(scheduled))
+	for i := range scheduled {
+		events[i] = scheduled[i].Event
+	}
+	return events
+}
