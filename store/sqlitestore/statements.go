@@ -15,6 +15,9 @@ var logQueries string
 //go:embed queries/retention.sql
 var retentionQueries string
 
+//go:embed queries/schedule.sql
+var scheduleQueries string
+
 //go:embed queries/schema.sql
 var schemaQueries string
 
@@ -26,7 +29,7 @@ type statements map[string]string
 
 func newStatements(prefix string) statements {
 	s := make(statements)
-	for _, file := range []string{groupQueries, logQueries, retentionQueries, schemaQueries, transactionQueries} {
+	for _, file := range []string{groupQueries, logQueries, retentionQueries, scheduleQueries, schemaQueries, transactionQueries} {
 		for _, section := range strings.Split(file, "-- name: ")[1:] {
 			name, text, _ := strings.Cut(section, "\n")
 			s[name] = addPrefix(prefix, strings.TrimSuffix(strings.TrimSpace(text), ";"))
