@@ -1,4 +1,4 @@
-# What a contributor runs. Needs Go; `make race` also needs a C compiler.
+# What a contributor runs. Needs Go and a C compiler.
 #
 # Every target that works on "every module" finds the modules by their go.mod (.ci/each-module): a new module is taken up
 # by being there, and by its line in go.work.
@@ -10,22 +10,12 @@ MAKEFLAGS   += --no-print-directory
 
 EACH := bash .ci/each-module
 BIN  := $(CURDIR)/.bin
-GATE := $(BIN)/testgate -skips $(CURDIR)/.ci/allowed-skips $(if $(V),-v)
 
 # A test that cannot have what it needs (a server, say) skips; with this set it must fail instead.
 export RHEO_TEST_REQUIRE := 1
 
 # The compiler, the linter and the tests spend less time on garbage if they may use more memory. Benchmarks keep the default.
-test race vet lint: export GOGC ?= 300
-
-# The tools in .bin are those that internal/tools names, built anew when it or the Go version changes.
-TOOLS := $(BIN)/tools-$(shell { cat internal/tools/go.mod internal/tools/go.sum; go version; } | cksum | cut -d' ' -f1)
-
-# Conformance runs that differ from TestConformance in the server or its settings, not in our code.
-VARIANTS := ^TestConformance(SimpleProtocol|ThroughPooler|WithConnectionStrings|OnACluster)$$
-
-# The packages of a module that have tests.
-TESTED := $$(go list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" ./...)
+test lint api: export GOGC ?= 300
 
 # How many modules are tested at a time. Many tests wait for a lease or a server, so this is more than two cores suggest.
 JOBS      ?= 4
@@ -39,37 +29,35 @@ RATE      ?= 500
 
 .PHONY: help
 help: ## list the targets
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | awk -F'\t' '{printf "  make %-10s %s\n", $$1, $$2}'
+	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | awk -F'\t' '{printf "  make %-12s %s\n", $$1, $$2}'
 
 .PHONY: test
-test: testgate servers ## run every module's tests; V=1 shows those that pass, too
-	@$(EACH) -j $(JOBS) bash -o pipefail -c 'echo "## tests of $$MODULE"; short=; [ $$MODULE != bench ] || short=-short; \
-		go test -vet=off -json -count=1 -timeout 25m $$short $(TESTFLAGS) ./... | $(GATE)'
+test: testgate servers browser ## run all tests; V=1 shows those that pass, RACE=1 uses the race detector for the libraries
+	@$(EACH) -j $(JOBS) bash $(CURDIR)/.ci/test-module $(TESTFLAGS); status=$$?; bash .ci/servers report; exit $$status
 
 .PHONY: race
-race: testgate servers ## run every module's tests under the race detector, but the conformance suite only once for each store
-	@$(EACH) -j $(JOBS) -x bench bash -o pipefail -c 'echo "## tests of $$MODULE, with the race detector"; \
-		CGO_ENABLED=1 go test -race -vet=off -json -count=1 -timeout 25m -skip "$(VARIANTS)" $(TESTFLAGS) $(TESTED) | $(GATE)'
+race: ## run the tests of libraries and programs with the race detector
+	@$(MAKE) test RACE=all
 
-.PHONY: vet
-vet: ## run go vet on every module
-	@$(EACH) go vet ./...
+.PHONY: test-newest
+test-newest: testgate servers ## run the conformance suite on the newest servers; SERVERS='postgres mysql redis valkey mongo'
+	@bash .ci/test-newest $(SERVERS)
 
 .PHONY: lint
-lint: $(TOOLS) ## run golangci-lint on every module
-	@$(EACH) bash -c 'echo "## golangci-lint in $$MODULE"; $(BIN)/golangci-lint run --config $(CURDIR)/.golangci.yml ./...'
+lint: ## run golangci-lint, with go vet and a check of the format, on every module
+	@$(EACH) bash -c 'echo "## golangci-lint in $$MODULE"; bash $$ROOT/.ci/linter run ./...'
 
 .PHONY: fmt
-fmt: $(TOOLS) ## format every Go file with gofumpt
-	@$(BIN)/gofumpt -w .
+fmt: ## format every Go file
+	@bash .ci/linter fmt .
 
-.PHONY: fmt-check
-fmt-check: $(TOOLS) ## name the Go files that gofumpt would change
-	@files=$$($(BIN)/gofumpt -l .) && if [ -n "$$files" ]; then echo "$$files"; echo "run make fmt" >&2; exit 1; fi
+.PHONY: vuln
+vuln: ## look for known vulnerabilities in the dependencies and in your Go version
+	@bash .ci/vuln
 
 .PHONY: imports
-imports: testgate ## check the import direction, the dependency budget and the modules' files
-	@go test -json -count=1 ./internal/archtest | $(GATE)
+imports: ## check the import direction, the dependency budget, the modules' files and the docs
+	@go test -count=1 ./internal/archtest
 
 .PHONY: bench
 bench: ## run every module's benchmarks; BENCH=regexp, BENCHTIME=1s
@@ -110,8 +98,13 @@ demo: ## take the tour on real events
 	@go run ./cmd/rheo/tour
 
 .PHONY: api
-api: ## compare the exported API with the last release
+api: ## compare the exported API, the commands and the flags with the last release
 	@bash .ci/api check
+	@go test -vet=off -run '^TestReleasedFlags$$' ./cmd/rheo/internal/cli
+
+.PHONY: pins
+pins: ## let the modules require each other at HEAD, so that main installs from git; adds a commit
+	@bash .ci/pins move
 
 .PHONY: dry-run
 dry-run: ## try a release of VERSION=v0.1.0 in a fresh project, and change nothing
@@ -125,30 +118,20 @@ release: ## do the dry run, then commit and tag VERSION=v0.1.0; pushes nothing
 tidy: ## run go mod tidy on every module
 	@$(EACH) bash $(CURDIR)/.ci/tidy
 
-.PHONY: tools
-tools: $(TOOLS) ## build the linter and the formatter into .bin
-
 .PHONY: clean
 clean: ## remove what make has built
 	rm -rf $(BIN)
 
-# The servers that tests start for themselves, from Debian's packages where they are missing.
+# The servers that tests start for themselves, from Debian or conda-forge if they are missing.
 .PHONY: servers
 servers:
 	@bash .ci/servers
 
 # Chromium and axe-core for internal/browsertest.
 .PHONY: browser
-test race: browser
 browser:
 	@bash .ci/browser
 
 .PHONY: testgate
 testgate:
 	@go build -o $(BIN)/testgate ./internal/testgate
-
-$(TOOLS):
-	@echo "building golangci-lint and gofumpt into .bin; the first time takes a minute or two" >&2
-	@rm -f $(BIN)/tools-*
-	@cd internal/tools && GOWORK=off go build -o $(BIN)/ tool
-	@touch $@

@@ -17,7 +17,7 @@ type sandbox struct {
 func newSandbox(t *testing.T) sandbox {
 	t.Helper()
 	s := sandbox{t, t.TempDir()}
-	for _, file := range []string{".ci/api", ".ci/release", ".ci/release-common", ".ci/each-module", "internal/tools/apidiff/go.mod", "internal/tools/apidiff/go.sum"} {
+	for _, file := range []string{".ci/api", ".ci/release", ".ci/release-common", ".ci/pins", ".ci/each-module", "internal/tools/go.mod", "internal/tools/go.sum"} {
 		content, err := os.ReadFile(filepath.Join(repositoryRoot(t), file))
 		if err != nil {
 			t.Fatal(err)
@@ -31,7 +31,7 @@ func newSandbox(t *testing.T) sandbox {
 	s.writeFile("store/newstore/store.go", "package newstore\nfunc New() {}\n")
 	s.writeFile("CHANGELOG.md", "## [Unreleased]\nNews.\n## [0.1.0] - 2026-01-01\n")
 	s.writeFile("UPGRADING.md", "## [Unreleased]\n")
-	s.expectSuccess("git init && git config user.name test && git config user.email test@example.com && bash .ci/api record")
+	s.expectSuccess("git init && git config user.name test && git config user.email test@example.com")
 	return s
 }
 
@@ -69,25 +69,23 @@ func (s sandbox) expectFailure(command, message string) {
 	}
 }
 
-func TestBreaksMustBeDeclared(t *testing.T) {
+func TestNoBreakIsExcused(t *testing.T) {
 	t.Parallel()
 	const check, breaks = "bash .ci/api check", "core: Store.Pause: added\nnewstore: New: removed\n"
 	s := newSandbox(t)
+	s.expectSuccess("bash .ci/api record")
 	s.writeFile("more.go", "package core\nfunc Compatible() {}\n")
 	s.expectSuccess(check)
 
 	s.writeFile("core.go", "package core\ntype Store interface{ Append(); Pause() }\n")
 	s.writeFile("store/newstore/store.go", "package newstore\n")
-	s.writeFile("UPGRADING.md", "## [Unreleased]\n## [0.1.0]\n"+breaks) // an earlier section does not count
-	s.expectFailure(check, breaks)
-
 	s.writeFile("UPGRADING.md", "## [Unreleased]\n"+breaks)
-	s.expectSuccess(check)
-	s.expectFailure("git add . && git commit -m break && bash .ci/release v0.1.1", "must be compatible with v0.1.0")
+	s.expectFailure(check, breaks)
+	s.expectFailure("git add . && git commit -m break && bash .ci/release v0.2.0", breaks)
 
 	s.expectFailure("rm -r store go.work && "+check, "newstore: module removed")
 	s.expectFailure("echo 'var X Unknown' >>more.go && "+check, "undefined: Unknown")
-	s.expectFailure("rm -r .ci/released-api && "+check, "the API of v0.1.0 is missing")
+	s.expectFailure("rm -r .ci/released-api && "+check, "the released API is missing")
 }
 
 func TestReleaseRefusesMistakes(t *testing.T) {
@@ -99,4 +97,23 @@ func TestReleaseRefusesMistakes(t *testing.T) {
 	s.expectFailure("bash .ci/release v0.2.0", "commit or remove your changes")
 	s.expectSuccess("git add . && git commit -m first && git tag store/newstore/v0.2.0")
 	s.expectFailure("bash .ci/release v0.2.0", "the tag store/newstore/v0.2.0 exists")
+}
+
+func TestPins(t *testing.T) {
+	t.Parallel()
+	const check, move, commit = "bash .ci/pins check", "bash .ci/pins move", "git add . && git commit -m work && "
+	s := newSandbox(t)
+	s.writeFile("store/newstore/go.mod", "module example.com/core/store/newstore\ngo 1.25.0\nrequire example.com/core v0.0.0\nreplace example.com/core => ../..\n")
+	s.writeFile("store/newstore/store.go", "package newstore\nimport _ \"example.com/core\"\n")
+	s.expectFailure(commit+check, "v0.0.0, which is no commit")
+	s.expectSuccess(move + " && " + check + " && git grep -E 'core v0.1.1-0.[0-9]{14}-[0-9a-f]{12}$' HEAD~ store")
+
+	s.writeFile("core_test.go", "package core\n")
+	s.writeFile("store/newstore/more.go", "package newstore\n")
+	s.expectSuccess(commit + check) // no other module needs these
+
+	s.writeFile("more.go", "package core\n")
+	s.expectFailure(commit+check, "lacks changes in these files:\n\nmore.go\n")
+	s.expectSuccess(move + " && " + check)
+	s.expectFailure("git reset --soft HEAD~2 && git commit -m squashed && "+check, "no commit in this history")
 }

@@ -82,6 +82,7 @@ func TestGate(t *testing.T) {
 			run: skippingRun, skips: "toy/* TestSkip/* # a reason\n", status: 0,
 			want: []string{"skipped, as allowed: toy/a TestSkip/sub (a_test.go:4: no server)"},
 		},
+		"no MongoDB": {run: strings.ReplaceAll(skippingRun, "no server", noMongo), status: 0, want: []string{"1 skipped"}},
 		"skip allowed in another package": {
 			run: skippingRun, skips: "toy/b TestSkip/sub # a reason\n", status: 1, want: []string{"unexpected skip"},
 		},
