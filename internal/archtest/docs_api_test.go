@@ -70,7 +70,7 @@ func (d *docs) checkNames(t *testing.T) {
 	names := d.listNames()
 	delete(names, "store") // pages use it as a variable, too
 	qualified := regexp.MustCompile(`^[*&]?(\w+)\.([A-Z]\w*)`)
-	for _, page := range d.current {
+	for _, page := range d.pages {
 		for _, span := range page.Spans() {
 			if m := qualified.FindStringSubmatch(span); len(m) > 2 && names[m[1]] != nil && !slices.Contains(names[m[1]], m[2]) {
 				t.Errorf("%s names %s, which does not exist; if it belongs to another library, begin it with its package", page.Path, m[0])

@@ -14,16 +14,16 @@ import (
 )
 
 // TestDocs compares the pages with the repository. The tests of the command line tool run the commands of the pages.
-// docs/adr/0023-tested-docs.md has the rules.
+// docs/design/repository.md has the rules.
 func TestDocs(t *testing.T) {
 	root := repositoryRoot(t)
 	d := &docs{root: root, pages: docpages.Read(t, root), sources: readSources(t, root)}
-	d.current = slices.DeleteFunc(slices.Clone(d.pages), docpages.Page.IsHistory)
 	t.Run("links", d.checkLinks)
 	t.Run("index", d.checkIndex)
 	t.Run("code", d.checkCode)
 	t.Run("tools", d.checkTools)
 	t.Run("names", d.checkNames)
+	t.Run("words", d.checkWords)
 	t.Run("options", d.checkOptions)
 	t.Run("messages", d.checkMessages)
 }
@@ -31,7 +31,6 @@ func TestDocs(t *testing.T) {
 type docs struct {
 	root    string
 	pages   []docpages.Page
-	current []docpages.Page // the pages that describe the present
 	sources []sourceFile
 }
 
@@ -74,7 +73,7 @@ func (d *docs) checkLinks(t *testing.T) {
 			if file != "" {
 				target = path.Join(path.Dir(page.Path), file)
 			}
-			if page.Path != "docs/adr/0000-template.md" && (!d.hasFile(target) || hasAnchor && !anchors[target+"#"+anchor]) {
+			if !d.hasFile(target) || hasAnchor && !anchors[target+"#"+anchor] {
 				t.Errorf("%s has a link to %s, which does not exist", page.Path, link)
 			}
 		}
@@ -83,20 +82,16 @@ func (d *docs) checkLinks(t *testing.T) {
 
 func (d *docs) checkIndex(t *testing.T) {
 	for _, page := range d.pages {
-		dir := "docs/"
-		if strings.HasPrefix(page.Path, "docs/adr/") {
-			dir = "docs/adr/"
-		}
-		file, ok := strings.CutPrefix(page.Path, dir)
-		if ok && file != "README.md" && !strings.Contains(d.readFile(t, dir+"README.md"), "]("+file+")") {
-			t.Errorf("nobody can find %s: add a link to %sREADME.md", page.Path, dir)
+		file, ok := strings.CutPrefix(page.Path, "docs/")
+		if ok && file != "README.md" && !strings.Contains(d.readFile(t, "docs/README.md"), "]("+file+")") {
+			t.Errorf("nobody can find %s: add a link to docs/README.md", page.Path)
 		}
 	}
 }
 
 func (d *docs) checkCode(t *testing.T) {
 	tested := d.readTestedCode(t)
-	for _, page := range d.current {
+	for _, page := range d.pages {
 		for _, block := range page.Blocks {
 			excerpt := docpages.NewText(block.Text)
 			if block.Language == "go" && !slices.ContainsFunc(tested, func(code docpages.Text) bool { return code.HasExcerpt(excerpt) }) {
@@ -139,7 +134,7 @@ func (d *docs) readTestedCode(t *testing.T) []docpages.Text {
 func (d *docs) checkTools(t *testing.T) {
 	makefile := d.readFile(t, "Makefile")
 	goCommand := regexp.MustCompile(`(?m)^(?:cd (\S+) && )?(?:\w+=\S+ )*go (?:run|test|install|build) (?:.*? )??(\./[\w/-]+)`)
-	for _, page := range d.current {
+	for _, page := range d.pages {
 		commands := strings.Join(page.CommandsAndSpans(), "\n")
 		for _, target := range findAll(`(?m)^(?:\w+=\S+ )*make ([a-z][a-z-]*)`, commands) {
 			if !strings.Contains(makefile, "\n"+target+":") {

@@ -1,5 +1,5 @@
 // Package docpages reads the Markdown pages of the repository, for the tests that keep them true.
-// docs/adr/0023-tested-docs.md has the rules.
+// docs/design/repository.md has the rules.
 package docpages
 
 import (
@@ -66,11 +66,6 @@ func Parse(path, text string) Page {
 		})
 	}
 	return page
-}
-
-// IsHistory reports whether the page may name things that no longer exist, or do not exist yet.
-func (p Page) IsHistory() bool {
-	return strings.HasPrefix(p.Path, "docs/adr/") || p.Path == "CHANGELOG.md" || p.Path == "ROADMAP.md"
 }
 
 // Spans returns the code between backticks in the prose.

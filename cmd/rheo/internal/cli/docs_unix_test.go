@@ -33,12 +33,12 @@ var docCommandsNotRun = regexp.MustCompile(strings.Join([]string{
 	`^curl `,                                        // needs the service of the reader
 }, "|"))
 
-// TestDocsCommandsRun runs the commands of each page in order, in a directory of its own. docs/adr/0023-tested-docs.md has the rules.
+// TestDocsCommandsRun runs the commands of each page in order, in a directory of its own. docs/design/repository.md has the rules.
 func TestDocsCommandsRun(t *testing.T) {
 	t.Parallel()
 	for _, page := range docpages.Read(t, docsRoot) {
 		commands := slices.DeleteFunc(page.Commands(), func(c docpages.Command) bool { return docCommandsNotRun.MatchString(c.Text) })
-		if page.IsHistory() || len(commands) == 0 {
+		if len(commands) == 0 {
 			continue
 		}
 		t.Run(page.Path, func(t *testing.T) {
@@ -152,7 +152,7 @@ func fillDocShop(ctx context.Context, store rheo.Store) error {
 func TestDocsCommandsExist(t *testing.T) {
 	t.Parallel()
 	call, quoted := regexp.MustCompile(`(?:^|\| |&& |go run \./cmd/)rheo ([^|>&]+)`), regexp.MustCompile(`'[^']*'|"[^"]*"`)
-	for _, page := range slices.DeleteFunc(docpages.Read(t, docsRoot), docpages.Page.IsHistory) {
+	for _, page := range docpages.Read(t, docsRoot) {
 		for _, text := range page.CommandsAndSpans() {
 			for _, match := range call.FindAllStringSubmatch(quoted.ReplaceAllString(text, "TEXT"), -1) {
 				if err := checkDocCommand(strings.Fields(match[1])); err != nil {
