@@ -152,7 +152,7 @@ func TestFullDisk(t *testing.T) {
 			}
 			written += 2
 		}
-		expectError(t, s.name, err, rheo.ErrRefused, "full")
+		expectError(t, s.name, err, rheo.ErrUnavailable, "full")
 		info, err := stream.Info(ctx)
 		if err != nil || info.Events != written {
 			t.Errorf("%s: %d events and %v, want %d", s.name, info.Events, err, written)

@@ -77,7 +77,7 @@ func TestSharedTransactionOnFullDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			all.Wait()
-			expectError(t, "the large event", errs[4], rheo.ErrRefused, "full")
+			expectError(t, "the large event", errs[4], rheo.ErrUnavailable, "full")
 			errs[4] = nil
 			if err := errors.Join(errs...); err != nil {
 				t.Error(err)

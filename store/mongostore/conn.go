@@ -3,6 +3,7 @@ package mongostore
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +13,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
+
+	"github.com/rheo-go/rheo"
 )
 
 // collections are the collections of the store. Each write waits until a majority of the servers has it on disk, and each read
@@ -84,6 +87,7 @@ type helloReply struct {
 	LocalTime time.Time `bson:"localTime"`
 	SetName   string    `bson:"setName"`
 	Message   string    `bson:"msg"`
+	IsPrimary bool      `bson:"isWritablePrimary"`
 }
 
 // hasTransactions reports whether the server belongs to a replica set or a sharded cluster. These have transactions and change
@@ -101,6 +105,18 @@ func (m *mongoStore) runHello(ctx context.Context) (*helloReply, error) {
 	m.clock.set(sent.Add(time.Since(sent)/2), reply.LocalTime.UTC())
 	m.server.last.Store(reply)
 	return reply, nil
+}
+
+// checkPrimary returns an error if the server was no primary when it last told the time, and still is none. A client with
+// directConnection also reads from a secondary.
+func (m *mongoStore) checkPrimary(ctx context.Context) error {
+	if last := m.server.last.Load(); last == nil || last.IsPrimary {
+		return nil
+	}
+	if reply, err := m.runHello(ctx); err != nil || reply.IsPrimary {
+		return err
+	}
+	return fmt.Errorf("%w: the server is not the primary; connect to the replica set, without directConnection", rheo.ErrUnavailable)
 }
 
 // hasTransactions reports whether the server has transactions and change streams. It asks the server once.

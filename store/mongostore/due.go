@@ -25,6 +25,9 @@ func (m *mongoStore) FindDue(ctx context.Context, groups []store.GroupName) (due
 	if ctx, err = m.begin(ctx); err != nil {
 		return nil, err
 	}
+	if err := m.checkPrimary(ctx); err != nil {
+		return nil, err
+	}
 	parts := make(map[string]*groupPart) // by the ID of the ledger
 	for _, name := range groups {
 		g, err := m.group(ctx, name.Stream, name.Group)

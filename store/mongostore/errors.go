@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Error codes of the server.
@@ -29,9 +30,12 @@ const (
 
 var (
 	// codesNotDone mean that the server cannot run the command now, and has changed nothing.
-	codesNotDone = []int{6, 7, 89, 112, 134, 244, 246, 251, 262, 9001, 10058, 10107, 13435, 13436}
-	// codesInterrupted mean that the server may have changed something before it stopped.
-	codesInterrupted = []int{codeMaxTimeExpired, 64, 79, 91, 100, 189, 11600, 11601, 11602}
+	codesNotDone = []int{6, 7, 24, 89, 112, 134, 244, 246, 251, 262, 371, 9001, 10058, 10107, 13435, 13436}
+	// codesRefused blame the command, its data or the account. [storekit.UnknownError] has the rule for all other codes.
+	codesRefused = []int{
+		2, 9, 14, 20, codeNamespaceNotFound, 48, 59, 61, 66, 67, 72, 73, codeIndexOptionsConflict, codeIndexKeysConflict, 115, 121, 166, 168,
+		238, 263, 291, 292, 322, 323, 334, 8000, codeDuplicateKey, 40324, 40415, 40573,
+	}
 )
 
 // readError returns the error of the driver after a command that changes nothing, as an error of package rheo.
@@ -125,21 +129,20 @@ func isDriverRefusal(err error) bool {
 func (m *mongoStore) convertServerError(err error, server mongo.ServerError, write bool) error {
 	has := func(codes ...int) bool { return slices.ContainsFunc(codes, server.HasErrorCode) }
 	switch {
-	case server.HasErrorLabel("NoWritesPerformed"), has(codesNotDone...):
-		return fmt.Errorf("%w: MongoDB cannot run the command now: %w", rheo.ErrUnavailable, err)
-	case has(codesInterrupted...) && write, hasConcernError(err):
-		return fmt.Errorf("%w: MongoDB was interrupted, or too few servers confirmed the write in time; repeat the call: %w",
-			rheo.ErrAmbiguous, err)
-	case has(codesInterrupted...):
-		return fmt.Errorf("%w: MongoDB was interrupted: %w", rheo.ErrUnavailable, err)
+	case server.HasErrorLabel("NoWritesPerformed"), has(codesNotDone...) && !hasConcernError(err):
+		return storekit.BusyError("MongoDB", err)
+	case hasConcernError(err):
+		return fmt.Errorf("%w: too few servers of MongoDB confirmed the write in time; repeat the call: %w", rheo.ErrAmbiguous, err)
 	case has(codeAuthenticationFailed):
 		return refusedLogin(err)
 	case has(codeUnauthorized):
 		return fmt.Errorf("%w: your MongoDB user needs the role readWrite on the database %q: %w", rheo.ErrRefused, m.database.Name(), err)
 	case has(codeDocumentTooLarge, codeMessageTooLarge):
 		return fmt.Errorf("%w: the data does not fit into a MongoDB document of 16 MB; use smaller batches: %w", rheo.ErrInvalid, err)
+	case has(codesRefused...):
+		return fmt.Errorf("%w: MongoDB returned an error: %w", rheo.ErrRefused, err)
 	}
-	return fmt.Errorf("%w: MongoDB returned an error: %w", rheo.ErrRefused, err)
+	return storekit.UnknownError("MongoDB", write, err)
 }
 
 // addDoubt returns err. If the call may have changed something before it failed, it makes err an ErrAmbiguous.

@@ -55,7 +55,9 @@ func TestConvertError(t *testing.T) {
 		{"not allowed", command(13), rheo.ErrRefused, rheo.ErrRefused},
 		{"wrong password", command(18), rheo.ErrRefused, rheo.ErrRefused},
 		{"too large", write(10334), rheo.ErrInvalid, rheo.ErrInvalid},
-		{"another error", command(2), rheo.ErrRefused, rheo.ErrRefused},
+		{"a shard without a primary", command(133), rheo.ErrUnavailable, rheo.ErrAmbiguous},
+		{"an unknown code", command(987654), rheo.ErrUnavailable, rheo.ErrAmbiguous},
+		{"a bad value", command(2), rheo.ErrRefused, rheo.ErrRefused},
 	} {
 		for _, got := range []struct{ err, want error }{
 			{m.readError(t.Context(), tt.err), tt.afterRead}, {m.writeError(t.Context(), tt.err), tt.afterWrite},

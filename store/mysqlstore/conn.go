@@ -164,9 +164,25 @@ func (m *mysqlStore) withConn(ctx context.Context, tag string, run func(*session
 	q := &session{store: m, conn: conn, tag: tag}
 	err = run(q)
 	if q.isBroken || needsOtherServer(err) {
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // makes the pool close it
+		discardConn(conn)
+	}
+	if needsOtherServer(err) && m.resets.Allow() {
+		m.discardIdleConns(ctx) // they lead to the same server, and each would cost another call
 	}
 	return err
+}
+
+// discardConn makes the pool close the connection.
+func discardConn(conn *sql.Conn) { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }
+
+func (m *mysqlStore) discardIdleConns(ctx context.Context) {
+	for left := m.db.Stats().Idle; left > 0 && m.db.Stats().Idle > 0; left-- {
+		conn, err := m.db.Conn(ctx)
+		if err != nil {
+			return
+		}
+		discardConn(conn)
+	}
 }
 
 // withRetries is like withConn. It calls run again after a deadlock, a lock timeout, or a conflict with another node of a cluster.

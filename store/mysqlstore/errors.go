@@ -10,6 +10,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // intent says what it means if a connection is lost before the answer arrives.
@@ -30,27 +31,37 @@ const (
 	codeNoDatabaseSelected = 1046
 	codeNodeNotReady       = 1047 // Galera
 	codeNoDatabase         = 1049
-	codeShutdown           = 1053
 	codeNoColumn           = 1054
 	codeDuplicate          = 1062
 	codeTableFull          = 1114
+	codeHostDenied         = 1130
 	codeTableDenied        = 1142
 	codeNoTable            = 1146
-	codeReadTimeout        = 1159
-	codeCommitFailed       = 1180
+	codePacketTooLarge     = 1153
+	codeUnsafeUpdate       = 1175
+	codeUnknownVariable    = 1193
+	codeBinlogCacheFull    = 1197
 	codeUserConnections    = 1203
 	codeLockTimeout        = 1205
 	codeDeadlock           = 1213 // also a conflict between nodes of Galera
 	codeUserLimit          = 1226
 	codeReadOnlyOption     = 1290
 	codeInterrupted        = 1317
+	codeNoDefault          = 1364
+	codeWrongValue         = 1366
 	codeTableChanged       = 1412
+	codeTooManyStatements  = 1461
+	codeStatementLog       = 1665
 	codeReadOnlyTx         = 1792
+	codeMustChangePassword = 1820
 	codeReadOnlyMode       = 1836
-	codeKilled             = 1927 // MariaDB
-	codeStatementTimeout   = 1969 // MariaDB
+	codePasswordExpired    = 1862
 	codeQueryTimeout       = 3024 // MySQL
-	codeIdleTimeout        = 4031 // MySQL
+	codeOffline            = 3032 // MySQL
+	codeAccountLocked      = 3118 // MySQL
+	codeNeedsTLS           = 3159
+	codeCheckFailed        = 3819 // MySQL
+	codeUserLocked         = 4151 // MariaDB
 )
 
 // errorCode returns the code of an error that the server has sent, or 0.
@@ -72,32 +83,27 @@ func storeError(ctx context.Context, err error, does intent) error {
 		return err
 	case errors.Is(err, sql.ErrTxDone):
 		return fmt.Errorf("%w: the transaction has ended: %w", rheo.ErrInvalid, err)
+	case errors.Is(err, mysql.ErrCleartextPassword), errors.Is(err, mysql.ErrNativePassword), errors.Is(err, mysql.ErrUnknownPlugin),
+		errors.Is(err, mysql.ErrNoTLS):
+		return fmt.Errorf("%w: the driver cannot log in; check the connection string: %w", rheo.ErrRefused, err)
 	case err.Error() == "sql: database is closed": // database/sql does not export it
 		return fmt.Errorf("%w: your pool is closed: %w", rheo.ErrClosed, err)
 	case errors.Is(err, mysql.ErrPktTooLarge):
 		return fmt.Errorf("%w: raise maxAllowedPacket in the connection string: %w", rheo.ErrRefused, err)
-	case code != 0 && !isInterruption(code):
-		return serverError(err, code)
+	case code != 0:
+		return serverError(err, does)
 	case does == writing && !errors.Is(err, driver.ErrBadConn): // with ErrBadConn, the driver has sent nothing
-		return fmt.Errorf("%w: MySQL did not confirm the change; repeat the call to find out: %w", rheo.ErrAmbiguous, err)
+		return storekit.UnknownError("MySQL", true, err)
 	case ctx.Err() != nil:
 		return fmt.Errorf("the context ended before MySQL answered: %w", ctx.Err())
 	}
 	return fmt.Errorf("%w: cannot reach MySQL: %w", rheo.ErrUnavailable, err)
 }
 
-// isInterruption reports whether an error of the server leaves open if a change was stored.
-func isInterruption(code uint16) bool {
-	switch code {
-	case codeShutdown, codeReadTimeout, codeCommitFailed, codeInterrupted, codeKilled, codeStatementTimeout, codeIdleTimeout:
-		return true
-	}
-	return false
-}
-
-// serverError is for errors with which the server has changed nothing.
-func serverError(err error, code uint16) error {
-	switch code {
+// serverError is for errors that the server has sent. [storekit.UnknownError] has the rule.
+func serverError(err error, does intent) error {
+	server, _ := errors.AsType[*mysql.MySQLError](err)
+	switch server.Number {
 	case codeNoDatabase, codeNoDatabaseSelected:
 		return fmt.Errorf("%w: the database does not exist; create it, or correct the connection string: %w", rheo.ErrRefused, err)
 	case codeNoTable, codeNoColumn:
@@ -105,18 +111,24 @@ func serverError(err error, code uint16) error {
 			rheo.ErrRefused, err)
 	case codeDatabaseDenied, codeTableDenied:
 		return fmt.Errorf("%w: the database user needs another permission: %w", rheo.ErrRefused, err)
-	case codeLoginDenied:
+	case codeLoginDenied, codeHostDenied, codeMustChangePassword, codePasswordExpired, codeAccountLocked, codeUserLocked, codeNeedsTLS:
 		return fmt.Errorf("%w: MySQL refuses the login; check the user and the password: %w", rheo.ErrRefused, err)
-	case codeDiskFull, codeTableFull, codeTooManyConnections, codeUserConnections, codeUserLimit, codeQueryTimeout:
-		return fmt.Errorf("%w: MySQL cannot do this now: %w", rheo.ErrUnavailable, err)
+	case codeDiskFull, codeTableFull, codeTooManyConnections, codeUserConnections, codeUserLimit, codeTooManyStatements, codeQueryTimeout,
+		codeOffline:
+		return storekit.BusyError("MySQL", err)
+	case codePacketTooLarge, codeUnsafeUpdate, codeUnknownVariable, codeBinlogCacheFull, codeNoDefault, codeWrongValue, codeStatementLog,
+		codeCheckFailed: // their SQLSTATE says nothing
+		return fmt.Errorf("%w: %w", rheo.ErrRefused, err)
 	}
 	switch {
 	case canRetry(err):
 		return fmt.Errorf("%w: another transaction was in the way; roll back yours if you have one, and try again: %w", rheo.ErrUnavailable, err)
 	case needsOtherServer(err):
 		return fmt.Errorf("%w: the server is read-only, or has lost its cluster: %w", rheo.ErrUnavailable, err)
+	case storekit.BlamesCall(string(server.SQLState[:])):
+		return fmt.Errorf("%w: %w", rheo.ErrRefused, err)
 	}
-	return fmt.Errorf("%w: %w", rheo.ErrRefused, err)
+	return storekit.UnknownError("MySQL", does == writing, err)
 }
 
 // canRetry reports whether the same transaction can succeed if it begins again.

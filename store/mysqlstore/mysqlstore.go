@@ -102,6 +102,7 @@ type mysqlStore struct {
 	err        error // what is wrong with the arguments of New; each call returns it
 	clock      storekit.DatabaseClock
 	life       storekit.Lifetime
+	resets     storekit.Throttle
 
 	server  atomic.Pointer[server] // nil before the first statement
 	streams sync.Map               // name → *stream

@@ -82,7 +82,7 @@ func (c *poolConn) withRetries(ctx context.Context, run func(*pgx.Conn) (again b
 			return storeError(ctx, err, reading)
 		}
 		again, err := run(conn.Conn())
-		c.releaseConn(ctx, conn)
+		c.releaseConn(ctx, conn, err)
 		if !again || try == maxTries {
 			return err
 		}

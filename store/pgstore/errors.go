@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/puddle/v2"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // intent says what it means if a connection is lost before the answer arrives.
@@ -25,6 +26,7 @@ const (
 	codeFeatureNotSupported = "0A000" // also: "cached plan must not change result type"
 	codeUnique              = "23505"
 	codeReadOnly            = "25006"
+	codeFailedTransaction   = "25P02"
 	codeNoStatement         = "26000"
 	codeNoDatabase          = "3D000"
 	codeNoSchema            = "3F000"
@@ -38,11 +40,8 @@ const (
 	codeLockNotAvailable    = "55P03"
 	codeCanceled            = "57014"
 
-	classConnection   = "08"
-	classLogin        = "28"
-	classResources    = "53"
-	classIntervention = "57"
-	classSystem       = "58"
+	classLogin     = "28"
+	classResources = "53"
 )
 
 // storeError turns an error of pgx into one of package rheo.
@@ -56,7 +55,7 @@ func storeError(ctx context.Context, err error, i intent) error {
 	case errors.Is(err, puddle.ErrClosedPool):
 		return fmt.Errorf("%w: your pool is closed: %w", rheo.ErrClosed, err)
 	case errors.As(err, &server) && (!closesConnection(server) || refusesLogin(server)):
-		return serverError(err, server)
+		return serverErrorAfter(i, err, server)
 	case i == writing && !pgconn.SafeToRetry(err):
 		return fmt.Errorf("%w: the connection to PostgreSQL was lost; repeat the call to find out: %w", rheo.ErrAmbiguous, err)
 	case ctx.Err() != nil:
@@ -65,8 +64,13 @@ func storeError(ctx context.Context, err error, i intent) error {
 	return fmt.Errorf("%w: cannot reach PostgreSQL: %w", rheo.ErrUnavailable, err)
 }
 
-// serverError is for errors after which the connection stays open, and for a refused login. The server has changed nothing.
+// serverError is for an error of the server in a transaction that has not committed.
 func serverError(err error, server *pgconn.PgError) error {
+	return serverErrorAfter(reading, err, server)
+}
+
+// serverErrorAfter is for errors after which the connection stays open, and for a refused login. [storekit.UnknownError] has the rule.
+func serverErrorAfter(i intent, err error, server *pgconn.PgError) error {
 	switch server.Code {
 	case codeNoDatabase:
 		return fmt.Errorf("%w: the database does not exist; create it, or correct the URL of your pool: %w", rheo.ErrRefused, err)
@@ -78,16 +82,26 @@ func serverError(err error, server *pgconn.PgError) error {
 	case codeNoStatement, codeDuplicateStatement:
 		return fmt.Errorf("%w: prepared statements do not work through this pooler; add default_query_exec_mode=exec to the URL of the pool: %w",
 			rheo.ErrRefused, err)
-	case codeReadOnly, codeSerialization, codeDeadlock, codeLockNotAvailable, codeCanceled:
-		return fmt.Errorf("%w: PostgreSQL cannot do this now: %w", rheo.ErrUnavailable, err)
+	case codeReadOnly:
+		return fmt.Errorf("%w: the server is read-only, or no longer the primary: %w", rheo.ErrUnavailable, err)
+	case codeSerialization, codeDeadlock, codeLockNotAvailable, codeCanceled:
+		return storekit.BusyError("PostgreSQL", err)
 	}
-	switch server.Code[:min(2, len(server.Code))] {
-	case classConnection, classResources, classIntervention, classSystem:
-		return fmt.Errorf("%w: PostgreSQL cannot do this now: %w", rheo.ErrUnavailable, err)
-	case classLogin:
+	switch {
+	case strings.HasPrefix(server.Code, classResources):
+		return storekit.BusyError("PostgreSQL", err)
+	case strings.HasPrefix(server.Code, classLogin):
 		return fmt.Errorf("%w: PostgreSQL refuses the login; check the user and the password of your pool: %w", rheo.ErrRefused, err)
+	case storekit.BlamesCall(server.Code), server.Code == codeFailedTransaction:
+		return fmt.Errorf("%w: %w", rheo.ErrRefused, err)
 	}
-	return fmt.Errorf("%w: %w", rheo.ErrRefused, err)
+	return storekit.UnknownError("PostgreSQL", i == writing, err)
+}
+
+// isReadOnly reports whether the connection can only read. A new one may do better, because it reaches the new primary.
+func isReadOnly(err error) bool {
+	server, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && server.Code == codeReadOnly
 }
 
 // refusesLogin reports whether the server refuses new connections for a reason that waiting does not fix. It has other codes while it

@@ -18,6 +18,7 @@ type poolConn struct {
 	// acquiring has an element for each call that waits for a connection. The pool may check the connection first, and then a silent
 	// server costs a place that we cannot free. So only half of the places can be lost in this way.
 	acquiring chan struct{}
+	resets    storekit.Throttle
 }
 
 func newPoolConn(pool *pgxpool.Pool, life *storekit.Lifetime) *poolConn {
@@ -44,7 +45,16 @@ func (c *poolConn) acquireConn(ctx context.Context) (*pgxpool.Conn, error) {
 
 // releaseConn gives a connection back to the pool. If its call was interrupted, pgx is closing it, and waits for the server. If the
 // server does not answer, releaseConn frees the place of the connection, and closes the idle connections if they are lost, too.
-func (c *poolConn) releaseConn(ctx context.Context, conn *pgxpool.Conn) {
+//
+// If the call has failed because the connection can only read, it closes all connections. The pool would keep them for an hour.
+func (c *poolConn) releaseConn(ctx context.Context, conn *pgxpool.Conn, failure error) {
+	if isReadOnly(failure) {
+		c.closeAside(conn.Hijack())
+		if c.resets.Allow() {
+			c.Reset()
+		}
+		return
+	}
 	if conn.Conn().IsClosed() && !isClosedWithin(conn.Conn(), silence) {
 		c.closeAside(conn.Hijack())
 		c.closeLostConns(ctx)

@@ -12,46 +12,49 @@ import (
 
 // The result codes of SQLite that the store distinguishes: https://www.sqlite.org/rescode.html
 const (
-	codeError     = 1
-	codePerm      = 3
-	codeBusy      = 5
-	codeLocked    = 6
-	codeNoMem     = 7
-	codeReadOnly  = 8
-	codeInterrupt = 9
-	codeIOErr     = 10
-	codeCorrupt   = 11
-	codeFull      = 13
-	codeCantOpen  = 14
-	codeProtocol  = 15
-	codeTooBig    = 18
-	codeAuth      = 23
-	codeNotADB    = 26
+	codeError      = 1
+	codePerm       = 3
+	codeBusy       = 5
+	codeLocked     = 6
+	codeNoMem      = 7
+	codeReadOnly   = 8
+	codeInterrupt  = 9
+	codeIOErr      = 10
+	codeCorrupt    = 11
+	codeFull       = 13
+	codeCantOpen   = 14
+	codeProtocol   = 15
+	codeTooBig     = 18
+	codeConstraint = 19
+	codeAuth       = 23
+	codeNotADB     = 26
 
 	// codeBusySnapshot is an extended code: a transaction that has read can no longer write, however long it waits.
 	codeBusySnapshot = codeBusy | 2<<8
 )
 
-// explanations has, by result code, the kind of error and what to do.
+// explanations has, by result code, the kind of error and what to do. Other codes are passing trouble.
 var explanations = map[int]struct {
 	kind error
 	hint string
 }{
 	codeBusy: {rheo.ErrUnavailable, "another connection has locked the database, or has written since your transaction began to read; " +
 		"roll back and begin again, with _txlock=immediate in the data source name"},
-	codeLocked:    {rheo.ErrUnavailable, "another connection has locked the table; open the database without cache=shared"},
-	codeProtocol:  {rheo.ErrUnavailable, "too many connections want to lock the database at the same time"},
-	codeNoMem:     {rheo.ErrUnavailable, "SQLite is out of memory"},
-	codeInterrupt: {rheo.ErrUnavailable, "the statement was interrupted"},
-	codeCantOpen:  {rheo.ErrUnavailable, "a file of the database cannot be opened; check the permissions, and the limit of open files"},
-	codeIOErr:     {rheo.ErrUnavailable, "the database file cannot be read or written"},
-	codePerm:      {rheo.ErrRefused, "the permissions of the database file do not allow this"},
-	codeAuth:      {rheo.ErrRefused, "the authorizer of the connection does not allow this"},
-	codeReadOnly:  {rheo.ErrRefused, "the database is read-only; check how you open it, and the permissions of the file"},
-	codeFull:      {rheo.ErrRefused, "the disk is full, or PRAGMA max_page_count does not allow more; make room and try again"},
-	codeTooBig:    {rheo.ErrRefused, "a value is larger than this SQLite allows"},
-	codeCorrupt:   {rheo.ErrRefused, "the database file is damaged; check it with PRAGMA integrity_check, and restore a backup"},
-	codeNotADB:    {rheo.ErrRefused, "the file is not a SQLite database, or is encrypted; check the path that you passed to sql.Open"},
+	codeLocked:     {rheo.ErrUnavailable, "another connection has locked the table; open the database without cache=shared"},
+	codeProtocol:   {rheo.ErrUnavailable, "too many connections want to lock the database at the same time"},
+	codeNoMem:      {rheo.ErrUnavailable, "SQLite is out of memory"},
+	codeInterrupt:  {rheo.ErrUnavailable, "the statement was interrupted"},
+	codeCantOpen:   {rheo.ErrUnavailable, "a file of the database cannot be opened; check the permissions, and the limit of open files"},
+	codeIOErr:      {rheo.ErrUnavailable, "the database file cannot be read or written"},
+	codeError:      {rheo.ErrRefused, "SQLite refused the statement"},
+	codeConstraint: {rheo.ErrRefused, "a constraint or a trigger does not allow this"},
+	codePerm:       {rheo.ErrRefused, "the permissions of the database file do not allow this"},
+	codeAuth:       {rheo.ErrRefused, "the authorizer of the connection does not allow this"},
+	codeReadOnly:   {rheo.ErrRefused, "the database is read-only; check how you open it, and the permissions of the file"},
+	codeFull:       {rheo.ErrUnavailable, "the disk is full, or PRAGMA max_page_count does not allow more; make room and try again"},
+	codeTooBig:     {rheo.ErrRefused, "a value is larger than this SQLite allows"},
+	codeCorrupt:    {rheo.ErrRefused, "the database file is damaged; check it with PRAGMA integrity_check, and restore a backup"},
+	codeNotADB:     {rheo.ErrRefused, "the file is not a SQLite database, or is encrypted; check the path that you passed to sql.Open"},
 }
 
 // classifyError returns what to do after a driver's error, and its kind.
@@ -63,14 +66,13 @@ func classifyError(err error) (hint string, kind error) {
 	if explanation, ok := explanations[code&0xff]; ok {
 		return explanation.hint, explanation.kind
 	}
-	return "SQLite refused the statement", rheo.ErrRefused
+	return "SQLite cannot do this now", rheo.ErrUnavailable
 }
 
 // explainStatement is like [explainError]. But if the store has never used the database, a file that cannot be opened is a permanent
 // error. Later, the process may only have too many open files for a moment.
 func (s *session) explainStatement(ctx context.Context, err error) error {
-	code, _ := resultCode(err)
-	if code&0xff == codeCantOpen && s.unused.Load() && ctx.Err() == nil {
+	if hasCode(err, codeCantOpen) && s.unused.Load() && ctx.Err() == nil {
 		return fmt.Errorf("%w: the database file cannot be opened; check the permissions, and that its directory exists: %w",
 			rheo.ErrRefused, err)
 	}
@@ -95,11 +97,16 @@ func explainError(ctx context.Context, err error) error {
 // explainCommit is like explainError, for the error of a COMMIT. It returns [rheo.ErrAmbiguous] if the commit may have happened.
 func explainCommit(err error) error {
 	hint, kind := classifyError(err)
-	code, _ := resultCode(err)
-	if errors.Is(kind, rheo.ErrUnavailable) || code&0xff == codeCorrupt {
+	if errors.Is(kind, rheo.ErrUnavailable) && !hasCode(err, codeFull) || hasCode(err, codeCorrupt) {
 		return fmt.Errorf("%w: the commit failed, but it may have happened: %s: %w", rheo.ErrAmbiguous, hint, err)
 	}
 	return fmt.Errorf("%w: %s: %w", kind, hint, err)
+}
+
+// hasCode reports whether a driver's error has this primary result code.
+func hasCode(err error, primary int) bool {
+	code, _ := resultCode(err)
+	return code&0xff == primary
 }
 
 // isLocked reports whether a statement failed because another connection holds a lock, and can succeed later.
@@ -122,7 +129,7 @@ func resultCode(err error) (code int, known bool) {
 	if errors.As(err, &withCode) {
 		return withCode.Code(), true
 	}
-	for ; err != nil; err = errors.Unwrap(err) {
+	for ; err != nil; err = causeOf(err) {
 		value := reflect.ValueOf(err)
 		for _, name := range []string{"ExtendedCode", "Code"} {
 			if code, ok := integerOf(value.MethodByName(name)); ok {
@@ -136,6 +143,15 @@ func resultCode(err error) (code int, known bool) {
 		}
 	}
 	return 0, false
+}
+
+// causeOf is like [errors.Unwrap], but also knows the errors of this package, which wrap their kind and then their cause.
+func causeOf(err error) error {
+	if several, ok := err.(interface{ Unwrap() []error }); ok {
+		wrapped := several.Unwrap()
+		return wrapped[len(wrapped)-1]
+	}
+	return errors.Unwrap(err)
 }
 
 // integerOf returns the value of an integer, or the integer that a method returns.

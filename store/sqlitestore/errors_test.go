@@ -61,7 +61,8 @@ func TestExplain(t *testing.T) {
 		ofStatement, ofCommit error
 	}{
 		{&moderncError{codeIOErr}, rheo.ErrUnavailable, rheo.ErrAmbiguous},
-		{&moderncError{codeFull}, rheo.ErrRefused, rheo.ErrRefused},
+		{&moderncError{codeFull}, rheo.ErrUnavailable, rheo.ErrUnavailable},
+		{&moderncError{99}, rheo.ErrUnavailable, rheo.ErrAmbiguous},
 		{&moderncError{codeCorrupt}, rheo.ErrRefused, rheo.ErrAmbiguous},
 		{&moderncError{codeNotADB}, rheo.ErrRefused, rheo.ErrRefused},
 		{&moderncError{codeReadOnly}, rheo.ErrRefused, rheo.ErrRefused},

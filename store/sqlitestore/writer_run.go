@@ -71,7 +71,7 @@ func (w *writer) writeOnConn(ctx context.Context, conn *sql.Conn) {
 	clean = restore() && clean
 	s.close()
 	if !clean {
-		// The pool must not reuse a connection that may still be in a transaction.
+		// The pool must not reuse a connection that may still be in a transaction, or can only read.
 		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 	}
 	_ = conn.Close() // it returns to the pool in any case
@@ -119,14 +119,14 @@ func (w *writer) waitForCalls(ctx context.Context) bool {
 }
 
 // runTransaction runs the calls that wait in one transaction. It returns false if the connection may still be in a transaction
-// afterwards.
+// afterwards, or can only read. A connection that was opened while the file was read-only stays so.
 func (w *writer) runTransaction(ctx context.Context, s *session) (clean bool) {
 	w.yieldLock(ctx)
 	begun, err := w.beginTransaction(ctx, s)
 	ctx = context.WithoutCancel(ctx) // a transaction that has begun is finished, even if the store is closed meanwhile
 	if err != nil {
 		w.refuseWaiting(ctx, err)
-		return rollback(ctx, s) // it may have begun in spite of the error
+		return rollback(ctx, s) && !hasCode(err, codeReadOnly) // it may have begun in spite of the error
 	}
 	if !begun {
 		return true
@@ -140,8 +140,8 @@ func (w *writer) runTransaction(ctx context.Context, s *session) (clean bool) {
 		err = commit(ctx, s)
 		committed = err == nil
 	}
-	clean = committed || rollback(ctx, s)
-	if clean && len(b.calls) > 1 && (isRefusal(err) || errors.Is(err, rheo.ErrRefused)) {
+	clean = committed || rollback(ctx, s) && !hasCode(err, codeReadOnly)
+	if clean && len(b.calls) > 1 && (isRefusal(err) || errors.Is(err, rheo.ErrRefused) || hasCode(err, codeFull)) {
 		w.repeatAlone(b.calls) // only one of them may be the cause
 		return true
 	}
