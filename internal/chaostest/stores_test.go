@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -60,6 +61,11 @@ func newPlace(tb testing.TB, kind string) string {
 
 // openStore also returns a function that closes the store and its connections.
 func openStore(ctx context.Context, kind, place string) (s rheo.Store, closeAll func() error, err error) {
+	return openPolling(ctx, kind, place, 0)
+}
+
+// openPolling is like openStore, with another PollInterval than the default.
+func openPolling(ctx context.Context, kind, place string, poll time.Duration) (s rheo.Store, closeAll func() error, err error) {
 	switch kind {
 	case fileStore:
 		files := filestore.New(place, &filestore.Options{OpenTimeout: 10 * time.Second})
@@ -69,15 +75,15 @@ func openStore(ctx context.Context, kind, place string) (s rheo.Store, closeAll 
 		if err != nil {
 			return nil, nil, err
 		}
-		m := mongostore.New(client.Database("rheo"), nil)
+		m := mongostore.New(client.Database("rheo"), &mongostore.Options{PollInterval: poll})
 		return m, func() error { return errors.Join(m.Close(), client.Disconnect(context.WithoutCancel(ctx))) }, nil
 	case sqliteStore:
 		db, err := sql.Open("sqlite3", "file:"+place+"?_journal_mode=WAL&_synchronous=NORMAL")
-		lite := sqlitestore.New(db, nil)
+		lite := sqlitestore.New(db, &sqlitestore.Options{PollInterval: poll})
 		return lite, func() error { return errors.Join(lite.Close(), db.Close()) }, err
 	case postgresStore:
 		pool, err := pgxpool.New(ctx, place)
-		postgres := pgstore.New(pool, nil)
+		postgres := pgstore.New(pool, &pgstore.Options{PollInterval: poll})
 		return postgres, func() error { defer pool.Close(); return postgres.Close() }, err
 	case mysqlStore:
 		db, err := sql.Open("mysql", place)
@@ -85,18 +91,30 @@ func openStore(ctx context.Context, kind, place string) (s rheo.Store, closeAll 
 			return nil, nil, err
 		}
 		db.SetMaxIdleConns(16)
-		m := mysqlstore.New(db, nil)
+		db.SetConnMaxIdleTime(10 * time.Second)
+		m := mysqlstore.New(db, &mysqlstore.Options{PollInterval: poll})
 		return m, func() error { return errors.Join(m.Close(), db.Close()) }, nil
 	case redisStore:
-		options, err := redis.ParseURL(place)
+		client, err := newRedisClient(place)
 		if err != nil {
 			return nil, nil, err
 		}
-		client := redis.NewClient(options)
-		r := redisstore.New(client, nil)
+		r := redisstore.New(client, &redisstore.Options{PollInterval: poll})
 		return r, func() error { return errors.Join(r.Close(), client.Close()) }, nil
 	}
 	return nil, nil, fmt.Errorf("there is no store %q", kind)
+}
+
+// newRedisClient takes a URL, or the addresses of a cluster with commas between them.
+func newRedisClient(place string) (redis.UniversalClient, error) {
+	if !strings.HasPrefix(place, "redis://") {
+		return redis.NewClusterClient(&redis.ClusterOptions{Addrs: strings.Split(place, ",")}), nil
+	}
+	options, err := redis.ParseURL(place)
+	if err != nil {
+		return nil, err
+	}
+	return redis.NewClient(options), nil
 }
 
 // journaledStore writes down what a store has delivered and settled, and gives consumers short leases.

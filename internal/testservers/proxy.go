@@ -11,7 +11,7 @@ import (
 // Proxy stands before a server on a TCP port. It counts round trips, and loses
 // connections in ways that networks do.
 type Proxy struct {
-	target   string
+	target   atomic.Pointer[string]
 	listener net.Listener
 	trips    atomic.Int64
 	swallow  atomic.Bool
@@ -32,7 +32,8 @@ func NewProxy(tb testing.TB, target string) *Proxy {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	p := &Proxy{target: target, listener: listener, conns: make(map[net.Conn]*atomic.Bool), restored: make(chan struct{})}
+	p := &Proxy{listener: listener, conns: make(map[net.Conn]*atomic.Bool), restored: make(chan struct{})}
+	p.MoveTo(target)
 	close(p.restored)
 	p.running.Go(p.acceptConnections)
 	tb.Cleanup(func() {
@@ -64,6 +65,21 @@ func (p *Proxy) Address() string { return p.listener.Addr().String() }
 // Trips is how often, so far, a client has sent something after it had received
 // something: its round trips.
 func (p *Proxy) Trips() int64 { return p.trips.Load() }
+
+// MoveTo leads new connections to another server, as a name does after a failover. The others stay where they are.
+func (p *Proxy) MoveTo(target string) { p.target.Store(&target) }
+
+// CountConns returns how many connections lead to the server.
+func (p *Proxy) CountConns(target string) (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.conns {
+		if c.RemoteAddr().String() == target {
+			n++
+		}
+	}
+	return n
+}
 
 // Cut loses every connection.
 func (p *Proxy) Cut() {
@@ -157,7 +173,7 @@ func (p *Proxy) acceptConnections() {
 func (p *Proxy) serveClient(client net.Conn) {
 	silent := new(atomic.Bool)
 	<-p.addConn(client, silent)
-	server, err := net.Dial("tcp", p.target) //nolint:noctx // it is on this machine
+	server, err := net.Dial("tcp", *p.target.Load()) //nolint:noctx // it is on this machine
 	if err != nil {
 		_ = client.Close()
 		return
