@@ -123,6 +123,7 @@ func (a *app) newRootCommand() *cobra.Command {
 			a.newStreamCommand(), a.newAppendCommand(), a.newQueryCommand(), a.newTailCommand(),
 			a.newExportCommand(), a.newImportCommand(), a.newTrimCommand(), a.newEraseCommand(),
 		}},
+		{"Events at a chosen time:", []*cobra.Command{a.addWatch(a.newScheduledCommand()), a.newCancelCommand()}},
 		{"Groups:", []*cobra.Command{a.newGroupCommand(), a.newConsumeCommand(), a.addWatch(a.newLagCommand()), a.newReplayCommand()}},
 		{"Events that fail:", []*cobra.Command{
 			a.addWatch(a.newPendingCommand()), a.newRetryNowCommand(), a.newGiveUpCommand(),

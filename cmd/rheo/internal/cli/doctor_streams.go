@@ -38,6 +38,7 @@ func (d *doctor) listStreamChecks() []database.Check {
 		{Name: "retention", Examine: d.checkRetention},
 		{Name: "groups", Examine: d.checkGroups},
 		{Name: "dead letters", Examine: d.checkDeadLetters},
+		{Name: "scheduled", Examine: d.checkScheduled},
 		{Name: "partitions", Examine: d.checkPartitions},
 	}
 }

@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+)
+
+const scheduledHelp = `Shows the events that wait for their time, in the order in which they are due.
+They are not in the stream yet. Any consumer of the stream appends them.
+
+To schedule events, use "rheo append" with --at or --delay. To remove one, use
+"rheo cancel". The flags that select events are those of "rheo query".`
+
+func (a *app) newScheduledCommand() *cobra.Command {
+	var filter rheo.Filter
+	var limit int
+	var appendsDue bool
+	var cmd *cobra.Command
+	cmd = a.newCommand("scheduled STREAM [flags]", "Show the events that wait for their time", cobra.ExactArgs(1),
+		func(ctx context.Context, args []string) error {
+			if appendsDue && (limit > 0 || hasFilter(cmd)) {
+				return usagef("--append-due appends all events that are due, so it takes no flags that select events")
+			}
+			return a.withStore(ctx, func(c *connection) error {
+				stream := c.Stream(args[0])
+				if !appendsDue {
+					return printEvents(a, stream.Scheduled(ctx, filter), limit, "scheduled events", (*eventPrinter).printScheduled)
+				}
+				if _, err := stream.Info(ctx); err != nil {
+					return err
+				}
+				n, err := stream.AppendDue(ctx)
+				if err != nil {
+					return err
+				}
+				return a.printResult(map[string]any{"stream": args[0], "appended": n}, "appended %s to stream %s", countOf(n, "due event"), args[0])
+			})
+		})
+	cmd.Long = scheduledHelp
+	cmd.Example = `  rheo scheduled users --key customer-7
+  rheo scheduled users --limit 10 --watch`
+	addInt(cmd, &limit, "limit", 0, 1, math.MaxInt, "show at most so many")
+	cmd.Flags().BoolVar(&appendsDue, "append-due", false, "append the events that are due, for a stream without consumers")
+	addFilter(cmd, &filter)
+	return cmd
+}
+
+func (p *eventPrinter) printScheduled(e *rheo.ScheduledEvent) error {
+	if p.app.json {
+		return writeJSON(p.w, e)
+	}
+	const format = "%-20s  %-13s  %-16s  %s"
+	wait := "in " + formatDuration(time.Until(e.At))
+	if late := time.Since(e.At); late > 0 {
+		wait = formatDuration(late) + " ago"
+	}
+	return p.printLines(
+		fmt.Sprintf(format, "DUE", "", "TYPE", "KEY"), "    NAME  PAYLOAD",
+		fmt.Sprintf(format, formatTime(e.At), wait, formatText(e.Type), formatText(e.Key)),
+		"    "+e.Name+"  "+formatText(string(e.Payload)),
+	)
+}
+
+const cancelHelp = `Removes a scheduled event, so that it is never appended. "rheo scheduled" shows
+the names. Each key has its own names, so pass --key if the event has one. If
+the name is the ID of the event, as it is by default, you can leave it out.
+
+The exit code is 1 if no such event waits, for example because it has been
+appended.`
+
+func (a *app) newCancelCommand() *cobra.Command {
+	var key string
+	cmd := a.refuseEmptyFlags(a.newCommand("cancel STREAM NAME [--key KEY]", "Remove a scheduled event", cobra.ExactArgs(2),
+		func(ctx context.Context, args []string) error {
+			return a.withStore(ctx, func(c *connection) error { return a.cancelEvent(ctx, c.Stream(args[0]), key, args[1]) })
+		}))
+	cmd.Long = cancelHelp
+	cmd.Example = "  rheo cancel users reminder --key customer-7"
+	cmd.Flags().StringVar(&key, "key", "", "the `KEY` of the event")
+	return cmd
+}
+
+func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name string) error {
+	cancelled, err := stream.Cancel(ctx, key, name)
+	if err == nil && !cancelled && key == "" {
+		if key, err = a.findKey(ctx, stream, name); key != "" {
+			cancelled, err = stream.Cancel(ctx, key, name)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	what := quoteWord(name)
+	if key != "" {
+		what += " of key " + quoteWord(key)
+	}
+	result := map[string]any{"stream": stream.Name(), "key": key, "name": name, "cancelled": cancelled}
+	if cancelled || a.json {
+		err = a.printResult(result, "cancelled the event %s in stream %s", what, stream.Name())
+	}
+	if cancelled || err != nil {
+		return err
+	}
+	return withAdvice(fmt.Errorf("no event %s waits in stream %s; it may have been appended or cancelled", what, stream.Name()),
+		"To see what waits:\n  %s", a.formatCommand("scheduled", quoteWord(stream.Name())))
+}
+
+// findKey returns the key of the only event with this name, if that is its ID. A name such as "reminder" may mean anybody's.
+func (a *app) findKey(ctx context.Context, stream *rheo.Stream, name string) (key string, err error) {
+	for e, err := range stream.Scheduled(ctx, rheo.Filter{}) {
+		switch {
+		case err != nil:
+			return "", err
+		case e.Name != name:
+		case e.ID != name || key != "":
+			return "", withAdvice(fmt.Errorf("the name %s needs a key, so nothing was cancelled", quoteWord(name)), "For example:\n  %s",
+				a.formatCommand("cancel", quoteWord(stream.Name()), quoteWord(name), "--key", quoteWord(e.Key)))
+		default:
+			key = e.Key
+		}
+	}
+	return key, nil
+}
+
+// dueLateAfter is the time after which doctor reports due events. The guide docs/guides/doctor.md names it.
+const dueLateAfter = 10 * time.Second
+
+func (d *doctor) checkScheduled(ctx context.Context, found *database.Findings) error {
+	var waiting int64
+	for _, s := range d.streams {
+		info, err := d.conn.Stream(s.Name).ScheduleInfo(ctx)
+		if err != nil && !errors.Is(err, rheo.ErrNotFound) && !errors.Is(err, rheo.ErrUnsupported) {
+			return err
+		}
+		waiting += info.Waiting
+		if name := quoteWord(s.Name); info.Late > dueLateAfter {
+			found.Addf(database.Warning, "%s has %s, and the first has been due for %s.", name, countOf(info.Waiting, "scheduled event"), formatDuration(info.Late)).
+				Advise("Start a consumer of the stream; if one runs, see its log. Without consumers, run this regularly:",
+					d.app.formatCommand("scheduled", name, "--append-due"))
+		}
+	}
+	found.Otherwisef("Scheduled events: %s. None is late.", formatNumber(waiting))
+	return nil
+}
