@@ -131,7 +131,7 @@ type Scheduler interface {
 	NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error)
 	// CountScheduled returns the number of scheduled events.
 	CountScheduled(ctx context.Context, stream string) (int64, error)
-	// FindIDs returns the events that Append would return for these IDs of each partition, because the log has them. If an event is
+	// FindIDs returns the events that Append would return for these sorted IDs of each partition, because the log has them. If an event is
 	// committed and has no sequence yet, its sequence is -1.
 	FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]Event, error)
 }

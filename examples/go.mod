@@ -13,6 +13,7 @@ require (
 	github.com/rheo-go/rheo/store/filestore v0.0.0
 	github.com/rheo-go/rheo/store/pgstore v0.0.0
 	github.com/rheo-go/rheo/store/redisstore v0.0.0
+	github.com/robfig/cron/v3 v3.0.1
 	go.etcd.io/bbolt v1.5.0
 	go.uber.org/goleak v1.3.0
 	golang.org/x/sync v0.22.0

@@ -20,15 +20,17 @@ import (
 // This file has the code of the pages from-river.md, from-asynq.md, from-watermill.md and from-kafka.md.
 
 type ReminderArgs struct {
-	To     string    `json:"to"`
-	SendAt time.Time `json:"send_at"`
+	To string `json:"to"`
 }
 
 func insertReminder(ctx context.Context, reminders *rheo.Stream, orderID string, args ReminderArgs) error {
-	_, err := reminders.Append(ctx, rheo.Event{
-		ID:      orderID + "/reminder", // was UniqueOpts
-		Type:    "reminder",            // was Kind()
-		Payload: rheo.JSON(args),
+	_, err := reminders.Schedule(ctx, rheo.ScheduledEvent{
+		At: time.Now().Add(time.Hour), // was ScheduledAt
+		Event: rheo.Event{
+			ID:      orderID + "/reminder", // was UniqueOpts
+			Type:    "reminder",            // was Kind()
+			Payload: rheo.JSON(args),
+		},
 	})
 	return err
 }
@@ -38,9 +40,6 @@ func newReminderWorker(send func(ctx context.Context, to string) error) rheo.Han
 		if args.To == "" {
 			return rheo.Reject(errors.New("no address")) // was river.JobCancel
 		}
-		if wait := time.Until(args.SendAt); wait > 0 {
-			return rheo.Release(wait) // was river.JobSnooze, or ScheduledAt
-		}
 		return send(ctx, args.To)
 	})
 }
@@ -48,12 +47,13 @@ func newReminderWorker(send func(ctx context.Context, to string) error) rheo.Han
 func TestFromRiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reminders := rheotest.New(t, "reminders").Stream("reminders")
-		args := ReminderArgs{To: "alice", SendAt: time.Now().Add(time.Minute)}
+		args := ReminderArgs{To: "alice"}
 		must(t, insertReminder(t.Context(), reminders, "o-1", args))
 		must(t, insertReminder(t.Context(), reminders, "o-1", args))
 		must(t, insertReminder(t.Context(), reminders, "o-2", ReminderArgs{}))
+		time.Sleep(time.Hour)
 		worker := newReminderWorker(func(context.Context, string) error { return nil })
-		expect(t, rheotest.Consume(t, newGroup(t, reminders, "workers"), worker), "[release after 1m0s reject: no address acknowledge]")
+		expect(t, rheotest.Consume(t, newGroup(t, reminders, "workers"), worker), "[acknowledge reject: no address]")
 	})
 }
 

@@ -2,55 +2,162 @@ package guides
 
 import (
 	"context"
-	"log"
+	"database/sql"
+	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+	_ "time/tzdata" // so that the test needs no files of the machine
+
+	"github.com/robfig/cron/v3"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheotest"
+	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
-func scheduleReports(ctx context.Context, ticks *rheo.Stream) {
-	for {
-		hour := time.Now().UTC().Truncate(time.Hour)
-		due := rheo.Event{ID: "report/" + hour.Format(time.RFC3339), Type: "report.due", Timestamp: hour}
-		wait := time.Until(hour.Add(time.Hour))
-		if _, err := ticks.Append(ctx, due); err != nil {
-			log.Printf("schedule the report: %v", err)
-			wait = 10 * time.Second
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-		}
+func signUp(ctx context.Context, tx *sql.Tx, users *rheo.Stream, customer string) error {
+	if _, err := tx.ExecContext(ctx, "INSERT INTO customers (name) VALUES (?)", customer); err != nil {
+		return err
 	}
+	return users.ScheduleTx(ctx, sqlitestore.SQLTx(tx), rheo.ScheduledEvent{
+		At:    time.Now().Add(72 * time.Hour),
+		Event: rheo.Event{Type: "reminder.due", Key: customer},
+	})
 }
 
-func TestThreeSchedulers(t *testing.T) {
+func expireLater(ctx context.Context, orders *rheo.Stream, orderID string) error {
+	_, err := orders.Schedule(ctx, rheo.ScheduledEvent{
+		At:    time.Now().Add(30 * time.Minute),
+		Name:  "expiry",
+		Event: rheo.Event{Type: "order.expired", Key: orderID},
+	})
+	return err
+}
+
+func handlePayment(db *sql.DB, orders *rheo.Stream) rheo.Handler {
+	return sqlitestore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, order Order) error {
+		inTime, err := orders.CancelTx(ctx, sqlitestore.SQLTx(tx), order.ID, "expiry")
+		if err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, "INSERT INTO payments (order_id, needs_refund) VALUES (?, ?)", order.ID, !inTime)
+		return err
+	})
+}
+
+func reindexSoon(ctx context.Context, products *rheo.Stream, productID string) error {
+	_, err := products.Schedule(ctx, rheo.ScheduledEvent{
+		At:    time.Now().Add(30 * time.Second),
+		Name:  "reindex",
+		Event: rheo.Event{Type: "product.settled", Key: productID},
+	})
+	return err
+}
+
+func publishHourly(ctx context.Context, reports *rheo.Stream) error {
+	return reports.Repeat(ctx, "hourly", rheo.Every(time.Hour), rheo.Event{Type: "report.due"})
+}
+
+func publishWeekly(ctx context.Context, reports *rheo.Stream) error {
+	mondays, err := cron.ParseStandard("CRON_TZ=Europe/Berlin 0 9 * * MON")
+	if err != nil {
+		return err
+	}
+	return reports.Repeat(ctx, "weekly", mondays, rheo.Event{Type: "report.due"})
+}
+
+// openShop returns a database with the tables of the examples, and a client with the streams.
+func openShop(t *testing.T, streams ...string) (*sql.DB, *rheo.Client) {
+	t.Helper()
+	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "shop.db")+"?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=synchronous(OFF)")
+	must(t, err)
+	store := sqlitestore.New(db, nil)
+	t.Cleanup(func() { _, _ = store.Close(), db.Close() })
+	must(t, store.EnsureSchema(t.Context()))
+	_, err = db.ExecContext(t.Context(), "CREATE TABLE customers (name); CREATE TABLE payments (order_id, needs_refund)")
+	must(t, err)
+	client := rheo.New(store, nil)
+	for _, name := range streams {
+		_, err := client.EnsureStream(t.Context(), name, nil)
+		must(t, err)
+	}
+	return db, client
+}
+
+func TestReminder(t *testing.T) {
+	db, client := openShop(t, "users")
+	users := client.Stream("users")
+	for customer, end := range map[string]func(*sql.Tx) error{"alice": (*sql.Tx).Commit, "bob": (*sql.Tx).Rollback} {
+		tx, err := db.BeginTx(t.Context(), nil)
+		must(t, err)
+		must(t, signUp(t.Context(), tx, users, customer))
+		must(t, end(tx))
+	}
+	rheotest.Advance(t, client, time.Hour)
+	expect(t, listIDs(t, users), "[]")
+
+	rheotest.Advance(t, client, 72*time.Hour)
+	reminder := rheotest.RequireAppended(t, users, rheo.Filter{Types: []string{"reminder.due"}})
+
+	expect(t, reminder.Key, "alice")
+}
+
+func TestTimeout(t *testing.T) {
+	db, client := openShop(t, "orders", "payments")
+	orders, payments := client.Stream("orders"), client.Stream("payments")
+	for _, id := range []string{"o-1", "o-2"} {
+		must(t, expireLater(t.Context(), orders, id))
+	}
+	for _, id := range []string{"o-1", "o-2"} { // the second payment is too late
+		must(t, publishOrder(t.Context(), payments, Order{ID: id}))
+		expect(t, rheotest.Consume(t, newGroup(t, payments, "shop"), handlePayment(db, orders)), "[acknowledge]")
+		rheotest.Advance(t, client, 30*time.Minute)
+	}
+	expect(t, rheotest.RequireAppended(t, orders, rheo.Filter{}).Key, "o-2")
+	var refunds string
+	must(t, db.QueryRowContext(t.Context(), "SELECT group_concat(order_id) FROM payments WHERE needs_refund").Scan(&refunds))
+	expect(t, refunds, "o-2")
+}
+
+func TestDebounce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, ticks := endAfter(t, 90*time.Minute), rheotest.New(t, "ticks").Stream("ticks")
+		products := rheotest.New(t, "products").Stream("products")
+		search := newGroup(t, products, "search")
+		for range 2 {
+			for range 3 {
+				must(t, reindexSoon(t.Context(), products, "p-1"))
+				time.Sleep(20 * time.Second)
+				expect(t, rheotest.Consume(t, search, finishEvent), "[]")
+			}
+			time.Sleep(10 * time.Second)
+			expect(t, rheotest.Consume(t, search, finishEvent), "[acknowledge]")
+		}
+	})
+}
+
+func TestRecurringReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := rheotest.New(t, "hourly", "weekly")
+		time.Sleep(time.Until(time.Date(2000, time.March, 20, 0, 0, 0, 0, time.UTC))) // summer time begins on the 26th
+		hours, days := endAfter(t, 150*time.Minute), endAfter(t, 8*24*time.Hour)
 		var processes sync.WaitGroup
 		for range 3 {
-			processes.Go(func() { scheduleReports(ctx, ticks) })
-			time.Sleep(25 * time.Minute)
+			processes.Go(func() { expect(t, publishHourly(hours, client.Stream("hourly")), "<nil>") })
+			processes.Go(func() { expect(t, publishWeekly(days, client.Stream("weekly")), "<nil>") })
 		}
 		processes.Wait()
-		expect(t, listIDs(t, ticks), "[report/2000-01-01T00:00:00Z report/2000-01-01T01:00:00Z]")
+		expect(t, listIDs(t, client.Stream("hourly")), "[hourly/2000-03-20T01:00:00Z hourly/2000-03-20T02:00:00Z]")
+		expect(t, listIDs(t, client.Stream("weekly")), "[weekly/2000-03-20T08:00:00Z weekly/2000-03-27T07:00:00Z]")
 	})
 }
 
-func TestDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		sendReminder := finishEvent
-		handler := func(ctx context.Context, d *rheo.Delivery) error {
-			if wait := time.Until(d.Timestamp.Add(time.Hour)); wait > 0 {
-				return rheo.Release(wait)
-			}
-			return sendReminder(ctx, d)
-		}
-		expect(t, rheotest.Consume(t, newGroup(t, newOrders(t, 12), "reminders"), handler), "[release after 1h0m0s acknowledge]")
-	})
+// The guide says what this library does with a time of day that is missing, or comes twice.
+func TestCronAtChangesOfDaylightSavingTime(t *testing.T) {
+	nightly, err := cron.ParseStandard("CRON_TZ=Europe/Berlin 30 2 * * *")
+	must(t, err)
+	expect(t, nightly.Next(time.Date(2030, time.March, 30, 12, 0, 0, 0, time.UTC)), "2030-04-01 00:30:00 +0000 UTC")
+	first := nightly.Next(time.Date(2030, time.October, 26, 12, 0, 0, 0, time.UTC))
+	expect(t, nightly.Next(first).Sub(first), "1h0m0s")
 }
