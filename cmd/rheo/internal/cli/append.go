@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,34 +13,58 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
 
-const appendHelp = `Appends one event for each line of FILE, or of standard input. Each line is a
-JSON value, and becomes the payload. --id, --key, --type and --time say where
-the line has these fields, for example at properties.net or items.0.name.
+const appendHelp = `Appends the content of FILE, or of standard input. An event's payload is:
 
-With --id, you can append the same lines again with the same flags: an event
+  jsonl     each line, or each JSON value if it is indented
+  json      each element of an array; without --format, an array on one line
+            is one event, unless only its elements have the paths
+  csv, tsv  each row, as an object with the names of the header; its values are
+            text, except for --number
+
+The input may be compressed with gzip. --id, --key, --type and --time say where
+the payload has these fields, for example at properties.net or items.0.name. If
+no payload has the path, nothing is appended.
+
+With --id, you can append the same input again with the same flags: an event
 that the stream has already is not stored twice.
 
 A file is checked before the first event is appended. If a line is wrong,
-nothing is appended. Events from a pipe are appended as they come. If a line is
-wrong, those before it are in the stream, and the message says how many.`
+nothing is appended. Events from a pipe are appended as they come, once each
+path was found, and for a table after 20 rows. If a line is wrong, those before
+it are in the stream, and the message says how many.
 
-// appender appends events from lines of JSON.
-type appender struct {
-	app       *app
-	stream    *rheo.Stream // stores events
-	dryRun    *rheo.Stream // checks events and stores nothing
+With --at or --delay, the events wait outside the stream until they are due.
+"rheo scheduled" shows them.`
+
+// appendOptions has the flags of append.
+type appendOptions struct {
 	paths     fieldPaths
+	format    records.Options
 	batchSize int
 	partition int // -1 if the key decides
+	at        time.Time
+	delay     time.Duration
+}
 
-	checked bool // all lines were checked before the first append
-	counter appendCounter
-	read    int64 // events that were appended, or were in the stream already
-	last    int   // their last line
+func (o *appendOptions) isScheduled() bool { return !o.at.IsZero() || o.delay > 0 }
+
+// appender appends an event for each record of its input.
+type appender struct {
+	appendOptions
+	app    *app
+	stream *rheo.Stream // stores events
+	dryRun *rheo.Stream // checks events and stores nothing
+
+	checked                 bool // all lines were checked before the first append
+	counter                 appendCounter
+	read                    int64         // events that were appended, or were in the stream already
+	last                    records.Place // of the last of them
+	withoutKey, withoutType int64         // of them, although there is a path
 }
 
 // appendResult is what append prints with --json.
@@ -47,50 +72,82 @@ type appendResult struct {
 	Stream     string `json:"stream"`
 	Appended   int64  `json:"appended"`
 	Duplicates int64  `json:"duplicates"`
+	// These are left out if they are 0.
+	Scheduled   int64 `json:"scheduled,omitzero"`
+	Erased      int64 `json:"erased,omitzero"`
+	WithoutKey  int64 `json:"without_key,omitzero"`
+	WithoutType int64 `json:"without_type,omitzero"`
 }
 
 func (a *app) newAppendCommand() *cobra.Command {
-	var paths fieldPaths
-	var batchSize, partition int
-	cmd := a.newCommand("append STREAM [FILE|-] [flags]", "Append events from lines of JSON", cobra.RangeArgs(1, 2),
+	o := appendOptions{paths: fieldPaths{times: timeReader{hasFlags: true}}}
+	cmd := a.newCommand("append STREAM [FILE|-] [flags]", "Append events from JSON or CSV", cobra.RangeArgs(1, 2),
 		func(ctx context.Context, args []string) error {
+			switch {
+			case !o.at.IsZero() && o.delay > 0:
+				return usagef("use either --at or --delay")
+			case o.paths.name != nil && !o.isScheduled():
+				return usagef("--name needs --at or --delay")
+			case o.partition != routeByKey && o.isScheduled():
+				return usagef("--partition does not work with --at or --delay, because the key or the name decides")
+			}
 			return a.withStore(ctx, func(c *connection) error {
 				ap := a.newAppender(c.store, args[0])
-				ap.paths, ap.batchSize, ap.partition = paths, batchSize, partition
+				ap.appendOptions = o
 				return ap.appendFile(ctx, inputName(args))
 			})
 		})
 	cmd.Long = appendHelp
 	cmd.Example = `  rheo append quakes earthquakes.ndjson --id id --key properties.net \
        --type properties.type --time properties.time
+  rheo append orders orders.csv --id id --key customer --number total
   tail -f app.log | rheo append logs --id request_id`
-	cmd.Flags().Var(&paths.id, "id", "where the ID is (default: a new ID for each event)")
-	cmd.Flags().Var(&paths.key, "key", "where the key is; it decides about the partition")
-	cmd.Flags().Var(&paths.eventType, "type", "where the type is")
-	cmd.Flags().Var(&paths.time, "time", "where the time is (default: now)")
-	paths.times.hasFlags = true
-	addChoice(cmd, &paths.times.unit, "time-unit", []string{"s", "ms", "us", "ns"}, "what a number at --time counts since 1970 (default: s from 1e9 on, ms from 1e11 on)")
-	addChoice(cmd, &paths.times.order, "date-order", []string{"dmy", "mdy"}, "whether a date such as 01/02/2026 begins with the day or the month")
-	addInt(cmd, &batchSize, "batch-size", defaultBatchSize, 1, store.MaxBatch, "how many events to append at once")
-	addInt(cmd, &partition, "partition", routeByKey, 0, store.MaxPartitions-1, "append all events to this partition (default: by key)")
-	cmd.Flags().Lookup("partition").DefValue = ""
+	flags := cmd.Flags()
+	flags.Var(&o.paths.id, "id", "where the ID is (default: a new ID for each event)")
+	flags.Var(&o.paths.key, "key", "where the key is; it decides about the partition")
+	flags.Var(&o.paths.eventType, "type", "where the type is")
+	flags.Var(&o.paths.time, "time", "where the time is (default: now)")
+	addChoice(cmd, &o.paths.times.unit, "time-unit", []string{"s", "ms", "us", "ns"}, "of a number at --time (default: s from 1e9 on, ms from 1e11 on)")
+	addChoice(cmd, &o.paths.times.order, "date-order", []string{"dmy", "mdy"}, "of a date such as 01/02/2026")
+	flags.Var(textFlag{"TIME", func(s string) (err error) {
+		o.at, err = parseTimeNear(s, time.Now(), true)
+		return err
+	}}, "at", "schedule the events for this time")
+	flags.Var(durationFlag{&o.delay, time.Millisecond, store.MaxScheduleYears * 365 * day}, "delay", "schedule the events for this much later")
+	flags.Var(&o.paths.name, "name", "where the name of a scheduled event is (default: its ID)")
+	addFormat(cmd, &o.format)
+	addInt(cmd, &o.batchSize, "batch-size", defaultBatchSize, 1, store.MaxBatch, "how many events to append at once")
+	addInt(cmd, &o.partition, "partition", routeByKey, 0, store.MaxPartitions-1, "append all events to this partition (default: by key)")
+	flags.Lookup("partition").DefValue = ""
 	return cmd
 }
 
 const (
 	defaultBatchSize = 100
+	maxBatchBytes    = 2 << 20
 	routeByKey       = -1 // in place of a partition
 )
 
 func (a *app) newAppender(s rheo.Store, stream string) *appender {
-	ap := &appender{app: a, batchSize: defaultBatchSize, partition: routeByKey}
+	ap := &appender{app: a, appendOptions: appendOptions{batchSize: defaultBatchSize, partition: routeByKey}}
 	ap.stream = rheo.New(s, &rheo.Options{Logger: a.newLogger(), Observer: &ap.counter}).Stream(stream)
-	ap.dryRun = rheo.New(dryRunStore{s}, nil).Stream(stream)
+	ap.dryRun = rheo.New(dryRunStore{Store: s}, nil).Stream(stream)
 	return ap
 }
 
 // dryRunStore accepts events and does not store them. So a client with this store only checks events.
-type dryRunStore struct{ rheo.Store }
+type dryRunStore struct {
+	rheo.Store
+	rheo.Scheduler // nil: the client calls only the methods below
+}
+
+func (dryRunStore) Schedule(context.Context, store.ScheduleRequest, []rheo.ScheduledEvent) error {
+	return nil
+}
+
+func (dryRunStore) FindIDs(context.Context, string, map[int][]string) ([]rheo.Event, error) {
+	return nil, nil
+}
 
 func (dryRunStore) Append(_ context.Context, _ store.AppendRequest, events []rheo.Event) ([]rheo.Event, int, error) {
 	return events, 0, nil
@@ -134,13 +191,36 @@ func (ap *appender) appendFile(ctx context.Context, file string) (err error) {
 	if err := ap.appendLines(ctx, in); err != nil {
 		return err
 	}
-	r := ap.countEvents()
-	return ap.app.printResult(r, "appended %s to stream %s; %s were there already",
-		countOf(r.Appended, "event"), r.Stream, formatNumber(r.Duplicates))
+	return ap.printResult()
 }
 
-func (ap *appender) countEvents() appendResult {
-	return appendResult{ap.stream.Name(), ap.counter.appended.Load(), ap.counter.duplicates.Load()}
+func (ap *appender) printResult() error {
+	r := appendResult{
+		Stream: ap.stream.Name(), Appended: ap.counter.appended.Load(), Duplicates: ap.counter.duplicates.Load(),
+		WithoutKey: ap.withoutKey, WithoutType: ap.withoutType,
+	}
+	text := fmt.Sprintf("appended %s to stream %s", countOf(r.Appended, "event"), r.Stream)
+	if ap.isScheduled() {
+		r.Scheduled = ap.read - r.Duplicates
+		text = fmt.Sprintf("scheduled %s in stream %s", countOf(r.Scheduled, "event"), r.Stream)
+	}
+	text += fmt.Sprintf("; %s were there already", formatNumber(r.Duplicates))
+	if r.WithoutKey > 0 {
+		text += fmt.Sprintf("; %s without a key", countOf(r.WithoutKey, "event"))
+	}
+	if r.WithoutType > 0 {
+		text += fmt.Sprintf("; %s without a type", countOf(r.WithoutType, "event"))
+	}
+	return ap.app.printResult(r, "%s", text)
+}
+
+func (ap *appender) newReader(in *input) *records.Reader {
+	o := ap.format
+	o.Name, o.MaxBytes = in.name, maxLine
+	if !ap.paths.isEmpty() {
+		o.HasFields = ap.paths.hasAny
+	}
+	return records.NewReader(in, o)
 }
 
 // checkLines reads a whole file and appends nothing.
@@ -149,33 +229,50 @@ func (ap *appender) checkLines(ctx context.Context, in *input) error {
 	defer cancel()
 	bar := ap.app.showProgress("checking "+in.name, in.size, in.read.Load)
 	defer bar.stop()
-	for l := range in.readLines(ctx) {
-		if _, err := ap.newEvent(ctx, l); err != nil {
-			return fmt.Errorf("%s:%d: %w; nothing was appended", in.name, l.number, err)
+	search := newPathSearch(&ap.paths)
+	for r := range readAhead(ctx, ap.newReader(in).Next) {
+		if _, err := ap.newEvent(ctx, r); err != nil {
+			return fmt.Errorf("%s: %w; nothing was appended", in.formatPlace(r.Place), err)
 		}
+		search.add(r.Record)
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if err := search.check(); err != nil {
+		return fmt.Errorf("%s: %w; nothing was appended", in.name, err)
 	}
 	ap.checked = true
-	return context.Cause(ctx)
+	return nil
 }
 
 // newEvent returns the event for a line, or what is wrong with it.
-func (ap *appender) newEvent(ctx context.Context, l line) (rheo.Event, error) {
-	if l.err != nil {
-		return rheo.Event{}, l.err
+func (ap *appender) newEvent(ctx context.Context, r readResult) (rheo.ScheduledEvent, error) {
+	if r.err != nil {
+		return rheo.ScheduledEvent{}, r.err
 	}
-	e, err := ap.paths.newEvent(l.text)
+	e, err := ap.paths.newEvent(r.JSON)
 	if err == nil && !ap.checked {
 		err = ap.appendEvents(ctx, ap.dryRun, e)
+	}
+	if len(r.JSON) > maxPayload && r.JSON[0] == '[' && r.Element == 0 && err != nil {
+		err = fmt.Errorf("%w; for an event from each element, add --format json", err)
 	}
 	return e, err
 }
 
 // appendEvents returns errors without the name of the stream, because the message names the line.
-func (ap *appender) appendEvents(ctx context.Context, to *rheo.Stream, events ...rheo.Event) error {
-	var err error
-	if ap.partition == routeByKey {
+func (ap *appender) appendEvents(ctx context.Context, to *rheo.Stream, batch ...rheo.ScheduledEvent) (err error) {
+	events := make([]rheo.Event, len(batch))
+	for i := range batch {
+		events[i] = batch[i].Event
+	}
+	switch {
+	case ap.isScheduled():
+		err = ap.scheduleEvents(ctx, to, batch)
+	case ap.partition == routeByKey:
 		_, err = to.Append(ctx, events...)
-	} else {
+	default:
 		_, err = to.AppendTo(ctx, ap.partition, events...)
 	}
 	if inner := errors.Unwrap(err); inner != nil {
@@ -184,26 +281,58 @@ func (ap *appender) appendEvents(ctx context.Context, to *rheo.Stream, events ..
 	return err
 }
 
+func (ap *appender) scheduleEvents(ctx context.Context, to *rheo.Stream, events []rheo.ScheduledEvent) error {
+	at := cmp.Or(ap.at, time.Now().Add(ap.delay))
+	for i := range events {
+		events[i].At = at
+	}
+	scheduled, err := to.Schedule(ctx, events...)
+	for i := range scheduled {
+		if err == nil && scheduled[i].Sequence != 0 {
+			ap.counter.duplicates.Add(1)
+		}
+	}
+	return err
+}
+
 func (ap *appender) appendLines(ctx context.Context, in *input) error {
+	reader := ap.newReader(in)
+	next := reader.Next
+	if !ap.checked {
+		held := ap.app.holdRecords(next, newPathSearch(&ap.paths))
+		defer held.close()
+		next = held.next
+	}
+	bar := ap.app.showProgress("appending "+in.name, in.size, in.read.Load)
+	err := ap.appendRecords(ctx, in, next)
+	bar.stop()
+	if err != nil {
+		return err
+	}
+	for _, note := range reader.Notes() {
+		ap.app.printNote("%s", note)
+	}
+	return nil
+}
+
+func (ap *appender) appendRecords(ctx context.Context, in *input, next func() (records.Record, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	bar := ap.app.showProgress("appending "+in.name, in.size, in.read.Load)
-	defer bar.stop()
-	lines := in.readLines(ctx)
+	results := readAhead(ctx, next)
 	for {
-		b := ap.collectBatch(ctx, lines)
+		b := ap.collectBatch(ctx, results)
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w; %s", context.Cause(ctx), ap.describeProgress(nil))
 		}
 		if len(b.events) > 0 {
 			// After a Ctrl-C, finish this batch, so that the message can say what is in the stream.
 			if err := ap.appendEvents(context.WithoutCancel(ctx), ap.stream, b.events...); err != nil {
-				return fmt.Errorf("%s:%d-%d: %w; %s", in.name, b.first, b.last, err, ap.describeProgress(err))
+				return fmt.Errorf("%s:%d-%d: %w; %s", in.name, b.first.Line, b.last.Line, err, ap.describeProgress(err))
 			}
-			ap.read, ap.last = ap.read+int64(len(b.events)), b.last
+			ap.countBatch(&b)
 		}
 		if b.wrong != nil {
-			return fmt.Errorf("%s:%d: %w; %s", in.name, b.wrongLine, b.wrong, ap.describeProgress(nil))
+			return fmt.Errorf("%s: %w; %s", in.formatPlace(b.wrongPlace), b.wrong, ap.describeProgress(nil))
 		}
 		if b.isLast {
 			return nil
@@ -211,37 +340,49 @@ func (ap *appender) appendLines(ctx context.Context, in *input) error {
 	}
 }
 
+func (ap *appender) countBatch(b *lineBatch) {
+	ap.read, ap.last = ap.read+int64(len(b.events)), b.last
+	for i := range b.events {
+		if ap.paths.key != nil && b.events[i].Key == "" {
+			ap.withoutKey++
+		}
+		if ap.paths.eventType != nil && b.events[i].Type == "" {
+			ap.withoutType++
+		}
+	}
+}
+
 // lineBatch is what one append stores, and why no line was added to it.
 type lineBatch struct {
-	events      []rheo.Event
-	first, last int   // their lines
-	wrongLine   int   // the line after them, if it is wrong
-	wrong       error // what is wrong with it
-	isLast      bool  // the input has ended
+	events      []rheo.ScheduledEvent
+	first, last records.Place // of the events
+	wrongPlace  records.Place // the line after them, if it is wrong
+	wrong       error         // what is wrong with it
+	isLast      bool          // the input has ended
 }
 
 // batchWait is how long a batch waits for more events from a pipe.
 const batchWait = 50 * time.Millisecond
 
-func (ap *appender) collectBatch(ctx context.Context, lines <-chan line) (b lineBatch) {
+func (ap *appender) collectBatch(ctx context.Context, results <-chan readResult) (b lineBatch) {
 	var due <-chan time.Time
-	for len(b.events) < ap.batchSize {
+	for size := 0; len(b.events) < ap.batchSize && size < maxBatchBytes; {
 		select {
-		case l, ok := <-lines:
+		case r, ok := <-results:
 			if !ok {
 				b.isLast = true
 				return b
 			}
-			e, err := ap.newEvent(ctx, l)
+			e, err := ap.newEvent(ctx, r)
 			if err != nil {
-				b.wrongLine, b.wrong = l.number, err
+				b.wrongPlace, b.wrong = r.Place, err
 				return b
 			}
 			if b.events == nil {
-				b.first, due = l.number, time.After(batchWait)
-				b.events = make([]rheo.Event, 0, ap.batchSize)
+				b.first, due = r.Place, time.After(batchWait)
+				b.events = make([]rheo.ScheduledEvent, 0, ap.batchSize)
 			}
-			b.events, b.last = append(b.events, e), l.number
+			b.events, b.last, size = append(b.events, e), r.Place, size+len(r.JSON)
 		case <-due:
 			return b
 		case <-ctx.Done():
@@ -253,12 +394,11 @@ func (ap *appender) collectBatch(ctx context.Context, lines <-chan line) (b line
 
 // describeProgress says what is in the stream if the append stops before the end, and how to continue.
 func (ap *appender) describeProgress(failure error) string {
-	r := ap.countEvents()
 	// Some stores write one partition after the other, so a part of the last batch may be in the stream.
-	isUnsure := errors.Is(failure, rheo.ErrAmbiguous) || r.Appended+r.Duplicates > ap.read
+	isUnsure := errors.Is(failure, rheo.ErrAmbiguous) || ap.counter.appended.Load()+ap.counter.duplicates.Load() > ap.read
 	var texts []string
 	if ap.read > 0 {
-		texts = append(texts, fmt.Sprintf("everything up to line %d is in the stream (%s)", ap.last, countOf(ap.read, "event")))
+		texts = append(texts, fmt.Sprintf("everything up to %v is in the stream (%s)", ap.last, countOf(ap.read, "event")))
 	}
 	if isUnsure {
 		texts = append(texts, "some events of the lines that failed may be in the stream")
@@ -271,7 +411,7 @@ func (ap *appender) describeProgress(failure error) string {
 	case isUnsure:
 		texts = append(texts, "without --id, repeating a line may append it again")
 	default:
-		texts = append(texts, fmt.Sprintf("continue with line %d (without --id, repeating a line appends it again)", ap.last+1))
+		texts = append(texts, fmt.Sprintf("continue with %v (without --id, repeating a line appends it again)", ap.last.Next()))
 	}
 	return strings.Join(texts, "; ")
 }

@@ -18,6 +18,7 @@ import (
 	"testing/iotest"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -245,7 +246,7 @@ func TestDescribeProgress(t *testing.T) {
 		{5, 5, true, nil, "everything up to line 7 is in the stream (5 events); you can append all lines again, because they have IDs"},
 	} {
 		ap := (&app{stderr: t.Output()}).newAppender(memstore.New(nil), "n")
-		ap.read, ap.last = test.read, 7
+		ap.read, ap.last = test.read, records.Place{Line: 7}
 		ap.counter.appended.Store(test.stored)
 		if test.hasIDs {
 			ap.paths.id = path{"id"}

@@ -83,6 +83,7 @@ The store is --store, or else $RHEO_STORE, or else file:./rheo-data:
   mongodb://...    a MongoDB database; run "rheo migrate" first
   redis://...      a Redis server, or a cluster: redis+cluster://HOST1,HOST2
   memory:          memory, which is gone when the command ends
+The connection strings of the drivers work, too, such as "host=db user=app".
 To choose how the names of tables, collections or keys begin, add
 ?rheo_prefix=NAME to the URL or to the SQLite file.
 

@@ -25,10 +25,10 @@ func measure(s *shellOf) {
 	var first, second appendResult
 	s.json(&first, appendQuakes(file)...)
 	s.json(&second, appendQuakes(file)...)
-	if want := (appendResult{"quakes", 1707, 0}); first != want {
+	if want := (appendResult{Stream: "quakes", Appended: 1707, Duplicates: 0}); first != want {
 		t.Errorf("appended %+v, want %+v", first, want)
 	}
-	if want := (appendResult{"quakes", 0, 1707}); second != want {
+	if want := (appendResult{Stream: "quakes", Appended: 0, Duplicates: 1707}); second != want {
 		t.Errorf("appended again %+v, want %+v", second, want)
 	}
 

@@ -18,7 +18,7 @@ import (
 //	payload.properties.net in ["us", "ak"]
 //	metadata.tenant exists
 //
-// VALUE is JSON, or else text as it is written. A backslash before a space or before a character of an operator makes it part of
+// VALUE is JSON, text in single quotes, or else text as it is written. A backslash before a space or before a character of an operator makes it part of
 // the field.
 func parseCondition(s string) (rheo.Condition, error) {
 	field, rest := cutField(strings.TrimSpace(s))
@@ -84,6 +84,9 @@ func cutOperator(s string) (op, value string, err error) {
 // secondCondition matches text that looks like the rest of several conditions: " and total > 5".
 var secondCondition = regexp.MustCompile(`(?i)\s(and|or|&&|\|\|)\s+\S+?\s*([=!<>]|\s(in|exists)\b)`)
 
+// singleQuoted matches a text as SQL writes it.
+var singleQuoted = regexp.MustCompile(`^'([^']|'')*'$`)
+
 func parseValue(field, op, text string) (any, error) {
 	switch {
 	case op == "exists" && text != "":
@@ -106,6 +109,10 @@ func parseValue(field, op, text string) (any, error) {
 			}
 		}
 		return list, nil
+	case text == "''":
+		return nil, errors.New(`has no value in its quotes; for an empty text, write ""`)
+	case singleQuoted.MatchString(text):
+		value = strings.ReplaceAll(text[1:len(text)-1], "''", "'")
 	case !isJSON && secondCondition.MatchString(text):
 		return nil, errors.New("has several conditions; write one --where for each, or put the value in quotes if it is one text")
 	case !isJSON:

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -22,10 +23,14 @@ func (a *app) confirm(ctx context.Context, warning string) error {
 	}
 	a.printNote("%s%s.", strings.ToUpper(warning[:1]), warning[1:])
 	fmt.Fprint(a.stderr, "Go on? [y/N] ")
-	answers := (&input{reader: a.stdin}).readLines(ctx)
+	answers := make(chan string, 1)
+	go func() { // if ctx ends first, it stays until the process ends
+		answer, _ := bufio.NewReader(a.stdin).ReadString('\n')
+		answers <- strings.ToLower(strings.TrimSpace(answer))
+	}()
 	select {
 	case answer := <-answers:
-		if text := strings.ToLower(string(answer.text)); text == "y" || text == "yes" {
+		if answer == "y" || answer == "yes" {
 			return nil
 		}
 		return errNotConfirmed

@@ -13,16 +13,17 @@ func openDatabase(ctx context.Context, r request, wrap database.WrapConn) (datab
 	case "memory":
 		return database.Memory(), nil
 	case "file", "embedded":
-		if r.location == "" {
-			return nil, usagef("%s: needs a directory, as in %s", r.scheme, defaultStore)
-		}
-		return database.Files(r.location), nil
-	case "sqlite":
-		file, options, err := parseSQLiteLocation(r)
+		dir, err := r.findDirectory()
 		if err != nil {
 			return nil, err
 		}
-		return database.SQLite(file, options, sqliteDataSource)
+		return database.Files(dir), nil
+	case "sqlite":
+		l, err := parseSQLiteLocation(r)
+		if err != nil {
+			return nil, err
+		}
+		return database.SQLite(l.file, l.options, l.formatDataSource)
 	case "postgres", "postgresql":
 		config, options, err := parsePostgresURL(r)
 		if err != nil {

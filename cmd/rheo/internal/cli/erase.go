@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"iter"
 
 	"github.com/spf13/cobra"
 
@@ -28,25 +31,7 @@ func (a *app) newEraseCommand() *cobra.Command {
 	cmd := a.newFilterCommand("erase STREAM FILTER...", "Remove the content of events", cobra.ExactArgs(1), &filter, advice,
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
-				stream := c.Stream(args[0])
-				if !confirmed {
-					found, err := a.countEvents(stream.Query(ctx, filter, nil))
-					if err != nil {
-						return err
-					}
-					warning := fmt.Sprintf("this erases %s of stream %s for good, and dead letters that the filter selects",
-						countOf(found, "event"), args[0])
-					if err := a.confirm(ctx, warning); err != nil {
-						return err
-					}
-				}
-				bar := a.showProgress("erasing", 0, nil)
-				n, err := stream.Erase(ctx, filter)
-				bar.stop()
-				if err != nil {
-					return err
-				}
-				return a.printResult(map[string]any{"stream": args[0], "erased": n}, "erased %s of stream %s", countOf(n, "event"), args[0])
+				return a.eraseEvents(ctx, c.Stream(args[0]), filter, confirmed)
 			})
 		})
 	cmd.Long = eraseHelp
@@ -54,4 +39,55 @@ func (a *app) newEraseCommand() *cobra.Command {
   rheo erase orders --where 'payload.email = ada@example.org' --confirm`
 	addConfirm(cmd, &confirmed)
 	return cmd
+}
+
+func (a *app) eraseEvents(ctx context.Context, stream *rheo.Stream, filter rheo.Filter, confirmed bool) error {
+	if err := refuseUnknownPaths(ctx, stream, filter); err != nil {
+		return err
+	}
+	if !confirmed {
+		if err := a.confirmErasure(ctx, stream, filter); err != nil {
+			return err
+		}
+	}
+	bar := a.showProgress("erasing", 0, nil)
+	n, err := stream.Erase(ctx, filter)
+	bar.stop()
+	if err != nil {
+		return err
+	}
+	if n == 0 && confirmed {
+		defer a.explainNoMatch(ctx, stream, filter)
+	}
+	return a.printResult(map[string]any{"stream": stream.Name(), "erased": n}, "erased %s of stream %s", countOf(n, "event"), stream.Name())
+}
+
+func (a *app) confirmErasure(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) error {
+	bar := a.showProgress("looking for events", 0, nil)
+	found, err := countAll(stream.Query(ctx, filter, nil))
+	scheduled, scheduleErr := countAll(stream.Scheduled(ctx, filter))
+	bar.stop()
+	if !errors.Is(scheduleErr, rheo.ErrUnsupported) {
+		err = cmp.Or(err, scheduleErr)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot count the events: %w", err)
+	}
+	events := countOf(found, "event")
+	if scheduled > 0 {
+		events += " and " + countOf(scheduled, "scheduled event")
+	} else if found == 0 {
+		a.explainNoMatch(ctx, stream, filter)
+	}
+	return a.confirm(ctx, fmt.Sprintf("this erases %s of stream %s for good, and dead letters that the filter selects", events, stream.Name()))
+}
+
+func countAll[T any](values iter.Seq2[T, error]) (n int, err error) {
+	for _, err := range values {
+		if err != nil {
+			return n, err
+		}
+		n++
+	}
+	return n, nil
 }

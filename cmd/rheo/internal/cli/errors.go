@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -132,65 +131,4 @@ func quoteWord(word string) string {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}
-
-// hidePasswords removes passwords from a text: those of the store, and those of everything on the command line that looks like the
-// URL of a store.
-func (a *app) hidePasswords(text string) string {
-	for _, url := range append([]string{a.storeURL()}, a.commandLine...) {
-		shown, secrets := splitPasswords(url)
-		text = strings.ReplaceAll(text, url, shown)
-		for _, secret := range secrets {
-			// If the rest of the URL has the same word, such as postgres, hiding it helps nobody.
-			if !strings.Contains(shown, secret) {
-				text = strings.ReplaceAll(text, secret, hidden)
-			}
-		}
-	}
-	return text
-}
-
-const hidden = "xxxxx"
-
-// splitPasswords returns the URL of a store without its passwords, and the passwords as they are written and decoded. Everything
-// between the name of the user and the last @ counts as a password, because it may contain any character.
-func splitPasswords(store string) (shown string, secrets []string) {
-	hide := func(secret string) string {
-		if secret == "" {
-			return ""
-		}
-		secrets = append(secrets, secret)
-		if plain, err := url.QueryUnescape(secret); err == nil && plain != secret {
-			secrets = append(secrets, plain)
-		}
-		if plain, err := url.PathUnescape(secret); err == nil && plain != secret {
-			secrets = append(secrets, plain)
-		}
-		return hidden
-	}
-	scheme, rest, isURL := strings.Cut(store, "://")
-	if !isURL {
-		return store, nil
-	}
-	shown = scheme + "://"
-	place, query, hasQuery := strings.Cut(rest, "?")
-	if !strings.Contains(place, "@") && strings.Contains(query, "@") { // the question mark may belong to the password
-		place, query, hasQuery = rest, "", false
-	}
-	if at := strings.LastIndexByte(place, '@'); at >= 0 {
-		if user, password, ok := strings.Cut(place[:at], ":"); ok {
-			place = user + ":" + hide(password) + place[at:]
-		}
-	}
-	shown += place
-	if hasQuery {
-		pairs := strings.Split(query, "&")
-		for i, pair := range pairs {
-			if name, value, ok := strings.Cut(pair, "="); ok && strings.Contains(strings.ToLower(name), "password") {
-				pairs[i] = name + "=" + hide(value)
-			}
-		}
-		shown += "?" + strings.Join(pairs, "&")
-	}
-	return shown, secrets
 }

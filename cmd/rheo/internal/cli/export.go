@@ -5,7 +5,6 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"iter"
 	"os"
@@ -82,17 +81,4 @@ func compressEvents(to io.Writer, events iter.Seq2[rheo.Event, error]) (n int64,
 		n++
 	}
 	return n, outputError(errors.Join(compressed.Close(), out.Flush()))
-}
-
-// countEvents reads events to count them.
-func (a *app) countEvents(events iter.Seq2[rheo.Event, error]) (n int, err error) {
-	bar := a.showProgress("looking for events", 0, nil)
-	defer bar.stop()
-	for _, err := range events {
-		if err != nil {
-			return n, fmt.Errorf("cannot count the events: %w", err)
-		}
-		n++
-	}
-	return n, nil
 }

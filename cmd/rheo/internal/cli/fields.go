@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,15 +15,23 @@ import (
 
 // fieldPaths says where a line of input has the fields of its event. An empty path means nowhere.
 type fieldPaths struct {
-	id, key, eventType, time path
-	times                    timeReader
+	id, key, eventType, time, name path
+	times                          timeReader
 }
 
 // path leads to a value in a JSON document, as in "properties.net". A backslash before a dot makes it part of a name.
 type path []string
 
 // String implements [github.com/spf13/pflag.Value].
-func (p *path) String() string { return strings.Join(*p, ".") }
+func (p *path) String() string {
+	names := make([]string, len(*p))
+	for i, name := range *p {
+		names[i] = pathEscapes.Replace(name)
+	}
+	return strings.Join(names, ".")
+}
+
+var pathEscapes = strings.NewReplacer(`\`, `\\`, ".", `\.`)
 
 // Type implements [github.com/spf13/pflag.Value].
 func (*path) Type() string { return "PATH" }
@@ -50,28 +59,43 @@ func (p *path) Set(s string) error {
 	return nil
 }
 
+func (f *fieldPaths) listAll() []path { return []path{f.id, f.key, f.eventType, f.time, f.name} }
+
+func (f *fieldPaths) isEmpty() bool {
+	return !slices.ContainsFunc(f.listAll(), func(p path) bool { return p != nil })
+}
+
+// hasAny reports whether a JSON value has something at one of the paths.
+func (f *fieldPaths) hasAny(text []byte) bool {
+	document, _ := decodeJSON(text)
+	return slices.ContainsFunc(f.listAll(), func(p path) bool {
+		_, exists := findValue(document, p)
+		return p != nil && exists
+	})
+}
+
 // newEvent returns the event for a line of input. If the line is not JSON, it leaves it to the client to say so.
-func (f *fieldPaths) newEvent(text []byte) (rheo.Event, error) {
-	e := rheo.Event{Payload: text}
-	if f.id == nil && f.key == nil && f.eventType == nil && f.time == nil {
+func (f *fieldPaths) newEvent(text []byte) (e rheo.ScheduledEvent, err error) {
+	e.Payload = text
+	if f.isEmpty() {
 		return e, nil
 	}
 	document, ok := decodeJSON(text)
 	if !ok {
 		return e, nil
 	}
-	var err error
-	if e.ID, err = findText(document, f.id, "--id"); err != nil {
-		return rheo.Event{}, err
-	}
-	if f.id != nil && e.ID == "" {
-		return rheo.Event{}, fmt.Errorf("there is nothing at --id %s", f.id.String())
-	}
-	if e.Key, err = findText(document, f.key, "--key"); err != nil {
-		return rheo.Event{}, err
-	}
-	if e.Type, err = findText(document, f.eventType, "--type"); err != nil {
-		return rheo.Event{}, err
+	for _, field := range []struct {
+		flag     string
+		at       path
+		to       *string
+		isNeeded bool
+	}{{"--id", f.id, &e.ID, true}, {"--key", f.key, &e.Key, false}, {"--type", f.eventType, &e.Type, false}, {"--name", f.name, &e.Name, true}} {
+		if *field.to, err = findText(document, field.at, field.flag); err != nil {
+			return e, err
+		}
+		if field.isNeeded && field.at != nil && *field.to == "" {
+			return e, fmt.Errorf("there is nothing at %s %s%s", field.flag, field.at.String(), suggestPath(document, field.at, "this line"))
+		}
 	}
 	e.Timestamp, err = findTime(document, f.time, f.times)
 	return e, err
@@ -82,7 +106,8 @@ func findText(document any, p path, flag string) (string, error) {
 	if p == nil {
 		return "", nil
 	}
-	switch value := findValue(document, p).(type) {
+	value, _ := findValue(document, p)
+	switch value := value.(type) {
 	case nil:
 		return "", nil
 	case string:
@@ -99,9 +124,9 @@ func findTime(document any, p path, times timeReader) (time.Time, error) {
 	if p == nil {
 		return time.Time{}, nil
 	}
-	value := findValue(document, p)
+	value, _ := findValue(document, p)
 	if value == nil {
-		return time.Time{}, fmt.Errorf("there is nothing at --time %s", p.String())
+		return time.Time{}, fmt.Errorf("there is nothing at --time %s%s", p.String(), suggestPath(document, p, "this line"))
 	}
 	t, err := times.parseTime(fmt.Sprint(value))
 	if err != nil {
@@ -110,23 +135,65 @@ func findTime(document any, p path, times timeReader) (time.Time, error) {
 	return t, nil
 }
 
-// findValue returns the value at the path, or nil if there is none. In a list, a name is an index that counts from 0.
-func findValue(value any, p path) any {
+// findValue returns the value at the path. In a list, a name is an index that counts from 0.
+func findValue(document any, p path) (value any, exists bool) {
+	value = document
 	for _, name := range p {
+		exists = false
 		switch container := value.(type) {
 		case map[string]any:
-			value = container[name]
+			value, exists = container[name]
 		case []any:
-			i, err := strconv.Atoi(name)
-			if err != nil || i < 0 || i >= len(container) {
-				return nil
+			if i, err := strconv.Atoi(name); err == nil && i >= 0 && i < len(container) {
+				value, exists = container[i], true
 			}
-			value = container[i]
-		default:
-			return nil
+		}
+		if !exists {
+			return nil, false
 		}
 	}
-	return value
+	return value, true
+}
+
+// suggestPath continues a message about a path at which a document has nothing. Where names the document.
+func suggestPath(document any, p path, where string) string {
+	const most = 20
+	if _, exists := findValue(document, p); exists {
+		return ""
+	}
+	fields := listFields(document, nil)
+	if len(fields) == 0 {
+		return "; " + where + " has no fields"
+	}
+	text := "; " + where + " has " + strings.Join(fields[:min(len(fields), most)], ", ")
+	if len(fields) > most {
+		text += fmt.Sprintf(" and %d more", len(fields)-most)
+	}
+	if len(p) > 1 && (p[0] == "payload" || p[0] == "$") {
+		p = p[1:]
+	}
+	if nearest, ok := findNearest(p.String(), fields); ok {
+		text += " (did you mean " + quoteWord(nearest) + "?)"
+	}
+	return text
+}
+
+// listFields returns the paths of the values in a document. Of a list, it shows the first element.
+func listFields(value any, at path) (fields []string) {
+	switch container := value.(type) {
+	case map[string]any:
+		for _, name := range slices.Sorted(maps.Keys(container)) {
+			fields = append(fields, listFields(container[name], append(slices.Clip(at), name))...)
+		}
+	case []any:
+		if len(container) > 0 {
+			fields = listFields(container[0], append(slices.Clip(at), "0"))
+		}
+	}
+	if len(fields) == 0 && len(at) > 0 {
+		return []string{at.String()}
+	}
+	return fields
 }
 
 // formatJSON returns the beginning of a value, for a message.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,12 +51,13 @@ func TestFindValue(t *testing.T) {
 		`\u0061`:    `null`,
 		`a.b.1.c.d`: `null`,
 	} {
-		if got := formatJSON(findValue(document, parsePath(t, at))); got != want {
+		value, _ := findValue(document, parsePath(t, at))
+		if got := formatJSON(value); got != want {
 			t.Errorf("%s: %s, want %s", at, got, want)
 		}
 	}
 	for _, scalar := range []string{`1`, `"a"`, `null`, ` [ ] `, `{}`} {
-		if value, _ := decodeJSON([]byte(scalar)); findValue(value, path{"a"}) != nil {
+		if (&fieldPaths{id: path{"a"}}).hasAny([]byte(scalar)) {
 			t.Errorf("%s has a value", scalar)
 		}
 	}
@@ -107,4 +109,14 @@ func TestPathErrors(t *testing.T) {
 			t.Errorf("%q is a path: %q", text, p)
 		}
 	}
+}
+
+func FuzzPath(f *testing.F) {
+	f.Add(`a\.b.0.c\\`)
+	f.Fuzz(func(t *testing.T, text string) {
+		var p path
+		if p.Set(text) == nil && !slices.Equal(parsePath(t, p.String()), p) {
+			t.Errorf("%q is %q, and is printed as %q", text, []string(p), p.String())
+		}
+	})
 }

@@ -1,20 +1,17 @@
 package cli
 
 import (
-	"bufio"
-	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
 )
 
 const importHelp = `Appends the events of a file that "rheo export" has written, with their IDs,
@@ -48,7 +45,7 @@ func (a *app) newImportCommand() *cobra.Command {
 					return fmt.Errorf("%w; %s of the file are in the stream, and you can repeat the import",
 						err, countOf(counter.appended.Load()+counter.duplicates.Load(), "event"))
 				}
-				r := appendResult{args[0], counter.appended.Load(), counter.duplicates.Load()}
+				r := appendResult{Stream: args[0], Appended: counter.appended.Load(), Duplicates: counter.duplicates.Load()}
 				return a.printResult(r, "imported %s into stream %s; %s were there already", countOf(r.Appended, "event"), r.Stream, formatNumber(r.Duplicates))
 			})
 		})
@@ -67,20 +64,16 @@ func (a *app) importFile(ctx context.Context, im *importer, file string) (err er
 	defer func() { err = errors.Join(err, in.close()) }()
 	bar := a.showProgress("importing "+in.name, in.size, in.read.Load)
 	defer bar.stop()
-	content, err := openContent(in)
-	if err != nil {
-		return fmt.Errorf("%s: %w", in.name, err)
-	}
 	events := make([]rheo.Event, 0, defaultBatchSize)
-	for l := range (&input{reader: content}).readLines(ctx) {
+	for l := range readAhead(ctx, records.NewReader(in, records.Options{Format: records.JSON, MaxBytes: 1 << 30}).Next) {
 		event, err := readExported(l)
 		if err != nil {
-			return fmt.Errorf("%s:%d: %w", in.name, l.number, err)
+			return fmt.Errorf("%s:%d: %w", in.name, l.Line, err)
 		}
 		events = append(events, event)
 		if len(events) == cap(events) {
 			if err := im.appendEvents(ctx, events); err != nil {
-				return fmt.Errorf("%s:%d: %w", in.name, l.number, err)
+				return fmt.Errorf("%s:%d: %w", in.name, l.Line, err)
 			}
 			events = events[:0]
 		}
@@ -91,21 +84,11 @@ func (a *app) importFile(ctx context.Context, im *importer, file string) (err er
 	return im.appendEvents(ctx, events)
 }
 
-// openContent returns the content of a file that may be compressed with gzip.
-func openContent(r io.Reader) (io.Reader, error) {
-	buffered := bufio.NewReader(r)
-	magic, _ := buffered.Peek(2) // an error comes again with the first read
-	if !bytes.Equal(magic, []byte{0x1f, 0x8b}) {
-		return buffered, nil
-	}
-	return gzip.NewReader(buffered)
-}
-
-func readExported(l line) (event rheo.Event, err error) {
+func readExported(l readResult) (event rheo.Event, err error) {
 	if l.err != nil {
 		return event, l.err
 	}
-	if err := json.Unmarshal(l.text, &event); err != nil {
+	if err := json.Unmarshal(l.JSON, &event); err != nil {
 		return event, fmt.Errorf("this is no event that was exported: %w", err)
 	}
 	if event.ID == "" || event.Payload == nil {

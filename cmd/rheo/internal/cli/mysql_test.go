@@ -17,8 +17,8 @@ func TestMySQLURL(t *testing.T) {
 	}{
 		"mysql://u:s3cret@127.0.0.1:1/db":       {exitFailed, "cannot reach MySQL"},
 		"mysql://u:s3cret@h":                    {exitUsage, "mysql://USER:PASSWORD@HOST:PORT/DATABASE"},
-		"mysql://u:s3cret@tcp(h:3306)/db":       {exitUsage, "not a valid URL"},
-		"mysql://u:s3cret@tcp(h)/db":            {exitUsage, "not a valid URL"},
+		"mysql://u:s3cret@tcp(127.0.0.1:1)/db":  {exitFailed, "cannot reach MySQL"},
+		"u:s3cret@tcp(127.0.0.1:1)/db":          {exitFailed, "cannot reach MySQL"},
 		"mysql://u:s3cret#more@h/db":            {exitUsage, "not a valid URL"},
 		"mysql://u:s3cret@h/db?timeout=soon":    {exitUsage, "soon"},
 		"mysql://u:s3cret@h/db?rheo_prefx=x":    {exitUsage, "rheo_prefx"},

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
@@ -39,9 +40,33 @@ func (s *sharedWriter) swap(w io.Writer) io.Writer {
 
 // writeJSON writes the value as one line.
 func writeJSON(w io.Writer, value any) error {
-	e := json.NewEncoder(w)
+	var line strings.Builder
+	e := json.NewEncoder(&line)
 	e.SetEscapeHTML(false)
-	return outputError(e.Encode(value))
+	err := e.Encode(value)
+	if err == nil {
+		_, err = io.WriteString(w, escapeControls(line.String()))
+	}
+	return outputError(err)
+}
+
+// escapeControls writes characters that would control a terminal, or reverse its text, as JSON does: \u009b. Line ends and tabs stay.
+func escapeControls(s string) string {
+	isUnsafe := func(c rune) bool {
+		return (c < ' ' || c > '~') && c != '\n' && c != '\t' && (unicode.IsControl(c) || unicode.Is(unicode.Bidi_Control, c))
+	}
+	if s = strings.ToValidUTF8(s, "\ufffd"); !strings.ContainsFunc(s, isUnsafe) {
+		return s
+	}
+	var b strings.Builder
+	for _, c := range s {
+		if isUnsafe(c) {
+			fmt.Fprintf(&b, `\u%04x`, c)
+		} else {
+			b.WriteRune(c)
+		}
+	}
+	return b.String()
 }
 
 // printEach writes each value as a line of JSON.
@@ -71,13 +96,13 @@ func (a *app) printResult(value any, format string, args ...any) error {
 
 // printText prints a text for people. On a terminal, it breaks long lines.
 func (a *app) printText(format string, args ...any) error {
-	_, err := fmt.Fprintln(a.stdout, wrapLines(fmt.Sprintf(format, args...), a.width))
+	_, err := fmt.Fprintln(a.stdout, wrapLines(escapeControls(fmt.Sprintf(format, args...)), a.width))
 	return outputError(err)
 }
 
 // printNote prints a text for people to stderr.
 func (a *app) printNote(format string, args ...any) {
-	fmt.Fprintln(a.stderr, wrapLines(fmt.Sprintf(format, args...), a.noteWidth))
+	fmt.Fprintln(a.stderr, wrapLines(escapeControls(fmt.Sprintf(format, args...)), a.noteWidth))
 }
 
 // suggest tells a person which command on the same stream and group may help next.

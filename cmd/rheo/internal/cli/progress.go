@@ -32,7 +32,7 @@ func (a *app) showProgress(label string, total int64, done func() int64) *progre
 	if !isTerminal(a.stderr) {
 		return nil
 	}
-	p := &progress{w: a.stderr, label: cutText(label, progressLabelWidth), total: total, done: done, began: time.Now(), stopped: make(chan struct{})}
+	p := &progress{w: a.stderr, label: cutText(formatText(label), progressLabelWidth), total: total, done: done, began: time.Now(), stopped: make(chan struct{})}
 	p.drawing.Go(p.draw)
 	return p
 }

@@ -15,7 +15,15 @@ func (a *app) newQueryCommand() *cobra.Command {
 	cmd := a.newCommand("query STREAM [flags]", "Find events", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
-				return printEvents(a, c.Stream(args[0]).Query(ctx, filter, &options), 0, "events", (*eventPrinter).printEvent)
+				stream, isEmpty := c.Stream(args[0]), true
+				err := printEvents(a, stream.Query(ctx, filter, &options), 0, "events", func(p *eventPrinter, e *rheo.Event) error {
+					isEmpty = false
+					return p.printEvent(e)
+				})
+				if err == nil && isEmpty {
+					a.explainNoMatch(ctx, stream, filter)
+				}
+				return err
 			})
 		})
 	cmd.Long = "Prints the events that you select, partition by partition, in the order of the\n" +

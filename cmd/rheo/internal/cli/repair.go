@@ -21,8 +21,9 @@ type repair struct {
 	result string
 	field  string // has the number of changed events in the JSON output
 
-	ids  *[]string // that the person has named
-	find func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
+	ids    *[]string    // that the person has named
+	filter *rheo.Filter // nil if the command has none
+	find   func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
 	// change returns how many events it has changed.
 	change func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error)
 }
@@ -35,6 +36,13 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 			events, err := a.findEvents(ctx, group, r)
 			if err != nil {
 				return err
+			}
+			if r.filter != nil && len(events) == 0 {
+				a.explainNoMatch(ctx, group.Stream(), *r.filter)
+			} else if r.filter != nil {
+				if err := refuseUnknownPaths(ctx, group.Stream(), *r.filter); err != nil {
+					return err
+				}
 			}
 			if r.warning != "" && len(events) > 0 && !confirmed {
 				if err := a.confirm(ctx, fmt.Sprintf(r.warning, countOf(len(events), r.thing), args[1])); err != nil {
@@ -85,7 +93,7 @@ func (a *app) newRedriveCommand() *cobra.Command {
 	var filter deadLetterFilter
 	cmd := a.newRepairCommand("redrive", "Deliver dead letters to the group again", &repair{
 		thing: "dead letter", result: "%s of stream %s will be delivered to group %s again", field: "redriven",
-		ids: &filter.event.IDs, find: filter.findEvents,
+		ids: &filter.event.IDs, filter: &filter.event, find: filter.findEvents,
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			n, err := group.Redrive(ctx, lettersOf(events)...)
 			return int64(n), err
@@ -108,7 +116,7 @@ func (a *app) newDiscardCommand() *cobra.Command {
 	cmd := a.newRepairCommand("discard", "Remove dead letters", &repair{
 		thing: "dead letter", result: "removed %s of stream %s from group %s", field: "discarded",
 		warning: "this removes %s of group %s, and their reasons are lost",
-		ids:     &filter.event.IDs, find: filter.findEvents,
+		ids:     &filter.event.IDs, filter: &filter.event, find: filter.findEvents,
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			n, err := group.Discard(ctx, lettersOf(events)...)
 			return int64(n), err

@@ -24,6 +24,9 @@ func (a *app) newReplayCommand() *cobra.Command {
 	cmd := a.newFilterCommand("replay STREAM GROUP FILTER...", "Deliver events to a group again", cobra.ExactArgs(2), &filter, advice,
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
+				if err := refuseUnknownPaths(ctx, c.Stream(args[0]), filter); err != nil {
+					return err
+				}
 				bar := a.showProgress("replaying", 0, nil)
 				n, err := c.Stream(args[0]).Group(args[1]).Replay(ctx, filter)
 				bar.stop()
@@ -32,6 +35,7 @@ func (a *app) newReplayCommand() *cobra.Command {
 				}
 				if n == 0 {
 					a.printNote("The filter selects no event that the group has had. Events that it has not had are still to come.")
+					a.explainNoMatch(ctx, c.Stream(args[0]), filter)
 				}
 				return a.printResult(map[string]any{"stream": args[0], "group": args[1], "replayed": n},
 					"%s of stream %s will be delivered to group %s again", countOf(n, "event"), args[0], args[1])

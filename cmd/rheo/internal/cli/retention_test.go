@@ -100,7 +100,7 @@ func TestExport(t *testing.T) {
 		var first, second appendResult
 		other.json(&first, "import", "quakes", file)
 		other.json(&second, "import", "quakes", file)
-		if first != (appendResult{"quakes", 1707, 0}) || second != (appendResult{"quakes", 0, 1707}) {
+		if first != (appendResult{Stream: "quakes", Appended: 1707, Duplicates: 0}) || second != (appendResult{Stream: "quakes", Appended: 0, Duplicates: 1707}) {
 			t.Errorf("imported %+v, then %+v", first, second)
 		}
 		if other.ok("query", "quakes", "--json") != all {

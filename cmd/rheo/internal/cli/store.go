@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -36,7 +37,7 @@ type storeKind struct {
 type request struct {
 	url          string
 	scheme       string
-	location     string // what follows the scheme and its colon
+	location     string // what follows the scheme and its colon, or the whole connection string
 	purpose      purpose
 	payloadIndex bool // create it
 	logger       *slog.Logger
@@ -78,13 +79,14 @@ func openMemory(context.Context, request) (rheo.Store, func() error, error) {
 var fileKind = storeKind{open: openDirectory, createdByCommands: true, code: "filestore.New(dir, nil)"}
 
 func openDirectory(_ context.Context, r request) (rheo.Store, func() error, error) {
-	if r.location == "" {
-		return nil, nil, usagef("--store %s: needs a directory, as in %s", r.scheme, defaultStore)
+	dir, err := r.findDirectory()
+	if err == nil {
+		err = r.checkExists(dir)
 	}
-	if err := r.checkExists(r.location); err != nil {
+	if err != nil {
 		return nil, nil, err
 	}
-	s := filestore.Join(r.location, nil)
+	s := filestore.Join(dir, nil)
 	return s, s.Close, nil
 }
 
@@ -114,15 +116,20 @@ func (a *app) storeURL() string {
 	return defaultStore
 }
 
+var readableAddress = regexp.MustCompile(`^[\w./~-]*$|^\w+://\w*:[^@]*@[\w.:/-]*$`)
+
 // findStoreKind returns how to open the store with this URL.
 func (a *app) findStoreKind(url string, p purpose) (storeKind, request, error) {
-	r := request{url: url, purpose: p, logger: a.newLogger()}
-	r.scheme, r.location, _ = strings.Cut(url, ":")
+	r := parseAddress(url)
+	r.purpose, r.logger = p, a.newLogger()
 	if kind, ok := a.stores[r.scheme]; ok {
 		return kind, r, nil
 	}
 	known := strings.Join(slices.Sorted(maps.Keys(a.stores)), ":, ") + ":"
-	return storeKind{}, r, usagef("the store %q must begin with one of %s", a.hidePasswords(url), known)
+	if !readableAddress.MatchString(r.url) { // nobody knows where it has its password
+		return storeKind{}, r, usagef("the store must begin with one of %s", known)
+	}
+	return storeKind{}, r, usagef("the store %q must begin with one of %s", a.hidePasswords(r.url), known)
 }
 
 // connect opens a store. The caller closes the connection.

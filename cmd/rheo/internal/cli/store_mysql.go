@@ -52,13 +52,32 @@ func openMySQLPool(r request) (*sql.DB, *mysqlstore.Options, error) {
 	return db, options, nil
 }
 
-// parseMySQLURL passes the parameters of the URL to the driver, except Rheo's own and socket, which is the path of a Unix socket.
+// splitMySQLAddress returns the server and the login of a URL or of a connection string of the driver, and its parameters.
+func splitMySQLAddress(r request) (place *mysql.Config, query url.Values, ok bool) {
+	if source := strings.TrimPrefix(r.location, "//"); r.isConnectionString() || strings.Contains(source, "(") && mysqlDataSource.MatchString(source) {
+		slash := strings.LastIndexByte(source, '/')
+		database, parameters, _ := strings.Cut(source[slash:], "?")
+		place, err := mysql.ParseDSN(source[:slash] + database)
+		query, invalid := url.ParseQuery(parameters)
+		return place, query, err == nil && invalid == nil && place.DBName != ""
+	}
+	u, err := url.Parse(r.url)
+	if err != nil || !strings.HasPrefix(r.location, "//") || hasUnescapedPassword(r.url) || len(u.Path) < 2 {
+		return nil, nil, false
+	}
+	place = &mysql.Config{
+		Net: "tcp", Addr: net.JoinHostPort(cmp.Or(u.Hostname(), "localhost"), cmp.Or(u.Port(), "3306")), User: u.User.Username(), DBName: u.Path[1:],
+	}
+	place.Passwd, _ = u.User.Password()
+	return place, u.Query(), true
+}
+
+// parseMySQLURL passes the parameters of the address to the driver, except Rheo's own and socket, which is the path of a Unix socket.
 func parseMySQLURL(r request) (*mysql.Config, *mysqlstore.Options, error) {
-	u, err := url.Parse(r.url) // err may contain a part of the password
-	if err != nil || !strings.HasPrefix(r.location, "//") || u.Fragment != "" || len(u.Path) < 2 || strings.Contains(u.Host, "(") {
+	place, query, ok := splitMySQLAddress(r)
+	if !ok { // an error of the parser may contain a part of the password
 		return nil, nil, invalidURLError("mysql://USER:PASSWORD@HOST:PORT/DATABASE")
 	}
-	query := u.Query()
 	options, socket := &mysqlstore.Options{Prefix: query.Get(prefixParameter)}, query.Get("socket")
 	query.Del(prefixParameter)
 	query.Del("socket")
@@ -68,16 +87,14 @@ func parseMySQLURL(r request) (*mysql.Config, *mysqlstore.Options, error) {
 	for name, value := range mysqlDefaults {
 		query.Set(name, cmp.Or(query.Get(name), value))
 	}
-	address := net.JoinHostPort(cmp.Or(u.Hostname(), "localhost"), cmp.Or(u.Port(), "3306"))
-	config, err := mysql.ParseDSN("tcp(" + address + ")/?" + query.Encode())
+	config, err := mysql.ParseDSN(place.Net + "(" + place.Addr + ")/?" + query.Encode())
 	if err != nil {
 		return nil, nil, usagef("%v", err)
 	}
 	if socket != "" {
 		config.Net, config.Addr = "unix", socket
 	}
-	config.User, config.DBName, config.Logger = u.User.Username(), u.Path[1:], &mysql.NopLogger{}
-	config.Passwd, _ = u.User.Password()
+	config.User, config.Passwd, config.DBName, config.Logger = place.User, place.Passwd, place.DBName, &mysql.NopLogger{}
 	return config, options, nil
 }
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -39,32 +40,36 @@ func openPostgres(ctx context.Context, r request) (rheo.Store, func() error, err
 	}, nil
 }
 
-// parsePostgresURL removes the parameters of Rheo from the URL, because the server does not know them.
+// parsePostgresURL reads what pgx reads. It removes the parameters of Rheo, because the server does not know them.
 func parsePostgresURL(r request) (*pgxpool.Config, *pgstore.Options, error) {
-	u, err := url.Parse(r.url)
-	if err != nil || !strings.HasPrefix(r.location, "//") || u.Fragment != "" { // err may contain a part of the password
-		return nil, nil, invalidURLError("postgres://USER:PASSWORD@HOST:PORT/DATABASE")
+	config, err := pgxpool.ParseConfig(r.url)
+	if !r.isConnectionString() {
+		_, invalid := url.Parse(r.url)
+		if err != nil && invalid != nil || !strings.HasPrefix(r.location, "//") || hasUnescapedPassword(r.url) {
+			return nil, nil, invalidURLError("postgres://USER:PASSWORD@HOST:PORT/DATABASE") // err may contain a part of the password
+		}
 	}
-	query := u.Query()
-	options := &pgstore.Options{Prefix: query.Get(prefixParameter), PayloadIndex: r.payloadIndex}
-	query.Del(prefixParameter)
-	switch notify := query.Get("rheo_notify"); notify {
-	case "", "on":
-	case "off":
-		options.WithoutNotify = true
-	default:
+	if err != nil {
+		return nil, nil, usagef("the address of the store: %s", quotedAddress.ReplaceAllString(err.Error(), ""))
+	}
+	own := url.Values{}
+	for name, value := range config.ConnConfig.RuntimeParams {
+		if strings.HasPrefix(name, "rheo_") {
+			own.Set(name, value)
+			delete(config.ConnConfig.RuntimeParams, name)
+		}
+	}
+	notify := own.Get("rheo_notify")
+	if notify != "" && notify != "on" && notify != "off" {
 		return nil, nil, usagef("rheo_notify is %q, must be on or off", notify)
 	}
-	query.Del("rheo_notify")
-	if err := checkParameters(query, prefixParameter, "rheo_notify"); err != nil {
+	options := &pgstore.Options{Prefix: own.Get(prefixParameter), PayloadIndex: r.payloadIndex, WithoutNotify: notify == "off"}
+	own.Del(prefixParameter)
+	own.Del("rheo_notify")
+	if err := checkParameters(own, prefixParameter, "rheo_notify"); err != nil {
 		return nil, nil, err
 	}
-	place, _, _ := strings.Cut(r.url, "?")
-	config, err := pgxpool.ParseConfig(place + "?" + query.Encode())
-	if err != nil {
-		return nil, nil, usagef("%v", err)
-	}
-	if !query.Has("pool_max_conns") {
+	if !strings.Contains(r.url, "pool_max_conns") {
 		config.MaxConns = postgresConnections
 	}
 	if config.ConnConfig.ConnectTimeout == 0 {
@@ -74,6 +79,15 @@ func parsePostgresURL(r request) (*pgxpool.Config, *pgstore.Options, error) {
 		config.ConnConfig.RuntimeParams["application_name"] = "rheo"
 	}
 	return config, options, nil
+}
+
+// quotedAddress matches the start of an error of pgx.
+var quotedAddress = regexp.MustCompile("(?s)^cannot parse `.*`: ")
+
+// hasUnescapedPassword reports whether a character of the password would end the host of a URL.
+func hasUnescapedPassword(address string) bool {
+	from, to := findUserPassword(address)
+	return strings.ContainsAny(address[from:to], "/?#") || strings.Contains(address, "#")
 }
 
 func invalidURLError(form string) error {

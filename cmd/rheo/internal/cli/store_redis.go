@@ -39,7 +39,7 @@ func openRedis(_ context.Context, r request) (rheo.Store, func() error, error) {
 
 // parseRedisURL removes the parameters of Rheo from the URL, because the driver does not know them.
 func parseRedisURL(r request) (driver.UniversalClient, *redisstore.Options, error) {
-	scheme, isCluster := strings.CutSuffix(r.scheme, "+cluster")
+	scheme, isCluster := strings.CutSuffix(strings.TrimSuffix(r.url, ":"+r.location), "+cluster") // as it is written: redis, rediss or unix
 	first, others, ok := splitHosts(r.location)
 	u, err := url.Parse(scheme + ":" + first)
 	if err != nil || !ok || u.Fragment != "" || strings.Contains(u.RawQuery, "@") { // err may contain a part of the password

@@ -20,10 +20,11 @@ import (
 const sqliteConnections = 8
 
 func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error) {
-	file, options, err := parseSQLiteLocation(r)
+	l, err := parseSQLiteLocation(r)
 	if err != nil {
 		return nil, nil, err
 	}
+	file := l.file
 	if err := r.checkExists(file); err != nil {
 		return nil, nil, err
 	}
@@ -32,7 +33,7 @@ func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error
 		return nil, nil, fmt.Errorf("%s is a directory; sqlite: needs the file of a database", file)
 	}
 	isNew := err != nil || info.Size() == 0
-	db, err := sql.Open("sqlite", sqliteDataSource(file, r.purpose != using))
+	db, err := sql.Open("sqlite", l.formatDataSource(file, r.purpose != using))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -43,43 +44,65 @@ func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error
 		// everything still works.
 		_, _ = db.ExecContext(ctx, "PRAGMA journal_mode = WAL")
 	}
-	s := sqlitestore.New(db, options)
+	s := sqlitestore.New(db, l.options)
 	return s, func() error { return errors.Join(s.Close(), db.Close()) }, nil
 }
 
-// sqliteDataSource returns the name of the database for the driver. Characters that have a meaning in a URI are escaped.
-func sqliteDataSource(file string, create bool) string {
+// sqliteLocation is what "FILE?NAME=VALUE" says.
+type sqliteLocation struct {
+	file     string
+	options  *sqlitestore.Options
+	settings url.Values // for the driver
+}
+
+// formatDataSource returns the name of a database for the driver. Characters that have a meaning in a URI are escaped.
+func (l *sqliteLocation) formatDataSource(file string, create bool) string {
 	mode := "rw"
 	if create {
 		mode = "rwc"
 	}
 	settings := url.Values{"mode": {mode}, "_pragma": {"busy_timeout(5000)", "synchronous(FULL)"}, "_txlock": {"immediate"}}
+	for name, values := range l.settings {
+		if name == "_pragma" {
+			values = append(settings[name], values...)
+		}
+		settings[name] = values
+	}
 	return "file:" + (&url.URL{Path: file}).EscapedPath() + "?" + settings.Encode()
 }
 
 const prefixParameter = "rheo_prefix"
 
-// parseSQLiteLocation splits "FILE" or "FILE?rheo_prefix=NAME".
-func parseSQLiteLocation(r request) (file string, options *sqlitestore.Options, err error) {
-	file, escaped, _ := strings.Cut(r.location, "?"+prefixParameter+"=")
-	prefix, err := url.QueryUnescape(escaped)
+func parseSQLiteLocation(r request) (*sqliteLocation, error) {
+	file, query, _ := strings.Cut(r.location, "?"+prefixParameter+"=")
+	if at := strings.LastIndexByte(r.location, '?'); !isRegularFile(file) && at >= 0 && strings.Contains(r.location[at:], "=") {
+		file, query = r.location[:at], r.location[at+1:]
+	} else if query != "" {
+		query = prefixParameter + "=" + query
+	}
+	settings, err := url.ParseQuery(query)
+	if !isRegularFile(file) {
+		file = findLocalPath(strings.TrimPrefix(file, "file:"), isRegularFile)
+	}
 	switch {
 	case err != nil:
-		return "", nil, usagef("%s: %v", prefixParameter, err)
+		return nil, usagef("the options %s after the SQLite file: %v", query, err)
 	case file == "":
-		return "", nil, usagef("--store sqlite: needs a file, as in sqlite:./rheo.db")
-	case file == ":memory:":
-		return "", nil, usagef("a SQLite database in memory would be gone when the command ends; for tests, use --store memory:")
+		return nil, usagef("--store sqlite: needs a file, as in sqlite:./rheo.db")
+	case file == ":memory:" || settings.Get("mode") == "memory":
+		return nil, usagef("a SQLite database in memory would be gone when the command ends; for tests, use --store memory:")
 	}
-	return file, &sqlitestore.Options{Prefix: prefix}, nil
+	l := &sqliteLocation{file, &sqlitestore.Options{Prefix: settings.Get(prefixParameter)}, settings}
+	settings.Del(prefixParameter)
+	return l, checkParameters(settings, prefixParameter)
 }
 
 func printSQLiteSchema(r request) (string, error) {
-	_, options, err := parseSQLiteLocation(r)
+	l, err := parseSQLiteLocation(r)
 	if err != nil {
 		return "", err
 	}
-	return joinMigrations(sqlitestore.Migrations(options))
+	return joinMigrations(sqlitestore.Migrations(l.options))
 }
 
 // joinMigrations returns the migrations as one script. There are none if the prefix is not valid.

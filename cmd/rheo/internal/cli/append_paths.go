@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"bufio"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
+)
+
+// pathSearch looks for the paths that some lines may lack. If all lines lack one, it is a typing error, and events cannot be edited.
+type pathSearch struct {
+	missing []flagPath
+	first   []byte // the first record
+}
+
+type flagPath struct {
+	flag string
+	path path
+}
+
+func newPathSearch(paths *fieldPaths) *pathSearch {
+	optional := []flagPath{{"--key", paths.key}, {"--type", paths.eventType}}
+	return &pathSearch{missing: slices.DeleteFunc(optional, func(f flagPath) bool { return f.path == nil })}
+}
+
+// add returns false if it had to read the record, and that is not JSON.
+func (s *pathSearch) add(r records.Record) bool {
+	if len(s.missing) == 0 {
+		return true
+	}
+	if s.first == nil {
+		s.first = r.JSON
+	}
+	document, ok := decodeJSON(r.JSON)
+	s.missing = slices.DeleteFunc(s.missing, func(f flagPath) bool {
+		_, exists := findValue(document, f.path)
+		return ok && exists
+	})
+	return ok
+}
+
+// check returns an error if there were records, and none had one of the paths.
+func (s *pathSearch) check() error {
+	if len(s.missing) == 0 || s.first == nil {
+		return nil
+	}
+	document, _ := decodeJSON(s.first)
+	f := s.missing[0]
+	return fmt.Errorf("no line has the field %s; %s takes the path of a field, not a value%s",
+		f.path.String(), f.flag, suggestPath(document, f.path, "the first line"))
+}
+
+// heldRecords holds back the records of a pipe until each path was found. They wait in a temporary file, so that memory does not grow.
+type heldRecords struct {
+	app    *app
+	source func() (records.Record, error)
+	search *pathSearch
+	count  int // records in the file
+	found  *records.Record
+
+	mu       sync.Mutex // close may be called while next waits for the pipe
+	file     *os.File
+	isClosed bool
+	note     *time.Timer
+	writer   *gob.Encoder
+	reader   *gob.Decoder
+}
+
+func (a *app) holdRecords(source func() (records.Record, error), search *pathSearch) *heldRecords {
+	return &heldRecords{app: a, source: source, search: search}
+}
+
+func (h *heldRecords) next() (r records.Record, err error) {
+	for len(h.search.missing) > 0 {
+		if r, err = h.source(); errors.Is(err, io.EOF) && h.count > 0 {
+			return records.Record{Place: records.Place{Line: 1}}, h.search.check()
+		}
+		if err != nil || !h.search.add(r) {
+			return r, err // the caller refuses it, and stops
+		}
+		if len(h.search.missing) == 0 {
+			h.found = new(r)
+		} else if err := h.hold(r); err != nil {
+			return r, fmt.Errorf("cannot hold back lines until one has %s: %w", h.search.missing[0].flag, err)
+		}
+	}
+	switch {
+	case h.count > 0:
+		return h.release()
+	case h.found != nil:
+		r, h.found = *h.found, nil
+		return r, nil
+	}
+	return h.source()
+}
+
+func (h *heldRecords) hold(r records.Record) (err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.isClosed {
+		return os.ErrClosed
+	}
+	if h.file == nil {
+		if h.file, err = os.CreateTemp("", "rheo-append-"); err != nil {
+			return err
+		}
+		_ = os.Remove(h.file.Name()) // where this works, not even a kill leaves the file
+		h.writer = gob.NewEncoder(h.file)
+		f := h.search.missing[0]
+		h.note = time.AfterFunc(2*time.Second, func() {
+			h.app.printNote("Nothing is appended until a line has the field of %s %s.", f.flag, f.path.String())
+		})
+	}
+	h.count++
+	return h.writer.Encode(r)
+}
+
+func (h *heldRecords) release() (r records.Record, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.reader == nil {
+		h.note.Stop()
+		if _, err := h.file.Seek(0, io.SeekStart); err != nil {
+			return r, err
+		}
+		h.reader = gob.NewDecoder(bufio.NewReader(h.file))
+	}
+	h.count--
+	err = h.reader.Decode(&r)
+	return r, err
+}
+
+func (h *heldRecords) close() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.isClosed = true; h.file != nil {
+		h.note.Stop()
+		_, _ = h.file.Close(), os.Remove(h.file.Name()) // nobody needs its content
+	}
+}

@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rheo-go/rheo"
+)
+
+// mostCounted limits the work for a hint.
+const mostCounted = 1000
+
+// countSome returns how many events the filter selects, as a text, or "" if there are none. A hint is not worth an error.
+func countSome(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) string {
+	n := 0
+	for _, err := range stream.Query(ctx, filter, &rheo.QueryOptions{Limit: mostCounted}) {
+		if err == nil {
+			n++
+		}
+	}
+	switch n {
+	case 0:
+		return ""
+	case 1:
+		return "1 event has"
+	case mostCounted:
+		return "At least " + countOf(n, "event") + " have"
+	}
+	return countOf(n, "event") + " have"
+}
+
+// explainNoMatch tells a person if a filter selects nothing because of quotes, a number that is written as text, or a path that no event
+// has.
+func (a *app) explainNoMatch(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) {
+	conditions := slices.Clone(filter.Where)
+	for field, values := range map[string][]string{"id": filter.IDs, "key": filter.Keys, "type": filter.Types} {
+		for _, value := range values {
+			conditions = append(conditions, rheo.Condition{Field: field, Op: "=", Value: value})
+		}
+	}
+	for _, c := range conditions {
+		other, description := respellCondition(c)
+		if description != "" {
+			if count := countSome(ctx, stream, rheo.Filter{Where: []rheo.Condition{other}}); count != "" {
+				a.printNote("%s %s", count, description)
+				continue
+			}
+		}
+		if err := checkWherePath(ctx, stream, c); err != nil {
+			a.printNote("%s%s", strings.ToUpper(err.Error()[:1]), err.Error()[1:])
+		}
+	}
+}
+
+// respellCondition returns the condition that a person may have meant, and continues the sentence "1 event has" about it.
+func respellCondition(c rheo.Condition) (other rheo.Condition, description string) {
+	other = c
+	inPayload := strings.HasPrefix(c.Field, "payload")
+	switch _, isNumber := c.Value.(json.Number); {
+	case c.Op == "exists" || c.Op == "!=":
+		return c, ""
+	case c.Op == "in":
+		values, _ := c.Value.([]any)
+		others := make([]any, len(values))
+		for i := range values {
+			others[i] = respellValue(values[i], inPayload)
+		}
+		if other.Value = others; slices.Equal(values, others) {
+			return c, ""
+		}
+	case c.Op != "=" && isNumber && inPayload:
+		other.Op, other.Value = ">=", ""
+		return other, fmt.Sprintf("text at %s, and a number is compared only with numbers.", c.Field)
+	default:
+		if other.Value = respellValue(c.Value, inPayload); other.Value == c.Value {
+			return c, ""
+		}
+	}
+	value, kind := string(rheo.JSON(other.Value)), "the value"
+	if _, isText := other.Value.(string); isText {
+		kind = "the text"
+	}
+	return other, fmt.Sprintf("%s %s at %s. To select it, write\n  --where %s", kind, value, c.Field, quoteWord(c.Field+" "+c.Op+" "+value))
+}
+
+// respellValue returns a text without its quotes. In a payload, it also turns a number into text, and back.
+func respellValue(value any, inPayload bool) any {
+	text, isText := value.(string)
+	if bare := strings.Trim(text, "\"'`“”„‘’«»"); bare != text && bare != "" {
+		return bare
+	}
+	if !inPayload {
+		return value
+	}
+	if !isText {
+		return string(rheo.JSON(value))
+	}
+	if decoded, ok := decodeJSON([]byte(text)); ok && !strings.ContainsAny(text, "[{") {
+		return decoded
+	}
+	return value
+}
+
+// checkWherePath returns an error if the stream has events, and none has the path of the condition.
+func checkWherePath(ctx context.Context, stream *rheo.Stream, c rheo.Condition) error {
+	var p path
+	if rest, ok := strings.CutPrefix(c.Field, "payload."); !ok || p.Set(rest) != nil {
+		return nil //nolint:nilerr // the call with the condition says what is wrong
+	}
+	one := &rheo.QueryOptions{Limit: 1}
+	found, err := rheo.Collect(stream.Query(ctx, rheo.Filter{Where: []rheo.Condition{{Field: c.Field, Op: "exists"}}}, one))
+	if err != nil || len(found) > 0 {
+		return err
+	}
+	if found, err = rheo.Collect(stream.Query(ctx, rheo.Filter{}, one)); len(found) == 0 {
+		return err
+	}
+	document, _ := decodeJSON(found[0].Payload)
+	return fmt.Errorf("no event has %s%s", c.Field, suggestPath(document, p, "the first payload"))
+}
+
+// refuseUnknownPaths is for commands that change events. With a misspelled path, != would select all of them.
+func refuseUnknownPaths(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) error {
+	for _, c := range filter.Where {
+		if c.Op != "!=" {
+			continue
+		}
+		if err := checkWherePath(ctx, stream, c); err != nil {
+			return fmt.Errorf("%w; nothing has changed", err)
+		}
+	}
+	return nil
+}

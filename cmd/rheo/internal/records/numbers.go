@@ -1,0 +1,55 @@
+package records
+
+import (
+	"errors"
+	"regexp"
+	"strings"
+)
+
+// These match the sign, the whole part with its groups of thousands, the fraction and the exponent of a number.
+var (
+	withPoint = regexp.MustCompile(`^([+−-]?)([1-9]\d{0,2}(?:[,'’\p{Zs}]\d{3})+|\d+)(?:\.(\d+))?([eE][+-]?\d+)?$`)
+	withComma = regexp.MustCompile(`^([+−-]?)([1-9]\d{0,2}(?:[.'’\p{Zs}]\d{3})+|\d+)(?:,(\d+))?([eE][+-]?\d+)?$`)
+)
+
+// parseNumber returns a cell as a number of JSON, with all its digits. An empty cell is null.
+func parseNumber(cell, decimal string) (string, error) {
+	point, comma := formatNumber(withPoint, cell), formatNumber(withComma, cell)
+	switch {
+	case cell == "":
+		return "null", nil
+	case point != "" && decimal != "comma" && (comma == "" || comma == point || decimal == "point"):
+		return point, nil
+	case comma != "" && decimal != "point" && (point == "" || decimal == "comma"):
+		return comma, nil
+	case point == "" && comma == "":
+		return "", errors.New("is not a number")
+	case decimal == "":
+		return "", errors.New("may have decimals or thousands; add --decimal point or --decimal comma")
+	}
+	return "", errors.New("is not a number with a decimal " + decimal + "; see --decimal")
+}
+
+// formatNumber returns "" if the cell does not match.
+func formatNumber(pattern *regexp.Regexp, cell string) string {
+	m := pattern.FindStringSubmatch(cell)
+	if m == nil {
+		return ""
+	}
+	number := strings.TrimLeft(strings.Map(func(c rune) rune {
+		if c < '0' || c > '9' {
+			return -1
+		}
+		return c
+	}, m[2]), "0")
+	if number == "" {
+		number = "0"
+	}
+	if m[1] != "" && m[1] != "+" {
+		number = "-" + number
+	}
+	if m[3] != "" {
+		number += "." + m[3]
+	}
+	return number + m[4]
+}

@@ -1,0 +1,128 @@
+package records
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+)
+
+// row is a row of a table, and the line in which it begins.
+type row struct {
+	line  int
+	cells []string
+}
+
+func (r row) countFilled() (n int) {
+	for _, cell := range r.cells {
+		if cell != "" {
+			n++
+		}
+	}
+	return n
+}
+
+// rowReader splits a text into rows as RFC 4180 says. Unlike package encoding/csv, it limits the size of a row, accepts each kind of
+// line end, and removes spaces only outside of quotes.
+type rowReader struct {
+	text      *text
+	separator byte
+	limit     int
+	left      int // bytes that the row may still have
+	cell      []byte
+}
+
+// next returns the next row that is not empty.
+func (r *rowReader) next() (row, error) {
+	for {
+		found := row{line: r.text.line}
+		r.left = r.limit
+		end, err := r.separator, error(nil)
+		for end == r.separator && err == nil {
+			var cell string
+			cell, end, err = r.readCell()
+			found.cells = append(found.cells, cell)
+		}
+		isEmpty := found.countFilled() == 0
+		if errors.Is(err, io.EOF) && !isEmpty {
+			err = nil
+		}
+		if err != nil || !isEmpty {
+			return found, err
+		}
+	}
+}
+
+// readCell returns a cell, and the separator or line end that follows it.
+func (r *rowReader) readCell() (cell string, end byte, err error) {
+	r.cell = r.cell[:0]
+	for {
+		c, err := r.readByte()
+		switch {
+		case err != nil || c == r.separator || c == '\n':
+			return string(bytes.TrimRight(r.cell, " ")), c, err
+		case len(r.cell) == 0 && c == '"':
+			return r.readQuoted()
+		case len(r.cell) > 0 || c != ' ':
+			r.cell = append(r.cell, c)
+		}
+	}
+}
+
+func (r *rowReader) readQuoted() (cell string, end byte, err error) {
+	for {
+		c, err := r.readByte()
+		if errors.Is(err, io.EOF) {
+			err = errors.New("a quote in this CSV row is never closed; is the file cut off?")
+		}
+		if err != nil {
+			return "", 0, err
+		}
+		if c == '"' {
+			if c, err = r.readByte(); c != '"' {
+				for c == ' ' {
+					c, err = r.readByte()
+				}
+				if err == nil && c != r.separator && c != '\n' {
+					err = errors.New(`this CSV row has text after a closing quote; inside quotes, write "" for a quote`)
+				}
+				return string(r.cell), c, err
+			}
+		}
+		r.cell = append(r.cell, c)
+	}
+}
+
+func (r *rowReader) readByte() (byte, error) {
+	c, err := r.text.readByte()
+	if r.left--; c == r.separator {
+		r.left -= 4 // what a cell needs at least as JSON; this also limits the number of cells
+	}
+	if r.left < 0 {
+		return 0, fmt.Errorf("this CSV row has more than %d bytes, or a quote that is never closed", r.limit)
+	}
+	return c, err
+}
+
+// findSeparator returns the separator with which most rows have the same number of cells, and the number of these rows. Excel's first
+// line "sep=;" wins.
+func findSeparator(sample []byte) (separator byte, rows int) {
+	if named, ok := bytes.CutPrefix(sample, []byte("sep=")); ok && len(named) > 1 && isLineEnd(named[1]) && IsSeparator(string(named[:1])) {
+		return named[0], sampleRows
+	}
+	separator = ','
+	for _, candidate := range []byte("\t;,") { // a comma is the most likely one to be inside of each row
+		reader := rowReader{text: newText(bytes.NewReader(sample)), separator: candidate, limit: maxHeadBytes}
+		counts := make(map[int]int)
+		for row, err := reader.next(); err == nil; row, err = reader.next() {
+			if counts[len(row.cells)]++; len(row.cells) > 1 && counts[len(row.cells)] > rows {
+				separator, rows = candidate, counts[len(row.cells)]
+			}
+		}
+	}
+	return separator, rows
+}
+
+// IsSeparator reports whether the text can separate the cells of a table.
+func IsSeparator(text string) bool { return len(text) == 1 && strings.Contains(",;\t|", text) }

@@ -1,0 +1,234 @@
+package records
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// TableOptions says how to read CSV and TSV.
+type TableOptions struct {
+	// Separator is a text for which [IsSeparator] holds. Default: the content decides.
+	Separator string
+	// HeaderLine is the line with the names of the columns. Each row below it is then a record. Default: the content decides.
+	HeaderLine int
+	// Numbers names the columns whose cells are numbers. All other cells are text, so that 01234 stays as it is.
+	Numbers []string
+	// Decimal is "point" or "comma". Default: each number must show which it has.
+	Decimal string
+}
+
+// sampleRows is how many rows decide about the separator and the header.
+const sampleRows = 20
+
+// table turns each row into an object with the names of the header.
+type table struct {
+	TableOptions
+	reader  *Reader
+	rows    rowReader
+	sample  []row // rows that were read ahead
+	end     error // what follows the sample
+	endLine int
+
+	header   row
+	names    [][]byte // of the columns, as JSON
+	isNumber []bool
+	needed   int // cells up to the last name
+	repeated bool
+}
+
+func newTable(r *Reader, h *head, format string) *table {
+	t := &table{TableOptions: r.options.Table, reader: r, rows: rowReader{text: h.replay(), limit: r.options.MaxBytes}}
+	switch {
+	case t.Separator != "":
+		t.rows.separator = t.Separator[0]
+	case format == TSV:
+		t.rows.separator = '\t'
+	default:
+		t.rows.separator, _ = findSeparator(h.text)
+	}
+	if t.Decimal == "" && t.rows.separator == ',' {
+		t.Decimal = "point"
+	}
+	return t
+}
+
+func (t *table) next() (Record, error) {
+	if t.names == nil {
+		if line, err := t.readHeader(); err != nil {
+			return Record{Place: Place{Line: line}}, err
+		}
+	}
+	for {
+		r, err := t.nextRow()
+		record := Record{Place: Place{Line: r.line}}
+		switch {
+		case err != nil:
+		case t.HeaderLine == 0 && slices.Equal(r.cells, t.header.cells):
+			if !t.repeated {
+				t.reader.addNote("Rows that repeat the header were skipped, first in line %d.", r.line)
+			}
+			t.repeated = true
+			continue
+		case t.HeaderLine == 0 && t.isTotals(r):
+			err = fmt.Errorf("the last CSV row looks like totals; remove it, or add --header-line %d to take each row", t.header.line)
+		default:
+			record.JSON, err = t.encodeRow(r)
+		}
+		return record, err
+	}
+}
+
+func (t *table) nextRow() (row, error) {
+	if t.readAhead(1); len(t.sample) == 0 {
+		return row{line: t.endLine}, t.end
+	}
+	r := t.sample[0]
+	t.sample = t.sample[1:]
+	return r, nil
+}
+
+// readAhead reads until the sample has n rows.
+func (t *table) readAhead(n int) {
+	for len(t.sample) < n && t.end == nil {
+		r, err := t.rows.next()
+		if err == nil && slices.ContainsFunc(r.cells, func(cell string) bool { return !utf8.ValidString(cell) }) {
+			err = invalidTextError("this CSV")
+		}
+		if err != nil {
+			t.end, t.endLine = err, r.line
+		} else if r.line >= t.HeaderLine {
+			t.sample = append(t.sample, r)
+		}
+	}
+}
+
+var totalsWord = regexp.MustCompile(`(?i)^(grand total|totals?|totale|totaal|sum|summe|suma|gesamt|gesamtergebnis|итого|合計|合计|합계):?$`)
+
+func (t *table) isTotals(r row) bool {
+	first := r.cells[slices.IndexFunc(r.cells, func(cell string) bool { return cell != "" })]
+	if r.countFilled() >= t.needed || !totalsWord.MatchString(first) {
+		return false
+	}
+	t.readAhead(1)
+	return len(t.sample) == 0
+}
+
+// readHeader returns the line to which an error belongs.
+func (t *table) readHeader() (line int, err error) {
+	t.readAhead(sampleRows)
+	if t.end != nil && (len(t.sample) == 0 || !errors.Is(t.end, io.EOF)) {
+		return t.endLine, t.end
+	}
+	if t.HeaderLine == 0 {
+		if line, err := t.skipTitle(); err != nil {
+			return line, err
+		}
+	}
+	t.header, t.sample = t.sample[0], t.sample[1:]
+	if err := t.nameColumns(); err != nil {
+		return t.header.line, err
+	}
+	for _, r := range t.sample { // if the header is the wrong line, a pipe must not have appended anything
+		if err := t.checkWidth(r); err != nil {
+			return r.line, err
+		}
+	}
+	t.noteNumbers()
+	return 0, nil
+}
+
+func (t *table) nameColumns() error {
+	cells := t.header.cells
+	t.isNumber = make([]bool, len(cells))
+	seen := make(map[string]int)
+	for i, name := range cells {
+		if name = strings.TrimSpace(name); name != "" {
+			t.needed = i + 1
+		} else {
+			name = fmt.Sprint("column_", i+1)
+		}
+		if first, ok := seen[name]; ok {
+			return fmt.Errorf("columns %d and %d of this CSV header are both named %q; rename one, or name the header with --header-line", first+1, i+1, name)
+		}
+		seen[name] = i
+		t.names = append(t.names, appendString(nil, name))
+	}
+	for _, name := range t.Numbers {
+		i, ok := seen[name]
+		if !ok {
+			return fmt.Errorf("--number %s: there is no such column, only %s", name, strings.Join(cells[:t.needed], ", "))
+		}
+		t.isNumber[i] = true
+	}
+	return nil
+}
+
+// checkWidth refuses a row that does not fit the header. Only the first column may lack a name, as the index of a data frame does.
+func (t *table) checkWidth(r row) error {
+	const advice = "if that is not the header, add --header-line"
+	if strings.HasPrefix(r.cells[0], "```") {
+		return errFence
+	}
+	if len(r.cells) < t.needed {
+		return fmt.Errorf("this CSV row has only %d of the %d columns that line %d names; %s", len(r.cells), t.needed, t.header.line, advice)
+	}
+	for i, cell := range r.cells {
+		if cell != "" && (i >= len(t.names) || i > 0 && t.header.cells[i] == "" && t.HeaderLine == 0) {
+			return fmt.Errorf("this CSV row has a value in column %d, which has no name in line %d; %s", i+1, t.header.line, advice)
+		}
+	}
+	return nil
+}
+
+func (t *table) encodeRow(r row) ([]byte, error) {
+	if err := t.checkWidth(r); err != nil {
+		return nil, err
+	}
+	object := []byte{'{'}
+	for i, cell := range r.cells[:min(len(r.cells), len(t.names))] {
+		if cell == "" && t.header.cells[i] == "" {
+			continue
+		}
+		object = append(append(object, t.names[i]...), ':')
+		if t.isNumber[i] {
+			number, err := parseNumber(cell, t.Decimal)
+			if err != nil {
+				return nil, fmt.Errorf("%q in the column %s %w", cell, t.names[i], err)
+			}
+			object = append(object, number...)
+		} else {
+			object = appendString(object, cell)
+		}
+		object = append(object, ',')
+	}
+	object[len(object)-1] = '}'
+	return object, nil
+}
+
+func appendString(to []byte, s string) []byte {
+	if !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == '"' || c == '\\' }) {
+		return append(append(append(to, '"'), s...), '"')
+	}
+	out := bytes.NewBuffer(to)
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(s) // a string and a buffer cannot fail
+	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
+}
+
+// noteNumbers tells a person about --number, if a column may need it.
+func (t *table) noteNumbers() {
+	for i := 0; i < t.needed && len(t.Numbers) == 0; i++ {
+		if hasNumbers(t.sample, i) {
+			t.reader.addNote("The cells of a table are text. To store a column as numbers, add a flag such as --number %s.", t.names[i])
+			return
+		}
+	}
+}

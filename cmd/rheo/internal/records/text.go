@@ -1,0 +1,191 @@
+package records
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/htmlindex"
+)
+
+const (
+	bufferSize    = 64 << 10
+	byteOrderMark = "\ufeff"
+)
+
+// CheckEncoding returns an error if the name is not that of an encoding.
+func CheckEncoding(name string) error {
+	if _, err := htmlindex.Get(name); err != nil {
+		return errors.New("must be an encoding such as windows-1252, windows-1251, shift_jis, gbk or euc-kr")
+	}
+	return nil
+}
+
+// otherFiles names kinds of files by their first bytes.
+var otherFiles = map[string]string{
+	"PK\x03\x04":       "a ZIP file or a workbook; unpack it, or save the sheet as CSV",
+	"\xd0\xcf\x11\xe0": "a workbook; save the sheet as CSV",
+	"\x28\xb5\x2f\xfd": "compressed with zstd; unpack it, or use gzip",
+	"\xfd7zXZ":         "compressed with xz; unpack it, or use gzip",
+	"\xff\xfe\x00\x00": "UTF-32; save it as UTF-8",
+	"\x00\x00\xfe\xff": "UTF-32; save it as UTF-8",
+}
+
+// openText returns the content of a file in UTF-8, without a byte order mark. If the file is in UTF-8, it may not be valid.
+func openText(source io.Reader, encoding string) (*bufio.Reader, error) {
+	in := bufio.NewReaderSize(&endOnce{source: source}, bufferSize)
+	if hasPrefix(in, "\x1f\x8b") {
+		unpacked, err := gzip.NewReader(in)
+		if err != nil {
+			return nil, err
+		}
+		in = bufio.NewReaderSize(&endOnce{source: unpacked}, bufferSize)
+	}
+	for prefix, kind := range otherFiles {
+		if hasPrefix(in, prefix) {
+			return nil, errors.New("this is " + kind)
+		}
+	}
+	switch first, _ := in.Peek(2); {
+	case len(first) < 2 || hasPrefix(in, byteOrderMark):
+	case string(first) == "\xff\xfe" || first[0] != 0 && first[1] == 0:
+		in = decodeUTF16(in, binary.LittleEndian)
+	case string(first) == "\xfe\xff" || first[0] == 0 && first[1] != 0:
+		in = decodeUTF16(in, binary.BigEndian)
+	case encoding != "":
+		known, err := htmlindex.Get(encoding)
+		if err != nil {
+			return nil, err
+		}
+		if name, _ := htmlindex.Name(known); name != "utf-8" {
+			in = refuseReplacements(bufio.NewReader(known.NewDecoder().Reader(in)), encoding)
+		}
+	}
+	if hasPrefix(in, byteOrderMark) {
+		_, _ = in.Discard(len(byteOrderMark))
+	}
+	return in, nil
+}
+
+// hasPrefix waits for no more bytes than it needs.
+func hasPrefix(in *bufio.Reader, prefix string) bool {
+	for n := 1; n <= len(prefix); n++ {
+		if start, _ := in.Peek(n); string(start) != prefix[:n] {
+			return false
+		}
+	}
+	return true
+}
+
+// endOnce repeats the first error of its source, which a look ahead would lose.
+type endOnce struct {
+	source io.Reader
+	err    error
+}
+
+func (r *endOnce) Read(p []byte) (n int, err error) {
+	if r.err == nil {
+		n, r.err = r.source.Read(p)
+	}
+	return n, r.err
+}
+
+func invalidTextError(what string) error {
+	return fmt.Errorf("%s is not valid UTF-8; name its encoding, for example with --encoding windows-1252 if it is from Excel in Western Europe or America", what)
+}
+
+// runeReader turns characters into UTF-8.
+type runeReader struct {
+	in   *bufio.Reader
+	next func() (rune, error)
+	out  bytes.Buffer
+	err  error
+}
+
+func (r *runeReader) Read(p []byte) (int, error) {
+	for r.err == nil && r.out.Len() < len(p) && (r.out.Len() == 0 || r.in.Buffered() > 0) {
+		var c rune
+		if c, r.err = r.next(); r.err == nil {
+			r.out.WriteRune(c)
+		}
+	}
+	if r.out.Len() == 0 {
+		return 0, r.err
+	}
+	return r.out.Read(p)
+}
+
+// decodeUTF16 is strict. The decoder of package x/text would replace what is not valid.
+func decodeUTF16(in *bufio.Reader, order binary.ByteOrder) *bufio.Reader {
+	errInvalid := errors.New("the text is not valid UTF-16")
+	var pair [2]byte
+	readUnit := func() (rune, error) {
+		n, err := io.ReadFull(in, pair[:])
+		if n == 1 {
+			err = errInvalid
+		}
+		return rune(order.Uint16(pair[:])), err
+	}
+	return bufio.NewReaderSize(&runeReader{in: in, next: func() (rune, error) {
+		high, err := readUnit()
+		if err != nil || !utf16.IsSurrogate(high) {
+			return high, err
+		}
+		low, err := readUnit()
+		if c := utf16.DecodeRune(high, low); err == nil && c != utf8.RuneError {
+			return c, nil
+		}
+		return 0, errInvalid
+	}}, bufferSize)
+}
+
+// refuseReplacements returns an error where a decoder has replaced bytes that are not valid.
+func refuseReplacements(in *bufio.Reader, encoding string) *bufio.Reader {
+	return bufio.NewReaderSize(&runeReader{in: in, next: func() (rune, error) {
+		c, _, err := in.ReadRune()
+		if c == utf8.RuneError {
+			err = fmt.Errorf("the text is not valid %s", encoding)
+		}
+		return c, err
+	}}, bufferSize)
+}
+
+// text returns the bytes of a file, with \n for each kind of line end.
+type text struct {
+	in       *bufio.Reader
+	line     int // of the next byte
+	previous byte
+}
+
+func newText(r io.Reader) *text {
+	return &text{in: bufio.NewReaderSize(r, bufferSize), line: 1, previous: '\n'}
+}
+
+func isLineEnd(c byte) bool { return c == '\n' || c == '\r' }
+
+func (t *text) readByte() (byte, error) {
+	for {
+		c, err := t.in.ReadByte()
+		if err != nil {
+			return 0, err
+		}
+		previous := t.previous
+		t.previous = c
+		switch {
+		case c == '\n' && previous == '\r':
+		case isLineEnd(c):
+			t.line++
+			return '\n', nil
+		case c == byteOrderMark[0] && isLineEnd(previous) && hasPrefix(t.in, byteOrderMark[1:]): // where files were joined
+			_, _ = t.in.Discard(len(byteOrderMark) - 1)
+		default:
+			return c, nil
+		}
+	}
+}
