@@ -77,7 +77,7 @@ test-mysql: servers ## run the whole conformance suite with each connection stri
 
 .PHONY: chaos
 chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres, mysql or redis, SEED=1
-	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos$$' . \
+	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos(Schedule)?$$' . \
 		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED)
 
 .PHONY: prove

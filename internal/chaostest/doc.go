@@ -9,5 +9,8 @@
 // The same seed makes the same plan: which events are poison, and after how many events something happens to a process. It cannot
 // repeat what a process is doing at that moment.
 //
+// A second campaign schedules, replaces and cancels events while its processes are killed. None may be early, lost, twice in the log, or both
+// cancelled and appended. It has no plan, and ignores the seed.
+//
 // The tests also run small campaigns on stores with bugs, to show that a campaign finds them.
 package chaostest

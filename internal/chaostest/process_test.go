@@ -31,6 +31,7 @@ type assignment struct {
 	Process, Lives    int    // see createJournal
 	Bug               string // of the store; see bugs
 	IsSteady          bool   // the process runs only handleSteadily
+	Schedules         bool   // the process runs only runScheduling
 	Deadline          time.Time
 }
 
@@ -100,6 +101,9 @@ func (a *assignment) run(ctx context.Context) (isFinished bool, err error) {
 	j, err := createJournal(a.Dir, a.Process, a.Lives)
 	if err != nil {
 		return false, err
+	}
+	if a.Schedules {
+		return false, a.runScheduling(ctx, s, j)
 	}
 	p := &process{assignment: *a, plan: newPlan(a.Seed, a.Events), journal: j}
 	if a.Bug != "" {
