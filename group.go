@@ -130,9 +130,12 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	}
 	start := c.Start
 	if start != Beginning {
-		if _, err := g.readInfo(ctx); err == nil {
+		if _, err := g.readInfo(store.AllowPending(ctx)); err == nil {
 			start = Beginning // the group exists, so there is no need to look for the position
 		}
+	}
+	if start == Beginning {
+		ctx = store.AllowPending(ctx)
 	}
 	after, err := g.stream.resolvePosition(ctx, start)
 	if err != nil {

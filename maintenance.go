@@ -85,7 +85,7 @@ func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
 	}
 	var infos []StreamInfo
 	m.callStore(ctx, func(ctx context.Context) (err error) {
-		infos, err = m.client.store.Streams(ctx, names...)
+		infos, err = m.client.store.Streams(store.AllowPending(ctx), names...)
 		return err
 	})
 	wait := keepAliveInterval

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rheo-go/rheo/store"
 )
 
 func pollInterval(s Store) time.Duration {
@@ -125,7 +127,7 @@ func (r *run) readConfig(ctx context.Context) error {
 func (r *run) describeGroup(ctx context.Context) (GroupInfo, error) {
 	ctx, end := r.descriptions.limitTime(ctx, maxCallTime)
 	defer end()
-	return r.group.readInfo(ctx)
+	return r.group.readInfo(store.AllowPending(ctx))
 }
 
 // isOrdered reports whether the events of a partition are handled one after the other, and isKeyOrdered whether those of a key are.

@@ -68,6 +68,8 @@ type AppendRequest struct {
 	// Partitions is the number of partitions among which the events were divided. If the stream has another number, it was deleted and
 	// created again: the store returns rheo.ErrNotFound and stores nothing. If it is 0, there is no such condition.
 	Partitions int `json:",omitzero"`
+	// NewIDs is true if Rheo has just made the IDs of all events, so that the store need not look for others with the same IDs.
+	NewIDs bool `json:"-"`
 	// Expected is the sequence that the last event of a partition must have. If the store would add an event to a partition
 	// whose last event has another sequence, it returns rheo.ErrConflict and ErrOtherLast, and stores nothing. Partitions that are not in the
 	// map have no such condition.

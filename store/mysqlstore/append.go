@@ -27,6 +27,8 @@ func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events [
 	call := &appendCall{events: pointersTo(copies), expected: r.Expected}
 	err = m.withStream(ctx, r.Stream, func(s *stream) (err error) {
 		switch {
+		case storekit.CheckPartitions(r.Partitions, s.partitions) != nil:
+			err = storekit.ErrNoStream
 		case len(events) == 0:
 		case len(r.Expected) > 0:
 			err = m.appendCalls(ctx, s, []*appendCall{call})
@@ -76,6 +78,10 @@ func (s *stream) combinerFor(events []*rheo.Event) *storekit.Combiner[*appendCal
 
 // appendCalls appends the events of all calls in one transaction. Only a call that runs alone can expect sequences.
 func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*appendCall) (err error) {
+	// The events of committed transactions come first. The statements below cannot look for them: they would wait for open transactions.
+	if err := s.mover.MoveAll(ctx); err != nil {
+		return err
+	}
 	all := &appendCall{expected: calls[0].expected}
 	for _, c := range calls {
 		all.events = append(all.events, c.events...)
@@ -108,7 +114,7 @@ func (s *stream) appendNew(ctx context.Context, q *session, c *appendCall) error
 	if len(partitions) == 1 {
 		return s.extendPartition(ctx, q, added)
 	}
-	last, err := s.lockPartitions(ctx, q, partitions)
+	last, err := s.lockPartitions(ctx, q, "lock-partitions", partitions)
 	if err != nil {
 		return err
 	}
@@ -117,7 +123,7 @@ func (s *stream) appendNew(ctx context.Context, q *session, c *appendCall) error
 
 // appendAfterCheck locks the partitions, and finds out which events they have.
 func (s *stream) appendAfterCheck(ctx context.Context, q *session, c *appendCall) error {
-	last, err := s.lockPartitions(ctx, q, partitionsOf(c.events))
+	last, err := s.lockPartitions(ctx, q, "lock-partitions", partitionsOf(c.events))
 	if err != nil {
 		return err
 	}

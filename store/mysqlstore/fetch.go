@@ -18,6 +18,7 @@ import (
 // Fetch implements [rheo.Store]. It usually takes three round trips: it asks which partitions have something due, writes a ledger, and reads
 // the events. While the group works through a backlog, most fetches leave out the first.
 func (m *mysqlStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	ctx = store.AllowPending(ctx)
 	f := &fetchCall{store: m, request: r}
 	err := m.withGroup(ctx, r.Stream, r.Group, m.readGroup, func(g *group) error {
 		f.group, f.turn = g, g.turn.Add(1)
@@ -109,10 +110,10 @@ func (f *fetchCall) findDue(ctx context.Context) (due []*dueRow, err error) {
 	g := f.group
 	rows, err := f.readDue(ctx)
 	if err == nil && rows[0].hasPending {
-		if err := f.store.sequencePending(ctx, g.stream); err != nil {
-			return nil, err
+		var again bool
+		if again, err = g.stream.mover.MoveForRead(ctx); again && err == nil {
+			rows, err = f.readDue(ctx)
 		}
-		rows, err = f.readDue(ctx)
 	}
 	if err != nil {
 		return nil, err

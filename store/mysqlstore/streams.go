@@ -23,6 +23,7 @@ type stream struct {
 	indexKeys  bool
 	groups     sync.Map // name → *group
 
+	mover        *storekit.Mover
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
 	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
@@ -42,7 +43,11 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 	if err := q.store.beginCall(ctx); err != nil {
 		return streamRow{}, err
 	}
-	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *streamRow) error { return rows.Scan(&r.id, &r.encoded, &r.hasPending) }, "find-stream", name)
+	statement := "find-stream"
+	if q.inTransaction {
+		statement = "find-stream-in-tx"
+	}
+	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *streamRow) error { return rows.Scan(&r.id, &r.encoded, &r.hasPending) }, statement, name)
 	if err != nil || len(rows) == 0 {
 		return streamRow{}, cmp.Or(err, storekit.ErrNoStream)
 	}
@@ -65,7 +70,8 @@ func decodeConfig(encoded []byte, config any) error {
 	return nil
 }
 
-// readStream asks the database for a stream. Afterwards, its log has the events of all transactions that had committed.
+// readStream asks the database for a stream. Afterwards, its log has the events of all transactions that had committed, unless
+// ctx allows pending events.
 func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, error) {
 	row, err := m.pool.readStreamRow(ctx, name)
 	if errors.Is(err, storekit.ErrNoStream) {
@@ -76,7 +82,7 @@ func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, erro
 	}
 	s := m.cacheStream(name, row)
 	if row.hasPending {
-		err = m.sequencePending(ctx, s)
+		_, err = s.mover.MoveForRead(ctx)
 	}
 	return s, err
 }
@@ -86,7 +92,7 @@ func (m *mysqlStore) cacheStream(name string, row streamRow) *stream {
 		return s
 	}
 	s := &stream{id: row.id, name: name, partitions: row.config.Partitions, indexKeys: row.config.IndexKeys}
-	s.appends = m.newCombiner(s)
+	s.mover, s.appends = m.newMover(s), m.newCombiner(s)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, m.newCombiner(s))
 	}
@@ -269,8 +275,8 @@ func (s *stream) readPartitions(ctx context.Context, q *session) (first, last []
 }
 
 // lockPartitions returns the last sequence of each partition, and keeps others from appending to them.
-func (s *stream) lockPartitions(ctx context.Context, q *session, partitions []int) (last map[int]int64, err error) {
-	rows, err := queryRows(ctx, q, scanPartition, "lock-partitions", s.id, commaList(partitions))
+func (s *stream) lockPartitions(ctx context.Context, q *session, statement string, partitions []int) (last map[int]int64, err error) {
+	rows, err := queryRows(ctx, q, scanPartition, statement, s.id, commaList(partitions))
 	if err != nil || len(rows) < len(partitions) {
 		return nil, cmp.Or(err, storekit.ErrNoStream)
 	}

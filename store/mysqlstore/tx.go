@@ -92,17 +92,19 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	stored = slices.Clone(events)
 	pending := pointersTo(stored)
 	for _, e := range pending {
-		if e.Partition >= s.partitions {
-			return nil, 0, storekit.ErrNoStream // the events are for a deleted stream with the same name
-		}
 		e.Sequence = 0
 	}
-	known, err := s.readByID(ctx, t.tx, "events-and-pending-by-id", pending)
-	if err != nil {
+	if err := storekit.CheckPartitions(r.Partitions, s.partitions); err != nil {
 		return nil, 0, err
 	}
-	if _, _, err := known.addNew(pending); err != nil {
-		return nil, 0, err
+	if !r.NewIDs {
+		known, err := s.readByID(ctx, t.tx, "events-and-pending-by-id", pending)
+		if err != nil {
+			return nil, 0, err
+		}
+		if _, _, err := known.addNew(pending); err != nil {
+			return nil, 0, err
+		}
 	}
 	// Duplicates are dropped later. If your transaction wrote nothing, its commit would not wait for a replica that lacks the first event.
 	if err := s.insertEvents(ctx, t.tx, "insert-pending", pending); err != nil {

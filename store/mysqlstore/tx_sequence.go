@@ -2,50 +2,104 @@ package mysqlstore
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// sequencePending moves the events that committed transactions have appended to the log. It is safe to repeat, so an interrupted call
-// counts as reading.
-func (m *mysqlStore) sequencePending(ctx context.Context, s *stream) error {
-	const maxSteps = 1000 // transactions may append faster than this moves their events
-	for step, more := 0, true; more && step < maxSteps; step++ {
-		var dropped []*rheo.Event
-		err := m.runTransaction(ctx, readCommitted, func(q *session) (err error) {
-			dropped, more, err = s.movePending(ctx, q)
-			return err
-		})
-		if errors.Is(err, rheo.ErrAmbiguous) {
-			return storeError(ctx, errors.New(err.Error()), reading) // only the text, because the cause would still be ErrAmbiguous
-		}
-		if err != nil {
-			return err
-		}
-		m.watcher.wakeStream(s.name)
-		if report := m.reportDropped.Load(); report != nil {
-			for _, e := range dropped {
-				(*report)(ctx, store.DroppedEvent{Stream: s.name, Partition: e.Partition, ID: e.ID, Type: e.Type})
-			}
-		}
-	}
-	return nil
+// pendingMove moves the events that committed transactions have appended to one stream. Its mover makes one step at a time.
+type pendingMove struct {
+	store  *mysqlStore
+	stream *stream
+	// limit is the number of events that the next step looks at. The server reads a payload to tell its size, so there are few while they are
+	// large.
+	limit int
 }
 
-// maxMoved is the number of pending events that one transaction moves or removes.
-const maxMoved = 1000
+func (m *mysqlStore) newMover(s *stream) *storekit.Mover {
+	move := &pendingMove{store: m, stream: s, limit: 128}
+	return storekit.NewMover(&m.life, m.watcher.hubs.Stream(s.name), move.step)
+}
 
-// movePending moves the oldest pending events. It drops events whose ID the log has with another content.
-func (s *stream) movePending(ctx context.Context, q *session) (dropped []*rheo.Event, more bool, err error) {
-	last, err := s.lockPartitions(ctx, q, s.allPartitions())
-	if err != nil {
-		return nil, false, err
+// pendingBatch is the oldest pending events of a stream.
+type pendingBatch struct {
+	arrivals   []int64 // ascending
+	partitions []int   // ascending
+	newest     int64   // see [storekit.Moved]
+}
+
+// step is a [storekit.MoveStep]. It is safe to repeat, so an interrupted call counts as reading.
+func (p *pendingMove) step(ctx context.Context, wait bool) (storekit.Moved, error) {
+	m, s := p.store, p.stream
+	batch, err := p.chooseBatch(ctx)
+	if err != nil || len(batch.arrivals) == 0 {
+		return storekit.Moved{}, err
 	}
-	pending, err := queryRows(ctx, q, s.scanEvent, "read-pending", s.id, maxMoved)
+	var dropped []*rheo.Event
+	err = m.runTransaction(ctx, readCommitted, func(q *session) (err error) {
+		dropped, err = s.moveBatch(ctx, q, batch, wait)
+		return err
+	})
+	switch {
+	case errors.Is(err, storekit.ErrNoStream): // it was deleted, or the step has skipped a locked partition
+		return storekit.Moved{IsBusy: !wait}, nil
+	case errors.Is(err, rheo.ErrAmbiguous):
+		return storekit.Moved{}, storeError(ctx, errors.New(err.Error()), reading) // only the text, because the cause would still be ErrAmbiguous
+	case err != nil:
+		return storekit.Moved{}, err
+	}
+	m.watcher.wakeStream(s.name)
+	if report := m.reportDropped.Load(); report != nil {
+		for _, e := range dropped {
+			(*report)(ctx, store.DroppedEvent{Stream: s.name, Partition: e.Partition, ID: e.ID, Type: e.Type})
+		}
+	}
+	return storekit.Moved{Last: batch.arrivals[len(batch.arrivals)-1], Newest: batch.newest}, nil
+}
+
+// chooseBatch locks nothing. If another process moves some of the events meanwhile, the others are still the next ones.
+func (p *pendingMove) chooseBatch(ctx context.Context) (batch pendingBatch, err error) {
+	type row struct {
+		arrival          int64
+		partition, bytes int
+	}
+	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.arrival, &r.partition, &r.bytes) }
+	rows, err := queryRows(ctx, p.store.pool, scan, "oldest-pending", p.stream.id, p.limit)
+	if err != nil || len(rows) == 0 {
+		return batch, err
+	}
+	for i, bytes := 0, 0; i < len(rows) && bytes < storekit.MaxMovedBytes; i++ {
+		batch.arrivals, batch.partitions = append(batch.arrivals, rows[i].arrival), append(batch.partitions, rows[i].partition)
+		batch.newest, bytes = rows[i].arrival, bytes+rows[i].bytes
+	}
+	slices.Sort(batch.partitions)
+	batch.partitions = slices.Compact(batch.partitions)
+	if len(batch.arrivals) == len(rows) && len(rows) < p.limit {
+		return batch, nil
+	}
+	p.limit = min(2*len(batch.arrivals), storekit.MaxMovedEvents)
+	newest, err := queryRows(ctx, p.store.pool, scanNumber, "newest-pending", p.stream.id)
+	batch.newest = slices.Max(append(newest, batch.newest))
+	return batch, err
+}
+
+// moveBatch moves the events that are still pending. It drops events whose ID the log has, and returns those with another content.
+func (s *stream) moveBatch(ctx context.Context, q *session, batch pendingBatch, wait bool) (dropped []*rheo.Event, err error) {
+	lock := "lock-free-partitions"
+	if wait {
+		lock = "lock-partitions"
+	}
+	last, err := s.lockPartitions(ctx, q, lock, batch.partitions)
+	if err != nil {
+		return nil, err
+	}
+	pending, err := queryRows(ctx, q, s.scanEvent, "read-pending", commaList(batch.arrivals))
 	if err != nil || len(pending) == 0 {
-		return nil, false, err
+		return nil, err
 	}
 	events, arrivals := pointersTo(pending), make([]int64, len(pending))
 	for i, e := range events {
@@ -53,13 +107,13 @@ func (s *stream) movePending(ctx context.Context, q *session) (dropped []*rheo.E
 	}
 	known, err := s.readByID(ctx, q, "events-by-id", events)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	added, dropped, _ := known.addNew(events) // it is too late to refuse them
 	if err := s.extendLocked(ctx, q, added, last); err != nil {
-		return nil, false, err
+		return nil, err
 	}
-	return dropped, len(pending) == maxMoved, q.removePending(ctx, arrivals)
+	return dropped, q.removePending(ctx, arrivals)
 }
 
 func (q *session) removePending(ctx context.Context, arrivals []int64) error {

@@ -92,7 +92,8 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 	}
 }
 
-// wakeChanged sends hints for the streams that have pending events, or whose counter of changes has grown. It updates the counters.
+// wakeChanged starts the movers of streams that have pending events. It wakes the consumers of streams whose counter of changes has grown,
+// and updates the counters.
 func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]int64) (hasChanged bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the network may have lost the connection without a word
 	defer cancel()
@@ -105,7 +106,12 @@ func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters
 		return rows.Scan(&r.stream, &r.counter, &r.hasPending)
 	}, "count-changes", commaList(streams))
 	for _, r := range rows {
-		if r.hasPending || r.counter != counters[r.stream] {
+		s := m.cachedStream(r.stream)
+		if r.hasPending && s != nil {
+			s.mover.Hint()
+		}
+		hasChanged = hasChanged || r.hasPending
+		if r.hasPending && s == nil || r.counter != counters[r.stream] {
 			counters[r.stream], hasChanged = r.counter, true
 			m.watcher.wakeStream(r.stream)
 		}

@@ -14,30 +14,24 @@ import (
 
 // Append implements [rheo.Store]. Calls that arrive together share a transaction.
 func (p *pgStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
-	stored, duplicates, err = p.appendEvents(ctx, r, events)
-	if errors.Is(err, storekit.ErrNoStream) {
-		// The cache may have had a stream that was deleted, and there may be a new one with the same name.
-		stored, duplicates, err = p.appendEvents(ctx, r, events)
-	}
-	return stored, duplicates, err
-}
-
-func (p *pgStore) appendEvents(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
-	s, err := p.findStream(ctx, r.Stream)
-	if err != nil {
-		return nil, 0, err
-	}
 	columns, err := newEventColumns(events)
-	if err != nil || len(events) == 0 {
+	if err != nil {
 		return nil, 0, err
 	}
 	call := &appendCall{columns: columns, expected: r.Expected}
-	if len(r.Expected) > 0 {
-		err = p.appendCalls(ctx, s, []*appendCall{call})
-	} else {
-		_, err = s.combinerFor(columns).Do(ctx, call, storekit.Size{Events: len(events), Bytes: columns.bytes})
-	}
-	if err != nil {
+	err = p.withStream(ctx, r.Stream, func(s *stream) (err error) {
+		switch {
+		case storekit.CheckPartitions(r.Partitions, s.partitions) != nil:
+			err = p.dropStream(s)
+		case len(events) == 0:
+		case len(r.Expected) > 0:
+			err = p.appendCalls(ctx, s, []*appendCall{call})
+		default:
+			_, err = s.combinerFor(columns).Do(ctx, call, storekit.Size{Events: len(events), Bytes: columns.bytes})
+		}
+		return err
+	})
+	if err != nil || len(events) == 0 {
 		return nil, 0, err
 	}
 	p.notifyWatchers(r.Stream)
@@ -151,12 +145,24 @@ func (p *pgStore) appendCalls(ctx context.Context, s *stream, calls []*appendCal
 	if err != nil {
 		return err
 	}
-	expected := calls[0].expected
+	if err := p.writeEvents(ctx, s, events, calls[0].expected, true); !errors.Is(err, errPending) {
+		return err
+	}
+	if err := s.mover.MoveAll(ctx); err != nil {
+		return err
+	}
+	return p.writeEvents(ctx, s, events, calls[0].expected, false) // events that are pending now were committed after the calls began
+}
+
+var errPending = errors.New("the events of committed transactions must come first")
+
+// writeEvents adds the events to the log. If yields is true and the stream may have pending events, it returns errPending instead.
+func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent, expected map[int]int64, yields bool) error {
 	w := newLogWrite(events, expected)
 	if len(expected) > 0 && len(w.partitions) > 1 || s.checkDuplicatesFirst.Add(-1) >= 0 {
-		return p.appendAfterCheck(ctx, s, events, expected)
+		return p.appendAfterCheck(ctx, s, events, expected, yields)
 	}
-	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { p.queueWrite(batch, s, w) })
+	err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { p.queueWrite(batch, s, w, yields) })
 	switch {
 	case isDuplicate(err, p.names.prefix+"events_id"):
 		const checks = 32 // a program that repeats one append often repeats the next ones, too
@@ -166,27 +172,35 @@ func (p *pgStore) appendCalls(ctx context.Context, s *stream, calls []*appendCal
 	case len(w.before) == len(w.partitions):
 		w.setSequences(s)
 		return nil
+	case yields && len(expected) == 0:
+		return errPending
 	}
-	return p.appendAfterCheck(ctx, s, events, expected)
+	return p.appendAfterCheck(ctx, s, events, expected, yields)
 }
 
 // appendAfterCheck appends in two round trips. The first one locks the partitions and finds out which events they have.
-func (p *pgStore) appendAfterCheck(ctx context.Context, s *stream, events []*newEvent, expected map[int]int64) error {
+func (p *pgStore) appendAfterCheck(ctx context.Context, s *stream, events []*newEvent, expected map[int]int64, yields bool) error {
 	partitions := newLogWrite(events, nil).partitions
-	ids := make([]string, len(events))
+	inPartitions, ids := make([]int32, len(events)), make([]string, len(events))
 	for i, e := range events {
-		ids[i] = e.call.columns.id[e.row]
+		inPartitions[i], ids[i] = e.call.columns.partition[e.row], e.call.columns.id[e.row]
 	}
 	last := make(map[int32]int64)
 	var existing []rheo.Event
 	var w *logWrite
+	var exists, isPending bool
 	err := p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
 		existing = nil
+		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, &isPending))
 		batch.Queue(p.sql("append_lock"), s.id, partitions).Query(readNumbers(last))
-		batch.Queue(p.sql("append_duplicates"), s.id, partitions, ids).Query(readEvents(s.name, &existing))
+		batch.Queue("SET LOCAL enable_sort = off")
+		batch.Queue(p.sql("append_duplicates"), s.id, inPartitions, ids).Query(readEvents(s.name, &existing))
 	}, func(batch *pgx.Batch) error {
-		if len(last) < len(partitions) {
+		if !exists || len(last) < len(partitions) {
 			return p.dropStream(s)
+		}
+		if yields && isPending {
+			return errPending
 		}
 		added, err := withoutExisting(events, existing)
 		if err != nil {
@@ -199,7 +213,7 @@ func (p *pgStore) appendAfterCheck(ctx context.Context, s *stream, events []*new
 			}
 		}
 		if len(w.events) > 0 {
-			p.queueWrite(batch, s, w)
+			p.queueWrite(batch, s, w, false)
 		}
 		return nil
 	})
@@ -268,15 +282,15 @@ func newLogWrite(events []*newEvent, expected map[int]int64) *logWrite {
 
 // queueWrite queues the statement. It locks several partitions in ascending order first, as all writers do, so that no two of
 // them wait for each other.
-func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite) {
+func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bool) {
 	if len(w.partitions) == 1 {
 		arguments := append([]any{s.id, w.partitions[0], w.counts[0], w.expected[0]}, w.columns.partitionArguments()...)
-		batch.Queue(p.sql("append_partition"), arguments...).Query(readNumbers(w.before))
+		batch.Queue(p.sql("append_partition"), append(arguments, yields)...).Query(readNumbers(w.before))
 		return
 	}
 	batch.Queue(p.sql("append_lock"), s.id, w.partitions)
 	arguments := append([]any{s.id, w.partitions, w.counts, w.expected}, w.columns.columnArguments()...)
-	batch.Queue(p.sql("append"), append(arguments, w.numbers)...).Query(readNumbers(w.before))
+	batch.Queue(p.sql("append"), append(arguments, w.numbers, yields)...).Query(readNumbers(w.before))
 }
 
 // setSequences gives the events their sequences after the write.

@@ -47,14 +47,9 @@ func emptyColumns(capacity int) *eventColumns {
 func (c *eventColumns) len() int { return len(c.id) }
 
 func (c *eventColumns) add(e *rheo.Event) error {
-	var metadata *string
-	if e.Metadata != nil {
-		encoded, err := json.Marshal(e.Metadata)
-		if err != nil {
-			return fmt.Errorf("%w: cannot encode the metadata: %w", rheo.ErrInvalid, err)
-		}
-		text := string(encoded)
-		metadata = &text
+	metadata, err := encodeMetadata(e)
+	if err != nil {
+		return err
 	}
 	c.ts = append(c.ts, e.Timestamp)
 	c.partition = append(c.partition, int32(e.Partition))
@@ -65,6 +60,19 @@ func (c *eventColumns) add(e *rheo.Event) error {
 	c.payload = append(c.payload, string(e.Payload))
 	c.bytes += len(e.Payload) + len(e.Key) + len(e.ID)
 	return nil
+}
+
+// encodeMetadata returns nil if the event has no metadata.
+func encodeMetadata(e *rheo.Event) (*string, error) {
+	if e.Metadata == nil {
+		return nil, nil
+	}
+	encoded, err := json.Marshal(e.Metadata)
+	if err != nil {
+		return nil, fmt.Errorf("%w: cannot encode the metadata: %w", rheo.ErrInvalid, err)
+	}
+	text := string(encoded)
+	return &text, nil
 }
 
 // copyRow adds a row of other columns.

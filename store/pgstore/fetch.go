@@ -123,7 +123,7 @@ func (f *fetchCall) findDue(ctx context.Context, partitions []int) (due dueLedge
 		}
 	}
 	var start fetchStart
-	err = f.readLog(ctx, func(batch *pgx.Batch, pending *[]int64) {
+	err = f.readLog(store.AllowPending(ctx), g.stream, func(batch *pgx.Batch, pending *bool) {
 		due.changes = g.changes.Load()
 		f.queueStart(batch, &start, pending)
 		first := partitions[f.turn%uint64(len(partitions))] // another one each time, so that a busy partition cannot starve the others
@@ -154,18 +154,14 @@ type fetchStart struct {
 }
 
 // queueStart queues the first statement of a fetch. If the stream has pending events, it is added to pending.
-func (f *fetchCall) queueStart(batch *pgx.Batch, start *fetchStart, pending *[]int64) {
+func (f *fetchCall) queueStart(batch *pgx.Batch, start *fetchStart, pending *bool) {
 	sent := time.Now()
 	var micros int64
-	var isPending bool
-	scan := scanRow(&start.found, nil, &micros, &isPending, &start.pause.Until)
+	scan := scanRow(&start.found, nil, &micros, pending, &start.pause.Until)
 	batch.Queue(f.sql("fetch_begin"), f.group.id, f.group.name, f.clock.NowParameter()).QueryRow(func(row pgx.Row) error {
 		err := scan(row)
 		if start.found {
 			start.now = f.clock.AddSample(sent, micros)
-		}
-		if isPending {
-			*pending = append(*pending, f.group.stream.id)
 		}
 		return err
 	})

@@ -47,7 +47,7 @@ func (f *fetchCall) fetchUnderLock(
 	var unknown *keyQuery
 	var all []claimed
 	err = f.pool.runTransaction(ctx, func(batch *pgx.Batch) {
-		var pending []int64 // findDue has just taken care of them
+		var pending bool // findDue has just taken care of them
 		f.queueDue(batch, statement, partitions, arguments...).Query(readLedgerRows(&rows))
 		f.queueStart(batch, &start, &pending)
 		if takes {

@@ -160,6 +160,8 @@ func (p *pgStore) KeepAlive(ctx context.Context, groups []store.GroupName) error
 	streams, names := splitNames(groups)
 	return p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("keep_alive"), streams, names, p.clock.NowParameter())
+		batch.Queue("COMMIT AND CHAIN") // the check can take long while an old snapshot is open
+		batch.Queue(p.sql("moved_check"), streams)
 	})
 }
 

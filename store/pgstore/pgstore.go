@@ -109,6 +109,7 @@ type pgStore struct {
 	watchers storekit.Hubs
 	listen   sync.Once
 	notifier notifier
+	traffic  sync.Map // name of a stream → *txTraffic
 
 	reportDropped atomic.Pointer[func(context.Context, store.DroppedEvent)]
 }

@@ -58,7 +58,10 @@ func TestMigrations(t *testing.T) {
 	url := testservers.Postgres(t).Database(t)
 	options := pgstore.Options{Prefix: `odd "schema.x_`, PayloadIndex: true}
 	names := applyMigrations(t, url, options, 100)
-	if want := []string{"0001_log", "0002_groups", "0003_views", "0004_group_config", "0005_conflicts", "0006_strikes", "0007_acked", "0008_retention", "0009_key_index", "payload_index"}; !slices.Equal(names, want) {
+	if want := []string{
+		"0001_log", "0002_groups", "0003_views", "0004_group_config", "0005_conflicts", "0006_strikes", "0007_acked", "0008_retention",
+		"0009_key_index", "0010_move_pending", "0011_append", "payload_index",
+	}; !slices.Equal(names, want) {
 		t.Errorf("the migrations are %q, want %q", names, want)
 	}
 	s := newStore(t, newPool(t, url, nil), options)
@@ -185,7 +188,7 @@ func TestUnusableDatabases(t *testing.T) {
 		t.Fatal(err)
 	}
 	role := fmt.Sprintf("weak_%d", prefixes.Add(1))
-	runSQL(t, url, "CREATE ROLE "+role+" LOGIN; GRANT SELECT ON rheo_streams, rheo_partitions, rheo_pending TO "+role)
+	runSQL(t, url, "CREATE ROLE "+role+" LOGIN; GRANT SELECT ON rheo_streams, rheo_partitions, rheo_pending, rheo_moved TO "+role)
 	weak, weakStore := open(strings.Replace(url, "postgres@", role+"@", 1))
 	_, err = weak.Stream("orders").Append(ctx, rheo.Event{})
 	checkError(t, "no permission to append", err, rheo.ErrRefused, "rheo_partitions", "denied")

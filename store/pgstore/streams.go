@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -19,6 +20,7 @@ type stream struct {
 	partitions int
 	indexKeys  bool
 
+	mover        *storekit.Mover
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
 	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
@@ -131,12 +133,25 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	}
 	s.indexKeys = config.IndexKeys
 	s.last = make([]atomic.Int64, s.partitions)
-	s.appends = p.newCombiner(s)
+	s.mover, s.appends = p.newMover(s), p.newCombiner(s)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, p.newCombiner(s))
 	}
 	cached, _ := p.streams.LoadOrStore(name, s)
 	return cached.(*stream), nil
+}
+
+// withStream calls use with the stream. If use finds that a cached stream was deleted, there may be a new one with the same name.
+func (p *pgStore) withStream(ctx context.Context, name string, use func(*stream) error) error {
+	for try := 1; ; try++ {
+		s, err := p.findStream(ctx, name)
+		if err != nil {
+			return err
+		}
+		if err := use(s); try > 1 || !errors.Is(err, storekit.ErrNoStream) {
+			return err
+		}
+	}
 }
 
 // dropStream removes a stream from the cache that the database no longer has, for example because you have restored a backup.
@@ -150,16 +165,29 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	if err := p.begin(ctx); err != nil {
 		return nil, err
 	}
-	err = p.readLog(ctx, func(batch *pgx.Batch, pending *[]int64) {
-		batch.Queue(p.sql("streams"), names).Query(readStreamInfos(&infos, pending))
-	})
+	var pending []string
+	read := func() error {
+		return p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("streams"), names).Query(readStreamInfos(&infos, &pending))
+		})
+	}
+	if err := read(); err != nil || len(pending) == 0 {
+		return infos, err
+	}
+	for _, name := range pending {
+		err := p.withStream(ctx, name, func(s *stream) error { return p.readStream(ctx, s, func(*pgx.Batch) {}) })
+		if err != nil && !errors.Is(err, storekit.ErrNoStream) {
+			return nil, err
+		}
+	}
+	err = read()
 	return infos, err
 }
 
-// readStreamInfos returns a function that reads the description of a stream from each row. It adds the IDs of streams with
+// readStreamInfos returns a function that reads the description of a stream from each row. It adds the names of streams with
 // pending events to pending.
-func readStreamInfos(infos *[]rheo.StreamInfo, pending *[]int64) func(pgx.Rows) error {
-	*infos = nil
+func readStreamInfos(infos *[]rheo.StreamInfo, pending *[]string) func(pgx.Rows) error {
+	*infos, *pending = nil, nil
 	return func(rows pgx.Rows) error {
 		var info rheo.StreamInfo
 		var id int64
@@ -174,7 +202,7 @@ func readStreamInfos(infos *[]rheo.StreamInfo, pending *[]int64) func(pgx.Rows) 
 			*infos = append(*infos, info)
 			info.First, info.Last = nil, nil
 			if isPending {
-				*pending = append(*pending, id)
+				*pending = append(*pending, info.Name)
 			}
 			return err
 		})

@@ -61,18 +61,18 @@ func (t userTx) Bind(s rheo.Store) (rheo.Store, error) {
 	return &txStore{pgStore: own.store, querier: t.querier}, nil
 }
 
-// querier runs one statement in a transaction. The statement has one parameter, a text, because the drivers of database/sql treat
-// other types in different ways. Scan reads the next row, and is called for each.
+// querier runs one statement in a transaction. Its parameters are single values, because the drivers of database/sql treat
+// lists in different ways. Scan reads the next row, and is called for each.
 type querier interface {
-	query(ctx context.Context, statement, parameter string, scan func(row row) error) error
+	query(ctx context.Context, statement string, parameters []any, scan func(row row) error) error
 }
 
 type row interface{ Scan(targets ...any) error }
 
 type pgxQuerier struct{ tx pgx.Tx }
 
-func (q pgxQuerier) query(ctx context.Context, statement, parameter string, scan func(row) error) error {
-	rows, err := q.tx.Query(ctx, statement, parameter)
+func (q pgxQuerier) query(ctx context.Context, statement string, parameters []any, scan func(row) error) error {
+	rows, err := q.tx.Query(ctx, statement, parameters...)
 	if err != nil {
 		return err
 	}
@@ -87,8 +87,8 @@ func (q pgxQuerier) query(ctx context.Context, statement, parameter string, scan
 
 type sqlQuerier struct{ tx SQLExecutor }
 
-func (q sqlQuerier) query(ctx context.Context, statement, parameter string, scan func(row) error) (err error) {
-	rows, err := q.tx.QueryContext(ctx, statement, parameter)
+func (q sqlQuerier) query(ctx context.Context, statement string, parameters []any, scan func(row) error) (err error) {
+	rows, err := q.tx.QueryContext(ctx, statement, parameters...)
 	if err != nil {
 		return err
 	}

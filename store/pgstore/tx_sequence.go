@@ -2,46 +2,35 @@ package pgstore
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// readLog sends statements that read the log, in one round trip. They add to pending the streams that have events without a
-// sequence, because a transaction of yours has appended them. Then readLog gives these events their sequences and sends the
-// statements again.
-func (p *pgStore) readLog(ctx context.Context, queue func(batch *pgx.Batch, pending *[]int64)) error {
-	for round := 1; ; round++ {
-		var pending []int64
-		err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-			pending = nil
-			queue(batch, &pending)
-		})
-		if err != nil || len(pending) == 0 || round > 1 {
-			return err
-		}
-		for _, stream := range pending {
-			if err := p.sequencePending(ctx, stream); err != nil {
-				return err
-			}
-		}
+// readLog sends statements that read the log, in one round trip. They set isPending if the stream has events without a sequence, because a
+// transaction of yours has appended them. If the mover then gives them their sequences, readLog sends the statements again.
+func (p *pgStore) readLog(ctx context.Context, s *stream, queue func(batch *pgx.Batch, isPending *bool)) error {
+	var isPending bool
+	read := func() error {
+		return p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) { queue(batch, &isPending) })
 	}
+	if err := read(); err != nil || !isPending {
+		return err
+	}
+	if again, err := s.mover.MoveForRead(ctx); err != nil || !again {
+		return err
+	}
+	return read()
 }
 
-// readStream is like readLog for one stream, and checks that the stream exists.
+// readStream is like readLog, and checks that the stream exists.
 func (p *pgStore) readStream(ctx context.Context, s *stream, queue func(*pgx.Batch)) error {
 	var exists bool
-	err := p.readLog(ctx, func(batch *pgx.Batch, pending *[]int64) {
-		var isPending bool
-		check := scanRow(&exists, nil, &isPending)
-		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(func(row pgx.Row) error {
-			err := check(row)
-			if isPending {
-				*pending = append(*pending, s.id)
-			}
-			return err
-		})
+	err := p.readLog(ctx, s, func(batch *pgx.Batch, isPending *bool) {
+		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, isPending))
 		queue(batch)
 	})
 	if err == nil && !exists {
@@ -50,33 +39,39 @@ func (p *pgStore) readStream(ctx context.Context, s *stream, queue func(*pgx.Bat
 	return err
 }
 
-// sequencePending gives sequences to the events that committed transactions have appended to the stream. It is safe to repeat, so
-// an interrupted call counts as reading.
-func (p *pgStore) sequencePending(ctx context.Context, stream int64) error {
-	const maxSteps = 1000 // each moves up to 1000 events of each partition
-	for range maxSteps {
-		var dropped []store.DroppedEvent
-		var more bool
-		err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("pending_sequence"), stream).Query(func(rows pgx.Rows) (err error) {
-				dropped, err = pgx.CollectRows(rows, pgx.RowToStructByPos[store.DroppedEvent])
+func (p *pgStore) newMover(s *stream) *storekit.Mover {
+	return storekit.NewMover(&p.life, p.watchers.Stream(s.name), func(ctx context.Context, wait bool) (storekit.Moved, error) {
+		return p.movePending(ctx, s, wait)
+	})
+}
+
+// movePending is a [storekit.MoveStep]. It is safe to repeat, so an interrupted call counts as reading.
+func (p *pgStore) movePending(ctx context.Context, s *stream, wait bool) (storekit.Moved, error) {
+	var last, newest *int64
+	var dropped []store.DroppedEvent
+	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("pending_move"), s.id, wait, storekit.MaxMovedEvents, storekit.MaxMovedBytes).QueryRow(func(row pgx.Row) error {
+			var encoded []byte
+			if err := row.Scan(&last, &newest, &encoded); err != nil || encoded == nil {
+				dropped = nil
 				return err
-			})
-			batch.Queue(p.sql("pending_exists"), stream).QueryRow(func(row pgx.Row) error { return row.Scan(&more) })
-		})
-		if err != nil {
-			return err
-		}
-		if report := p.reportDropped.Load(); report != nil {
-			for _, e := range dropped {
-				(*report)(ctx, e)
 			}
-		}
-		if !more {
-			return nil
+			return json.Unmarshal(encoded, &dropped)
+		})
+	})
+	if err != nil || last == nil {
+		return storekit.Moved{IsBusy: true}, err
+	}
+	if report := p.reportDropped.Load(); report != nil {
+		for _, e := range dropped {
+			e.Stream = s.name
+			(*report)(ctx, e)
 		}
 	}
-	return nil
+	if *last > 0 {
+		p.notifyWatchers(s.name)
+	}
+	return storekit.Moved{Last: *last, Newest: *newest}, nil
 }
 
 // OnDrop implements [store.DropNotifier].

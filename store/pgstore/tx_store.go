@@ -27,19 +27,26 @@ type txStore struct {
 
 // runStatement runs the statement in the file sql/NAME.sql. Its parameter is the request as JSON.
 func (t *txStore) runStatement(ctx context.Context, name string, request any, scan func(row) error) error {
-	if err := t.begin(ctx); err != nil {
-		return err
-	}
 	parameter, err := json.Marshal(request)
 	if err != nil {
 		return fmt.Errorf("%w: %w", rheo.ErrInvalid, err)
 	}
-	err = t.querier.query(ctx, t.sql(name), string(parameter), scan)
+	return t.runQuery(ctx, t.sql(name), scan, string(parameter))
+}
+
+func (t *txStore) runQuery(ctx context.Context, statement string, scan func(row) error, parameters ...any) error {
+	if err := t.begin(ctx); err != nil {
+		return err
+	}
+	err := t.querier.query(ctx, statement, parameters, scan)
 	if errors.Is(err, pgx.ErrTxClosed) || errors.Is(err, sql.ErrTxDone) {
 		return fmt.Errorf("%w: the transaction has ended: %w", rheo.ErrInvalid, err)
 	}
 	var server interface{ SQLState() string }
 	if errors.As(err, &server) { // from any driver
+		if server.SQLState() == codeNoTable && t.names.schema == "" {
+			err = fmt.Errorf("%w; if your transaction has its own search_path, name the schema in Options.Prefix, as in %q", err, "public."+t.names.prefix)
+		}
 		return serverError(err, &pgconn.PgError{Code: server.SQLState()})
 	}
 	return storeError(ctx, err, reading) // nothing changes before your commit
@@ -56,58 +63,6 @@ func (t *txStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 		return nil
 	})
 	return infos, err
-}
-
-// txAppend is the parameter of tx_append.sql.
-type txAppend struct {
-	Stream  string    `json:"stream"`
-	Channel string    `json:"channel"` // for NOTIFY; empty if there is none
-	Hint    string    `json:"hint"`
-	Events  []txEvent `json:"events"`
-}
-
-type txEvent struct {
-	Number    int               `json:"number"`
-	Timestamp time.Time         `json:"ts"`
-	Partition int               `json:"partition"`
-	ID        string            `json:"id"`
-	Key       string            `json:"key"`
-	Type      string            `json:"type"`
-	Metadata  map[string]string `json:"metadata"`
-	Payload   string            `json:"payload"`
-}
-
-// Append implements [rheo.Store]. It locks nothing, so that no transaction waits for another one.
-func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
-	if len(r.Expected) > 0 {
-		return nil, 0, fmt.Errorf("%w: an append in your transaction cannot expect a sequence, because events get theirs after the commit",
-			rheo.ErrUnsupported)
-	}
-	request := txAppend{Stream: r.Stream, Hint: pendingHint + r.Stream, Events: make([]txEvent, len(events))}
-	if !t.options.WithoutNotify {
-		request.Channel = t.names.notifyChannel()
-	}
-	for i := range events {
-		e := &events[i]
-		request.Events[i] = txEvent{i, e.Timestamp, e.Partition, e.ID, e.Key, e.Type, e.Metadata, string(e.Payload)}
-	}
-	var found, conflict bool
-	var partition int
-	var id string
-	err = t.runStatement(ctx, "tx_append", request, func(row row) error {
-		found = true
-		return row.Scan(&conflict, &partition, &id, new(sql.NullString))
-	})
-	switch {
-	case err != nil:
-		return nil, 0, err
-	case !found:
-		return nil, 0, storekit.ErrNoStream
-	case conflict:
-		return nil, 0, fmt.Errorf("%w: partition %d has another event with the ID %q; give each event an ID of its own",
-			rheo.ErrConflict, partition, id)
-	}
-	return slices.Clone(events), 0, nil
 }
 
 // txAck is the parameter of tx_ack.sql.

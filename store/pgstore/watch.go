@@ -15,7 +15,7 @@ import (
 // The payload of a notification is a kind and the name of a stream.
 const (
 	eventsHint  = "e:" // there may be something to fetch
-	pendingHint = "p:" // a transaction has appended events, which need their sequences first
+	pendingHint = "p:" // a transaction has appended events, which need their sequences first; the SQL statements have this text, too
 )
 
 // Notify implements [store.Notifier]. The first call starts to listen for notifications of other processes.
@@ -38,7 +38,11 @@ func (p *pgStore) receiveNotifications(ctx context.Context) error {
 		return err
 	}
 	defer p.pool.closeAside(conn)
-	if err := p.startListening(ctx, conn); err != nil {
+	listen, err := p.listenStatement(ctx, conn)
+	if err != nil {
+		return err
+	}
+	if err := startListening(ctx, conn, listen); err != nil {
 		return err
 	}
 	p.watchers.WakeAll() // there may have been notifications before
@@ -48,13 +52,13 @@ func (p *pgStore) receiveNotifications(ctx context.Context) error {
 			return err
 		}
 		if n == nil {
-			if err := p.startListening(ctx, conn); err != nil { // it does so already, but this checks the connection
+			if err := startListening(ctx, conn, listen); err != nil { // it does so already, but this checks the connection
 				return err
 			}
 			continue
 		}
 		if stream, ok := strings.CutPrefix(n.Payload, pendingHint); ok {
-			p.sequenceAndWake(ctx, stream)
+			p.hintMover(stream)
 		} else {
 			p.watchers.Stream(strings.TrimPrefix(n.Payload, eventsHint)).Wake()
 		}
@@ -82,10 +86,19 @@ func (p *pgStore) connect(ctx context.Context) (*pgx.Conn, error) {
 	return conn, nil
 }
 
-func (p *pgStore) startListening(ctx context.Context, conn *pgx.Conn) error {
+// listenStatement listens on two channels. The SQL function that appends has its own, because it cannot know Options.Prefix.
+func (p *pgStore) listenStatement(ctx context.Context, conn *pgx.Conn) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return conn.PgConn().Exec(ctx, "LISTEN "+pgx.Identifier{p.names.notifyChannel()}.Sanitize()).Close()
+	var channel string
+	err := conn.QueryRow(ctx, p.sql("append_channel"), p.names.quoteName("pending")).Scan(&channel)
+	return "LISTEN " + pgx.Identifier{p.names.notifyChannel()}.Sanitize() + "; LISTEN " + pgx.Identifier{channel}.Sanitize(), err
+}
+
+func startListening(ctx context.Context, conn *pgx.Conn, listen string) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return conn.PgConn().Exec(ctx, listen).Close()
 }
 
 // waitForNotification returns the next notification, or nil if there is none for 5s.
@@ -100,43 +113,37 @@ func waitForNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notificat
 	return n, err
 }
 
-// sequenceAndWake gives pending events of a stream their sequences before it wakes the watchers, so that they find them.
-func (p *pgStore) sequenceAndWake(ctx context.Context, name string) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if s, err := p.findStream(ctx, name); err == nil {
-		_ = p.sequencePending(ctx, s.id) // if it fails, the next call that reads the stream does it
-	}
-	p.watchers.Stream(name).Wake()
-}
-
 // notifier notifies other processes. It does so after an append, in a transaction of its own that does not wait for the disk:
 // PostgreSQL commits transactions that notify one after the other.
 type notifier struct {
-	mu      sync.Mutex
-	busy    bool
-	streams map[string]struct{} // with events that other processes have not been notified of
+	mu    sync.Mutex
+	busy  bool
+	hints map[string]struct{} // that have not been sent yet
 }
 
 // notifyWatchers wakes the watchers of the stream in all processes.
 func (p *pgStore) notifyWatchers(stream string) {
 	p.watchers.Stream(stream).Wake()
-	if p.options.WithoutNotify {
-		return
+	if !p.options.WithoutNotify {
+		p.sendHint(eventsHint + stream)
 	}
-	if p.notifier.add(stream) {
+}
+
+// sendHint notifies all processes soon.
+func (p *pgStore) sendHint(hint string) {
+	if p.notifier.add(hint) {
 		p.life.Go(p.notifyOthers)
 	}
 }
 
 // add reports whether the caller has to start notifyOthers.
-func (n *notifier) add(stream string) (start bool) {
+func (n *notifier) add(hint string) (start bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.streams == nil {
-		n.streams = make(map[string]struct{})
+	if n.hints == nil {
+		n.hints = make(map[string]struct{})
 	}
-	n.streams[stream] = struct{}{}
+	n.hints[hint] = struct{}{}
 	start, n.busy = !n.busy, true
 	return start
 }
@@ -147,31 +154,31 @@ func (p *pgStore) notifyOthers() {
 	ctx := p.life.Context()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for streams := p.notifier.takeStreams(); len(streams) > 0; streams = p.notifier.takeStreams() {
+	for hints := p.notifier.takeHints(); len(hints) > 0; hints = p.notifier.takeHints() {
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
 			return
 		}
-		p.notifyChannel(ctx, streams)
+		p.notifyChannel(ctx, hints)
 		timer.Reset(interval)
 	}
 }
 
-func (p *pgStore) notifyChannel(ctx context.Context, streams map[string]struct{}) {
+func (p *pgStore) notifyChannel(ctx context.Context, hints map[string]struct{}) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_ = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) { // if it fails, other processes poll
-		for stream := range streams {
-			batch.Queue(p.sql("notify"), p.names.notifyChannel(), eventsHint+stream)
+		for hint := range hints {
+			batch.Queue(p.sql("notify"), p.names.notifyChannel(), hint)
 		}
 	})
 }
 
-func (n *notifier) takeStreams() map[string]struct{} {
+func (n *notifier) takeHints() map[string]struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	streams := n.streams
-	n.streams, n.busy = nil, len(streams) > 0
-	return streams
+	hints := n.hints
+	n.hints, n.busy = nil, len(hints) > 0
+	return hints
 }

@@ -46,6 +46,12 @@ func (h *Hub) Watch() (hints <-chan struct{}, stop func()) {
 	}
 }
 
+func (h *Hub) isWatched() bool {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return len(h.watchers) > 0
+}
+
 // Wake sends a hint to every watcher.
 func (h *Hub) Wake() {
 	h.mu.RLock()

@@ -14,6 +14,9 @@ func transactionCases() []testCase {
 		{name: "events are in the log if the transaction commits", run: appendInTransaction},
 		{name: "events of a transaction keep their order, and duplicates are dropped", run: batchInTransaction},
 		{name: "events of a transaction are in the index by key", run: indexInTransaction},
+		{name: "an append comes after the transactions that have committed", run: appendAfterCommit},
+		{name: "a committed event keeps its ID", run: idAfterCommit},
+		{name: "a backlog of transactions comes in order", run: backlogInOrder},
 		{name: "an open transaction delays nobody", run: openTransaction},
 		{name: "an acknowledgement counts if the transaction commits", run: ackInTransaction},
 		{name: "a lost lease is refused in a transaction", run: lostLeaseInTransaction},
@@ -98,6 +101,65 @@ func batchInTransaction(s *subject) {
 	s.createGroup("late", rheo.GroupConfig{Start: rheo.End})
 	equal(s, "frontier of a group that starts at the end", s.frontierOf("late"), last)
 	equalList(s, "log", idsOf(s.readPartition(0))[:7], []string{"0-1", "c1", "a1", "b1", "c2", "a2", "b2"})
+}
+
+// commitEvents appends the events in a transaction of their own.
+func (s *subject) commitEvents(events ...rheo.Event) {
+	s.Helper()
+	tx := s.beginTx()
+	s.noError(s.stream.AppendTx(s.Context(), tx.Tx, events...))
+	s.noError(tx.Commit())
+}
+
+// Nothing reads the stream between the commit and the append, which has one partition, or all, or a duplicate.
+func appendAfterCommit(s *subject) {
+	s.createStream(3)
+	ctx, other := s.Context(), s.stream
+	if s.config.Join != nil {
+		other = newClient(s.joinStore()).Stream(s.stream.Name())
+	}
+	var want []string
+	step := func(id string) rheo.Event {
+		want = append(want, id)
+		return rheo.Event{ID: id, Key: "order"}
+	}
+	for i, others := range [][]rheo.Event{nil, make([]rheo.Event, 40), {{ID: "placed 0", Key: "order"}}, nil} {
+		s.commitEvents(step(fmt.Sprint("placed ", i)))
+		_, err := other.Append(ctx, append(others, step(fmt.Sprint("paid ", i)))...)
+		s.noError(err)
+	}
+	stored := s.appendEvents(step("packed"))
+	s.commitEvents(step("cancelled"))
+	_, err := other.AppendExpecting(ctx, "order", stored[0].Sequence, rheo.Event{ID: "shipped"})
+	s.checkError("AppendExpecting after a commit", err, rheo.ErrConflict)
+	events, err := rheo.Collect(s.stream.Query(ctx, rheo.Filter{Keys: []string{"order"}}, nil))
+	s.noError(err)
+	equalList(s, "events of the key", idsOf(events), want)
+}
+
+func idAfterCommit(s *subject) {
+	s.createStream(1)
+	s.commitEvents(rheo.Event{ID: "a", Type: "placed"})
+	_, err := s.stream.Append(s.Context(), rheo.Event{ID: "a", Type: "paid"})
+	s.checkError("another event with the ID", err, rheo.ErrConflict)
+	s.commitEvents(rheo.Event{ID: "b"})
+	_, _, err = s.store.Append(s.Context(), store.AppendRequest{Stream: s.stream.Name(), Expected: map[int]int64{0: 1}},
+		[]rheo.Event{{Stream: s.stream.Name(), ID: "c", Timestamp: s.clock.Now(), Payload: []byte("null")}})
+	s.checkError("an append that expects the log from before the commit", err, rheo.ErrConflict)
+	equal(s, "type of the event", s.readPartition(0)[0].Type, "placed")
+}
+
+// The backlog is larger than what a store moves in one step.
+func backlogInOrder(s *subject) {
+	s.createStream(1)
+	var want []string
+	for i := range 1201 {
+		want = append(want, fmt.Sprint(2000-i))
+	}
+	s.commitEvents(newEvents(want[:700]...)...)
+	s.commitEvents(newEvents(want[700:1200]...)...)
+	s.appendEvents(newEvent(want[1200]))
+	equalList(s, "log", idsOf(s.readPartition(0)), want)
 }
 
 func openTransaction(s *subject) {

@@ -1,6 +1,9 @@
 -- name: find-stream
 SELECT s.id, s.config, EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id) FROM {streams} s WHERE s.name = $1;
 
+-- name: find-stream-in-tx
+SELECT id, config, FALSE FROM {streams} WHERE name = $1;
+
 -- name: create-stream
 INSERT INTO {streams} (id, name, config, created_at) VALUES ($1, $2, $3, $4);
 
@@ -33,6 +36,9 @@ SELECT part, first_seq, last_seq FROM {partitions} WHERE stream_id = $1 ORDER BY
 
 -- name: lock-partitions
 SELECT part, first_seq, last_seq FROM {partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE;
+
+-- name: lock-free-partitions
+SELECT part, first_seq, last_seq FROM {partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE SKIP LOCKED;
 
 -- name: reserve-sequences
 -- The reply has the argument of LAST_INSERT_ID, which saves a SELECT.
@@ -92,10 +98,16 @@ SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE
 UNION ALL
 SELECT part, 0, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (by_id) WHERE stream_id = $1 AND id IN ($2);
 
--- name: read-pending
+-- name: oldest-pending
 -- It locks nothing, because it would wait for open transactions.
-SELECT part, arrival, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (by_stream)
+SELECT arrival, part, LENGTH(payload) + COALESCE(LENGTH(metadata), 0) FROM {pending} FORCE INDEX (by_stream)
 WHERE stream_id = $1 ORDER BY arrival LIMIT $2;
+
+-- name: newest-pending
+SELECT arrival FROM {pending} FORCE INDEX (by_stream) WHERE stream_id = $1 ORDER BY arrival DESC LIMIT 1;
+
+-- name: read-pending
+SELECT part, arrival, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (PRIMARY) WHERE arrival IN ($1) ORDER BY arrival;
 
 -- name: remove-pending
 -- With WHERE arrival IN (...), the server may scan the table, and wait for the rows of open transactions.

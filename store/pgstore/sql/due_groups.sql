@@ -4,7 +4,7 @@ CROSS JOIN (SELECT coalesce($3::bigint, (extract(epoch FROM clock_timestamp()) *
 LEFT JOIN {streams} s ON s.name = n.stream
 LEFT JOIN {groups} g ON g.stream_id = s.id AND g.name = n.name
 WHERE g.id IS NULL
-   OR EXISTS (SELECT FROM {pending} w WHERE w.stream_id = s.id)
+   OR {has_pending}(s.id)
    OR coalesce((g.config ->> 'paused_until')::bigint, 0) <= t.now
   AND EXISTS (SELECT FROM {ledgers} l JOIN {partitions} p ON p.stream_id = s.id AND p.partition = l.partition
               WHERE l.group_id = g.id AND l.held <= t.now AND (l.due <= t.now OR l.cursor < p.high))

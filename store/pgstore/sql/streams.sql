@@ -1,5 +1,5 @@
 SELECT s.id, s.name, s.config, s.created_at, array_agg(p.first ORDER BY p.partition), array_agg(p.high ORDER BY p.partition),
-       EXISTS (SELECT FROM {pending} w WHERE w.stream_id = s.id)
+       {has_pending}(s.id)
 FROM {streams} s JOIN {partitions} p ON p.stream_id = s.id
 WHERE $1::text[] IS NULL OR s.name = ANY ($1::text[])
 GROUP BY s.id ORDER BY s.name

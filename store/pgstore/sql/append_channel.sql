@@ -1,0 +1,1 @@
+SELECT 'rheo_' || $1::text::regclass::oid

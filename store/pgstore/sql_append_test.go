@@ -1,0 +1,144 @@
+package pgstore_test
+
+import (
+	"cmp"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/store/pgstore"
+)
+
+func TestAppendFromATrigger(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{})
+	orders := d.createStream(t, "orders", 8, "g")
+	runSQL(t, d.url, `CREATE TABLE orders (id int, customer text);
+		CREATE FUNCTION publish() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			PERFORM rheo_append('orders', type => 'order.placed', key => NEW.customer, payload => to_jsonb(NEW), metadata => '{"by": "sql"}');
+			RETURN NULL;
+		END $$;
+		CREATE TRIGGER publish AFTER INSERT ON orders FOR EACH ROW EXECUTE FUNCTION publish()`)
+	runSQL(t, d.url, "BEGIN; INSERT INTO orders VALUES (0, 'never'); ROLLBACK")
+	runSQL(t, d.url, "INSERT INTO orders VALUES (1, 'Zoë'), (2, NULL), (3, 'Zoë')")
+	if lag := queryValue[string](t, d.pool, "SELECT concat_ws(' ', sum(lag), sum(unfinished), min(oldest_unfinished) < now()) FROM rheo_lag"); lag != "3 3 t" {
+		t.Errorf("before any call has read the stream, rheo_lag has %s", lag)
+	}
+	events, err := rheo.Collect(orders.Query(t.Context(), rheo.Filter{}, &rheo.QueryOptions{ByTime: true}))
+	if err != nil || len(events) != 3 {
+		t.Fatalf("%d events, %v; want 3", len(events), err)
+	}
+	for i, e := range events {
+		got := fmt.Sprint(e.Type, " ", e.Metadata, " ", e.ID[14:15], " ", len(e.ID), " ", time.Since(e.Timestamp).Abs() < time.Hour)
+		if got != "order.placed map[by:sql] 7 36 true" || !strings.Contains(string(e.Payload), fmt.Sprint(`"id": `, i+1)) {
+			t.Errorf("event %d is %+v", i+1, e)
+		}
+		again, err := orders.Append(t.Context(), e)
+		if err != nil || again[0].Partition != e.Partition || again[0].Sequence != e.Sequence {
+			t.Errorf("Go does not find event %d in its partition: %+v, %v", i+1, again, err)
+		}
+	}
+	hints, stop := d.store.Notify("orders")
+	defer stop()
+	waitForHint(t, "the start of listening", hints)
+	runSQL(t, d.url, "INSERT INTO orders VALUES (4, 'Ada')")
+	waitUntil(t, "the store has moved the event by itself", func() bool { return queryValue[int](t, d.pool, "SELECT count(*) FROM rheo_events") == 4 })
+}
+
+func TestSQLChoosesThePartitionsOfErlang(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{})
+	vectors, err := os.ReadFile("../storetest/testdata/phash2.tsv")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var keys [][]byte
+	var partitions, wanted []string
+	for line := range strings.Lines(string(vectors)) {
+		if fields := strings.Split(strings.TrimSuffix(line, "\n"), "\t"); len(fields) == 3 {
+			key, _ := hex.DecodeString(fields[0])
+			keys, partitions, wanted = append(keys, key), append(partitions, fields[1]), append(wanted, fields[2])
+		}
+	}
+	const count = `SELECT count(*) FROM unnest($1::bytea[], $2::text[], $3::text[]) AS v(key, n, wanted)
+		WHERE rheo_partition_of(v.key, v.n::bigint) = v.wanted::bigint`
+	if n := queryValue[int](t, d.pool, count, keys, partitions, wanted); n != 948 {
+		t.Errorf("%d of 948 keys have the right partition", n)
+	}
+}
+
+func TestSQLHasTheLimitsOfGo(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+	long := func(n int) string { return strings.Repeat("x", n) }
+	nested := func(n int) []byte { return []byte(strings.Repeat("[", n) + strings.Repeat("]", n)) }
+	d.commitEvents(t, d.createStream(t, "orders", 1), rheo.Event{ID: "used"})
+	for _, e := range []rheo.Event{
+		{Stream: "nowhere"}, {ID: "used"}, {ID: "used", Type: "other"},
+		{ID: long(255), Type: "größe 😀", Key: long(1023) + "\n"}, {ID: long(256)}, {Type: long(256)}, {Key: long(1025)},
+		{ID: "a\tb"}, {Type: "a\u00a0b"}, {Type: "\u200b"}, {Type: "\U000e0001"},
+		{Metadata: map[string]string{"": "a"}}, {Metadata: map[string]string{"a": long(65535)}}, {Metadata: map[string]string{"a": long(65536)}},
+		{Metadata: map[string]string{"a": long(65537)}},
+		{Payload: rheo.JSON(long(1<<20 - 2))}, {Payload: rheo.JSON(long(1<<20 - 1))}, {Payload: nested(64)}, {Payload: nested(65)},
+		{Payload: []byte(`[0, 1.7976931348623157e308, -5e-324]`)}, {Payload: []byte(`{"a": [-2e308]}`)}, {Payload: []byte(`1e-400`)},
+	} {
+		stream := cmp.Or(e.Stream, "orders")
+		tx := begin(t, d.pool)
+		inGo := d.Stream(stream).AppendTx(t.Context(), pgstore.PgxTx(tx), e)
+		_, err := tx.Exec(t.Context(), "SELECT rheo_append($1, $2, $3, $4, $5, $6)", stream, e.Type, e.Key, e.Payload, e.ID, e.Metadata)
+		_ = tx.Rollback(t.Context())
+		var inSQL *pgconn.PgError
+		if (inGo != nil || err != nil) && (inGo == nil || !errors.As(err, &inSQL) || !strings.HasPrefix(inGo.Error(), inSQL.Message)) {
+			t.Errorf("Go says %v\nSQL says %v", inGo, err)
+		}
+	}
+	for metadata, want := range map[string]string{`[]`: "must be a JSON object", `{"n": 1}`: "metadata[n] must be a string"} {
+		if _, err := d.pool.Exec(t.Context(), "SELECT rheo_append('orders', metadata => $1)", metadata); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("metadata %s: %v", metadata, err)
+		}
+	}
+}
+
+func TestRoleThatMayOnlyAppend(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+	d.createStream(t, "orders", 1)
+	role := "publisher_" + newPrefix()
+	runSQL(t, d.url, "CREATE ROLE "+role+" LOGIN")
+	pool := newPool(t, strings.Replace(d.url, "postgres@", role+"@", 1), nil)
+	checkDenied := func(statement string) {
+		t.Helper()
+		if _, err := pool.Exec(t.Context(), statement); !strings.Contains(fmt.Sprint(err), "permission denied") {
+			t.Errorf("%s: %v", statement, err)
+		}
+	}
+	checkDenied("SELECT rheo_append('orders')")
+	runSQL(t, d.url, "GRANT EXECUTE ON FUNCTION rheo_append TO "+role)
+	id := queryValue[string](t, pool, "SELECT rheo_append('orders')")
+	checkDenied("SELECT * FROM rheo_pending")
+	checkDenied("SELECT rheo_move_pending(1, true, 1, 1)")
+	checkIDs(t, "the log", d.ids(t, "orders", 0), id)
+}
+
+// A role with rights on the tables of an older version needs no new ones.
+func TestMigrationPassesRightsOn(t *testing.T) {
+	t.Parallel()
+	url, role := testservers.Postgres(t).Database(t), "service_"+newPrefix()
+	for name, sql := range pgstore.Migrations(nil) {
+		if runSQL(t, url, sql); strings.HasPrefix(name, "0009") {
+			runSQL(t, url, "CREATE ROLE "+role+" LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO "+role)
+		}
+	}
+	d := openDatabase(t, strings.Replace(url, "postgres@", role+"@", 1), pgstore.Options{WithoutNotify: true}, nil)
+	d.createStream(t, "orders", 1, "g")
+	queryValue[int](t, d.pool, "SELECT count(rheo_append('orders')) FROM generate_series(1, 100)")
+	d.mustFetch(t, "orders", "g", 100)
+}

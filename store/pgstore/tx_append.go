@@ -1,0 +1,127 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Append implements [rheo.Store]. It locks nothing, so that no transaction waits for another one.
+func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
+	if len(r.Expected) > 0 {
+		return nil, 0, fmt.Errorf("%w: an append in your transaction cannot expect a sequence, because events get theirs after the commit",
+			rheo.ErrUnsupported)
+	}
+	channel := t.announceCommit(r.Stream)
+	var isStored bool
+	if len(events) == 1 {
+		isStored, err = t.appendOne(ctx, r, &events[0], channel)
+	}
+	if err == nil && !isStored {
+		err = t.appendAll(ctx, r, events, channel)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	return slices.Clone(events), 0, nil
+}
+
+// appendOne is the usual case, and costs little more than a plain insert. If it stores nothing, appendAll finds out why.
+func (t *txStore) appendOne(ctx context.Context, r store.AppendRequest, e *rheo.Event, channel string) (isStored bool, err error) {
+	metadata, err := encodeMetadata(e)
+	if err != nil {
+		return false, err
+	}
+	err = t.runQuery(ctx, t.sql("tx_append_one"), func(row) error {
+		isStored = true
+		return nil
+	}, r.Stream, r.Partitions, e.Timestamp, e.Partition, e.ID, e.Key, e.Type, metadata, string(e.Payload), r.NewIDs, channel)
+	return isStored, err
+}
+
+// txAppend is the parameter of tx_append.sql.
+type txAppend struct {
+	Stream     string    `json:"stream"`
+	Partitions int       `json:"partitions"`
+	NewIDs     bool      `json:"new_ids"`
+	Channel    string    `json:"channel"`
+	Events     []txEvent `json:"events"`
+}
+
+type txEvent struct {
+	Number    int               `json:"number"`
+	Timestamp time.Time         `json:"ts"`
+	Partition int               `json:"partition"`
+	ID        string            `json:"id"`
+	Key       string            `json:"key"`
+	Type      string            `json:"type"`
+	Metadata  map[string]string `json:"metadata"`
+	Payload   string            `json:"payload"`
+}
+
+func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events []rheo.Event, channel string) error {
+	request := txAppend{r.Stream, r.Partitions, r.NewIDs, channel, make([]txEvent, len(events))}
+	for i := range events {
+		e := &events[i]
+		request.Events[i] = txEvent{i, e.Timestamp, e.Partition, e.ID, e.Key, e.Type, e.Metadata, string(e.Payload)}
+	}
+	var found, conflict bool
+	var partition int
+	var id string
+	err := t.runStatement(ctx, "tx_append", request, func(row row) error {
+		found = true
+		return row.Scan(&conflict, &partition, &id, new(bool))
+	})
+	switch {
+	case err != nil:
+		return err
+	case !found:
+		return storekit.ErrNoStream
+	case conflict:
+		return fmt.Errorf("%w: partition %d has another event with the ID %q; give each event an ID of its own", rheo.ErrConflict, partition, id)
+	}
+	return nil
+}
+
+// txTraffic is what this process knows about its transactions that append to a stream.
+type txTraffic struct {
+	pace     storekit.Pace
+	hintedAt atomic.Pointer[time.Time]
+}
+
+// announceCommit makes the movers look for the events that a transaction is about to append. In a quiet stream, it returns the channel that
+// the transaction must notify. PostgreSQL commits such transactions one after the other, so in a busy stream it returns "". Then the movers
+// get a hint from outside the transaction from time to time, and keep looking.
+func (p *pgStore) announceCommit(stream string) (channel string) {
+	const hintInterval = 100 * time.Millisecond
+	found, ok := p.traffic.Load(stream)
+	if !ok {
+		found, _ = p.traffic.LoadOrStore(stream, new(txTraffic))
+	}
+	traffic, now := found.(*txTraffic), time.Now()
+	isBusy, hintedAt := traffic.pace.Add(now), traffic.hintedAt.Load()
+	switch {
+	case p.options.WithoutNotify:
+		p.hintMover(stream)
+	case !isBusy:
+		return p.names.notifyChannel()
+	case (hintedAt == nil || now.Sub(*hintedAt) > hintInterval) && traffic.hintedAt.CompareAndSwap(hintedAt, &now):
+		p.sendHint(pendingHint + stream)
+	}
+	return ""
+}
+
+// hintMover makes the mover of a stream look for pending events, if this process has watchers.
+func (p *pgStore) hintMover(name string) {
+	if s, ok := p.streams.Load(name); ok {
+		s.(*stream).mover.Hint()
+	} else {
+		p.watchers.Stream(name).Wake() // their next call finds the stream and its events
+	}
+}
