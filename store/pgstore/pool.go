@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -19,6 +20,8 @@ type poolConn struct {
 	// server costs a place that we cannot free. So only half of the places can be lost in this way.
 	acquiring chan struct{}
 	resets    storekit.Throttle
+	// changesEscapes is true if the last connection did not use UTF8.
+	changesEscapes atomic.Bool
 }
 
 func newPoolConn(pool *pgxpool.Pool, life *storekit.Lifetime) *poolConn {
@@ -39,6 +42,10 @@ func (c *poolConn) acquireConn(ctx context.Context) (*pgxpool.Conn, error) {
 	conn, err := c.Acquire(ctx)
 	if err != nil && ctx.Err() != nil && time.Since(start) > silence {
 		c.closeLostConns(ctx) // perhaps we have not waited for a place, but for the server
+	}
+	if err == nil {
+		encoding := conn.Conn().PgConn().ParameterStatus("client_encoding")
+		c.changesEscapes.Store(encoding != "UTF8" && encoding != "")
 	}
 	return conn, err
 }
