@@ -73,9 +73,18 @@ type Delivery struct {
 //
 //	consumer := rheo.NewConsumer(billing, rheo.HandleJSON(bill), nil)
 func HandleJSON[T any](handle func(ctx context.Context, d *Delivery, payload T) error) Handler {
+	return HandleDecoded(func(data []byte) (payload T, err error) {
+		err = json.Unmarshal(data, &payload)
+		return payload, err
+	}, handle)
+}
+
+// HandleDecoded is like [HandleJSON], but decodes the payload with your function. Use it for types that package json does not read
+// correctly, such as Protobuf messages: it would drop each field whose name has two words, without an error.
+func HandleDecoded[T any](decode func(payload []byte) (T, error), handle func(ctx context.Context, d *Delivery, payload T) error) Handler {
 	return func(ctx context.Context, d *Delivery) error {
-		var payload T
-		if err := json.Unmarshal(d.Payload, &payload); err != nil {
+		payload, err := decode(d.Payload)
+		if err != nil {
 			return retryForNewerVersion(d, fmt.Errorf("cannot decode the payload as %T: %w", payload, err))
 		}
 		return handle(ctx, d, payload)

@@ -84,6 +84,9 @@ func checkPayload(payload json.RawMessage, limit int) error {
 		return invalidf("payload", "has %d bytes, the limit is %d", len(payload), limit)
 	}
 	if err := jsonscan.Validate(payload); err != nil {
+		if !utf8.Valid(payload) || bytes.ContainsFunc(payload, func(r rune) bool { return r < '\t' }) {
+			return fmt.Errorf("%w: payload must be JSON: %w; encode Protobuf with protojson, and other bytes with rheo.JSON", ErrInvalid, err)
+		}
 		return fmt.Errorf("%w: payload must be JSON: %w", ErrInvalid, err)
 	}
 	return nil
