@@ -37,11 +37,20 @@ The exit code of the command decides what happens next:
 With --batch-size, the command gets up to N events at once: standard input has
 each event as a line of JSON, and the exit code applies to all of them.
 
+With --webhook, each event is posted to URL as JSON, signed as Standard Webhooks
+specifies. RHEO_WEBHOOK_SECRET has the secret. The status of the reply decides:
+  2xx    the event is finished
+  4xx    the event is rejected, except for 401 403 404 405 407 408 409 421 423
+         425 and 429
+  other  the event is retried later, and not before Retry-After
+
 Ctrl-C stops fetching events and waits for the commands that run. A second
 Ctrl-C ends everything at once.`
 
 type consumeOptions struct {
 	exec       string
+	webhookURL string
+	webhook    rheo.Handler // posts to webhookURL
 	limit      int
 	untilEmpty bool
 	consumer   rheo.ConsumerOptions
@@ -49,9 +58,12 @@ type consumeOptions struct {
 
 func (a *app) newConsumeCommand() *cobra.Command {
 	var o consumeOptions
-	cmd := a.newCommand("consume STREAM GROUP [flags]", "Print the events of a group, or run a command for each", cobra.ExactArgs(2),
+	cmd := a.newCommand("consume STREAM GROUP [flags]", "Pass the events of a group to a command, a URL or the output", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			if err := o.checkFlags(); err != nil {
+				return err
+			}
+			if err := o.prepareWebhook(); err != nil {
 				return err
 			}
 			a.logLevel = slog.LevelInfo // so that people learn when an event fails for the first time
@@ -61,9 +73,11 @@ func (a *app) newConsumeCommand() *cobra.Command {
 		})
 	cmd.Long = consumeHelp
 	cmd.Example = `  rheo consume quakes archive --until-empty > archive.ndjson
-  rheo consume quakes alarms --exec 'curl -sf --data @- https://example.com'`
+  rheo consume quakes alarms --exec 'python3 alarm.py'
+  rheo consume orders billing --webhook http://localhost:8000/events`
 	flags := cmd.Flags()
 	flags.StringVar(&o.exec, "exec", "", "run this `COMMAND` for each event")
+	flags.StringVar(&o.webhookURL, "webhook", "", "post each event to this `URL`")
 	flags.BoolVar(&o.untilEmpty, "until-empty", false, "stop when the group has finished all events")
 	addInt(cmd, &o.limit, "limit", 0, 1, math.MaxInt, "stop after so many events")
 	addInt(cmd, &o.consumer.Concurrency, "concurrency", 1, 1, store.MaxBatch, "how many events to handle at the same time")
@@ -72,7 +86,7 @@ func (a *app) newConsumeCommand() *cobra.Command {
 	addInt(cmd, &o.consumer.MaxInFlight, "max-in-flight", 0, 1, 2*store.MaxBatch,
 		"how many events this process may hold (default 100, or fewer with --exec)")
 	flags.Var(durationFlag{&o.consumer.HandlerTimeout, time.Millisecond, noStopTimeout}, "timeout",
-		"kill commands that run longer, and try their events again (default 15m)")
+		"end commands and requests that take longer, and try their events again (default 15m; 30s with --webhook)")
 	flags.Var(durationFlag{&o.consumer.StopTimeout, time.Millisecond, noStopTimeout}, "stop-timeout",
 		"after Ctrl-C, kill commands that run longer (default: wait)")
 	addInts(cmd, &o.consumer.Partitions, "partitions", nil, 0, store.MaxPartitions-1, "only events of these partitions (default all)")
@@ -81,7 +95,7 @@ func (a *app) newConsumeCommand() *cobra.Command {
 	flags.Var(durationFlag{&a.leaseDuration, 10 * time.Millisecond, time.Hour}, "lease-duration",
 		"the time after which others get the events of this process if it is killed")
 	_ = flags.MarkHidden("lease-duration")
-	return cmd
+	return a.refuseEmptyFlags(cmd) // without its --exec or --webhook, it would print the events and finish them
 }
 
 // noStopTimeout is longer than anybody waits. A second Ctrl-C ends a command that does not end.
@@ -137,6 +151,8 @@ func (o *consumeOptions) checkFlags() error {
 	switch {
 	case c.BatchSize > 0 && (o.exec == "" || o.limit > 0):
 		return usagef("--batch-size works with --exec, and not with --limit")
+	case o.exec != "" && o.webhookURL != "":
+		return usagef("use --exec or --webhook, not both")
 	case c.MaxInFlight > 0 && c.MaxInFlight < max(c.Concurrency, c.BatchSize):
 		return usagef("--max-in-flight is %d, must be at least --concurrency and --batch-size", c.MaxInFlight)
 	}
@@ -168,6 +184,9 @@ func (c *consumption) handleEvent(ctx context.Context, d *rheo.Delivery) error {
 		return rheo.Release(0)
 	case n == int64(c.options.limit):
 		c.stop(errLimitReached)
+	}
+	if c.options.webhook != nil {
+		return c.countOutcome(c.options.webhook(ctx, d), d)
 	}
 	if c.options.exec != "" {
 		return c.countOutcome(c.runCommand(ctx, d.Payload, describeDelivery(d)), d)
@@ -206,7 +225,7 @@ func (c *consumption) countOutcome(err error, deliveries ...*rheo.Delivery) erro
 	switch {
 	case err == nil:
 		outcome = &c.acknowledged
-	case isRejection(err):
+	case isRejection(err), isWebhookRejection(err):
 		outcome = &c.rejected
 	}
 	outcome.Add(int64(len(deliveries)))
