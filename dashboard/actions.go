@@ -38,6 +38,7 @@ const (
 	replay   = "replay"
 	pause    = "pause"
 	resume   = "resume"
+	cancel   = "cancel"
 )
 
 var actions = map[string]action{
@@ -83,6 +84,7 @@ var actions = map[string]action{
 		Name: pause, Verb: "Pause", Past: "paused",
 		Explain: "The consumers of %s finish the events that they have, in all processes. All other events wait in the stream.",
 	},
+	cancel: {Name: cancel, Past: "cancelled", Thing: "scheduled event", Explain: "The event %s will never be appended, and no group will get it."},
 	resume: {Name: resume, Verb: "Resume", Past: "resumed", Explain: "The consumers of %s go on where they have stopped."},
 }
 
@@ -185,7 +187,7 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 	}
 	d.options.Logger.LogAttrs(r.Context(), slog.LevelInfo, "somebody has changed events in the dashboard", slog.String("user", v.User),
 		slog.String("action", a.Name), slog.String("stream", s.Stream), slog.String("group", s.Group), slog.Int("events", n),
-		slog.String("reason", s.Reason), slog.String("search", formatCommand(s.Search.flags()...)))
+		slog.String("reason", s.Reason), slog.String("name", v.Query.Get("name")), slog.String("search", formatCommand(s.Search.flags()...)))
 	next, q := s.returnPage(a)
 	if a.Name == redrive && len(s.Events) == 1 {
 		next, q = "try", s.query()
@@ -200,6 +202,8 @@ func (v *view) runAction(ctx context.Context, a action, s selection, form url.Va
 	switch a.Name {
 	case replay:
 		return v.runReplay(ctx, s.groupID)
+	case cancel:
+		return v.runCancel(ctx, &s)
 	case pause, resume:
 		return v.runPause(ctx, a, s.groupID, form)
 	}
@@ -227,6 +231,9 @@ func (v *view) Done() string {
 	n, err := strconv.Atoi(v.Query.Get("events"))
 	if !ok || err != nil {
 		return ""
+	}
+	if a.Name == cancel && n == 0 {
+		return "Nothing was cancelled. The event has been appended, or somebody has cancelled it before."
 	}
 	if a.Thing == "" {
 		return "You have " + a.Past + " the group."

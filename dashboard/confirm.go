@@ -15,6 +15,7 @@ type confirmPage struct {
 	IsFinal     bool
 	IsPause     bool // the page asks why, and for how long
 	Back        string
+	Dismiss     string // the text of the link back, if "Cancel" would mislead
 	TryOne      string // the URL that redrives only the first event
 }
 
@@ -27,6 +28,9 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	}
 	if a.Name == pause || a.Name == resume {
 		return v.confirmPause(ctx, a, s.groupID)
+	}
+	if a.Name == cancel {
+		return v.confirmCancel(a, &s), nil
 	}
 	var chosen []failure
 	if a.concerns == nil {

@@ -36,6 +36,7 @@ var pages = map[string]page{
 	"group":        {"group", true, (*view).loadGroup},
 	"dead-letters": {"deadletters", true, (*view).loadDeadLetters},
 	"letters":      {"letters", false, (*view).loadLetters},
+	"scheduled":    {"scheduled", false, (*view).loadScheduled},
 	"try":          {"try", true, (*view).loadTry},
 	"confirm":      {"confirm", false, (*view).loadConfirm},
 	"replay":       {"replay", false, (*view).loadReplay},

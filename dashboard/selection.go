@@ -23,7 +23,7 @@ type selection struct {
 	IsAll     bool   // the person has asked for all failures of the group
 	// Until selects only events that failed before, so that dead letters that the person has not seen stay. Optional.
 	Until time.Time
-	// List is the query of the list of dead letters to which the person returns. Optional.
+	// List is the query of the list to which the person returns. Optional.
 	List string
 }
 
@@ -118,11 +118,15 @@ func (s selection) flags() (flags []string, ok bool) {
 
 // returnPage returns the page from which the person has begun an action.
 func (s selection) returnPage(a action) (name string, q url.Values) {
-	if a.Name != redrive && a.Name != discard {
+	list, _ := url.ParseQuery(s.List)
+	switch {
+	case a.Name == cancel:
+		list.Set("stream", s.Stream)
+		return "scheduled", list
+	case a.Name != redrive && a.Name != discard:
 		return "group", s.groupID.query()
-	}
-	if q, err := url.ParseQuery(s.List); err == nil && len(q) > 0 {
-		return "letters", q
+	case len(list) > 0:
+		return "letters", list
 	}
 	return "dead-letters", s.groupID.query()
 }

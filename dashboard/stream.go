@@ -15,20 +15,21 @@ import (
 
 // streamPage has the newest events of a stream, or the results of a search, and one event in detail.
 type streamPage struct {
-	Title   string
-	Info    rheo.StreamInfo
-	Keeps   string // which events the stream keeps
-	Advice  string // what to do about the group that keeps old events
-	Search  search
-	Columns []string // the chosen fields
-	Rows    []eventRow
-	Older   string // the URL of the events before these; "" if there are none
-	IsOld   bool   // the page does not show the newest events
-	Fields  []string
-	Event   *eventView
-	Tables  []groupTable // one, of this stream
-	Parts   []partitionShare
-	Command string
+	Title     string
+	Info      rheo.StreamInfo
+	Scheduled scheduleInfo
+	Keeps     string // which events the stream keeps
+	Advice    string // what to do about the group that keeps old events
+	Search    search
+	Columns   []string // the chosen fields
+	Rows      []eventRow
+	Older     string // the URL of the events before these; "" if there are none
+	IsOld     bool   // the page does not show the newest events
+	Fields    []string
+	Event     *eventView
+	Tables    []groupTable // one, of this stream
+	Parts     []partitionShare
+	Command   string
 }
 
 // maxRows is how many events a page has.
@@ -55,6 +56,9 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	page.Advice = "Let the group catch up, or delete it if nobody needs it."
 	if g := s.findGroup(s.HeldBy); g != nil && g.Paused != "" {
 		page.Advice = "The group is paused. Resume it, or delete it if nobody needs it."
+	}
+	if page.Scheduled, err = v.readScheduleInfo(ctx, name); err != nil {
+		return nil, err
 	}
 	if page.Columns, err = parseColumns(v.Query.Get("columns")); err != nil {
 		return nil, err

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/memstore"
 )
 
 func (s *shop) createOrders(count, customers int) *rheo.Stream {
@@ -83,4 +85,22 @@ func TestLongNight(t *testing.T) {
 		b.open("stream?stream=orders&columns=total,city")
 		b.checkPage("stream-fields")
 	}
+}
+
+func TestCancelScheduled(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, memstore.New(nil))
+	orders := s.createStream("orders", nil, newOrder(0, "EUR"))
+	for n := range 8 {
+		_, err := orders.Schedule(t.Context(), rheo.ScheduledEvent{Event: newOrder(n+1, "EUR"), Name: "reminder", At: time.Now().AddDate(0, 0, n)})
+		must(t, err)
+	}
+	b := newTab(t, s.url, darkPhone)
+	b.open("stream?stream=orders")
+	b.click("8 scheduled events")
+	b.see("The next ones first")
+	b.checkPage("scheduled")
+	b.click("Cancel…")
+	b.click("Cancel the event")
+	b.see("1 scheduled event cancelled", "7 scheduled events")
 }

@@ -1,0 +1,124 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// scheduledPage lists the events that a stream will append later.
+type scheduledPage struct {
+	Title, Stream string
+	Info          scheduleInfo
+	Search        search
+	Rows          []scheduledRow
+	Pager         pager
+}
+
+type scheduledRow struct {
+	eventRow
+	At        time.Time
+	Name      string
+	CancelURL string // of the question
+}
+
+type scheduleInfo struct{ rheo.ScheduleInfo }
+
+// Warning says that due events are not appended. It is empty if they are.
+func (s scheduleInfo) Warning() string {
+	if s.Late < normalAge {
+		return ""
+	}
+	return "A scheduled event has been due for " + formatDuration(s.Late) + ". Due events are appended only while a consumer of the stream runs."
+}
+
+// readScheduleInfo describes the scheduled events of a stream. A store that cannot keep them has none.
+func (d *Dashboard) readScheduleInfo(ctx context.Context, stream string) (scheduleInfo, error) {
+	return share(ctx, d, "schedule "+stream, func(ctx context.Context, _ scheduleInfo) (scheduleInfo, error) {
+		info, err := d.client.Stream(stream).ScheduleInfo(ctx)
+		if errors.Is(err, rheo.ErrUnsupported) {
+			err = nil
+		}
+		return scheduleInfo{info}, err
+	})
+}
+
+// loadScheduled returns one page of the scheduled events that the search in the URL finds.
+func (v *view) loadScheduled(ctx context.Context) (any, error) {
+	page := &scheduledPage{Title: "No scheduled events", Stream: v.Query.Get("stream"), Search: parseSearch(v.Query)}
+	var err error
+	if page.Info, err = v.readScheduleInfo(ctx, page.Stream); err != nil || page.Info.Waiting == 0 {
+		return page, err
+	}
+	page.Title = countOf(page.Info.Waiting, "scheduled event")
+	number, _ := strconv.ParseInt(v.Query.Get("page"), 10, 32)
+	current := max(int(number), 1)
+	q, skipped := page.Search.query(page.Stream), (current-1)*maxRows
+	pageURL := func(n int) string {
+		q.Set("page", strconv.Itoa(n))
+		return "scheduled?" + q.Encode()
+	}
+	page.Rows, err = share(ctx, v.Dashboard, pageURL(current), func(ctx context.Context, _ []scheduledRow) ([]scheduledRow, error) {
+		return v.readScheduled(ctx, page, skipped, q.Encode())
+	})
+	if current > 1 {
+		page.Pager.First, page.Pager.Previous = pageURL(1), pageURL(current-1)
+	}
+	if len(page.Rows) > maxRows {
+		page.Rows, page.Pager.Next = page.Rows[:maxRows], pageURL(current+1)
+	}
+	if len(page.Rows) > 0 {
+		page.Pager.Text = formatNumber(skipped+1) + " to " + formatNumber(skipped+len(page.Rows))
+	}
+	return page, err
+}
+
+// readScheduled returns the rows of a page, and one more if there is another page. List is the query of the page.
+func (d *Dashboard) readScheduled(ctx context.Context, page *scheduledPage, skip int, list string) ([]scheduledRow, error) {
+	filter, matches, err := d.parseShownSearch(&page.Search)
+	if err != nil {
+		return nil, err
+	}
+	var rows []scheduledRow
+	for e, err := range d.client.Stream(page.Stream).Scheduled(ctx, filter) {
+		if err != nil || len(rows) > maxRows {
+			return rows, err
+		}
+		if !matches(e.Event) {
+			continue
+		}
+		if skip--; skip < 0 {
+			e.Payload = d.showPayload(e.Event)
+			q := url.Values{"action": {cancel}, "stream": {page.Stream}, "key": {e.Key}, "name": {e.Name}, "list": {list}}
+			rows = append(rows, scheduledRow{newEventRow(e.Event, nil), e.At, e.Name, "confirm?" + q.Encode()})
+		}
+	}
+	return rows, nil
+}
+
+// confirmCancel returns the question before a scheduled event is cancelled.
+func (v *view) confirmCancel(a action, s *selection) *confirmPage {
+	name, key := v.Query.Get("name"), s.Search.Key
+	q, command, what := s.query(), []string{cancel, s.Stream, name}, strconv.Quote(name)
+	if q.Set("name", name); key != "" {
+		command, what = append(command, "--key", key), what+" of the key "+strconv.Quote(key)
+	}
+	return &confirmPage{
+		Title: "Cancel this scheduled event?", Text: fmt.Sprintf(a.Explain, what), Button: "Cancel the event", Dismiss: "Keep it", IsFinal: true,
+		URL: cancel + "?" + q.Encode(), Command: v.Command(command...), Back: s.returnURL(a),
+	}
+}
+
+// runCancel returns 1 if it has cancelled the event, and 0 if the event no longer waits.
+func (v *view) runCancel(ctx context.Context, s *selection) (int, error) {
+	cancelled, err := v.client.Stream(s.Stream).Cancel(ctx, s.Search.Key, v.Query.Get("name"))
+	if !cancelled {
+		return 0, err
+	}
+	return 1, err
+}
