@@ -3,6 +3,7 @@ package rheootel
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -17,6 +18,8 @@ import (
 type GaugeOptions struct {
 	// Groups are the groups whose progress you want to see. Each collection asks the store once for each of them. Default: none.
 	Groups []*rheo.Group
+	// Streams are more streams whose scheduled events you want to see. Each collection counts them. Default: only the streams of Groups.
+	Streams []*rheo.Stream
 	// Timeout limits how long a collection waits for the store. Groups that it has not reached by then have no values. Default: 5s.
 	Timeout time.Duration
 }
@@ -27,6 +30,9 @@ type gauges struct {
 
 	unfinished, inFlight, retrying, deadLetters, lag, blockedPartitions metric.Int64ObservableGauge
 	oldestUnfinished                                                    metric.Float64ObservableGauge
+
+	scheduled     metric.Int64ObservableGauge
+	scheduledLate metric.Float64ObservableGauge
 }
 
 func newGauges(meter metric.Meter) gauges {
@@ -40,17 +46,21 @@ func newGauges(meter metric.Meter) gauges {
 		lag:               m.newGauge("rheo.group.lag", "{event}", "Distance from the group's frontier to the end of the stream"),
 		blockedPartitions: m.newGauge("rheo.group.blocked_partitions", "{partition}", "Partitions without new events for the group"),
 		oldestUnfinished:  m.newSecondsGauge("rheo.group.oldest_unfinished", "Age of the oldest event that is not finished"),
+		scheduled:         m.newGauge("rheo.stream.scheduled", "{event}", "Scheduled events that wait"),
+		scheduledLate:     m.newSecondsGauge("rheo.stream.scheduled_late", "Time for which the oldest scheduled event has been due"),
 	}
 }
 
 func (g *gauges) listInstruments() []metric.Observable {
 	return []metric.Observable{
 		g.consumerInFlight, g.unfinished, g.inFlight, g.retrying, g.deadLetters, g.lag, g.blockedPartitions, g.oldestUnfinished,
+		g.scheduled, g.scheduledLate,
 	}
 }
 
-// RegisterGauges adds metrics that are read at each collection: how many events the consumers of client hold, and the progress of
-// the groups that you name. All processes see the same progress, so it is enough if one of them reports it.
+// RegisterGauges adds metrics that are read at each collection: how many events the consumers of client hold, the progress of
+// the groups that you name, and the scheduled events of their streams.
+// All processes see the same progress, so it is enough if one of them reports it.
 //
 // If the store does not answer for a group, that group has no values, and OpenTelemetry's error handler receives the error. All
 // other metrics are exported as usual. Call Unregister before you close the store.
@@ -62,13 +72,13 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 	switch {
 	case client == nil:
 		return nil, fmt.Errorf("rheootel: %w: client must not be nil", rheo.ErrInvalid)
-	case slices.Contains(with.Groups, nil):
-		return nil, fmt.Errorf("rheootel: %w: GaugeOptions.Groups must not contain nil", rheo.ErrInvalid)
+	case slices.Contains(with.Groups, nil), slices.Contains(with.Streams, nil):
+		return nil, fmt.Errorf("rheootel: %w: GaugeOptions.Groups and Streams must not contain nil", rheo.ErrInvalid)
 	case with.Timeout < 0:
 		return nil, fmt.Errorf("rheootel: %w: GaugeOptions.Timeout is %v, must not be negative", rheo.ErrInvalid, with.Timeout)
 	}
 	groups, timeout := slices.Clone(with.Groups), cmp.Or(with.Timeout, 5*time.Second)
-	g := newGauges(o.meter)
+	g, streams := newGauges(o.meter), with.listStreams()
 	registration, err := o.meter.RegisterCallback(func(ctx context.Context, to metric.Observer) error {
 		o.observeConsumers(to, &g, client)
 		ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -78,12 +88,40 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 				otel.Handle(err)
 			}
 		}
+		for _, stream := range streams {
+			if err := o.observeScheduled(ctx, to, &g, stream); err != nil && !errors.Is(err, rheo.ErrUnsupported) {
+				otel.Handle(err)
+			}
+		}
 		return nil // after an error, a periodic reader would export none of the metrics of the process
 	}, g.listInstruments()...)
 	if err != nil {
 		return nil, fmt.Errorf("rheootel: register gauges: %w", err)
 	}
 	return registration, nil
+}
+
+// listStreams returns Streams and the streams of Groups, each once.
+func (o *GaugeOptions) listStreams() map[string]*rheo.Stream {
+	streams := make(map[string]*rheo.Stream)
+	for _, group := range o.Groups {
+		streams[group.Stream().Name()] = group.Stream()
+	}
+	for _, stream := range o.Streams {
+		streams[stream.Name()] = stream
+	}
+	return streams
+}
+
+func (o *Observer) observeScheduled(ctx context.Context, to metric.Observer, g *gauges, stream *rheo.Stream) error {
+	info, err := stream.ScheduleInfo(ctx)
+	if err != nil {
+		return err
+	}
+	options := o.labelOptions(labels{stream: stream.Name()}).observe
+	to.ObserveInt64(g.scheduled, info.Waiting, options...)
+	to.ObserveFloat64(g.scheduledLate, info.Late.Seconds(), options...)
+	return nil
 }
 
 // observeConsumers adds up the consumers and receivers of a group, because a process can have several receivers.

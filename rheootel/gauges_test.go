@@ -49,6 +49,26 @@ func TestGauges(t *testing.T) {
 	})
 }
 
+func TestScheduledGauges(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newProcess(t, newStore(), rheootel.Options{})
+		p.createGroup(rheo.GroupConfig{})
+		_, err := p.observer.RegisterGauges(p.client, &rheootel.GaugeOptions{Groups: []*rheo.Group{p.billing}, Streams: []*rheo.Stream{p.orders}})
+		p.must(err)
+		_, err = p.orders.Schedule(t.Context(), rheo.ScheduledEvent{At: time.Now().Add(time.Minute)}, rheo.ScheduledEvent{At: time.Now().Add(time.Hour)})
+		p.must(err)
+		const inOrders = "rheo.stream=orders"
+		time.Sleep(3 * time.Minute)
+		p.expect(map[string]map[string]float64{"rheo.stream.scheduled": {inOrders: 2}, "rheo.stream.scheduled_late": {inOrders: 120}})
+		_, err = p.orders.AppendDue(t.Context())
+		p.must(err)
+		p.expect(map[string]map[string]float64{
+			"rheo.stream.scheduled": {inOrders: 1}, "rheo.stream.scheduled_late": {inOrders: 0}, "rheo.events.appended": {inOrders: 1},
+		})
+	})
+}
+
 // The number of events that this process holds needs no call to the store.
 func TestConsumerGauge(t *testing.T) {
 	t.Parallel()

@@ -137,6 +137,8 @@ func (o *Observer) recordStoreCall(ctx context.Context, operation observe.Operat
 	switch operation.Name {
 	case "store.fetch":
 		o.addCount(ctx, o.metrics.eventsFetched, result.Count, l)
+	case "store.append_scheduled":
+		o.addCount(ctx, o.metrics.eventsAppended, result.Count, l)
 	case "store.renew":
 		o.addCount(ctx, o.metrics.leasesRenewed, result.Count, l)
 	case "store.settle":
