@@ -55,7 +55,7 @@ func (s *Stream) AppendTx(ctx context.Context, tx Tx, events ...Event) error {
 		if err != nil {
 			return nil, 0, err
 		}
-		return s.appendInto(ctx, bound, routeByKey, nil, events, metadata)
+		return s.appendInto(ctx, bound, routeByKey, events, metadata)
 	})
 	return s.wrapError("append to", err)
 }
@@ -88,40 +88,62 @@ const routeByKey = -1
 
 func (s *Stream) appendEvents(ctx context.Context, partition int, events []Event) ([]Event, error) {
 	stored, err := s.observeAppend(ctx, observe.OperationAppend, events, func(ctx context.Context, metadata map[string]string) ([]Event, int, error) {
-		return s.appendInto(ctx, s.client.store, partition, nil, events, metadata)
+		return s.appendInto(ctx, s.client.store, partition, events, metadata)
 	})
 	return stored, s.wrapError("append to", err)
 }
 
-// appendInto completes and checks the events, and stores them. If the store fails, it returns the events with their IDs. For expected see
-// [store.AppendRequest].
+// appendInto appends with the number of partitions that the client remembers. If that was of a deleted stream, it looks again.
 func (s *Stream) appendInto(
-	ctx context.Context, into Store, partition int, expected map[int]int64, events []Event, metadata map[string]string,
+	ctx context.Context, into Store, partition int, events []Event, metadata map[string]string,
 ) (stored []Event, duplicates int, err error) {
-	partitions, err := s.countPartitions(ctx, into)
-	if err != nil || len(events) == 0 {
+	r := store.AppendRequest{Stream: s.name}
+	r.Partitions, err = s.countPartitions(ctx, into)
+	if err == nil && partition >= r.Partitions {
+		s.client.partitions.Delete(s.name)
+		r.Partitions, err = s.countPartitions(ctx, into)
+	}
+	if err != nil {
 		return nil, 0, err
+	}
+	if stored, duplicates, err = s.storeEvents(ctx, into, r, partition, events, metadata); !errors.Is(err, ErrNotFound) {
+		return stored, duplicates, err
+	}
+	info, err := s.readInfo(ctx, into)
+	if err != nil {
+		return stored, 0, err
+	}
+	r.Partitions = info.Config.Partitions
+	return s.storeEvents(ctx, into, r, partition, stored, metadata) // the events have IDs now
+}
+
+// storeEvents completes and checks the events, and stores them. If the store fails, it returns the events with their IDs.
+func (s *Stream) storeEvents(
+	ctx context.Context, into Store, r store.AppendRequest, partition int, events []Event, metadata map[string]string,
+) (stored []Event, duplicates int, err error) {
+	if len(events) == 0 {
+		return nil, 0, nil
 	}
 	if len(events) > store.MaxBatch {
 		return nil, 0, invalidf("batch", "has %d events, the limit is %d", len(events), store.MaxBatch)
 	}
 	if partition != routeByKey {
-		if err := checkRange("partition", int64(partition), 0, int64(partitions-1)); err != nil {
+		if err := checkRange("partition", int64(partition), 0, int64(r.Partitions-1)); err != nil {
 			return nil, 0, err
 		}
 	}
 	prepared := make([]Event, len(events))
 	for i := range events {
 		prepared[i] = events[i]
-		if err := s.prepareEvent(&prepared[i], partition, partitions, metadata); err != nil {
+		if err := s.prepareEvent(&prepared[i], partition, r.Partitions, metadata); err != nil {
 			return nil, 0, nameEvent(&events[i], i, len(events), err)
 		}
 	}
 	if err := checkRepeatedIDs(events, prepared); err != nil {
 		return nil, 0, err
 	}
-	stored, duplicates, err = into.Append(ctx, store.AppendRequest{Stream: s.name, Expected: expected}, prepared)
-	if err != nil && len(stored) == 0 {
+	stored, duplicates, err = into.Append(ctx, r, prepared)
+	if err != nil && len(stored) == 0 || errors.Is(err, ErrNotFound) {
 		stored = prepared
 	}
 	return stored, duplicates, err

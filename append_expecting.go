@@ -40,7 +40,7 @@ func (s *Stream) AppendExpecting(ctx context.Context, key string, last int64, ev
 func (s *Stream) appendExpecting(
 	ctx context.Context, key string, last int64, events []Event, metadata map[string]string,
 ) (stored []Event, duplicates int, err error) {
-	for seen := last; ; {
+	for seen, isRepeated := last, false; ; {
 		info, err := s.readInfo(ctx, s.client.store)
 		if err != nil {
 			return nil, 0, err
@@ -58,7 +58,12 @@ func (s *Stream) appendExpecting(
 			return nil, 0, fmt.Errorf("%w: the key %q has a later event with sequence %d; read its events and decide again",
 				ErrConflict, key, later[0].Sequence)
 		}
-		stored, duplicates, err = s.appendInto(ctx, s.client.store, routeByKey, map[int]int64{partition: end}, events, metadata)
+		r := store.AppendRequest{Stream: s.name, Partitions: info.Config.Partitions, Expected: map[int]int64{partition: end}}
+		stored, duplicates, err = s.storeEvents(ctx, s.client.store, r, partition, events, metadata)
+		if errors.Is(err, ErrNotFound) && !isRepeated { // the store has remembered a deleted stream
+			isRepeated, events = true, stored
+			continue
+		}
 		if !errors.Is(err, store.ErrOtherLast) {
 			return stored, duplicates, err
 		}

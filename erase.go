@@ -46,11 +46,15 @@ func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) 
 	if err := filter.checkSelection("to remove all events, delete the stream"); err != nil {
 		return 0, err
 	}
+	info, err := s.readInfo(ctx, s.client.store)
+	if err != nil {
+		return 0, err
+	}
 	erased, err := s.eraseScheduled(ctx, filter)
 	if err != nil {
 		return erased, err
 	}
-	n, err := s.eraseEach(ctx, s.query(ctx, filter, QueryOptions{}))
+	n, err := s.eraseEach(ctx, info.ID, s.query(ctx, filter, QueryOptions{}))
 	if erased += n; err != nil {
 		return erased, err
 	}
@@ -59,7 +63,7 @@ func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) 
 		return erased, err
 	}
 	for i := range groups {
-		n, err := s.eraseEach(ctx, s.Group(groups[i].Name).keptEvents(ctx, filter))
+		n, err := s.eraseEach(ctx, info.ID, s.Group(groups[i].Name).keptEvents(ctx, filter))
 		erased += n
 		if err != nil {
 			return erased, err
@@ -89,14 +93,14 @@ func (g *Group) keptEvents(ctx context.Context, filter Filter) iter.Seq2[Event, 
 }
 
 // eraseEach erases the events in small steps, so that it delays nobody.
-func (s *Stream) eraseEach(ctx context.Context, events iter.Seq2[Event, error]) (erased int64, err error) {
+func (s *Stream) eraseEach(ctx context.Context, streamID string, events iter.Seq2[Event, error]) (erased int64, err error) {
 	const step = 500
 	var places []place
 	eraseStep := func() error {
 		if len(places) == 0 {
 			return nil
 		}
-		n, err := s.client.store.Erase(ctx, store.EraseRequest{Stream: s.name, Ranges: rangesOf(places)})
+		n, err := s.client.store.Erase(ctx, store.EraseRequest{Stream: s.name, StreamID: streamID, Ranges: rangesOf(places)})
 		erased, places = erased+n, places[:0]
 		return err
 	}

@@ -68,16 +68,19 @@ func ExampleStream_Tail() {
 			if err != nil {
 				log.Fatal(err)
 			}
-			fmt.Printf("%s, position %s\n", event.ID, at)
+			fmt.Println(event.ID)
 			if event.ID == last {
 				break
 			}
 		}
+		fmt.Println("stopped") // save at, which is text
 	}
 	// Output:
-	// a, position 1
-	// b, position 2
-	// c, position 3
+	// a
+	// b
+	// stopped
+	// c
+	// stopped
 }
 
 // After you have fixed a bug, deliver the events again that it concerned.

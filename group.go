@@ -171,7 +171,7 @@ func (c *GroupConfig) checkLimits() error {
 }
 
 // Delete removes the group with its progress and its dead letters. The events stay in the stream. Consumers that still run end with
-// [ErrNotFound].
+// [ErrNotFound], also if you create the group again.
 func (g *Group) Delete(ctx context.Context) error {
 	err := g.checkCall(ctx)
 	if err == nil {

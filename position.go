@@ -2,6 +2,8 @@ package rheo
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -9,7 +11,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Position is a place in a stream. It is text, so that you can keep it in a file, a column or a cookie. [Stream.Tail] sets it.
+// Position is a place in a stream. It is text, so that you can keep it in a file, a column or a cookie. [Stream.Tail] sets it to the
+// sequence of each partition and the ID of the stream: "12.7@3k9x0c1mz8w2p".
+// The part from the @ on is optional, and Tail does not add it to a position that has only sequences.
+//
+// A position after the end of a partition is [ErrInvalid]. One of another stream, also with the same name, is [ErrNotFound].
 type Position string
 
 const (
@@ -24,42 +30,65 @@ func PositionAt(t time.Time) Position {
 	return Position(storedTime(t).Format(time.RFC3339Nano)) // events have whole microseconds, too
 }
 
-// positionAfter returns the position after the given sequence of each partition: the sequences, joined by dots.
-func positionAfter(sequences []int64) Position {
-	text := make([]byte, 0, 8*len(sequences))
+func (p Position) hasOnlySequences() bool {
+	return p != Beginning && strings.Trim(string(p), "0123456789.") == ""
+}
+
+// positionAfter returns the position after the given sequence of each partition.
+func positionAfter(sequences []int64, streamID string) Position {
+	text := make([]byte, 0, 8*len(sequences)+1+len(streamID))
 	for i, sequence := range sequences {
 		if i > 0 {
 			text = append(text, '.')
 		}
 		text = strconv.AppendInt(text, sequence, 10)
 	}
+	if streamID != "" {
+		text = append(append(text, '@'), streamID...)
+	}
 	return Position(text)
 }
 
 // resolvePosition returns, for each partition, the sequence after which the position lies.
 func (s *Stream) resolvePosition(ctx context.Context, p Position) ([]int64, error) {
-	partitions, err := s.countPartitions(ctx, s.client.store)
+	info, err := s.readInfo(ctx, s.client.store)
 	if err != nil {
 		return nil, err
 	}
+	return s.resolveIn(ctx, &info, p)
+}
+
+// resolveIn is like resolvePosition, for a stream that was just described.
+func (s *Stream) resolveIn(ctx context.Context, info *StreamInfo, p Position) ([]int64, error) {
 	switch p {
 	case Beginning:
-		return make([]int64, partitions), nil
+		return make([]int64, len(info.Last)), nil
 	case End:
-		info, err := s.readInfo(ctx, s.client.store)
-		return info.Last, err
+		return slices.Clone(info.Last), nil
 	}
 	if t, err := time.Parse(time.RFC3339Nano, string(p)); err == nil {
-		return s.resolveTime(ctx, t, partitions)
+		return s.resolveTime(ctx, info, t)
 	}
-	parts := strings.Split(string(p), ".")
-	if len(parts) != partitions {
-		return nil, invalidf("position", "%q does not belong to this stream, which has %d partitions", p, partitions)
-	}
-	after := make([]int64, partitions)
-	for i, part := range parts {
-		if after[i], err = strconv.ParseInt(part, 10, 64); err != nil || after[i] < 0 {
+	sequences, id, hasID := strings.Cut(string(p), "@")
+	var after []int64
+	for part := range strings.SplitSeq(sequences, ".") {
+		sequence, err := strconv.ParseInt(part, 10, 64)
+		if err != nil || sequence < 0 || hasID && id == "" {
 			return nil, invalidf("position", "%q is not valid; use Beginning, End, PositionAt, or a position that Tail has set", p)
+		}
+		after = append(after, sequence)
+	}
+	if hasID && info.ID != "" && id != info.ID {
+		return nil, fmt.Errorf("%w: the position %q belongs to another stream, perhaps a deleted one with this name; "+
+			"if this stream is a copy with the same sequences, leave out the part from the @ on", ErrNotFound, p)
+	}
+	if len(after) != len(info.Last) {
+		return nil, invalidf("position", "%q does not belong to this stream, which has %d partitions", p, len(info.Last))
+	}
+	for partition, last := range info.Last {
+		if after[partition] > last {
+			return nil, invalidf("position", "%q is after the end: the last sequence of partition %d is %d; "+
+				"if the database has lost events, give a time before the loss", p, partition, last)
 		}
 	}
 	return after, nil
@@ -67,16 +96,12 @@ func (s *Stream) resolvePosition(ctx context.Context, p Position) ([]int64, erro
 
 // resolveTime finds the first event of each partition with this timestamp or a later one. If a partition has none, the position
 // is after its last event.
-func (s *Stream) resolveTime(ctx context.Context, t time.Time, partitions int) ([]int64, error) {
+func (s *Stream) resolveTime(ctx context.Context, info *StreamInfo, t time.Time) ([]int64, error) {
 	if err := checkTimestamp(t); err != nil {
 		return nil, err
 	}
-	info, err := s.readInfo(ctx, s.client.store)
-	if err != nil {
-		return nil, err
-	}
-	after := info.Last
-	for partition := range partitions {
+	after := slices.Clone(info.Last)
+	for partition := range after {
 		found, _, err := s.client.store.Query(ctx, store.QueryRequest{
 			Stream: s.name,
 			Where: []store.Predicate{

@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"github.com/rheo-go/rheo/store"
@@ -48,6 +49,9 @@ func (s *Stream) query(ctx context.Context, filter Filter, o QueryOptions) iter.
 			var page []Event
 			var more bool
 			page, more, err = s.client.store.Query(ctx, r)
+			if returned == 0 && errors.Is(err, ErrNotFound) { // the store may have remembered a deleted stream, and the name has a new one
+				page, more, err = s.client.store.Query(ctx, r)
+			}
 			for i := range page {
 				if !yield(page[i], nil) {
 					return

@@ -24,6 +24,7 @@ type run struct {
 	group          *Group
 	client         *Client
 	isConsumer     bool
+	groupID        string                      // of the group whose configuration was read; only the fetch loop uses it
 	partitions     []int                       // only these; all if empty
 	partitionCount int                         // from how many partitions it fetches
 	config         atomic.Pointer[GroupConfig] // nil until the store has returned it
@@ -107,6 +108,7 @@ func (r *run) readConfig(ctx context.Context) error {
 		r.health.set(err)
 		if err == nil {
 			r.descriptions.recordSuccess(ctx)
+			r.groupID = info.ID
 			r.config.Store(&info.Config)
 			r.pause.setThreshold(info.Config.Ordering == OrderingPartition, len(info.Partitions))
 			r.partitionCount = cmp.Or(len(r.partitions), len(info.Partitions))

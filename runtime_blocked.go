@@ -19,7 +19,7 @@ func (r *run) lookAtGroup(ctx context.Context) {
 		return
 	}
 	r.blocked.lookedAt = time.Now()
-	if info, err := r.describeGroup(ctx); err == nil { // if the store fails, the next fetch reports it
+	if info, err := r.describeGroup(ctx); err == nil && info.ID == r.groupID { // otherwise the next fetch reports what is wrong
 		r.config.Store(&info.Config)
 		r.recordBlocked(ctx, info.Partitions)
 	}

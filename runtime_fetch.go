@@ -114,7 +114,7 @@ func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*De
 	}
 	held := r.leases.len()
 	deliveries, report, err := r.client.store.Fetch(ctx, store.FetchRequest{
-		Stream: r.group.stream.name, Group: r.group.name, Consumer: r.client.process,
+		Stream: r.group.stream.name, Group: r.group.name, GroupID: r.groupID, Consumer: r.client.process,
 		Partitions: r.partitions, Max: limit, LeaseDuration: r.renewer.duration, Alone: alone, Where: where, StoredFilter: true,
 	})
 	r.keyWaits.Store(report.KeyWaits)

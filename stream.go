@@ -68,6 +68,7 @@ func (s *Stream) ensureExists(ctx context.Context, config *StreamConfig) error {
 	if err := c.checkLimits(); err != nil {
 		return err
 	}
+	s.client.partitions.Delete(s.name) // the stream may be a new one
 	return s.client.store.EnsureStream(ctx, s.name, c)
 }
 
@@ -82,9 +83,8 @@ func (c *StreamConfig) checkLimits() error {
 	return nil
 }
 
-// Delete removes the stream with its events and groups. Consumers that still run end with [ErrNotFound].
-//
-// Other programs may remember the number of partitions. Before you create a stream with the same name and another number, stop them.
+// Delete removes the stream with its events and groups. Consumers and calls of Tail that still run end with [ErrNotFound], also if you create
+// the stream again. Appends go to the new stream then.
 func (s *Stream) Delete(ctx context.Context) error {
 	err := s.checkCall(ctx)
 	if err == nil {
@@ -114,6 +114,7 @@ func (s *Stream) readInfo(ctx context.Context, from Store) (StreamInfo, error) {
 	if len(infos) == 0 {
 		return StreamInfo{}, fmt.Errorf("%w: the stream does not exist; create it with EnsureStream", ErrNotFound)
 	}
+	s.client.partitions.Store(s.name, infos[0].Config.Partitions)
 	return infos[0], nil
 }
 
@@ -154,17 +155,14 @@ func (s *Stream) Groups(ctx context.Context) ([]GroupInfo, error) {
 	return infos, s.wrapError("list the groups of", err)
 }
 
-// countPartitions returns the number of partitions of the stream. It never changes, so the client asks the store once.
+// countPartitions returns the number of partitions that the stream had when the client asked last. If the stream was deleted and created again
+// since, an append notices that.
 func (s *Stream) countPartitions(ctx context.Context, from Store) (int, error) {
 	if n, ok := s.client.partitions.Load(s.name); ok {
 		return n.(int), s.client.checkCall(ctx)
 	}
 	info, err := s.readInfo(ctx, from)
-	if err != nil {
-		return 0, err
-	}
-	s.client.partitions.Store(s.name, info.Config.Partitions)
-	return info.Config.Partitions, nil
+	return info.Config.Partitions, err
 }
 
 // checkCall returns why no call can be made on the stream, if so.

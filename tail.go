@@ -1,8 +1,10 @@
 package rheo
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"time"
 
@@ -15,6 +17,9 @@ import (
 // Tail starts at the position at. Before it passes you an event, it moves at past that event, so that you can save it and continue there
 // later. If at is [End], Tail replaces it by the present position when it starts, so you can also continue before the first event.
 // If at is nil, Tail starts with the next event.
+//
+// Tail ends with [ErrNotFound] if the stream is deleted, also if it is created again. It ends with [ErrConflict] if the database loses
+// events that Tail has read, as in a failover or a restore: new events get their sequences, and Tail cannot tell where those begin.
 func (s *Stream) Tail(ctx context.Context, filter Filter, at *Position) iter.Seq2[Event, error] {
 	if at == nil {
 		next := End
@@ -30,12 +35,38 @@ func (s *Stream) Tail(ctx context.Context, filter Filter, at *Position) iter.Seq
 
 // tail is one run of [Stream.Tail].
 type tail struct {
-	stream *Stream
-	where  []store.Predicate
-	after  []int64 // the last sequence that was read, by partition
-	at     *Position
-	yield  func(Event) bool
+	stream   *Stream
+	streamID string
+	savedID  string // what the position has of it
+	where    []store.Predicate
+	after    []int64     // the last sequence that was read, by partition
+	read     []eventMark // the last event that was read, by partition
+	at       *Position
+	yield    func(Event) bool
+
+	checked   int       // the partition that was last read although it had nothing new
+	checkedAt time.Time // when that was
 }
+
+// eventMark tells an event from another one that has got its sequence.
+type eventMark struct {
+	sequence  int64
+	id        string
+	timestamp int64
+}
+
+func markOf(e *Event) eventMark { return eventMark{e.Sequence, e.ID, e.Timestamp.UnixMicro()} }
+
+// errLogWentBack is the error of a tail whose last event the log no longer has.
+var errLogWentBack = fmt.Errorf("%w: the database has lost events that were read, as after a failover or a restore; "+
+	"start again at a time before the loss", ErrConflict)
+
+const (
+	// doubtTime is how long a log must seem to have gone back. A new primary can answer from the past for a moment.
+	doubtTime = time.Second
+	// checkInterval is the time after which a tail reads a partition that has nothing new. Its log may have gone back, and grown to the same length.
+	checkInterval = 3 * time.Second
+)
 
 // run returns nil when the caller has left the loop.
 func (t *tail) run(ctx context.Context, filter Filter) error {
@@ -47,6 +78,7 @@ func (t *tail) run(ctx context.Context, filter Filter) error {
 	hints, stop := t.stream.client.watchStream(t.stream.name)
 	defer stop()
 	poll := pollInterval(t.stream.client.store)
+	var doubtSince time.Time // since when the log seems to have gone back
 	for failures := 0; ; {
 		left, err := t.readNew(ctx)
 		wait := poll
@@ -61,10 +93,12 @@ func (t *tail) run(ctx context.Context, filter Filter) error {
 				t.stream.client.logger.WarnContext(ctx, "tail waits for the store", "stream", t.stream.name, "error", err)
 			}
 			wait = storeBackoff.delay(failures)
+		case errors.Is(err, errLogWentBack) && (doubtSince.IsZero() || time.Since(doubtSince) < doubtTime):
+			doubtSince, wait = cmp.Or(doubtSince, time.Now()), doubtTime
 		case err != nil:
 			return err
 		default:
-			failures = 0
+			failures, doubtSince = 0, time.Time{}
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -79,50 +113,112 @@ func (t *tail) run(ctx context.Context, filter Filter) error {
 // readNew yields all events that the stream has now and the caller has not. It takes a page of each partition in turn. It
 // reports whether the caller has left the loop.
 func (t *tail) readNew(ctx context.Context) (left bool, err error) {
-	const pageSize = 500
-	if t.after == nil {
-		if t.after, err = t.stream.resolvePosition(ctx, *t.at); err != nil {
-			return false, err
-		}
-		*t.at = positionAfter(t.after)
-	}
 	info, err := t.stream.readInfo(ctx, t.stream.client.store)
+	if err == nil && t.after == nil {
+		err = t.start(ctx, &info)
+	}
+	if err == nil {
+		err = t.followEnds(ctx, &info)
+	}
 	if err != nil {
 		return false, err
 	}
-	for behind := true; behind; {
-		behind = false
-		for partition, last := range info.Last {
-			t.after[partition] = max(t.after[partition], info.First[partition]-1)
-			if t.after[partition] >= last {
-				continue
-			}
-			page, err := t.stream.client.store.Read(ctx, store.ReadRequest{
-				Stream: t.stream.name, Partition: partition, After: t.after[partition], Limit: pageSize,
-			})
-			if err != nil {
-				return false, err
-			}
-			if !t.yieldPage(partition, page) {
-				return true, nil
-			}
-			if len(page) < pageSize { // the log no longer has the others
-				t.after[partition] = max(t.after[partition], last)
-			}
-			behind = behind || t.after[partition] < last
+	var behind []int
+	for partition, last := range info.Last {
+		if t.after[partition] < last || t.isToCheck(partition) {
+			behind = append(behind, partition)
 		}
 	}
+	for len(behind) > 0 {
+		partition := behind[0]
+		page, more, err := t.readPage(ctx, partition)
+		if err != nil {
+			return false, err
+		}
+		if !t.yieldPage(partition, page) {
+			return true, nil
+		}
+		if behind = behind[1:]; more && t.after[partition] < info.Last[partition] {
+			behind = append(behind, partition)
+		}
+	}
+	if time.Since(t.checkedAt) >= checkInterval {
+		t.checked, t.checkedAt = (t.checked+1)%len(t.after), time.Now()
+	}
 	return false, nil
+}
+
+func (t *tail) start(ctx context.Context, info *StreamInfo) (err error) {
+	if t.after, err = t.stream.resolveIn(ctx, info, *t.at); err != nil {
+		return err
+	}
+	if *t.at == Beginning {
+		for partition, first := range info.First {
+			t.after[partition] = first - 1
+		}
+	}
+	t.streamID, t.read = info.ID, make([]eventMark, len(t.after))
+	if !t.at.hasOnlySequences() { // else it keeps its form, which older versions can read
+		t.savedID = info.ID
+	}
+	*t.at = positionAfter(t.after, t.savedID)
+	return nil
+}
+
+// followEnds passes the events that were trimmed. It returns an error if the stream is another one, or has become shorter.
+func (t *tail) followEnds(ctx context.Context, info *StreamInfo) error {
+	if info.ID != t.streamID || len(info.Last) != len(t.after) {
+		return fmt.Errorf("%w: the stream was deleted and created again", ErrNotFound)
+	}
+	var missed int64
+	for partition, last := range info.Last {
+		if last < t.after[partition] {
+			return fmt.Errorf("partition %d ends at sequence %d, not %d: %w", partition, last, t.after[partition], errLogWentBack)
+		}
+		trimmed := max(info.First[partition]-1-t.after[partition], 0)
+		t.after[partition] += trimmed
+		missed += trimmed
+	}
+	if missed > 0 {
+		t.stream.client.logger.WarnContext(ctx, "MaxAge or MaxEvents has removed events before tail could read them", "stream", t.stream.name, "events", missed)
+	}
+	return nil
+}
+
+// isToCheck reports whether it is the turn of a partition to be read without a reason.
+func (t *tail) isToCheck(partition int) bool {
+	return partition == t.checked && t.after[partition] > 0 && time.Since(t.checkedAt) >= checkInterval
+}
+
+// readPage returns the next events of a partition. It reads the last event again, to see that it is still the same.
+//
+// An event that is missing was erased, or the reply is from the past. So only a later event lets the tail pass it.
+func (t *tail) readPage(ctx context.Context, partition int) (page []Event, more bool, err error) {
+	const pageSize = 500
+	after := t.after[partition]
+	page, err = t.stream.client.store.Read(ctx, store.ReadRequest{
+		Stream: t.stream.name, StreamID: t.streamID, Partition: partition, After: max(after-1, 0), Limit: pageSize,
+	})
+	more = len(page) == pageSize
+	if err != nil || len(page) == 0 || page[0].Sequence > after {
+		return page, more, err
+	}
+	found := markOf(&page[0])
+	if known := t.read[partition]; known.sequence == after && known != found {
+		return nil, false, fmt.Errorf("sequence %d of partition %d is another event now: %w", after, partition, errLogWentBack)
+	}
+	t.read[partition] = found
+	return page[1:], more, nil
 }
 
 // yieldPage reports whether the caller wants more.
 func (t *tail) yieldPage(partition int, page []Event) bool {
 	for i := range page {
-		t.after[partition] = page[i].Sequence
+		t.after[partition], t.read[partition] = page[i].Sequence, markOf(&page[i])
 		if !meetsAll(t.where, &page[i]) {
 			continue
 		}
-		*t.at = positionAfter(t.after)
+		*t.at = positionAfter(t.after, t.savedID)
 		if !t.yield(page[i]) {
 			return false
 		}

@@ -42,7 +42,7 @@ func (s *Stream) trimOld(ctx context.Context, info *StreamInfo, pause func(time.
 	old, err := s.findOld(ctx, info, finished.through)
 	for err == nil && ctx.Err() == nil {
 		start := time.Now()
-		r := store.TrimRequest{Stream: s.name, Limit: step, Through: make([]int64, len(old))}
+		r := store.TrimRequest{Stream: s.name, StreamID: info.ID, Limit: step, Through: make([]int64, len(old))}
 		for p := range old {
 			r.Through[p] = min(old[p], finished.through[p])
 		}

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -33,6 +34,9 @@ func serveEvents(ticks *rheo.Stream) http.HandlerFunc {
 			return
 		}
 		for event, err := range ticks.Tail(r.Context(), rheo.Filter{}, &at) {
+			if errors.Is(err, rheo.ErrInvalid) || errors.Is(err, rheo.ErrNotFound) || errors.Is(err, rheo.ErrConflict) {
+				fmt.Fprint(w, "id:\n\n") // the position no longer fits the stream, so the browser must forget it
+			}
 			if err != nil {
 				return // the browser has gone, or will connect again
 			}

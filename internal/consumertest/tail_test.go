@@ -1,17 +1,21 @@
 package consumertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/faultstore"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/memstore"
 )
 
 // tailing reads a stream on another goroutine.
@@ -62,7 +66,7 @@ func TestTail(t *testing.T) {
 				b.t.Errorf("ended with %v", err)
 			}
 		}
-		if at != "2.1" {
+		if at != "2.1@"+b.streamID() {
 			b.t.Errorf("position %q", at)
 		}
 		b.appendTo(0, "a3")
@@ -122,5 +126,139 @@ func TestTailWaitsForStore(t *testing.T) {
 		if err := <-tail.ended; !errors.Is(err, rheo.ErrRefused) {
 			b.t.Errorf("ended with %v", err)
 		}
+	})
+}
+
+func (b *testbed) streamID() rheo.Position {
+	b.t.Helper()
+	info, err := b.direct.Stream().Info(b.t.Context())
+	b.must(err)
+	return rheo.Position(info.ID)
+}
+
+// endedWith returns the last element, or nil if the tail still runs.
+func (t *tailing) endedWith() error {
+	synctest.Wait()
+	select {
+	case err := <-t.ended:
+		return err
+	default:
+		return nil
+	}
+}
+
+// A position without the ID of the stream keeps its form.
+func TestTailFromSequences(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.append("e1", "e2")
+		at := rheo.Position("1")
+		expectEqual(b.t, "received", b.tail(b.t.Context(), rheo.Filter{}, &at).received(), []string{"e2"})
+		if at != "2" {
+			b.t.Errorf("position %q", at)
+		}
+	})
+}
+
+// rewindingStore has one stream, whose events a test can replace. Like a store that somebody else has written, it has no IDs.
+type rewindingStore struct {
+	rheo.Store
+	now    atomic.Pointer[rheo.Store]
+	behind atomic.Pointer[rheo.Store] // answers Read, if it is set
+}
+
+func storeWith(t *testing.T, partitions int, ids ...string) *rheo.Store {
+	t.Helper()
+	var s rheo.Store = memstore.New(nil)
+	stream, err := rheo.New(s, nil).EnsureStream(t.Context(), "stream", &rheo.StreamConfig{Partitions: partitions})
+	for i := 0; i < len(ids) && err == nil; i++ {
+		_, err = stream.AppendTo(t.Context(), 0, rheo.Event{ID: ids[i], Timestamp: time.Unix(1, 0)})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &s
+}
+
+func (s *rewindingStore) Streams(ctx context.Context, names ...string) ([]rheo.StreamInfo, error) {
+	infos, err := (*s.now.Load()).Streams(ctx, names...)
+	for i := range infos {
+		infos[i].ID = ""
+	}
+	return infos, err
+}
+
+func (s *rewindingStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
+	return (*cmp.Or(s.behind.Load(), s.now.Load())).Read(ctx, r)
+}
+
+// tailRewinding starts a tail that has read a, b and c.
+func (b *testbed) tailRewinding() (*rewindingStore, *tailing) {
+	s := &rewindingStore{Store: b.store}
+	s.now.Store(storeWith(b.t, 1, "a", "b", "c"))
+	b.group = groupOf(rheo.New(s, nil))
+	tail := b.tail(b.t.Context(), rheo.Filter{}, new(rheo.Position))
+	expectEqual(b.t, "at first", tail.received(), []string{"a", "b", "c"})
+	return s, tail
+}
+
+func TestTailNoticesThatTheLogWentBack(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		partitions int
+		ids        []string
+		want       error
+	}{
+		"shorter":         {1, []string{"a"}, rheo.ErrConflict},
+		"as long again":   {1, []string{"a", "x", "y"}, rheo.ErrConflict},
+		"longer again":    {1, []string{"a", "x", "y", "z"}, rheo.ErrConflict},
+		"more partitions": {4, []string{"a", "b", "c"}, rheo.ErrNotFound},
+	} {
+		withGroup(t, func(b *testbed) {
+			s, tail := b.tailRewinding()
+			s.now.Store(storeWith(b.t, test.partitions, test.ids...))
+			b.pass(6 * time.Second)
+			expectEqual(b.t, name, tail.received(), nil)
+			if err := tail.endedWith(); !errors.Is(err, test.want) {
+				b.t.Errorf("%s: ended with %v", name, err)
+			}
+		})
+	}
+}
+
+// A reply from the past neither ends a tail nor makes it pass events.
+func TestTailWithStaleReplies(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		s, tail := b.tailRewinding()
+		s.now.Store(storeWith(b.t, 1, "a"))
+		b.pass(1500 * time.Millisecond)
+		s.behind.Store(storeWith(b.t, 1, "a", "b", "c"))
+		s.now.Store(storeWith(b.t, 1, "a", "b", "c", "d", "e"))
+		b.pass(time.Minute)
+		s.behind.Store(nil)
+		b.pass(time.Second)
+		expectEqual(b.t, "received", tail.received(), []string{"d", "e"})
+		b.must(tail.endedWith())
+	})
+}
+
+// A tail passes erased and trimmed events, also if it has read one of them last. It warns of trimmed events that it has not read.
+func TestTailPassesRemovedEvents(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		ctx := b.t.Context()
+		b.append("e1", "e2", "e3", "e4")
+		_, err := b.inner.Trim(ctx, store.TrimRequest{Stream: "stream", Through: []int64{2}, Limit: 2})
+		b.must(err)
+		at := rheo.Position("1")
+		tail := b.tail(ctx, rheo.Filter{}, &at)
+		expectEqual(b.t, "after the trim", tail.received(), []string{"e3", "e4"})
+		expectEqual(b.t, "warnings", b.logs.at(slog.LevelWarn, "events"), []string{"MaxAge or MaxEvents has removed events before tail could read them: 1"})
+		_, err = b.direct.Stream().Erase(ctx, rheo.Filter{IDs: []string{"e4"}})
+		b.must(err)
+		b.pass(time.Minute)
+		b.append("e5")
+		expectEqual(b.t, "after the erasure", tail.received(), []string{"e5"})
 	})
 }

@@ -20,6 +20,9 @@ func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []
 	}
 	defer f.endCall()
 	s, err := d.findStream(r.Stream)
+	if err == nil {
+		err = storekit.CheckPartitions(r.Partitions, len(s.partitions))
+	}
 	if err != nil {
 		return nil, 0, err
 	}

@@ -19,7 +19,7 @@ func (f *fileStore) Erase(ctx context.Context, r store.EraseRequest) (erased int
 		return 0, err
 	}
 	defer f.endCall()
-	s, err := d.findStream(r.Stream)
+	s, err := d.findSameStream(r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

@@ -31,6 +31,9 @@ func (f *fileStore) fetchWithMissing(ctx context.Context, r store.FetchRequest) 
 	}
 	defer f.endCall()
 	g, err := d.findGroup(r.Stream, r.Group)
+	if err == nil {
+		err = storekit.CheckGroupID(r.GroupID, g.identity)
+	}
 	if err != nil {
 		return nil, store.FetchReport{}, err
 	}

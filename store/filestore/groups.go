@@ -18,6 +18,7 @@ type group struct {
 	number      uint32
 	stream      *stream
 	name        string
+	identity    string
 	settings    atomic.Pointer[groupSettings]
 	createdAt   time.Time
 	seenAt      atomic.Int64 // when a consumer was last heard of, in microseconds
@@ -43,7 +44,7 @@ type storedGroup struct {
 
 // newGroup returns a group whose progress has no ledgers yet.
 func newGroup(number uint32, s *stream, name string, stored storedGroup, createdAt time.Time) *group {
-	g := &group{number: number, stream: s, name: name, createdAt: createdAt}
+	g := &group{number: number, stream: s, name: name, identity: storekit.Identity(createdAt, number), createdAt: createdAt}
 	g.setConfig(stored)
 	for _, p := range s.partitions {
 		g.progress = append(g.progress, &progress{group: g, partition: p, key: ledgerKey(number, p.number)})
@@ -279,8 +280,9 @@ func (f *fileStore) Groups(ctx context.Context, stream string, names ...string) 
 
 func (g *group) describeGroup(db *database, now time.Time) (rheo.GroupInfo, error) {
 	info := rheo.GroupInfo{
-		Stream: g.stream.name, Name: g.name, Config: g.settings.Load().config, CreatedAt: g.createdAt, DeadLetters: g.deadLetters.Load(),
-		Idle: now.Sub(timeOf(g.seenAt.Load())),
+		Stream: g.stream.name, Name: g.name, Config: g.settings.Load().config, CreatedAt: g.createdAt, ID: g.identity,
+		DeadLetters: g.deadLetters.Load(),
+		Idle:        now.Sub(timeOf(g.seenAt.Load())),
 	}
 	g.settings.Load().pause.AddTo(&info, now)
 	for _, pr := range g.progress {

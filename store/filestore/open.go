@@ -127,6 +127,15 @@ func (d *directory) findStream(name string) (*stream, error) {
 	return found.(*stream), nil
 }
 
+// findSameStream returns an error if the stream has another ID than the request relies on.
+func (d *directory) findSameStream(name, id string) (*stream, error) {
+	s, err := d.findStream(name)
+	if err != nil {
+		return nil, err
+	}
+	return s, storekit.CheckStreamID(id, s.identity)
+}
+
 func (d *directory) findGroup(stream, name string) (*group, error) {
 	s, err := d.findStream(stream)
 	if err != nil {

@@ -20,7 +20,7 @@ func (f *fileStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event
 		return nil, err
 	}
 	defer f.endCall()
-	s, err := d.findStream(r.Stream)
+	s, err := d.findSameStream(r.Stream, r.StreamID)
 	if err != nil {
 		return nil, err
 	}

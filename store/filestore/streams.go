@@ -66,6 +66,7 @@ func findBucket(tx *bbolt.Tx, name []byte) (*bbolt.Bucket, error) {
 type stream struct {
 	number     uint32
 	name       string
+	identity   string
 	config     atomic.Pointer[rheo.StreamConfig]
 	createdAt  time.Time
 	partitions []*partition
@@ -99,7 +100,7 @@ type partition struct {
 }
 
 func newStream(number uint32, name string, config rheo.StreamConfig, createdAt time.Time, watchers *storekit.Hub) *stream {
-	s := &stream{number: number, name: name, createdAt: createdAt, watchers: watchers}
+	s := &stream{number: number, name: name, identity: storekit.Identity(createdAt, number), createdAt: createdAt, watchers: watchers}
 	s.config.Store(&config)
 	for n := range config.Partitions {
 		p := &partition{
@@ -248,7 +249,7 @@ func (f *fileStore) Streams(ctx context.Context, names ...string) ([]rheo.Stream
 }
 
 func (s *stream) describeStream() rheo.StreamInfo {
-	info := rheo.StreamInfo{Name: s.name, Config: *s.config.Load(), CreatedAt: s.createdAt}
+	info := rheo.StreamInfo{Name: s.name, Config: *s.config.Load(), CreatedAt: s.createdAt, ID: s.identity}
 	for _, p := range s.partitions {
 		first, last := p.first.Load(), p.last.Load() // in this order, because first never passes last+1
 		info.First, info.Last = append(info.First, first), append(info.Last, last)

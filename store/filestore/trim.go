@@ -25,7 +25,7 @@ func (f *fileStore) Trim(ctx context.Context, r store.TrimRequest) (count int64,
 		return 0, err
 	}
 	defer f.endCall()
-	s, err := d.findStream(r.Stream)
+	s, err := d.findSameStream(r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

@@ -12,6 +12,9 @@ import (
 // Append implements [rheo.Store].
 func (k *kvStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	stored, err = withStream(ctx, k.db.Update, r.Stream, func(s *stream) (result []rheo.Event, err error) {
+		if err := storekit.CheckPartitions(r.Partitions, s.Config.Partitions); err != nil {
+			return nil, err
+		}
 		result = slices.Clone(events)
 		duplicates, err = s.appendEvents(result, r.Expected)
 		return result, err

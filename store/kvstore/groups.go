@@ -22,6 +22,8 @@ type group struct {
 	SeenAt    time.Time // when a consumer last ran
 }
 
+func (g *group) identity() string { return storekit.Identity(g.CreatedAt, g.Prefix) }
+
 func (s *stream) findGroup(name string) (g *group, found bool) {
 	g = &group{tx: s.tx, stream: s, Name: name}
 	return g, s.tx.getJSON(s.groupsPrefix()+name, g)
@@ -118,7 +120,7 @@ func (k *kvStore) Groups(ctx context.Context, streamName string, names ...string
 
 func (g *group) readInfo() rheo.GroupInfo {
 	s, now := g.stream, g.tx.now
-	info := rheo.GroupInfo{Stream: s.Name, Name: g.Name, Config: g.Config, CreatedAt: g.CreatedAt, Idle: now.Sub(g.SeenAt)}
+	info := rheo.GroupInfo{Stream: s.Name, Name: g.Name, Config: g.Config, CreatedAt: g.CreatedAt, ID: g.identity(), Idle: now.Sub(g.SeenAt)}
 	g.Pause.AddTo(&info, now)
 	for p := range s.Config.Partitions {
 		b := s.getBounds(p)

@@ -12,7 +12,7 @@ import (
 
 // Read implements [rheo.Store].
 func (k *kvStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
-	return withStream(ctx, k.db.View, r.Stream, func(s *stream) (events []rheo.Event, _ error) {
+	return withSameStream(ctx, k.db.View, r.Stream, r.StreamID, func(s *stream) (events []rheo.Event, _ error) {
 		last := s.getBounds(r.Partition).Last
 		for e := range s.scanEvents(r.Partition, min(r.After, last)+1, last) {
 			if len(events) == r.Limit {

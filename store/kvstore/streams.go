@@ -37,6 +37,18 @@ func withStream[T any](ctx context.Context, begin beginFunc, name string, run fu
 	})
 }
 
+// withSameStream is like withStream, but returns an error if the stream has another ID than the request relies on.
+func withSameStream[T any](ctx context.Context, begin beginFunc, name, id string, run func(*stream) (T, error)) (T, error) {
+	return withStream(ctx, begin, name, func(s *stream) (none T, _ error) {
+		if err := storekit.CheckStreamID(id, s.identity()); err != nil {
+			return none, err
+		}
+		return run(s)
+	})
+}
+
+func (s *stream) identity() string { return storekit.Identity(s.CreatedAt, s.Prefix) }
+
 // EnsureStream implements [rheo.Store].
 func (k *kvStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
 	return k.runUpdate(ctx, func(t *transaction) (err error) {
@@ -66,7 +78,7 @@ func (k *kvStore) Streams(ctx context.Context, names ...string) ([]rheo.StreamIn
 }
 
 func (s *stream) readInfo() rheo.StreamInfo {
-	info := rheo.StreamInfo{Name: s.Name, Config: s.Config, CreatedAt: s.CreatedAt}
+	info := rheo.StreamInfo{Name: s.Name, Config: s.Config, CreatedAt: s.CreatedAt, ID: s.identity()}
 	for p := range s.Config.Partitions {
 		b := s.getBounds(p)
 		info.First, info.Last = append(info.First, b.First), append(info.Last, b.Last)

@@ -13,7 +13,7 @@ func (k *kvStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) 
 	if err := k.removeDeleted(ctx); err != nil {
 		return 0, err
 	}
-	return withStream(ctx, k.db.Update, r.Stream, func(s *stream) (int64, error) {
+	return withSameStream(ctx, k.db.Update, r.Stream, r.StreamID, func(s *stream) (int64, error) {
 		info, groups := s.readInfo(), s.listGroups()
 		through, count := storekit.PlanTrim(r, info.First, info.Last)
 		for p := range through {
@@ -53,7 +53,7 @@ func (s *stream) trimPartition(p int, through int64, needed map[int64]bool) {
 
 // Erase implements [rheo.Store].
 func (k *kvStore) Erase(ctx context.Context, r store.EraseRequest) (int64, error) {
-	return withStream(ctx, k.db.Update, r.Stream, func(s *stream) (erased int64, _ error) {
+	return withSameStream(ctx, k.db.Update, r.Stream, r.StreamID, func(s *stream) (erased int64, _ error) {
 		groups := s.listGroups()
 		for p, ranges := range r.Ranges {
 			for sequence := range storekit.EachIn(ranges) {

@@ -15,6 +15,9 @@ func (m *memStore) Append(ctx context.Context, r store.AppendRequest, events []r
 	if err != nil {
 		return nil, 0, err
 	}
+	if err := storekit.CheckPartitions(r.Partitions, len(s.partitions)); err != nil {
+		return nil, 0, err
+	}
 	partitions := partitionsOf(events)
 	if len(partitions) > 0 && partitions[len(partitions)-1] >= len(s.partitions) {
 		return nil, 0, storekit.ErrNoStream // it had more partitions before it was deleted

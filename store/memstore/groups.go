@@ -17,6 +17,7 @@ import (
 
 type group struct {
 	name      string
+	identity  string
 	createdAt time.Time
 	turn      atomic.Uint64
 	progress  []*progress // by partition
@@ -52,8 +53,11 @@ func (m *memStore) EnsureGroup(ctx context.Context, stream, name string, wanted 
 	if err != nil {
 		return err
 	}
+	if err := storekit.CheckPartitions(len(after), len(s.partitions)); err != nil {
+		return err
+	}
 	now := m.now()
-	g := &group{name: name, config: config, createdAt: now, seenAt: now}
+	g := &group{name: name, identity: storekit.Identity(now, storekit.RandomVersion()), config: config, createdAt: now, seenAt: now}
 	for p, cursor := range after {
 		g.progress = append(g.progress, &progress{ledger: ledger.New(max(cursor, s.partitions[p].view().first-1))})
 	}
@@ -139,7 +143,7 @@ func (m *memStore) Groups(ctx context.Context, stream string, names ...string) (
 
 func (s *stream) describeGroup(g *group, now time.Time) rheo.GroupInfo {
 	g.mu.Lock()
-	info := rheo.GroupInfo{Stream: s.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, Idle: now.Sub(g.seenAt)}
+	info := rheo.GroupInfo{Stream: s.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
 	g.pause.AddTo(&info, now)
 	g.mu.Unlock()
 	for p, progress := range g.progress {

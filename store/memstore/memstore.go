@@ -74,3 +74,12 @@ func (m *memStore) findStream(ctx context.Context, name string) (*stream, error)
 	}
 	return found.(*stream), nil
 }
+
+// findSameStream returns an error if the stream has another ID than the request relies on.
+func (m *memStore) findSameStream(ctx context.Context, name, id string) (*stream, error) {
+	s, err := m.findStream(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return s, storekit.CheckStreamID(id, s.identity)
+}

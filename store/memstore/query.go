@@ -11,7 +11,7 @@ import (
 
 // Read implements [rheo.Store].
 func (m *memStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
-	s, err := m.findStream(ctx, r.Stream)
+	s, err := m.findSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 type stream struct {
 	name       string
+	identity   string
 	createdAt  time.Time
 	partitions []*partition
 	groups     sync.Map // name → *group
@@ -34,6 +35,7 @@ func (m *memStore) EnsureStream(ctx context.Context, name string, wanted rheo.St
 		return err
 	}
 	s := &stream{name: name, config: config, createdAt: m.now()}
+	s.identity = storekit.Identity(s.createdAt, storekit.RandomVersion())
 	for p := range config.Partitions {
 		s.partitions = append(s.partitions, newPartition(p, config.IndexKeys))
 	}
@@ -88,7 +90,7 @@ func (m *memStore) Streams(ctx context.Context, names ...string) ([]rheo.StreamI
 
 func (s *stream) info() rheo.StreamInfo {
 	s.mu.Lock()
-	info := rheo.StreamInfo{Name: s.name, Config: s.config, CreatedAt: s.createdAt}
+	info := rheo.StreamInfo{Name: s.name, Config: s.config, CreatedAt: s.createdAt, ID: s.identity}
 	s.mu.Unlock()
 	for _, p := range s.partitions {
 		v := p.view()

@@ -12,7 +12,7 @@ import (
 
 // Trim implements [rheo.Store].
 func (m *memStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
-	s, err := m.findStream(ctx, r.Stream)
+	s, err := m.findSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}
@@ -93,7 +93,7 @@ func (s *stream) isNeeded(partition int, sequence int64) (needed bool) {
 
 // Erase implements [rheo.Store].
 func (m *memStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
-	s, err := m.findStream(ctx, r.Stream)
+	s, err := m.findSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

@@ -18,7 +18,7 @@ func (m *mongoStore) Append(ctx context.Context, r store.AppendRequest, events [
 	if err != nil {
 		return nil, 0, err
 	}
-	s, call, err := m.prepareAppend(ctx, r.Stream, events)
+	s, call, err := m.prepareAppend(ctx, r, events)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -39,8 +39,11 @@ func (m *mongoStore) Append(ctx context.Context, r store.AppendRequest, events [
 }
 
 // prepareAppend prepares an append, and checks what does not depend on the events in the log.
-func (m *mongoStore) prepareAppend(ctx context.Context, streamName string, events []rheo.Event) (*stream, *appendCall, error) {
-	s, err := m.stream(ctx, streamName)
+func (m *mongoStore) prepareAppend(ctx context.Context, r store.AppendRequest, events []rheo.Event) (*stream, *appendCall, error) {
+	s, err := m.stream(ctx, r.Stream)
+	if err == nil {
+		err = storekit.CheckPartitions(r.Partitions, len(s.lasts))
+	}
 	if err != nil {
 		return nil, nil, err
 	}

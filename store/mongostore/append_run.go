@@ -156,6 +156,7 @@ type foundCommit struct {
 	First     int64    `bson:"first"`
 	Last      int64    `bson:"last"`
 	Token     int64    `bson:"token"`
+	Born      int64    `bson:"born"`
 	IDs       []string `bson:"ids"`
 }
 
@@ -165,6 +166,7 @@ var foundCommitFields = bson.D{
 	{Key: "first", Value: 1},
 	{Key: "last", Value: 1},
 	{Key: "token", Value: 1},
+	{Key: "born", Value: 1},
 	{Key: "ids", Value: 1},
 }
 
@@ -197,6 +199,12 @@ func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppen
 			return a.store.forgetStream(a.stream.log)
 		}
 		partitions[at].noteCommit(&found[i], a.stream.first(found[i].Partition))
+	}
+	if slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return !p.lastFound }) ||
+		slices.ContainsFunc(found, func(c foundCommit) bool { return a.stream.isOther(c.Born) }) { // no commit shows that the stream is still there
+		if _, err := a.store.findSameStream(ctx, a.stream.name, a.stream.identity); err != nil {
+			return err
+		}
 	}
 	return a.findReplacedLog(ctx, partitions)
 }
@@ -261,7 +269,7 @@ func (a *appendRun) newCommit(p *partitionAppend) *commit {
 		ids, entries = append(ids, e.id), append(entries, *e.entry)
 	}
 	c := newCommit(a.stream.log, p.partition, p.last+1, ids, entries)
-	c.Token = p.token
+	c.Token, c.Born = p.token, a.stream.createdAt.UnixMicro()
 	if a.store.schema.hasPayloadIndex.Load() {
 		c.Hashes = hashValues(entries)
 	}

@@ -30,6 +30,7 @@ type commit struct {
 	Newest    int64    `bson:"newest"`
 	IDs       []string `bson:"ids"` // of the events
 	Events    []entry  `bson:"events"`
+	Born      int64    `bson:"born,omitempty"`    // when the stream was created; see stream.isOther
 	Hashes    []int64  `bson:"terms,omitempty"`   // for the payload index, see payload_index.go
 	Trimmed   int64    `bson:"trimmed,omitempty"` // up to this sequence, Trim has removed the content of the events
 	Edit      int64    `bson:"edit,omitempty"`    // random, another one with each change

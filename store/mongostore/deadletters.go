@@ -23,7 +23,7 @@ func (m *mongoStore) DeadLetters(ctx context.Context, stream, group string, afte
 	if err != nil {
 		return nil, err
 	}
-	g, err := m.group(ctx, stream, group)
+	g, err := m.readGroup(ctx, stream, group)
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ func (m *mongoStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 	if ctx, err = m.begin(ctx); err != nil {
 		return 0, err
 	}
-	s, err := m.findStream(ctx, r.Stream)
+	s, err := m.findSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

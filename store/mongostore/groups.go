@@ -51,6 +51,7 @@ type group struct {
 	stream     *stream
 	name       string
 	id         bson.ObjectID
+	identity   string
 	config     rheo.GroupConfig
 	stored     string // the field config of the document
 	createdAt  time.Time
@@ -78,8 +79,11 @@ func (m *mongoStore) cacheGroup(s *stream, d *groupDocument) (*group, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(d.Partitions) > len(s.lasts) { // the group belongs to a later stream with the same log
+		return nil, m.forgetStream(s.log)
+	}
 	g := &group{
-		stream: s, name: d.Group, id: d.ID, config: config, stored: d.Config,
+		stream: s, name: d.Group, id: d.ID, identity: storekit.Identity(time.UnixMicro(d.CreatedAt), d.ID.Hex()), config: config, stored: d.Config,
 		createdAt: time.UnixMicro(d.CreatedAt).UTC(), seenAt: time.UnixMicro(d.SeenAt).UTC(),
 		startAfter: make([]int64, len(s.lasts)), plan: storekit.NewGroup(d.Group, len(s.lasts), config), turn: new(atomic.Uint64),
 	}
@@ -101,16 +105,23 @@ func (m *mongoStore) group(ctx context.Context, streamName, name string) (*group
 	if err != nil {
 		return nil, err
 	}
-	if known, ok := m.groups.Load(groupName{s.log, name}); ok {
+	if known, ok := m.groups.Load(groupName{s.log, name}); ok && known.(*group).stream == s {
 		return known.(*group), nil
 	}
 	g, err := m.findGroup(ctx, s, name)
 	if errors.Is(err, storekit.ErrNoGroup) { // perhaps its stream was deleted, too
-		if _, noStream := m.findStream(ctx, streamName); noStream != nil {
-			return nil, noStream
-		}
+		return m.readGroup(ctx, streamName, name)
 	}
 	return g, err
+}
+
+// readGroup reads a group and its stream from the database.
+func (m *mongoStore) readGroup(ctx context.Context, streamName, name string) (*group, error) {
+	s, err := m.findStream(ctx, streamName)
+	if err != nil {
+		return nil, err
+	}
+	return m.findGroup(ctx, s, name)
 }
 
 // findGroup reads a group from the database.
@@ -190,10 +201,10 @@ func (m *mongoStore) createGroup(
 		Key: joinID(s.log, name), ID: bson.NewObjectID(), Stream: s.log, Group: name, Config: encodeConfig(config),
 		CreatedAt: now.UnixMicro(), SeenAt: now.UnixMicro(),
 	}
+	if err := storekit.CheckPartitions(len(after), len(s.lasts)); err != nil {
+		return false, err
+	}
 	for p := range after {
-		if err := s.checkPartition(p); err != nil {
-			return false, err
-		}
 		d.Partitions, d.Starts = append(d.Partitions, p), append(d.Starts, max(after[p], s.first(p)-1))
 	}
 	_, err = m.collections.groups.InsertOne(ctx, d)
@@ -217,7 +228,7 @@ func (m *mongoStore) PauseGroup(ctx context.Context, stream, name, reason string
 	if err != nil {
 		return err
 	}
-	g, err := m.group(ctx, stream, name)
+	g, err := m.readGroup(ctx, stream, name)
 	if err != nil {
 		return err
 	}
@@ -325,7 +336,7 @@ func (m *mongoStore) findGroups(ctx context.Context, s *stream, names []string) 
 }
 
 func (m *mongoStore) describeGroup(ctx context.Context, g *group, ledgers []*ledgerDocument, now time.Time) (rheo.GroupInfo, error) {
-	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, Idle: now.Sub(g.seenAt)}
+	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
 	var oldest []eventRange
 	for _, d := range ledgers {
 		l, err := d.decodeLedger()

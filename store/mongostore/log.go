@@ -251,12 +251,13 @@ func (m *mongoStore) updateLasts(ctx context.Context, s *stream) error {
 	return err
 }
 
-// readNewLasts reads the ends of all commits that are new to this process, with one command.
+// readNewLasts reads, with one command, the ends of the last commit that this process knows and of all later ones.
 func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
-	filters := make(bson.A, len(s.lasts))
+	filters, unconfirmed := make(bson.A, len(s.lasts)), make([]int64, len(s.lasts))
 	for p := range s.lasts {
+		unconfirmed[p] = s.last(p)
 		filters[p] = bson.D{
-			{Key: "stream", Value: s.log}, {Key: "partition", Value: p}, {Key: "last", Value: bson.D{{Key: "$gt", Value: s.last(p)}}},
+			{Key: "stream", Value: s.log}, {Key: "partition", Value: p}, {Key: "last", Value: bson.D{{Key: "$gte", Value: unconfirmed[p]}}},
 		}
 	}
 	var ends []commitEnd
@@ -272,8 +273,14 @@ func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
 			return m.forgetStream(s.log)
 		}
 		s.setLast(end.Partition, end.Last)
+		unconfirmed[end.Partition] = 0
 	}
-	return nil
+	for p, last := range unconfirmed {
+		if last > 0 && err == nil {
+			err = m.readLast(ctx, s, p)
+		}
+	}
+	return err
 }
 
 // readAllLasts reads the end of each partition, several at the same time.
@@ -295,17 +302,18 @@ func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
 
 func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int) error {
 	var end commitEnd
+	known := s.last(partition)
 	err := m.collections.log.FindOne(ctx,
 		bson.D{{Key: "stream", Value: s.log}, {Key: "partition", Value: partition}},
 		options.FindOne().SetSort(bson.D{{Key: "last", Value: -1}}).SetProjection(commitEndFields)).Decode(&end)
-	if errors.Is(err, mongo.ErrNoDocuments) {
-		return nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
 		return m.readError(ctx, err)
 	}
 	if end.Last == closedLast {
 		return m.forgetStream(s.log)
+	}
+	if end.Last < known && s.lasts[partition].CompareAndSwap(known, max(end.Last, s.first(partition)-1)) { // the log has become shorter
+		s.commits.removeStream(s.log)
 	}
 	s.setLast(partition, end.Last)
 	return nil

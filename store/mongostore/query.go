@@ -15,12 +15,24 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Read implements [rheo.Store]. It reads so many sequences as it needs events. If some are missing, it goes on after them.
+// Read implements [rheo.Store].
 func (m *mongoStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	ctx, err := m.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
+	events, err := m.readEvents(ctx, r)
+	if err == nil && r.StreamID != "" {
+		_, err = m.findSameStream(ctx, r.Stream, r.StreamID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return events, nil
+}
+
+// readEvents reads so many sequences as it needs events. If some are missing, it goes on after them.
+func (m *mongoStore) readEvents(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	s, err := m.stream(ctx, r.Stream)
 	if err != nil || r.After == math.MaxInt64 {
 		return nil, err
@@ -112,31 +124,31 @@ func (m *mongoStore) Query(ctx context.Context, r store.QueryRequest) (events []
 		return nil, false, err
 	}
 	q := &query{QueryPlan: storekit.PlanQuery(r, len(s.lasts)), store: m, stream: s}
-	if len(q.Partitions) == 0 {
-		return nil, false, nil
-	}
-	if r.ByTime {
+	switch {
+	case len(q.Partitions) == 0:
+	case r.ByTime:
 		events, err = q.byTime(ctx)
-	} else {
+	default:
 		events, err = q.bySequence(ctx)
+	}
+	if err == nil && (len(events) == 0 || q.sawOther) { // perhaps another process has deleted the stream
+		_, err = m.findSameStream(ctx, s.name, s.identity)
 	}
 	if err != nil {
 		return nil, false, err
 	}
-	if len(events) == 0 { // perhaps another process has deleted the stream
-		_, err = m.findStream(ctx, r.Stream)
-	}
 	if more = len(events) > r.Limit; more {
 		events = events[:r.Limit]
 	}
-	return events, more, err
+	return events, more, nil
 }
 
 // query is a query under way.
 type query struct {
 	storekit.QueryPlan
-	store  *mongoStore
-	stream *stream
+	store    *mongoStore
+	stream   *stream
+	sawOther bool // see stream.isOther
 }
 
 // bySequence returns one event more than the limit, if there are so many.
@@ -199,6 +211,7 @@ func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func
 		if err := c.checkContent(); err != nil {
 			return err
 		}
+		q.sawOther = q.sawOther || q.stream.isOther(c.Born)
 		if visit(c) {
 			return nil
 		}

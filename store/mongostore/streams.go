@@ -44,6 +44,7 @@ type stream struct {
 	// log is the value of the field stream in the documents of the log. It begins with the name. If a stream with the same name was deleted
 	// before, a line feed and a random text follow, so that nobody mistakes the events of one stream for those of the other.
 	log       string
+	identity  string
 	config    atomic.Pointer[rheo.StreamConfig]
 	createdAt time.Time
 	readAt    atomic.Int64 // when the document was read, in Unix nanoseconds
@@ -65,6 +66,7 @@ func (m *mongoStore) newStream(d *streamDocument) *stream {
 		name: d.Name, log: cmp.Or(d.Log, d.Name), createdAt: time.UnixMicro(d.CreatedAt).UTC(),
 		firsts: make([]atomic.Int64, d.Partitions), lasts: make([]atomic.Int64, d.Partitions), commits: &m.commits,
 	}
+	s.identity = storekit.Identity(s.createdAt, s.log)
 	for p := range s.firsts {
 		s.firsts[p].Store(1)
 	}
@@ -83,7 +85,13 @@ func (s *stream) applyDocument(d *streamDocument) error {
 	}
 	s.config.Store(&config)
 	for p := range s.firsts {
-		if first := d.First[strconv.Itoa(p)]; raiseTo(&s.firsts[p], first) {
+		first := max(d.First[strconv.Itoa(p)], 1)
+		if first < s.first(p) { // the database has gone back in time
+			s.firsts[p].Store(first)
+			s.trims.Add(1)
+			s.forgetLog()
+		}
+		if raiseTo(&s.firsts[p], first) {
 			s.trims.Add(1)
 			s.setLast(p, first-1)
 		}
@@ -114,7 +122,7 @@ func raiseTo(number *atomic.Int64, to int64) bool {
 // commits. So it must not change what the process knows about the stream.
 func (s *stream) copyForTx() *stream {
 	c := &stream{
-		name: s.name, log: s.log, commits: new(commitCache),
+		name: s.name, log: s.log, identity: s.identity, createdAt: s.createdAt, commits: new(commitCache),
 		firsts: make([]atomic.Int64, len(s.firsts)), lasts: make([]atomic.Int64, len(s.lasts)),
 	}
 	for p := range s.lasts {
@@ -166,8 +174,7 @@ func (m *mongoStore) findStream(ctx context.Context, name string) (*stream, erro
 	var d streamDocument
 	err := m.collections.streams.FindOne(ctx, bson.D{{Key: "_id", Value: name}}).Decode(&d)
 	if errors.Is(err, mongo.ErrNoDocuments) {
-		m.streams.Delete(name)
-		return nil, storekit.ErrNoStream
+		return nil, m.forgetStream(name)
 	}
 	if err != nil {
 		return nil, m.readError(ctx, err)
@@ -175,13 +182,27 @@ func (m *mongoStore) findStream(ctx context.Context, name string) (*stream, erro
 	return m.cacheStream(&d)
 }
 
+// findSameStream returns an error if the stream has another ID than the caller relies on. It never reads in a transaction.
+func (m *mongoStore) findSameStream(ctx context.Context, name, id string) (*stream, error) {
+	s, err := m.findStream(mongo.NewSessionContext(ctx, nil), name)
+	if err != nil {
+		return nil, err
+	}
+	return s, storekit.CheckStreamID(id, s.identity)
+}
+
+// isOther reports whether a commit with this field born may belong to another stream. If all documents were removed without Rheo, a new
+// stream gets the log of the old one.
+func (s *stream) isOther(born int64) bool { return born != 0 && born != s.createdAt.UnixMicro() }
+
 // cacheStream returns the stream of a document.
 func (m *mongoStore) cacheStream(d *streamDocument) (*stream, error) {
-	found, exists := m.streams.LoadOrStore(d.Name, m.newStream(d))
-	s := found.(*stream)
-	if exists && s.log != cmp.Or(d.Log, d.Name) {
-		s = m.newStream(d) // the other one was deleted
+	s := m.newStream(d)
+	if found, _ := m.streams.LoadOrStore(d.Name, s); found.(*stream).identity == s.identity {
+		s = found.(*stream)
+	} else { // the other one was deleted, or its documents were
 		m.streams.Store(d.Name, s)
+		m.commits.removeStream(s.log)
 	}
 	err := s.applyDocument(d)
 	return s, err
@@ -323,7 +344,7 @@ func (m *mongoStore) listStreams(ctx context.Context) ([]string, error) {
 }
 
 func (s *stream) info() rheo.StreamInfo {
-	info := rheo.StreamInfo{Name: s.name, Config: *s.config.Load(), CreatedAt: s.createdAt}
+	info := rheo.StreamInfo{Name: s.name, Config: *s.config.Load(), CreatedAt: s.createdAt, ID: s.identity}
 	for p := range s.lasts {
 		first, last := s.first(p), s.last(p)
 		info.First, info.Last = append(info.First, first), append(info.Last, last)

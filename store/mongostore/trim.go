@@ -24,7 +24,7 @@ func (m *mongoStore) Trim(ctx context.Context, r store.TrimRequest) (int64, erro
 	if err != nil {
 		return 0, err
 	}
-	s, err := m.findStream(ctx, r.Stream)
+	s, err := m.findSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

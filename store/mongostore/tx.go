@@ -66,7 +66,7 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	if err != nil {
 		return nil, 0, err
 	}
-	s, call, err := t.mongo.prepareAppend(outside, r.Stream, events)
+	s, call, err := t.mongo.prepareAppend(outside, r, events)
 	if err != nil {
 		return nil, 0, err
 	}

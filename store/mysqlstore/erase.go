@@ -11,7 +11,7 @@ import (
 
 // Erase implements [rheo.Store]. It changes the events and the ledgers of all groups in one transaction.
 func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
-	s, err := m.readStream(ctx, r.Stream)
+	s, err := m.readSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

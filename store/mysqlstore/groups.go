@@ -19,6 +19,7 @@ type group struct {
 	id       int64
 	stream   *stream
 	name     string
+	identity string
 	row      atomic.Pointer[groupRow] // as it was read last
 	ledgers  []cachedLedger           // by partition
 	writes   atomic.Uint64            // how often this process has written one of the ledgers
@@ -28,17 +29,20 @@ type group struct {
 
 // groupRow is a group as the database has it.
 type groupRow struct {
-	id      int64
-	config  storekit.StoredGroup
-	encoded []byte // the configuration
+	id        int64
+	createdAt int64
+	config    storekit.StoredGroup
+	encoded   []byte // the configuration
 }
 
 func scanGroup(rows *sql.Rows, r *groupRow) error {
-	if err := rows.Scan(&r.id, &r.encoded); err != nil {
+	if err := rows.Scan(&r.id, &r.createdAt, &r.encoded); err != nil {
 		return err
 	}
 	return r.decode()
 }
+
+func (r *groupRow) identity() string { return storekit.Identity(time.UnixMicro(r.createdAt), r.id) }
 
 func (r *groupRow) decode() error { return decodeConfig(r.encoded, &r.config) }
 
@@ -57,7 +61,7 @@ func (q *session) writeGroupRow(ctx context.Context, row *groupRow) error {
 }
 
 func (s *stream) newGroup(name string, row *groupRow) *group {
-	g := &group{id: row.id, stream: s, name: name, ledgers: make([]cachedLedger, s.partitions)}
+	g := &group{id: row.id, stream: s, name: name, identity: row.identity(), ledgers: make([]cachedLedger, s.partitions)}
 	g.row.Store(row)
 	for i := range g.ledgers {
 		g.ledgers[i].mutex = storekit.NewMutex()
@@ -239,17 +243,17 @@ func listNames(groups []store.GroupName) (streams, pairs list) {
 // progressRow describes a group in one partition.
 type progressRow struct {
 	ledgerRow
-	first, last            int64
-	group                  groupRow
-	name                   string
-	createdAt, seenAt, now int64
-	oldestUnfinished       sql.NullInt64
-	deadLetters            int64
+	first, last      int64
+	group            groupRow
+	name             string
+	seenAt, now      int64
+	oldestUnfinished sql.NullInt64
+	deadLetters      int64
 }
 
 func scanProgress(rows *sql.Rows, r *progressRow) error {
 	return rows.Scan(&r.partition, &r.version, &r.cursor, &r.encoded, &r.first, &r.last, &r.group.id, &r.name, &r.group.encoded,
-		&r.createdAt, &r.seenAt, &r.now, &r.oldestUnfinished, &r.deadLetters)
+		&r.group.createdAt, &r.seenAt, &r.now, &r.oldestUnfinished, &r.deadLetters)
 }
 
 // Groups implements [rheo.Store].
@@ -283,7 +287,7 @@ func (s *stream) describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 	now := time.UnixMicro(head.now)
 	info := rheo.GroupInfo{
 		Stream: s.name, Name: head.name, Config: head.group.config.GroupConfig,
-		CreatedAt: time.UnixMicro(head.createdAt).UTC(), Idle: max(0, now.Sub(time.UnixMicro(head.seenAt))),
+		CreatedAt: time.UnixMicro(head.group.createdAt).UTC(), ID: head.group.identity(), Idle: max(0, now.Sub(time.UnixMicro(head.seenAt))),
 	}
 	for i := range rows {
 		r := &rows[i]

@@ -14,7 +14,7 @@ import (
 
 // Read implements [rheo.Store].
 func (m *mysqlStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
-	s, err := m.readStream(ctx, r.Stream)
+	s, err := m.readSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 type stream struct {
 	id         int64
 	name       string
+	identity   string
 	partitions int
 	indexKeys  bool
 	groups     sync.Map // name → *group
@@ -34,6 +35,7 @@ type stream struct {
 // streamRow is a stream as the database has it.
 type streamRow struct {
 	id         int64
+	createdAt  int64
 	config     rheo.StreamConfig
 	encoded    []byte // the configuration
 	hasPending bool
@@ -47,7 +49,9 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 	if q.inTransaction {
 		statement = "find-stream-in-tx"
 	}
-	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *streamRow) error { return rows.Scan(&r.id, &r.encoded, &r.hasPending) }, statement, name)
+	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *streamRow) error {
+		return rows.Scan(&r.id, &r.createdAt, &r.encoded, &r.hasPending)
+	}, statement, name)
 	if err != nil || len(rows) == 0 {
 		return streamRow{}, cmp.Or(err, storekit.ErrNoStream)
 	}
@@ -87,11 +91,21 @@ func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, erro
 	return s, err
 }
 
+// readSameStream returns an error if the stream has another ID than the request relies on.
+func (m *mysqlStore) readSameStream(ctx context.Context, name, id string) (*stream, error) {
+	s, err := m.readStream(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return s, storekit.CheckStreamID(id, s.identity)
+}
+
 func (m *mysqlStore) cacheStream(name string, row streamRow) *stream {
 	if s := m.cachedStream(name); s != nil && s.id == row.id {
 		return s
 	}
 	s := &stream{id: row.id, name: name, partitions: row.config.Partitions, indexKeys: row.config.IndexKeys}
+	s.identity = storekit.Identity(time.UnixMicro(row.createdAt), row.id)
 	s.mover, s.appends = m.newMover(s), m.newCombiner(s)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, m.newCombiner(s))
@@ -215,13 +229,13 @@ func (m *mysqlStore) Streams(ctx context.Context, names ...string) ([]rheo.Strea
 // describeStreams also returns the names of the streams that have pending events.
 func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos []rheo.StreamInfo, pending []string, err error) {
 	type row struct {
-		name                   string
-		config                 []byte
-		createdAt, first, last int64
-		hasPending             bool
+		name                       string
+		config                     []byte
+		id, createdAt, first, last int64
+		hasPending                 bool
 	}
 	rows, err := queryRows(ctx, m.pool, func(rows *sql.Rows, r *row) error {
-		return rows.Scan(&r.name, &r.config, &r.createdAt, &r.first, &r.last, &r.hasPending)
+		return rows.Scan(&r.id, &r.name, &r.config, &r.createdAt, &r.first, &r.last, &r.hasPending)
 	}, "streams", matchNames(names))
 	if err != nil {
 		return nil, nil, err
@@ -229,6 +243,7 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 	for i, r := range rows {
 		if i == 0 || rows[i-1].name != r.name {
 			info := rheo.StreamInfo{Name: r.name, CreatedAt: time.UnixMicro(r.createdAt).UTC()}
+			info.ID = storekit.Identity(info.CreatedAt, r.id)
 			if err := decodeConfig(r.config, &info.Config); err != nil {
 				return nil, nil, err
 			}

@@ -14,7 +14,7 @@ import (
 
 // Trim implements [rheo.Store].
 func (m *mysqlStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64, err error) {
-	s, err := m.readStream(ctx, r.Stream)
+	s, err := m.readSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

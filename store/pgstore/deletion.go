@@ -52,23 +52,23 @@ func (p *pgStore) finishDeletion(ctx context.Context, stream int64) error {
 
 // DeleteGroup implements [rheo.Store].
 func (p *pgStore) DeleteGroup(ctx context.Context, streamName, name string) error {
-	s, err := p.findStream(ctx, streamName)
-	if err != nil {
-		return err
-	}
+	return p.withStream(ctx, streamName, func(s *stream) error { return p.deleteGroup(ctx, s, name) })
+}
+
+func (p *pgStore) deleteGroup(ctx context.Context, s *stream, name string) error {
 	var found bool
-	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+	err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("group_delete"), s.id, name).QueryRow(scanRow(&found, nil))
 		p.queueDisable(batch)
 	})
 	if err != nil {
 		return err
 	}
-	p.groups.Delete(groupKey{streamName, name})
+	p.groups.Delete(groupKey{s.name, name})
 	if !found {
 		return p.explainMissing(ctx, s, storekit.ErrNoGroup)
 	}
-	p.notifyWatchers(streamName) // so that consumers notice
+	p.notifyWatchers(s.name) // so that consumers notice
 	return p.finishDeletion(ctx, s.id)
 }
 

@@ -14,7 +14,7 @@ import (
 
 // Erase implements [rheo.Store]. It changes the events and the ledgers of all groups in one transaction.
 func (p *pgStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
-	s, err := p.findStream(ctx, r.Stream)
+	s, err := p.findSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

@@ -21,6 +21,7 @@ type group struct {
 	id       int64
 	stream   *stream
 	name     string
+	identity string
 	plan     storekit.Group
 	ledgers  []*cachedLedger // by partition
 	changes  atomic.Uint64   // how often this process has changed one of the ledgers
@@ -32,9 +33,12 @@ type groupKey struct{ stream, group string }
 
 // EnsureGroup implements [rheo.Store].
 func (p *pgStore) EnsureGroup(ctx context.Context, streamName, name string, wanted rheo.GroupConfig, after []int64) error {
-	s, err := p.findStream(ctx, streamName)
-	if err != nil {
-		return err
+	return p.withStream(ctx, streamName, func(s *stream) error { return p.ensureGroup(ctx, s, name, wanted, after) })
+}
+
+func (p *pgStore) ensureGroup(ctx context.Context, s *stream, name string, wanted rheo.GroupConfig, after []int64) error {
+	if len(after) != s.partitions {
+		return p.dropStream(s)
 	}
 	config, err := storekit.MergeGroupConfig(nil, wanted)
 	if err != nil {
@@ -44,8 +48,8 @@ func (p *pgStore) EnsureGroup(ctx context.Context, streamName, name string, want
 		var existing storedConfig
 		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 			batch.Queue(p.sql("confirm"), s.name)
-			batch.Queue(p.sql("group_create"), s.id, s.name, name, encodeConfig(config), p.clock.NowParameter(), after)
-			batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&existing.found, &existing.id, &existing.encoded))
+			batch.Queue(p.sql("group_create"), s.id, s.name, name, encodeConfig(config), p.clock.NowParameter(), after, storekit.RandomKey())
+			batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&existing.found, &existing.id, &existing.encoded, nil))
 		})
 		if err != nil {
 			return err
@@ -63,7 +67,7 @@ func (p *pgStore) EnsureGroup(ctx context.Context, streamName, name string, want
 			return err
 		}
 		if changed, err := p.changeConfig(ctx, p.sql("group_change"), existing, encodeConfig(merged)); err != nil || changed {
-			p.groups.Delete(groupKey{streamName, name}) // it has the old configuration
+			p.groups.Delete(groupKey{s.name, name}) // it has the old configuration
 			return err
 		}
 	}
@@ -91,8 +95,9 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 	g := &group{stream: s, name: name}
 	var found bool
 	var encoded []byte
+	var createdAt time.Time
 	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&found, &g.id, &encoded))
+		batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&found, &g.id, &encoded, &createdAt))
 	})
 	if err != nil {
 		return nil, err
@@ -104,6 +109,7 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 	if err != nil {
 		return nil, err
 	}
+	g.identity = storekit.Identity(createdAt, g.id)
 	g.plan = storekit.NewGroup(name, s.partitions, config.GroupConfig)
 	for partition := range s.partitions {
 		g.ledgers = append(g.ledgers, newCachedLedger(partition))
@@ -133,23 +139,21 @@ func (p *pgStore) explainMissing(ctx context.Context, s *stream, err error) erro
 }
 
 // PauseGroup implements [rheo.Store].
-func (p *pgStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
-	s, err := p.findStream(ctx, stream)
-	if err != nil {
-		return err
-	}
-	var found bool
-	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("group_pause"), s.id, name, encodeConfig(storekit.NewPause(reason, until))).QueryRow(scanRow(&found, nil))
+func (p *pgStore) PauseGroup(ctx context.Context, streamName, name, reason string, until time.Time) error {
+	return p.withStream(ctx, streamName, func(s *stream) error {
+		var found bool
+		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("group_pause"), s.id, name, encodeConfig(storekit.NewPause(reason, until))).QueryRow(scanRow(&found, nil))
+		})
+		if err != nil {
+			return err
+		}
+		if !found {
+			return p.explainMissing(ctx, s, storekit.ErrNoGroup)
+		}
+		p.notifyWatchers(s.name)
+		return nil
 	})
-	if err != nil {
-		return err
-	}
-	if !found {
-		return p.explainMissing(ctx, s, storekit.ErrNoGroup)
-	}
-	p.notifyWatchers(stream)
-	return nil
 }
 
 // KeepAlive implements [rheo.Store]. If another process has locked a group to do the same, it leaves the group out.
@@ -190,16 +194,15 @@ func splitNames(groups []store.GroupName) (streams, names []string) {
 
 // Groups implements [rheo.Store].
 func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string) (infos []rheo.GroupInfo, err error) {
-	s, err := p.findStream(ctx, streamName)
-	if err != nil {
-		return nil, err
-	}
-	err = p.readGroups(ctx, s, names, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("groups"), s.id, names, p.clock.NowParameter()).Query(readGroupInfos(s, &infos))
+	err = p.withStream(ctx, streamName, func(s *stream) error {
+		err := p.readGroups(ctx, s, names, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("groups"), s.id, names, p.clock.NowParameter()).Query(readGroupInfos(s, &infos))
+		})
+		for i := range infos {
+			p.dropChangedGroup(s, &infos[i])
+		}
+		return err
 	})
-	for i := range infos {
-		p.dropChangedGroup(s, &infos[i])
-	}
 	return infos, err
 }
 
@@ -213,6 +216,7 @@ func (p *pgStore) dropChangedGroup(s *stream, info *rheo.GroupInfo) {
 
 // groupRow describes a group in one partition.
 type groupRow struct {
+	id         int64
 	name       string
 	config     []byte
 	createdAt  time.Time
@@ -229,7 +233,7 @@ func readGroupInfos(s *stream, infos *[]rheo.GroupInfo) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
 		var r groupRow
 		targets := []any{
-			&r.name, &r.config, &r.createdAt, &r.seenAt, &r.ledger.partition, &r.ledger.cursor, &r.ledger.encoded, &r.ledger.first, &r.ledger.last,
+			&r.id, &r.name, &r.config, &r.createdAt, &r.seenAt, &r.ledger.partition, &r.ledger.cursor, &r.ledger.encoded, &r.ledger.first, &r.ledger.last,
 			&r.now, &r.unfinished, &r.dead,
 		}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
@@ -241,6 +245,7 @@ func readGroupInfos(s *stream, infos *[]rheo.GroupInfo) func(pgx.Rows) error {
 				now := time.UnixMicro(r.now)
 				*infos = append(*infos, rheo.GroupInfo{
 					Stream: s.name, Name: r.name, Config: config.GroupConfig, CreatedAt: r.createdAt.UTC(), Idle: max(0, now.Sub(r.seenAt)),
+					ID: storekit.Identity(r.createdAt, r.id),
 				})
 				config.AddTo(&(*infos)[n], now)
 			}

@@ -14,7 +14,7 @@ import (
 
 // Read implements [rheo.Store].
 func (p *pgStore) Read(ctx context.Context, r store.ReadRequest) (events []rheo.Event, err error) {
-	s, err := p.findStream(ctx, r.Stream)
+	s, err := p.findSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return nil, err
 	}

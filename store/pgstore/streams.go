@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -17,6 +18,7 @@ import (
 type stream struct {
 	id         int64
 	name       string
+	identity   string
 	partitions int
 	indexKeys  bool
 
@@ -50,15 +52,15 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 		var existing storedConfig
 		var partitions int
 		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("stream_create"), name, config.Partitions, encodeConfig(config), p.clock.NowParameter())
+			batch.Queue(p.sql("stream_create"), name, config.Partitions, encodeConfig(config), p.clock.NowParameter(), storekit.RandomKey())
 			batch.Queue(p.sql("confirm"), name)
-			batch.Queue(p.sql("stream_find"), name).QueryRow(scanRow(&existing.found, &existing.id, &partitions, &existing.encoded))
+			batch.Queue(p.sql("stream_find"), name).QueryRow(scanRow(&existing.found, &existing.id, &partitions, &existing.encoded, nil))
 		})
 		if err != nil {
 			return err
 		}
 		if !existing.found {
-			continue // somebody has deleted it at once
+			continue // somebody has deleted it at once, or the key was taken
 		}
 		stored, err := decodeStreamConfig(existing.encoded, partitions)
 		if err != nil {
@@ -118,8 +120,9 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	s := &stream{name: name}
 	var found bool
 	var encoded []byte
+	var createdAt time.Time
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("stream_find"), name).QueryRow(scanRow(&found, &s.id, &s.partitions, &encoded))
+		batch.Queue(p.sql("stream_find"), name).QueryRow(scanRow(&found, &s.id, &s.partitions, &encoded, &createdAt))
 	})
 	if err != nil {
 		return nil, err
@@ -131,7 +134,7 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	if err != nil {
 		return nil, err
 	}
-	s.indexKeys = config.IndexKeys
+	s.identity, s.indexKeys = storekit.Identity(createdAt, s.id), config.IndexKeys
 	s.last = make([]atomic.Int64, s.partitions)
 	s.mover, s.appends = p.newMover(s), p.newCombiner(s)
 	for range s.partitions {
@@ -139,6 +142,15 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	}
 	cached, _ := p.streams.LoadOrStore(name, s)
 	return cached.(*stream), nil
+}
+
+// findSameStream returns an error if the stream has another ID than the request relies on.
+func (p *pgStore) findSameStream(ctx context.Context, name, id string) (s *stream, err error) {
+	p.dropOtherStream(name, id)
+	if s, err = p.findStream(ctx, name); err != nil {
+		return nil, err
+	}
+	return s, storekit.CheckStreamID(id, s.identity)
 }
 
 // withStream calls use with the stream. If use finds that a cached stream was deleted, there may be a new one with the same name.
@@ -151,6 +163,13 @@ func (p *pgStore) withStream(ctx context.Context, name string, use func(*stream)
 		if err := use(s); try > 1 || !errors.Is(err, storekit.ErrNoStream) {
 			return err
 		}
+	}
+}
+
+// dropOtherStream removes a stream from the cache if it has another ID.
+func (p *pgStore) dropOtherStream(name, id string) {
+	if cached, ok := p.streams.Load(name); ok && storekit.CheckStreamID(id, cached.(*stream).identity) != nil {
+		p.streams.CompareAndDelete(name, cached)
 	}
 }
 
@@ -167,9 +186,13 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	}
 	var pending []string
 	read := func() error {
-		return p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+		err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 			batch.Queue(p.sql("streams"), names).Query(readStreamInfos(&infos, &pending))
 		})
+		for i := range infos {
+			p.dropOtherStream(infos[i].Name, infos[i].ID)
+		}
+		return err
 	}
 	if err := read(); err != nil || len(pending) == 0 {
 		return infos, err
@@ -194,7 +217,7 @@ func readStreamInfos(infos *[]rheo.StreamInfo, pending *[]string) func(pgx.Rows)
 		var config []byte
 		var isPending bool
 		_, err := pgx.ForEachRow(rows, []any{&id, &info.Name, &config, &info.CreatedAt, &info.First, &info.Last, &isPending}, func() (err error) {
-			info.CreatedAt, info.Events = info.CreatedAt.UTC(), 0
+			info.CreatedAt, info.ID, info.Events = info.CreatedAt.UTC(), storekit.Identity(info.CreatedAt, id), 0
 			for partition, last := range info.Last {
 				info.Events += last - info.First[partition] + 1
 			}

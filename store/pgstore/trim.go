@@ -11,7 +11,7 @@ import (
 
 // Trim implements [rheo.Store]. It locks the partitions last, and only for a moment, so that appends do not wait for it.
 func (p *pgStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64, err error) {
-	s, err := p.findStream(ctx, r.Stream)
+	s, err := p.findSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

@@ -24,6 +24,9 @@ func (rs *redisStore) Append(
 	ctx context.Context, r store.AppendRequest, events []rheo.Event,
 ) (stored []rheo.Event, duplicates int, err error) {
 	s, err := rs.findStream(ctx, r.Stream)
+	if err == nil {
+		err = storekit.CheckPartitions(r.Partitions, len(s.partitions))
+	}
 	if err != nil {
 		return nil, 0, err
 	}
@@ -67,17 +70,17 @@ func (rs *redisStore) runAppends(ctx context.Context, appends []partitionAppend,
 		_, _ = rs.runCalls(ctx, mayChange, run...)
 		run = nil
 		for i, c := range calls {
-			if isForeignEntry(c.err) {
-				if c.err = rs.moveForeignEntries(ctx, appends[i].part.keys()); c.err == nil {
-					run = append(run, c)
-				}
+			switch list, _ := c.reply.([]any); {
+			case isForeignEntry(c.err):
+				c.err = rs.moveForeignEntries(ctx, appends[i].part.keys())
+			case errorCode(c.err) == codeOtherID:
+				c.err = rs.confirmStream(ctx, appends[i].part.stream, c.err)
+			case c.err == nil && len(list) == 3:
+				c.err = appends[i].useStoredTexts(c, list[1], events)
+			default:
 				continue
 			}
-			list, _ := c.reply.([]any)
-			if c.err != nil || len(list) != 3 {
-				continue
-			}
-			if c.err = appends[i].useStoredTexts(c, list[1], events); c.err == nil {
+			if c.err == nil {
 				run = append(run, c)
 			}
 		}
@@ -183,10 +186,10 @@ func (rs *redisStore) newAppendCall(a *partitionAppend, r store.AppendRequest, e
 	if sequence, ok := r.Expected[a.part.number]; ok {
 		expected = formatInt(sequence)
 	}
-	const options = 5
+	const options = 6
 	args := make([]any, options+len(a.places))
 	args[0], args[1], args[2] = rs.testTime(), formatInt(rs.options.IdempotencyWindow.Milliseconds()), expected
-	args[3], args[4] = formatBool(a.hasRisingTimestamps(events)), formatBool(a.risingIDs)
+	args[3], args[4], args[5] = formatBool(a.hasRisingTimestamps(events)), formatBool(a.risingIDs), a.part.identity
 	for i, place := range a.places {
 		args[options+i] = encodeEvent(&events[place])
 	}

@@ -19,7 +19,7 @@ import (
 func (rs *redisStore) DeadLetters(
 	ctx context.Context, stream, group string, after *rheo.DeadLetter, limit int,
 ) ([]rheo.DeadLetter, error) {
-	g, err := rs.findGroup(ctx, stream, group)
+	g, err := rs.reloadGroup(ctx, stream, group, "")
 	if err != nil {
 		return nil, err
 	}
@@ -41,8 +41,7 @@ func (rs *redisStore) DeadLetters(
 		sequence = 0
 	}
 	if len(letters) == 0 {
-		_, err := rs.loadGroup(ctx, g.stream, group) // it may no longer exist
-		return nil, err
+		return nil, nil
 	}
 	return letters, rs.readEvents(ctx, g, letters)
 }

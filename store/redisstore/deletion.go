@@ -138,7 +138,7 @@ func (rs *redisStore) listGroups(ctx context.Context, s *stream) ([]string, erro
 
 // DeleteGroup implements [rheo.Store].
 func (rs *redisStore) DeleteGroup(ctx context.Context, streamName, name string) error {
-	s, err := rs.findStream(ctx, streamName)
+	s, err := rs.loadStream(ctx, streamName, "")
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func (rs *redisStore) FindDue(ctx context.Context, groups []store.GroupName) (du
 		}
 		for p := range g.keys {
 			k := &g.keys[p]
-			items, names = append(items, scriptItem{k.base, []string{k.meta, k.log, k.state}, []any{name.Group}}), append(names, name)
+			items, names = append(items, scriptItem{k.base, []string{k.meta, k.log, k.state}, []any{name.Group, g.identity}}), append(names, name)
 		}
 	}
 	replies, err := rs.runForEach(ctx, readOnly, findDueScript, items)

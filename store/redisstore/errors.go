@@ -20,7 +20,7 @@ const (
 	mayChange
 )
 
-// The first word of a server's error is its code. The last three codes are those of our scripts.
+// The first word of a server's error is its code. The last four codes are those of our scripts.
 const (
 	codeNoScript    = "NOSCRIPT"
 	codeNoGroup     = "NOGROUP"
@@ -44,6 +44,7 @@ const (
 	codeLostMeta  = "LOSTMETA"  // the metadata of a partition is missing
 	codeLostLog   = "LOSTLOG"   // the log of a partition is missing
 	codeLostGroup = "LOSTGROUP" // the progress of a group is missing
+	codeOtherID   = "OTHERID"   // see identity.go
 )
 
 // splitServerError returns the code of an error that the server has reported, and the rest of its message.

@@ -2,6 +2,7 @@ package redisstore
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -22,7 +23,18 @@ const maxSequential = 2
 
 // Fetch implements [rheo.Store].
 func (rs *redisStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	deliveries, report, err := rs.fetchEvents(ctx, r)
+	if r.GroupID == "" && errors.Is(err, rheo.ErrNotFound) { // the cached group was deleted, and the name may have a new one
+		return rs.fetchEvents(ctx, r)
+	}
+	return deliveries, report, err
+}
+
+func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	g, err := rs.findGroup(ctx, r.Stream, r.Group)
+	if err == nil && storekit.CheckGroupID(r.GroupID, g.identity) != nil {
+		g, err = rs.reloadGroup(ctx, r.Stream, r.Group, r.GroupID)
+	}
 	if err != nil {
 		return nil, store.FetchReport{}, err
 	}
@@ -82,7 +94,7 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 	r := &f.request
 	args := []any{
 		r.Group, r.Consumer, f.token, r.Max - len(f.deliveries), ceilMillis(r.LeaseDuration), f.testTime(), formatBool(r.Alone),
-		formatBool(len(r.Where) > 0),
+		formatBool(len(r.Where) > 0), f.group.identity,
 	}
 	if selected != nil {
 		args = append(args, formatInt(selected.after), formatInt(selected.through))

@@ -28,11 +28,12 @@ var (
 
 // group is a cached group. Only the record can change: it is as it was when the group was read.
 type group struct {
-	stream *stream
-	name   string
-	record groupRecord
-	keys   []groupKeys // by partition
-	turn   *atomic.Uint64
+	stream   *stream
+	name     string
+	identity string
+	record   groupRecord
+	keys     []groupKeys // by partition
+	turn     *atomic.Uint64
 }
 
 type groupName struct{ stream, group string }
@@ -58,6 +59,10 @@ func (rs *redisStore) decodeGroupRecord(ctx context.Context, s *stream, encoded 
 	var old oldGroupRecord
 	if err := errors.Join(json.Unmarshal([]byte(encoded), &record), json.Unmarshal([]byte(encoded), &old)); err != nil {
 		return record, fmt.Errorf("%w: cannot read the group in the hash %s: %w", rheo.ErrRefused, rs.groupsKey(s.name), err)
+	}
+	if old.Partitions == nil && len(record.Starts) != len(s.partitions) { // the group belongs to a later stream with this name
+		rs.streams.CompareAndDelete(s.name, s)
+		return record, storekit.ErrNoStream
 	}
 	if old.Partitions != nil {
 		record.Config = rheo.GroupConfig{MaxAttempts: old.MaxAttempts, Ordering: old.Ordering}
@@ -85,7 +90,20 @@ func (rs *redisStore) findGroup(ctx context.Context, streamName, name string) (*
 	if found, ok := rs.groups.Load(groupName{streamName, name}); ok && found.(*group).stream == s {
 		return found.(*group), nil
 	}
-	return rs.loadGroup(ctx, s, name)
+	return rs.reloadGroup(ctx, streamName, name, "")
+}
+
+// reloadGroup asks Redis for a group and its stream. It returns an error if the group has another ID than the caller relies on.
+func (rs *redisStore) reloadGroup(ctx context.Context, streamName, name, id string) (*group, error) {
+	s, err := rs.loadStream(ctx, streamName, "")
+	if err != nil {
+		return nil, err
+	}
+	g, err := rs.loadGroup(ctx, s, name)
+	if err != nil {
+		return nil, err
+	}
+	return g, storekit.CheckGroupID(id, g.identity)
 }
 
 // loadGroup reads a group from Redis.
@@ -120,6 +138,7 @@ func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, rec
 		return nil, storekit.ErrNoGroup
 	}
 	g := &group{stream: s, name: name, record: record, keys: make([]groupKeys, len(s.partitions)), turn: new(atomic.Uint64)}
+	g.identity = identityOf(record.CreatedAt)
 	g.turn.Store(rand.Uint64N(1 << 32)) // so that processes which start together begin at different partitions
 	if cached, ok := rs.groups.Load(groupName{s.name, name}); ok {
 		g.turn = cached.(*group).turn
@@ -141,7 +160,7 @@ func (rs *redisStore) completeGroup(ctx context.Context, g *group, encoded strin
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
 		k := &g.keys[p]
-		calls[p] = newCall(createGroupScript, []string{k.meta, k.log, k.state}, rs.groupArgs(g, g.record.Starts[p])...)
+		calls[p] = newCall(createGroupScript, []string{k.meta, k.log, k.state}, append(rs.groupArgs(g, g.record.Starts[p]), g.identity)...)
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		err = rs.explainLoss(ctx, g.stream, g.name, err)
@@ -184,7 +203,10 @@ func formatBool(b bool) string {
 
 // EnsureGroup implements [rheo.Store].
 func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, wanted rheo.GroupConfig, after []int64) error {
-	s, err := rs.findStream(ctx, streamName)
+	s, err := rs.loadStream(ctx, streamName, "")
+	if err == nil {
+		err = storekit.CheckPartitions(len(after), len(s.partitions))
+	}
 	if err != nil {
 		return err
 	}
@@ -265,6 +287,14 @@ func isSameConfig(a, b rheo.GroupConfig) bool {
 
 // Groups implements [rheo.Store].
 func (rs *redisStore) Groups(ctx context.Context, streamName string, names ...string) ([]rheo.GroupInfo, error) {
+	infos, err := rs.describeGroups(ctx, streamName, names)
+	if errors.Is(err, rheo.ErrNotFound) { // the cached stream was deleted, and the name may have a new one
+		return rs.describeGroups(ctx, streamName, names)
+	}
+	return infos, err
+}
+
+func (rs *redisStore) describeGroups(ctx context.Context, streamName string, names []string) ([]rheo.GroupInfo, error) {
 	s, err := rs.findStream(ctx, streamName)
 	if err != nil {
 		return nil, err
@@ -325,7 +355,7 @@ func (rs *redisStore) KeepAlive(ctx context.Context, groups []store.GroupName) e
 
 func (rs *redisStore) describeGroup(ctx context.Context, g *group) (rheo.GroupInfo, error) {
 	info := rheo.GroupInfo{
-		Stream: g.stream.name, Name: g.name, Config: g.record.Config, CreatedAt: time.UnixMicro(g.record.CreatedAt).UTC(),
+		Stream: g.stream.name, Name: g.name, Config: g.record.Config, CreatedAt: time.UnixMicro(g.record.CreatedAt).UTC(), ID: g.identity,
 	}
 	testTime := rs.testTime()
 	calls, partitions := make([]*call, len(g.keys)), make([]int, len(g.keys))

@@ -14,17 +14,22 @@ var (
 )
 
 // runOnGroup runs scripts on partitions of a group: calls[i] works on partitions[i]. If somebody has destroyed the Redis consumer
-// group of a partition, runOnGroup creates it again and repeats the call.
+// group of a partition, runOnGroup creates it again and repeats the call. It does the same after it has corrected an ID.
 func (rs *redisStore) runOnGroup(
 	ctx context.Context, e effect, g *group, partitions []int, calls ...*call,
 ) (succeeded int, err error) {
 	succeeded, err = rs.runCalls(ctx, e, calls...)
 	var repeated []*call
 	for i, c := range calls {
-		if errorCode(c.err) != codeNoGroup {
+		switch errorCode(c.err) {
+		case codeNoGroup:
+			err = rs.restoreGroup(ctx, g, partitions[i])
+		case codeOtherID:
+			err = rs.confirmGroup(ctx, g, c.err)
+		default:
 			continue
 		}
-		if err := rs.restoreGroup(ctx, g, partitions[i]); err != nil {
+		if err != nil {
 			return succeeded, err
 		}
 		repeated = append(repeated, c)
@@ -97,7 +102,7 @@ func (rs *redisStore) explainLostPartition(ctx context.Context, s *stream, key s
 	if err != nil {
 		return err
 	}
-	if registered.deletion != "" || len(registered.partitions) < len(s.partitions) { // it had more before it was deleted
+	if registered.deletion != "" || registered.identity != s.identity {
 		return storekit.ErrNoStream
 	}
 	return lostKey("a partition", key, "restore it from a backup", cause)

@@ -47,7 +47,7 @@ func (s *subject) calls(ctx context.Context, d *rheo.Delivery) map[string]func()
 			_, err := s.Repair(ctx, store.RepairRequest{Action: store.Replay, Stream: "orders", Group: "g", Ranges: ranges})
 			return err
 		},
-		"seek": func() error { return s.orders.Group("g").Seek(ctx, rheo.Beginning) },
+		"seek": func() error { return s.Seek(ctx, "orders", "g", []int64{0}) },
 	}
 }
 

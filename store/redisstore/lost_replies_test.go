@@ -336,7 +336,7 @@ func TestConnectionLostDuringACall(t *testing.T) {
 		{"settle", true, func() error { return joinErrors(s.Settle(ctx, settleRequest(acknowledge, held[0]))) }},
 		{"renew", true, func() error { _, err := s.Renew(ctx, renewRequest(time.Minute, held[1])); return err }},
 		{"fetch", true, func() error { _, _, err := s.Fetch(ctx, fetchRequest("g", 1)); return err }},
-		{"seek", true, func() error { return other.Seek(ctx, rheo.Beginning) }},
+		{"seek", true, func() error { return s.Seek(ctx, "orders", "other", []int64{0}) }},
 	}
 	if err := other.Seek(ctx, rheo.Beginning); err != nil { // now the server knows every script
 		t.Fatal(err)

@@ -13,7 +13,7 @@ var pauseGroupScript = loadScript("pause_group")
 
 // PauseGroup implements [rheo.Store]. Each partition gets the pause, because a fetch reads only the keys of its partition.
 func (rs *redisStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
-	g, err := rs.findGroup(ctx, stream, name)
+	g, err := rs.reloadGroup(ctx, stream, name, "")
 	if err != nil {
 		return err
 	}

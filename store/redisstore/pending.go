@@ -12,7 +12,7 @@ var listPendingScript = loadScript("list_pending")
 
 // Pending implements [rheo.Store].
 func (rs *redisStore) Pending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error) {
-	g, err := rs.findGroup(ctx, r.Stream, r.Group)
+	g, err := rs.reloadGroup(ctx, r.Stream, r.Group, "")
 	if err != nil {
 		return nil, err
 	}

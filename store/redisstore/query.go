@@ -23,7 +23,16 @@ func (rs *redisStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 	if err != nil {
 		return nil, err
 	}
+	if r.Partition >= len(s.partitions) { // it was deleted and created again
+		rs.streams.CompareAndDelete(s.name, s)
+		return nil, storekit.ErrNoStream
+	}
 	page, err := rs.readLog(ctx, part{s, r.Partition}, min(r.After, maxSequence)+1, maxSequence, r.Limit, false)
+	if r.StreamID != "" && (err == nil || len(page.events) > 0) {
+		if _, err := rs.loadStream(ctx, r.Stream, r.StreamID); err != nil {
+			return nil, err
+		}
+	}
 	if len(page.events) > 0 {
 		return page.events, nil // the next call will return the error
 	}
@@ -87,7 +96,7 @@ func (rs *redisStore) checkLog(ctx context.Context, key string) error {
 
 // Query implements [rheo.Store].
 func (rs *redisStore) Query(ctx context.Context, r store.QueryRequest) (events []rheo.Event, more bool, err error) {
-	s, err := rs.findStream(ctx, r.Stream)
+	s, err := rs.loadStream(ctx, r.Stream, "")
 	if err != nil {
 		return nil, false, err
 	}

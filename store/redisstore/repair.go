@@ -22,6 +22,9 @@ var (
 // Repair implements [rheo.Store]. One run of a script changes a limited number of events, so a large repair needs several runs.
 func (rs *redisStore) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
 	g, err := rs.findGroup(ctx, r.Stream, r.Group)
+	if err == nil && r.Ranges == nil { // it means all partitions of the stream that has the name now
+		g, err = rs.reloadGroup(ctx, r.Stream, r.Group, "")
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -102,6 +105,9 @@ func clipRanges(ranges []store.Range, from, to int64) []store.Range {
 // Seek implements [rheo.Store]. If the progress of the group is lost, Seek creates it again, unless somebody has deleted the group.
 func (rs *redisStore) Seek(ctx context.Context, stream, group string, after []int64) error {
 	g, err := rs.findGroup(ctx, stream, group)
+	if err == nil {
+		err = storekit.CheckPartitions(len(after), len(g.keys))
+	}
 	if err != nil {
 		return err
 	}

@@ -27,6 +27,7 @@ var (
 // stream is a cached stream. Only the fields before config never change.
 type stream struct {
 	name       string
+	identity   string
 	createdAt  time.Time
 	partitions []partitionKeys
 	config     rheo.StreamConfig // as it was when the stream was read
@@ -92,7 +93,7 @@ func (rs *redisStore) createStream(ctx context.Context, name string, wanted rheo
 	calls := make([]*call, config.Partitions)
 	for p := range calls {
 		keys := rs.partitionKeys(name, p)
-		calls[p] = newCall(createPartitionScript, []string{keys.meta, keys.log, keys.byKey}, rs.testTime(), config.IndexKeys)
+		calls[p] = newCall(createPartitionScript, []string{keys.meta, keys.log, keys.byKey}, rs.testTime(), config.IndexKeys, identityOf(now.UnixMicro()))
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		return "", err
@@ -108,7 +109,7 @@ func (rs *redisStore) decodeStream(name, encoded string) (*stream, error) {
 	}
 	s := &stream{
 		name: name, config: record.StreamConfig, createdAt: time.UnixMicro(record.CreatedAt).UTC(), deletion: record.Deletion,
-		partitions: make([]partitionKeys, record.Partitions),
+		identity: identityOf(record.CreatedAt), partitions: make([]partitionKeys, record.Partitions),
 	}
 	for p := range s.partitions {
 		s.partitions[p] = rs.partitionKeys(name, p)
@@ -137,15 +138,34 @@ func (rs *redisStore) findStream(ctx context.Context, name string) (*stream, err
 	if found, ok := rs.streams.Load(name); ok {
 		return found.(*stream), nil
 	}
+	return rs.loadStream(ctx, name, "")
+}
+
+// loadStream asks Redis for a stream. It returns an error if the stream has another ID than the caller relies on.
+func (rs *redisStore) loadStream(ctx context.Context, name, id string) (*stream, error) {
+	if err := rs.beginCall(ctx); err != nil {
+		return nil, err
+	}
 	s, _, err := rs.readStream(ctx, name)
+	if err == nil && s.deletion != "" {
+		err = storekit.ErrNoStream
+	}
+	if errors.Is(err, storekit.ErrNoStream) {
+		rs.streams.Delete(name)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if s.deletion != "" {
-		return nil, storekit.ErrNoStream
+	return rs.cacheStream(s), storekit.CheckStreamID(id, s.identity)
+}
+
+// cacheStream returns the cached stream if it is the same, because cached groups point to it.
+func (rs *redisStore) cacheStream(s *stream) *stream {
+	if cached, _ := rs.streams.LoadOrStore(s.name, s); cached.(*stream).identity == s.identity {
+		return cached.(*stream)
 	}
-	cached, _ := rs.streams.LoadOrStore(name, s)
-	return cached.(*stream), nil
+	rs.streams.Store(s.name, s)
+	return s
 }
 
 // readField returns a field of a hash, or "" if it does not exist.
@@ -204,6 +224,7 @@ func (rs *redisStore) Streams(ctx context.Context, names ...string) ([]rheo.Stre
 				return nil, err
 			}
 			if s.deletion == "" {
+				rs.cacheStream(s)
 				streams = append(streams, s)
 			}
 		}
@@ -244,7 +265,7 @@ func (rs *redisStore) describeStreams(ctx context.Context, streams ...*stream) (
 	}
 	infos := make([]rheo.StreamInfo, len(streams))
 	for i, s := range streams {
-		info := rheo.StreamInfo{Name: s.name, Config: s.config, CreatedAt: s.createdAt}
+		info := rheo.StreamInfo{Name: s.name, Config: s.config, CreatedAt: s.createdAt, ID: s.identity}
 		for _, e := range ends[:len(s.partitions)] {
 			info.First, info.Last = append(info.First, e.first), append(info.Last, e.last)
 			info.Events += e.last - e.first + 1

@@ -16,7 +16,7 @@ var (
 
 // Trim implements [rheo.Store]. One run of the script removes a limited number of events.
 func (rs *redisStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
-	s, err := rs.findStream(ctx, r.Stream)
+	s, err := rs.loadStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}
@@ -65,7 +65,7 @@ func (rs *redisStore) Trim(ctx context.Context, r store.TrimRequest) (int64, err
 
 // Erase implements [rheo.Store].
 func (rs *redisStore) Erase(ctx context.Context, r store.EraseRequest) (int64, error) {
-	s, err := rs.findStream(ctx, r.Stream)
+	s, err := rs.loadStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

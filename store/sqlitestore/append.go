@@ -17,6 +17,10 @@ func (s *sqliteStore) Append(
 	if err != nil {
 		return nil, 0, err
 	}
+	if err := storekit.CheckPartitions(r.Partitions, st.config.Partitions); err != nil {
+		st.outdated.Store(true)
+		return nil, 0, err
+	}
 	rows, err := newRows(events)
 	if err != nil {
 		return nil, 0, err

@@ -18,6 +18,7 @@ import (
 type group struct {
 	id         int64
 	name       string
+	identity   string
 	stream     *stream
 	config     rheo.GroupConfig
 	pause      storekit.Pause
@@ -88,6 +89,9 @@ func (s *sqliteStore) createGroup(
 	if err != nil {
 		return err
 	}
+	if err := storekit.CheckPartitions(len(after), st.config.Partitions); err != nil {
+		return err
+	}
 	cursors := make([]int64, len(after))
 	for p := range after {
 		ends, err := tx.loadPartition(ctx, st, p)
@@ -99,8 +103,10 @@ func (s *sqliteStore) createGroup(
 	var id int64
 	now := s.now().UnixMicro()
 	tx.changes++
-	if _, err = tx.queryRow(ctx, "create-group", []any{&id}, st.id, name, config, now, now); err != nil {
-		return err
+	for created := false; !created; { // until the key is free
+		if created, err = tx.queryRow(ctx, "create-group", []any{&id}, storekit.RandomKey(), st.id, name, config, now, now); err != nil {
+			return err
+		}
 	}
 	for p, cursor := range cursors {
 		if _, err := tx.write(ctx, "create-ledger", id, p, st.logOf(p), cursor, cursor); err != nil {
@@ -126,7 +132,7 @@ func (s *stream) readGroups(ctx context.Context, from *session, statement string
 	var name, config string
 	err := from.queryRows(ctx, statement, []any{&id, &name, &config, &createdAt, &seenAt}, func() error {
 		g := &group{
-			id: id, name: name, stream: s, configText: config,
+			id: id, name: name, identity: storekit.Identity(time.UnixMicro(createdAt), id), stream: s, configText: config,
 			createdAt: time.UnixMicro(createdAt).UTC(), seenAt: time.UnixMicro(seenAt).UTC(),
 		}
 		var stored storekit.StoredGroup
@@ -169,13 +175,15 @@ func (s *sqliteStore) group(ctx context.Context, stream, name string) (*group, e
 	if known, ok := st.groups.Load(name); ok && !known.(*group).outdated.Load() {
 		return known.(*group), nil
 	}
-	found, err := findGroup(ctx, s.session, st, name)
+	found, err := s.readGroup(ctx, stream, name)
 	if err != nil {
 		return nil, err
 	}
-	if found == nil {
-		return nil, st.explainNoGroup(ctx, s.session)
+	if found.stream.identity() != st.identity() {
+		st.outdated.Store(true)
+		return found, nil
 	}
+	found.stream = st
 	st.groups.Store(name, found)
 	return found, nil
 }
@@ -280,7 +288,7 @@ func (s *sqliteStore) Groups(ctx context.Context, stream string, names ...string
 }
 
 func (g *group) describeGroup(ctx context.Context, from *session, now time.Time) (rheo.GroupInfo, error) {
-	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, Idle: now.Sub(g.seenAt)}
+	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
 	g.pause.AddTo(&info, now)
 	var partition int
 	var cursor, first, last int64

@@ -12,7 +12,7 @@ import (
 
 // Read implements [rheo.Store].
 func (s *sqliteStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
-	st, err := s.readStream(ctx, r.Stream)
+	st, err := s.readSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // stream has the columns of a stream. Each partition of the database is a log with a number of its own. Those of a stream are consecutive,
-// and no other stream ever has the same.
+// and no other stream has the same, unless the database was restored or emptied.
 type stream struct {
 	id        int64
 	name      string
@@ -31,6 +31,8 @@ const (
 	maxSequence  = 1<<sequenceBits - 1
 	maxLogs      = 1 << (62 - sequenceBits)
 )
+
+func (s *stream) identity() string { return storekit.Identity(s.createdAt, s.id) }
 
 func (s *stream) logOf(partition int) int64 { return s.firstLog + int64(partition) }
 
@@ -155,6 +157,15 @@ func (s *sqliteStore) readStream(ctx context.Context, name string) (*stream, err
 	return found, err
 }
 
+// readSameStream returns an error if the stream has another ID than the request relies on.
+func (s *sqliteStore) readSameStream(ctx context.Context, name, id string) (*stream, error) {
+	found, err := s.readStream(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return found, storekit.CheckStreamID(id, found.identity())
+}
+
 // stream returns a stream, from the catalog if it is there. It may have been deleted. The transaction notices that when it loads a
 // partition or a ledger.
 func (s *sqliteStore) stream(ctx context.Context, name string) (*stream, error) {
@@ -215,7 +226,7 @@ func readNamed[T any](names []string, read func(statement string, args ...any) (
 }
 
 func (s *stream) describeStream(ctx context.Context, from *session) (rheo.StreamInfo, error) {
-	info := rheo.StreamInfo{Name: s.name, Config: s.config, CreatedAt: s.createdAt}
+	info := rheo.StreamInfo{Name: s.name, Config: s.config, CreatedAt: s.createdAt, ID: s.identity()}
 	ends, err := s.readPartitions(ctx, from)
 	for _, p := range ends {
 		info.First, info.Last = append(info.First, p.first), append(info.Last, p.last)

@@ -1,6 +1,7 @@
 package sqlitestore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ func newTransaction(s *session, cache ledgerCache) *transaction {
 type partition struct {
 	first, last int64
 	changed     bool
+	checkedFor  *stream // a cached stream can name a log that belongs to another one now
 }
 
 // loadPartition returns a partition, with the changes of this transaction.
@@ -42,11 +44,11 @@ func (t *transaction) loadPartition(ctx context.Context, s *stream, number int) 
 		return nil, storekit.ErrNoStream // it had more partitions before it was deleted
 	}
 	log := s.logOf(number)
-	if p := t.partitions[log]; p != nil {
+	if p := t.partitions[log]; p != nil && p.checkedFor == s {
 		return p, nil
 	}
 	p := &partition{}
-	found, err := t.queryRow(ctx, "partition", []any{&p.first, &p.last}, log)
+	found, err := t.queryRow(ctx, "partition", []any{&p.first, &p.last}, log, s.name, s.createdAt.UnixMicro())
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +56,8 @@ func (t *transaction) loadPartition(ctx context.Context, s *stream, number int) 
 		s.outdated.Store(true)
 		return nil, storekit.ErrNoStream
 	}
-	t.partitions[log] = p
+	p = cmp.Or(t.partitions[log], p)
+	t.partitions[log], p.checkedFor = p, s
 	return p, nil
 }
 

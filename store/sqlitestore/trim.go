@@ -12,7 +12,7 @@ import (
 
 // Trim implements [rheo.Store].
 func (s *sqliteStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
-	st, err := s.readStream(ctx, r.Stream)
+	st, err := s.readSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}
@@ -165,7 +165,7 @@ func (t *transaction) removeUnneeded(ctx context.Context, s *stream, groups []*g
 
 // Erase implements [rheo.Store].
 func (s *sqliteStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
-	st, err := s.readStream(ctx, r.Stream)
+	st, err := s.readSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {
 		return 0, err
 	}

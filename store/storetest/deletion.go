@@ -12,6 +12,8 @@ func deletionCases() []testCase {
 		{name: "a deleted group is gone, and the others stay", run: deletedGroupIsGone},
 		{name: "other processes notice a deletion", needs: []ability{shared}, run: othersNoticeDeletion},
 		{name: "a deletion lasts over a restart", needs: []ability{durable}, run: deletionAfterRestart},
+		{name: "created again: the IDs are new, and last", needs: []ability{identities}, run: idsAreNew},
+		{name: "created again: requests for the old stream change nothing", needs: []ability{identities}, run: oldRequestsFail},
 	}
 }
 

@@ -89,6 +89,7 @@ var (
 	dueFinder     = ability{"store.DueFinder", func(s *subject) bool { return hasInterface[store.DueFinder](s.store) }}
 	scheduler     = ability{"rheo.Scheduler", func(s *subject) bool { return hasInterface[rheo.Scheduler](s.store) }}
 	removableRows = ability{"data that others can change", func(s *subject) bool { return s.config.RemoveRows != nil }}
+	identities    = ability{"IDs of streams and groups", (*subject).hasIDs}
 	closer        = ability{"io.Closer", func(s *subject) bool { return hasInterface[io.Closer](s.store) }}
 )
 

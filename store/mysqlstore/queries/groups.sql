@@ -1,8 +1,8 @@
 -- name: find-group
-SELECT id, config FROM {groups} WHERE stream_id = $1 AND name = $2;
+SELECT id, created_at, config FROM {groups} WHERE stream_id = $1 AND name = $2;
 
 -- name: list-groups
-SELECT id, config FROM {groups} WHERE stream_id = $1 ORDER BY id;
+SELECT id, created_at, config FROM {groups} WHERE stream_id = $1 ORDER BY id;
 
 -- name: create-group
 INSERT INTO {groups} (id, stream_id, name, config, created_at, seen_at) VALUES ($1, $2, $3, $4, $5, $5);

@@ -1,8 +1,8 @@
 -- name: find-stream
-SELECT s.id, s.config, EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id) FROM {streams} s WHERE s.name = $1;
+SELECT s.id, s.created_at, s.config, EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id) FROM {streams} s WHERE s.name = $1;
 
 -- name: find-stream-in-tx
-SELECT id, config, FALSE FROM {streams} WHERE name = $1;
+SELECT id, created_at, config, FALSE FROM {streams} WHERE name = $1;
 
 -- name: create-stream
 INSERT INTO {streams} (id, name, config, created_at) VALUES ($1, $2, $3, $4);
@@ -21,7 +21,7 @@ UPDATE {streams} SET changes = changes + 1 WHERE id = $1;
 UPDATE {streams} SET changes = changes + 1 WHERE name = $1;
 
 -- name: streams
-SELECT s.name, s.config, s.created_at, p.first_seq, p.last_seq, p.part = 0 AND EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
+SELECT s.id, s.name, s.config, s.created_at, p.first_seq, p.last_seq, p.part = 0 AND EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
 FROM {streams} s STRAIGHT_JOIN {partitions} p ON p.stream_id = s.id
 WHERE $1
 ORDER BY s.name, p.part;

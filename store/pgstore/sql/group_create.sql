@@ -1,12 +1,12 @@
 WITH created AS (
-    INSERT INTO {groups} (stream_id, name, config, created_at, seen_at)
-    SELECT s.id, $3::text, $4::text::jsonb, t.now, t.now
+    INSERT INTO {groups} (id, stream_id, name, config, created_at, seen_at) OVERRIDING SYSTEM VALUE
+    SELECT $7::bigint, s.id, $3::text, $4::text::jsonb, t.now, t.now
     FROM {streams} s
     CROSS JOIN (
         SELECT coalesce(to_timestamp($5::bigint / 1000000) + ($5::bigint % 1000000) * interval '1 microsecond', clock_timestamp()) AS now
     ) t
     WHERE s.id = $1::bigint AND s.name = $2::text
-    ON CONFLICT (stream_id, name) DO NOTHING
+    ON CONFLICT DO NOTHING
     RETURNING id
 )
 INSERT INTO {ledgers} (group_id, partition, cursor, frontier)

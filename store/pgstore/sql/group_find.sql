@@ -1,1 +1,1 @@
-SELECT g.id, g.config FROM {groups} g WHERE g.stream_id = $1::bigint AND g.name = $2::text
+SELECT g.id, g.config, g.created_at FROM {groups} g WHERE g.stream_id = $1::bigint AND g.name = $2::text

@@ -1,4 +1,4 @@
-SELECT g.name, g.config, g.created_at, g.seen_at, l.partition, l.cursor, l.ledger, p.first, p.high,
+SELECT g.id, g.name, g.config, g.created_at, g.seen_at, l.partition, l.cursor, l.ledger, p.first, p.high,
        coalesce($3::bigint, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint),
        e.ts, (SELECT count(*) FROM {rejected} d WHERE d.group_id = l.group_id AND d.partition = l.partition)
 FROM {groups} g

@@ -1,8 +1,8 @@
 WITH created AS (
-    INSERT INTO {streams} (name, partitions, config, created_at)
-    VALUES ($1::text, $2::integer, $3::text::jsonb,
+    INSERT INTO {streams} (id, name, partitions, config, created_at) OVERRIDING SYSTEM VALUE
+    VALUES ($5::bigint, $1::text, $2::integer, $3::text::jsonb,
             coalesce(to_timestamp($4::bigint / 1000000) + ($4::bigint % 1000000) * interval '1 microsecond', clock_timestamp()))
-    ON CONFLICT (name) DO NOTHING
+    ON CONFLICT DO NOTHING
     RETURNING id, CASE WHEN (config ->> 'index_keys')::boolean THEN id END AS indexed_stream
 )
 INSERT INTO {partitions} (stream_id, partition, indexed_stream)

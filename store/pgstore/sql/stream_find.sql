@@ -1,1 +1,1 @@
-SELECT s.id, s.partitions, s.config FROM {streams} s WHERE s.name = $1::text
+SELECT s.id, s.partitions, s.config, s.created_at FROM {streams} s WHERE s.name = $1::text

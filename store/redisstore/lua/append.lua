@@ -1,7 +1,7 @@
 -- Appends a batch of events to a partition: all of them in a row, or none.
 -- KEYS: metadata, log, the two hashes of IDs, late batches, erased events, IDs of erased events, index by key
 -- ARGV: time in tests; idempotency window in ms; expected last sequence, or ''; 1 if each timestamp is the same as the one before
---       or later; 1 if the IDs are ascending UUIDv7s; and then the events, all with different IDs
+--       or later; 1 if the IDs are ascending UUIDv7s; the ID of the stream; and then the events, all with different IDs
 -- Returns the last sequence before the append; and place in the batch, sequence and entry of each event that the partition
 -- already has. In place of that list it returns false if the last sequence is not the expected one. If it also returns 1, it has
 -- appended nothing, because one of these events has another content than the one in the log. Rheo must then compare them as JSON.
@@ -16,13 +16,16 @@
 --   IDs.
 local meta, log, late, erased, erased_ids, by_key = KEYS[1], KEYS[2], KEYS[5], KEYS[6], KEYS[7], KEYS[8]
 local argv = ARGV
-local OPTIONS = 5     -- arguments before the events
+local OPTIONS = 6     -- arguments before the events
 local MAX_AHEAD = 1000 -- ms; an ID from further in the future must not become the highest, or all others would be late for long
 local n = #argv - OPTIONS
 
-local saved = call('HMGET', meta, 'high', 'latest', 'top', 'stray', 'generation', 'since', 'first')
+local saved = call('HMGET', meta, 'high', 'latest', 'top', 'stray', 'generation', 'since', 'first', 'id')
 if not saved[1] then
   return missing_key('LOSTMETA', meta)
+end
+if saved[8] and saved[8] ~= argv[6] then
+  return other_id(saved[8], meta)
 end
 local base, latest, oldest = tonumber(saved[1]), saved[2], tonumber(saved[7] or 1)
 local top, stray = saved[3] or '', saved[4] or '' -- the highest ID that is only in the log, and the highest in the hashes

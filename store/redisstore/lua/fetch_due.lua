@@ -2,8 +2,8 @@
 --
 -- Leases events that are due in one partition: first those that come again, and then new ones. Or it leases one suspect.
 -- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys
--- ARGV: group, consumer, token, maximum of events, lease duration in ms, time in tests, 1 for a suspect, 1 if the group has a filter;
---       and if Rheo has compared new events with the filter, the sequence after which it began, the sequence up to which it has looked,
+-- ARGV: group, consumer, token, maximum of events, lease duration in ms, time in tests, 1 for a suspect, 1 if the group has a filter,
+--       its ID; and if Rheo has compared new events with the filter, the sequence after which it began, the sequence up to which it has looked,
 --       and the sequences of the events that the filter selects
 -- Returns when the leases expire, in ms; attempt, reason, entry ID and event of each event that comes again; the new events; the
 -- sequence of the first new event, or the entry IDs of all if they are not in a row; sequence and attempts of each event that has
@@ -17,7 +17,7 @@ local meta, log, state, reasons, dead, batches, strikes, keys = unpack(KEYS)
 local group, consumer, token, left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
 local now, server = current_time(ARGV[6])
 local expires, alone, has_filter = now + ARGV[5], ARGV[7] == '1', ARGV[8] == '1'
-local FIRST_SELECTED = 11    -- the argument with the first event that the filter selects
+local FIRST_SELECTED = 12    -- the argument with the first event that the filter selects
 local MAX_STRIKES = 10       -- with this number of strikes, an event becomes a dead letter
 local PROCESS_ENDED = 'its process ended each time it was handled'
 local SUSPECT_DELAY = 30000  -- ms for which only one process hears of the suspects
@@ -30,9 +30,12 @@ if not ends[1] then
   return missing_key('LOSTMETA', meta)
 end
 local high, oldest = tonumber(ends[1]), tonumber(ends[2] or 1)
-local saved = call('HMGET', state, 'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until')
+local saved = call('HMGET', state, 'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id')
 if not saved[1] then
   return missing_key('LOSTGROUP', state)
+end
+if saved[10] and saved[10] ~= ARGV[9] then
+  return other_id(saved[10], state)
 end
 if is_paused(saved[9], now) then
   return {expires, {}, {}, {}, {}, 0, 0, 0, 0}

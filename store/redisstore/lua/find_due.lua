@@ -1,6 +1,6 @@
 -- Finds out for which groups a fetch may find events. It changes nothing. If a key is missing, the fetch returns the error.
 -- KEYS: metadata, log and group, for each partition of each group
--- ARGV: time in tests; and for each partition of each group, the name of the group
+-- ARGV: time in tests; and for each partition of each group, the name and the ID of the group
 -- Returns for each partition of each group 1 if it may have events, and otherwise 0.
 local now, server = current_time(ARGV[1])
 local due, highs = {}, {}
@@ -14,11 +14,13 @@ end
 for i = 1, #KEYS / 3 do
   local meta, log, state = unpack(KEYS, 3 * i - 2, 3 * i)
   highs[meta] = highs[meta] or tonumber(call('HGET', meta, 'high') or NEVER)
-  local saved = call('HMGET', state, 'position', 'waits', 'lapses', 'suspects', 'behind', 'paused_until')
+  local saved = call('HMGET', state, 'position', 'waits', 'lapses', 'suspects', 'behind', 'paused_until', 'id')
   local has_new = tonumber(saved[1] or -1) < highs[meta]
   due[i] = 0
-  if not is_paused(saved[6], now) and (has_new or saved[5] == '1' or tonumber(saved[4] or NEVER) <= now
-    or min(tonumber(saved[2]), tonumber(saved[3])) <= now and is_any_due(log, ARGV[i + 1])) then
+  if saved[7] and saved[7] ~= ARGV[2 * i + 1] then
+    due[i] = 1
+  elseif not is_paused(saved[6], now) and (has_new or saved[5] == '1' or tonumber(saved[4] or NEVER) <= now
+    or min(tonumber(saved[2]), tonumber(saved[3])) <= now and is_any_due(log, ARGV[2 * i])) then
     due[i] = 1
   end
 end

@@ -301,3 +301,8 @@ end
 local function missing_key(code, key)
   return redis.error_reply(code .. ' ' .. key)
 end
+
+-- other_id returns the error for a hash that belongs to another stream or group than the caller means; identity.go explains it.
+local function other_id(id, key)
+  return redis.error_reply('OTHERID ' .. id .. ' ' .. key)
+end

@@ -5,7 +5,8 @@ SELECT id, name, config, created_at, seen_at FROM {groups} WHERE stream_id = ? A
 SELECT id, name, config, created_at, seen_at FROM {groups} WHERE stream_id = ? AND name >= ' ' ORDER BY name;
 
 -- name: create-group
-INSERT INTO {groups} (stream_id, name, config, created_at, seen_at, max_attempts, ordering) VALUES (?, ?, ?, ?, ?, 0, '') RETURNING id;
+INSERT INTO {groups} (id, stream_id, name, config, created_at, seen_at, max_attempts, ordering) VALUES (?, ?, ?, ?, ?, ?, 0, '')
+ON CONFLICT (id) DO NOTHING RETURNING id;
 
 -- name: configure-group
 UPDATE {groups} SET config = ? WHERE id = ?;

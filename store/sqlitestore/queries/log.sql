@@ -17,7 +17,7 @@ INSERT INTO {streams} (name, config, partitions, first_log, created_at) VALUES (
 INSERT INTO {partitions} (log, stream_id, partition) VALUES (?, ?, ?);
 
 -- name: partition
-SELECT low, high FROM {partitions} WHERE log = ?;
+SELECT p.low, p.high FROM {partitions} p JOIN {streams} s ON s.id = p.stream_id WHERE p.log = ? AND s.name = ? AND s.created_at = ?;
 
 -- name: partitions
 SELECT log, low, high FROM {partitions} WHERE stream_id = ? ORDER BY log;

@@ -119,7 +119,13 @@ func (d *doctor) checkGroups(_ context.Context, found *database.Findings) error 
 	for g := range d.allGroups() {
 		name, left := g.Stream+"/"+g.Name, countOf(g.Unfinished, "unfinished event")
 		blocked := slices.IndexFunc(g.Partitions, func(p rheo.PartitionInfo) bool { return p.Blocked != "" })
+		beyond := slices.IndexFunc(g.Partitions, func(p rheo.PartitionInfo) bool { return p.Frontier > p.Last })
 		switch {
+		case beyond >= 0:
+			p := g.Partitions[beyond]
+			found.Addf(database.Problem, "%s is at sequence %d of partition %d, which ends at %d. It will skip new events up to there.",
+				name, p.Frontier, p.Partition, p.Last).
+				Advise("Move it to a time before the first event that it has skipped:", d.commandFor("group seek", g)+" TIME")
 		case g.Paused != "":
 			until := "somebody resumes it"
 			if !g.PausedUntil.IsZero() {

@@ -100,6 +100,7 @@ func TestDoctorOnOldStreams(t *testing.T) {
 		{rheo.StreamInfo{Name: "s", Events: largeStream, Last: []int64{largeStream}}, []rheo.GroupInfo{
 			{Stream: "s", Name: "forgotten", Idle: 72 * time.Hour, Unfinished: 5, Missed: 7},
 			{Stream: "s", Name: "blocked", Partitions: []rheo.PartitionInfo{{}, {Partition: 1, Blocked: "too many"}}},
+			{Stream: "s", Name: "ahead", Partitions: []rheo.PartitionInfo{{Frontier: 320, Last: 220}}},
 			{Stream: "s", Name: "slow", Unfinished: 9, OldestUnfinished: yesterday},
 			{Stream: "s", Name: "failing", Unfinished: 1, Retrying: 1, OldestUnfinished: yesterday},
 			{Stream: "s", Name: "busy", Idle: 3 * time.Minute, Unfinished: 9, OldestUnfinished: time.Now()},
@@ -114,6 +115,7 @@ func TestDoctorOnOldStreams(t *testing.T) {
 	found.expect(database.Warning, "groups", "s/forgotten has had no consumer for 3 days")
 	found.expect(database.Note, "groups", "s/forgotten has missed 7 events")
 	found.expect(database.Problem, "groups", "s/blocked is blocked in partition 1")
+	contains(t, found.expect(database.Problem, "groups", "s/ahead is at sequence 320 of partition 0, which ends at 220").Command, "group seek s ahead")
 	contains(t, found.expect(database.Warning, "groups", "s/slow").Advice, "more consumers")
 	contains(t, found.expect(database.Warning, "groups", "s/failing").Command, "rheo pending s failing")
 	found.expect(database.OK, "partitions", "")

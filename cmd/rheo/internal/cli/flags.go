@@ -141,10 +141,10 @@ func (f positionFlag) Set(s string) (err error) {
 }
 
 const positionHelp = `POSITION is "beginning", "end", a time such as 2018-02-01 or 24h (a day ago), or
-what "rheo tail" has printed: the last sequence of each partition, as in 12.0.7.`
+what "rheo tail" has printed, or the last sequence of each partition: 12.0.7.`
 
 // sequences matches a position that [rheo.Stream.Tail] has set.
-var sequences = regexp.MustCompile(`^\d+(\.\d+)*$`)
+var sequences = regexp.MustCompile(`^\d+(\.\d+)*(@\w+)?$`)
 
 func parsePosition(s string) (rheo.Position, error) {
 	s = strings.TrimSpace(s)

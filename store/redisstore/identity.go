@@ -1,0 +1,41 @@
+package redisstore
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// A stream or group that is created again has the same keys as before. So the metadata of each partition and the state of a group in it
+// have the field "id", and the scripts of Append and Fetch compare it with the ID of what this process has cached. The hashes of
+// streams and of groups have the last word. Other calls read these, or follow a call that has.
+
+// identityOf returns the ID of a stream or group. It has no random part, because older versions drop unknown fields from a record.
+func identityOf(createdAt int64) string { return storekit.Identity(time.UnixMicro(createdAt), "") }
+
+// correctID sets the ID that a script has refused to the registered one. They differ if two processes have created a stream at the same time,
+// or if Redis has lost only the record.
+func (rs *redisStore) correctID(ctx context.Context, refusal error, id string) error {
+	_, rest := splitServerError(refusal)
+	found, key, _ := strings.Cut(rest, " ")
+	_, err := rs.runScript(ctx, readOnly, replaceFieldScript, []string{key}, "id", found, id) // the caller can repeat its call in any case
+	return err
+}
+
+// confirmStream returns nil if an append whose script has found another ID can run again.
+func (rs *redisStore) confirmStream(ctx context.Context, s *stream, refusal error) error {
+	if _, err := rs.loadStream(ctx, s.name, s.identity); err != nil {
+		return err
+	}
+	return rs.correctID(ctx, refusal, s.identity)
+}
+
+// confirmGroup is like confirmStream, for a fetch.
+func (rs *redisStore) confirmGroup(ctx context.Context, g *group, refusal error) error {
+	if _, err := rs.reloadGroup(ctx, g.stream.name, g.name, g.identity); err != nil {
+		return err
+	}
+	return rs.correctID(ctx, refusal, g.identity)
+}
