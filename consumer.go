@@ -33,6 +33,9 @@ type ConsumerOptions struct {
 	// StopTimeout gives handlers that still work time to finish when Run stops. Then their contexts end. Default: 20s, which fits
 	// into the 30s that Kubernetes allows.
 	StopTimeout time.Duration
+	// LeaseDuration is the time after which other processes get the events of this one, if it is killed or cut off. It does not limit
+	// handlers, because the consumer renews its leases. Keep it well above the time of a commit. Default: 15s.
+	LeaseDuration time.Duration
 	// RateLimit is the largest number of events that this process handles in a second, retries included. Set it if the handler calls a
 	// service with a quota. It can be less than 1. The events of a tenth of a second may come together. Default: no limit.
 	RateLimit float64
@@ -40,8 +43,8 @@ type ConsumerOptions struct {
 	// consumer takes 20 failed new events in a row for an outage: it pauses, and tries a few events from time to time until one
 	// succeeds. Default: false.
 	IgnoreOutages bool
-	// MaxInFlight limits how many events this process holds. It holds only what its handlers will begin within 100 ms, and so you
-	// rarely need this. Default: 1000, or twice what the handlers can have at once if that is more.
+	// MaxInFlight limits how many events this process holds. It holds only what its handlers will begin within 100 ms, and stops to
+	// fetch ahead at 16 MiB, so you rarely need this. Default: 1000, or twice what the handlers can have at once if that is more.
 	MaxInFlight int
 	// Partitions limits this process to some partitions, if you want to assign them yourself. Default: all partitions.
 	Partitions []int
@@ -75,9 +78,9 @@ func newConsumer(group *Group, c *Consumer, options *ConsumerOptions) *Consumer 
 // for the handlers that still work, and returns nil. That takes no longer than StopTimeout and 8 seconds.
 //
 // If the store is unreachable, Run waits until it comes back. It returns an error only if waiting cannot help:
-//   - [ErrNotFound]: the stream or the group does not exist.
+//   - [ErrNotFound]: the stream or the group does not exist, or was deleted and created again.
 //   - [ErrInvalid]: an option is wrong, or this process already runs a consumer of the group.
-//   - [ErrRefused]: the store refuses, for example because its schema is missing.
+//   - [ErrRefused]: the store refuses at the start, for example because of a wrong password. Later, Run waits, and Health has the error.
 //   - [ErrClosed]: the store was closed.
 //   - [ErrUnsupported]: the store cannot do it.
 func (c *Consumer) Run(ctx context.Context) error {
@@ -92,7 +95,7 @@ func (c *Consumer) run(ctx context.Context) error {
 	if err := c.checkOptions(&options); err != nil {
 		return err
 	}
-	ctx, r := newRun(ctx, c.group, c.health, options.MaxInFlight)
+	ctx, r := newRun(ctx, c.group, c.health, options.MaxInFlight, options.LeaseDuration)
 	defer r.stop()
 	r.isConsumer, r.partitions = true, options.Partitions
 	if !options.IgnoreOutages {
@@ -144,6 +147,9 @@ func (c *Consumer) checkOptions(o *ConsumerOptions) error {
 		if d.value < 0 {
 			return invalidf("ConsumerOptions."+d.field, "is %v, must not be negative", d.value)
 		}
+	}
+	if err := checkLeaseDuration("ConsumerOptions.LeaseDuration", o.LeaseDuration); err != nil {
+		return err
 	}
 	if isValid := o.RateLimit == 0 || o.RateLimit == -1 || o.RateLimit >= minRate; !isValid {
 		return invalidf("ConsumerOptions.RateLimit", "is %v, must be at least %.5f, or 0 for no limit", o.RateLimit, minRate)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -85,7 +84,6 @@ func (r *consumerRun) handleBatch(w *worker, leases []*heldLease) {
 		return
 	}
 	w.beginCall(cancel, batch...)
-	defer w.endCall()
 	var decided []pendingSettle
 	if r.report.observer == nil {
 		decisions, _ := r.callBatchHandler(ctx, batch)
@@ -97,6 +95,7 @@ func (r *consumerRun) handleBatch(w *worker, leases []*heldLease) {
 			return err
 		})
 	}
+	w.endCall()
 	r.demand.returned.Add(int64(len(batch)))
 	r.settler.submitBatch(decided...)
 }
@@ -135,8 +134,7 @@ var errLostBefore = fmt.Errorf("%w: the lease was lost before the handler began"
 func (r *consumerRun) callBatchHandler(ctx context.Context, batch []*heldLease) (decisions []decision, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = &panicError{value: v}
-			r.report.handlerPanicked(ctx, &batch[0].event, err, debug.Stack())
+			err = r.report.handlerPanicked(ctx, &batch[0].event, v)
 			decisions = r.decisionsFor(ctx, batch, slices.Repeat([]error{err}, len(batch)))
 		}
 	}()

@@ -11,6 +11,9 @@ import (
 // aheadTime is how long an event may wait in this process for a handler.
 const aheadTime = 100 * time.Millisecond
 
+// A consumer whose events have maxAheadBytes fetches only for handlers that are free. One fetch ends at maxFetchBytes.
+const maxAheadBytes, maxFetchBytes = 16 << 20, 8 << 20
+
 // demand decides how many events a consumer fetches: those that its handlers will begin within aheadTime, and no more. So fast
 // handlers get large batches from the store, and slow handlers leave events to other processes.
 type demand struct {

@@ -97,7 +97,7 @@ func (r *run) pauseUntilSuccess(ctx context.Context, to dispatcher) error {
 			break
 		}
 		n, err := r.tryEvents(ctx, to, min(1<<min(round-1, 10), mostTries))
-		if isPermanent(err) {
+		if r.endsRun(err) {
 			return err
 		}
 		if err != nil {

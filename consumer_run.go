@@ -3,8 +3,6 @@ package rheo
 import (
 	"context"
 	"errors"
-	"fmt"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -49,7 +47,7 @@ func newConsumerRun(r *run, c *Consumer, o *ConsumerOptions) *consumerRun {
 // consumeEvents returns when all goroutines of the run have ended.
 func (r *consumerRun) consumeEvents(ctx context.Context) (failure error) {
 	lasting := context.WithoutCancel(ctx)
-	r.health.set(errStarting)
+	r.health.reset(errStarting)
 	r.health.demand.Store(r.demand)
 	r.report.sendNotice(lasting, observe.Started, nil)
 	defer func() {
@@ -90,6 +88,9 @@ func (r *consumerRun) handleEvents(ctx, handling context.Context) error {
 // countWanted implements [dispatcher].
 func (r *consumerRun) countWanted() int {
 	free := min(r.leases.countFree(), store.MaxBatch)
+	if r.leases.countBytes() >= maxAheadBytes {
+		free = min(free, max(r.demand.countNeeded()-r.leases.len(), 0))
+	}
 	if r.collector != nil && (r.isOrdered() || r.isKeyOrdered()) { // events that stay together must not be more than BatchSize
 		free = min(free, r.collector.size)
 	}
@@ -138,9 +139,9 @@ func (r *consumerRun) handleEvent(w *worker, l *heldLease) (decided decision, ok
 		return decision{}, false
 	}
 	w.beginCall(cancel, l)
-	defer w.endCall()
 	if r.report.observer == nil {
 		decided, _ = r.callHandler(ctx, l)
+		w.endCall()
 		return decided, l.decideOutcome()
 	}
 	r.observeHandler(ctx, []*heldLease{l}, func(ctx context.Context, outcomes []string) error {
@@ -151,6 +152,7 @@ func (r *consumerRun) handleEvent(w *worker, l *heldLease) (decided decision, ok
 		}
 		return err
 	})
+	w.endCall()
 	return decided, ok
 }
 
@@ -158,19 +160,13 @@ func (r *consumerRun) handleEvent(w *worker, l *heldLease) (decided decision, ok
 func (r *consumerRun) callHandler(ctx context.Context, l *heldLease) (decided decision, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = &panicError{value: v}
-			r.report.handlerPanicked(ctx, &l.event, err, debug.Stack())
+			err = r.report.handlerPanicked(ctx, &l.event, v)
 			decided = r.decideOutcome(ctx, err, l)
 		}
 	}()
 	err = r.handler(ctx, l.delivery)
 	return r.decideOutcome(ctx, err, l), err
 }
-
-// panicError is the error of a handler that panicked.
-type panicError struct{ value any }
-
-func (e *panicError) Error() string { return fmt.Sprintf("handler panicked: %v", e.value) }
 
 // handlerReason returns "panic", "error" or "", for the observer.
 func handlerReason(err error) string {
@@ -199,9 +195,10 @@ func (r *consumerRun) observeHandler(
 	observer := r.report.observer
 	ctx = observer.Start(ctx, operation)
 	start := time.Now()
-	result := observe.Result{Outcomes: make([]string, len(leases))}
+	result := observe.Result{Outcomes: make([]string, len(leases)), Err: errExited} // unless the call returns
+	defer func() {
+		result.Duration, result.Reason = time.Since(start), handlerReason(result.Err)
+		observer.End(ctx, operation, result)
+	}()
 	result.Err = call(ctx, result.Outcomes)
-	result.Duration = time.Since(start)
-	result.Reason = handlerReason(result.Err)
-	observer.End(ctx, operation, result)
 }

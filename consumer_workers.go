@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,6 +59,9 @@ func (r *consumerRun) startWorker(handling context.Context) {
 	go func() {
 		r.demand.addWorking(1)
 		defer func() {
+			if w.taken != nil {
+				w.replaceExited()
+			}
 			if !w.wasReplaced() {
 				r.demand.addWorking(-1)
 				r.workers.Done()
@@ -128,13 +132,33 @@ func (w *worker) checkTime() {
 		w.cancel(w.run.overtime)
 		w.startTimer(returnTime)
 	default:
-		w.isReplaced = true
-		w.run.demand.endHandling(len(w.taken))
-		w.run.demand.addWorking(-1)
 		w.run.retryHanging(w.handling, w.leases)
-		w.run.settler.releaseUnstarted(w.taken) // nobody else would handle the rest
-		w.run.startWorker(w.handling)
+		w.replace()
 	}
+}
+
+// replace starts another worker in place of this one. The caller holds the lock.
+func (w *worker) replace() {
+	w.isReplaced = true
+	w.run.demand.endHandling(len(w.taken))
+	w.run.demand.addWorking(-1)
+	w.run.settler.releaseUnstarted(w.taken) // nobody else would handle the rest
+	w.run.startWorker(w.handling)
+}
+
+// replaceExited treats a handler that ends the goroutine of the worker like one that panics.
+func (w *worker) replaceExited() {
+	w.timer.Stop()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isReplaced || w.cancel == nil { // or it is a panic outside the handler, which ends the process
+		return
+	}
+	w.cancel = nil
+	err := w.run.report.handlerPanicked(w.handling, &w.leases[0].event, errExited.value)
+	decisions := w.run.decisionsFor(w.handling, w.leases, slices.Repeat([]error{err}, len(w.leases)))
+	w.run.settler.submitBatch(decideAll(w.leases, decisions, nil)...)
+	w.replace()
 }
 
 // retryHanging retries the events of a handler that does not return.

@@ -19,7 +19,7 @@ import (
 //   - [RetryAfter]: the event is delivered again after the time that you choose.
 //   - [Release]: the same, but this attempt does not count.
 //
-// If a handler panics, the event is retried. An event may be delivered more than once, for example after a crash, so a handler
+// If a handler panics or calls runtime.Goexit, the event is retried. An event may be delivered more than once, for example after a crash, so a handler
 // must be able to run twice. To avoid that, see [AckTx].
 //
 // ctx ends when HandlerTimeout is over, when another consumer has got the event, and, if the process stops, when StopTimeout is
@@ -189,6 +189,10 @@ func decisionFor(err error, l *heldLease, retry backoff) decision {
 		return decision{outcome: store.Acknowledge}
 	}
 	d := decision{outcome: store.Retry, reason: storedReason(err.Error())}
+	var panicked *panicError
+	if errors.As(err, &panicked) {
+		d.reason = panicked.reason()
+	}
 	var asked *outcomeError
 	if errors.As(err, &asked) {
 		d.outcome, d.delay = asked.outcome, asked.delay

@@ -163,6 +163,7 @@ func (c *Client) listRunning() []store.GroupName {
 func (m *maintenance) pollIdleGroups(ctx context.Context, finder store.DueFinder) {
 	tick := time.NewTicker(pollInterval(m.client.store))
 	defer tick.Stop()
+	var looks callTime
 	for {
 		select {
 		case <-ctx.Done():
@@ -174,13 +175,30 @@ func (m *maintenance) pollIdleGroups(ctx context.Context, finder store.DueFinder
 		if len(waiting) == 0 {
 			continue
 		}
-		limited, cancel := context.WithTimeout(ctx, maxCallTime)
+		limited, end := looks.limitTime(ctx, maxCallTime)
 		due, err := finder.FindDue(limited, groupsOf(waiting))
-		cancel()
+		end()
 		for _, r := range waiting {
-			if err != nil || slices.Contains(due, r.group.storeName()) { // if the store has failed, their fetches report that
+			r.recordLook(ctx, err)
+			if err != nil || slices.Contains(due, r.group.storeName()) { // a fetch may still work, or end the run
 				trySend(r.settler.retries.now)
 			}
+		}
+	}
+}
+
+// recordLook notes whether the store could look for events. Err is nil also if it has leased some.
+func (r *run) recordLook(ctx context.Context, err error) {
+	switch {
+	case r.isStopping(): // its health is final
+	case err != nil:
+		r.health.set(lookCall, err)
+		r.looks.recordFailure(ctx, err)
+	default:
+		r.health.set(lookCall, nil)
+		r.looks.recordSuccess(ctx)
+		if r.leases.len() == 0 { // no settlement is left that could succeed
+			r.health.set(settlingCall, nil)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func TestNoObserverCostsNothing(t *testing.T) {
 	}
 	group := c.Stream("stream").Group("group")
 	ctx := t.Context()
-	_, shared := newRun(ctx, group, newHealth(), 1)
+	_, shared := newRun(ctx, group, newHealth(), 1, 0)
 	defer shared.stop()
 	shared.config.Store(&GroupConfig{})
 	acknowledged := &decision{outcome: store.Acknowledge}

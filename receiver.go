@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/rheo-go/rheo/store"
 )
@@ -40,6 +41,8 @@ type Receiver struct {
 type ReceiverOptions struct {
 	// MaxInFlight is the largest number of events that you can hold without settling one. Default: 1000.
 	MaxInFlight int
+	// LeaseDuration is as in [ConsumerOptions]. Default: 15s.
+	LeaseDuration time.Duration
 }
 
 // NewReceiver returns a receiver for the group. Close it when you no longer need it.
@@ -105,8 +108,11 @@ func (r *Receiver) start() (*receiverRun, error) {
 		if err := checkRange("ReceiverOptions.MaxInFlight", int64(maxInFlight), 1, maxHeld); err != nil {
 			return nil, err
 		}
+		if err := checkLeaseDuration("ReceiverOptions.LeaseDuration", r.options.LeaseDuration); err != nil {
+			return nil, err
+		}
 		ctx := context.Background() //nolint:forbidigo // the run outlives the call that starts it
-		r.run = startReceiverRun(ctx, r.group, r.health, maxInFlight)
+		r.run = startReceiverRun(ctx, r.group, r.health, maxInFlight, r.options.LeaseDuration)
 	}
 	return r.run, nil
 }

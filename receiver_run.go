@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
@@ -30,8 +31,8 @@ type reply struct {
 	err    error
 }
 
-func startReceiverRun(ctx context.Context, g *Group, h *health, maxInFlight int) *receiverRun {
-	ctx, r := newRun(ctx, g, h, maxInFlight)
+func startReceiverRun(ctx context.Context, g *Group, h *health, maxInFlight int, leaseDuration time.Duration) *receiverRun {
+	ctx, r := newRun(ctx, g, h, maxInFlight, leaseDuration)
 	rr := &receiverRun{run: r, ended: make(chan struct{})}
 	_ = g.stream.client.addRun(ctx, r) // refuses only consumers
 	go rr.serveCallers(ctx)
@@ -44,7 +45,7 @@ func (r *receiverRun) serveCallers(ctx context.Context) {
 	lasting := context.WithoutCancel(ctx)
 	fetching, endFetching := letFinish(ctx)
 	defer endFetching()
-	r.health.set(errStarting)
+	r.health.reset(errStarting)
 	r.report.sendNotice(lasting, observe.Started, nil)
 	endLeaseWork := r.startLeaseWork(lasting)
 	for !r.isStopping() {

@@ -14,8 +14,13 @@ func pollInterval(s Store) time.Duration {
 	return cmp.Or(s.Capabilities().Timing.PollInterval, time.Second)
 }
 
-func leaseDuration(s Store) time.Duration {
-	return cmp.Or(s.Capabilities().Timing.LeaseDuration, 15*time.Second)
+// checkLeaseDuration accepts 0 for the default.
+func checkLeaseDuration(field string, d time.Duration) error {
+	const least, most = 10 * time.Millisecond, 24 * time.Hour
+	if d != 0 && (d < least || d > most) {
+		return invalidf(field, "is %v, must be %v to %v", d, least, most)
+	}
+	return nil
 }
 
 // run has what a [Consumer] needs in Run, and a [Receiver] between its first Receive and Close. It leases events, renews the
@@ -31,17 +36,21 @@ type run struct {
 
 	fetches      storeCalls
 	descriptions storeCalls // of the group
+	looks        storeCalls // for events, which the client makes for all runs that wait
 	outage       outage
+	hasWorked    atomic.Bool // a fetch has succeeded
 
-	health    *health
-	report    *reporter
-	leases    *leaseSet
-	settler   *settler
-	renewer   *renewer
-	batches   map[int]*orderedBatch // the last of each partition, if the group is ordered; only the fetch loop uses it
-	blocked   blockedPartitions     // only the fetch loop uses it
-	rate      rateLimit             // only the fetch loop uses it
-	isWaiting atomic.Bool           // for events
+	health      *health
+	report      *reporter
+	leases      *leaseSet
+	settler     *settler
+	renewer     *renewer
+	batches     map[int]*orderedBatch // the last of each partition, if the group is ordered; only the fetch loop uses it
+	blocked     blockedPartitions     // only the fetch loop uses it
+	rate        rateLimit             // only the fetch loop uses it
+	eventSize   int                   // the average of the last fetch that had events, in bytes; only the fetch loop uses it
+	hasSuspects bool                  // a fetch has reported some; only the fetch loop uses it
+	isWaiting   atomic.Bool           // for events
 	// keyWaits is true if the last fetch has left an event because another with the same key is not finished.
 	keyWaits atomic.Bool
 	pause    *pause // nil if the run does not pause when everything fails
@@ -51,7 +60,7 @@ type run struct {
 }
 
 // newRun returns a run that stops when ctx ends.
-func newRun(ctx context.Context, g *Group, h *health, maxInFlight int) (context.Context, *run) {
+func newRun(ctx context.Context, g *Group, h *health, maxInFlight int, leaseDuration time.Duration) (context.Context, *run) {
 	ctx, stop := context.WithCancel(ctx)
 	r := &run{
 		group: g, client: g.stream.client, health: h,
@@ -60,9 +69,10 @@ func newRun(ctx context.Context, g *Group, h *health, maxInFlight int) (context.
 	}
 	r.fetches = storeCalls{run: r, operation: "store.fetch"}
 	r.descriptions = storeCalls{run: r, operation: "store.groups"}
+	r.looks = storeCalls{run: r, operation: "store.find_due"}
 	r.outage.run = r
 	r.settler = newSettler(r)
-	r.renewer = newRenewer(r, leaseDuration(g.stream.client.store))
+	r.renewer = newRenewer(r, cmp.Or(leaseDuration, r.client.store.Capabilities().Timing.LeaseDuration, 15*time.Second))
 	return ctx, r
 }
 
@@ -105,7 +115,7 @@ func (r *run) readConfig(ctx context.Context) error {
 		if r.isStopping() {
 			break // err may be the error of ctx
 		}
-		r.health.set(err)
+		r.health.set(fetchCall, err)
 		if err == nil {
 			r.descriptions.recordSuccess(ctx)
 			r.groupID = info.ID
@@ -118,7 +128,7 @@ func (r *run) readConfig(ctx context.Context) error {
 			}
 			return checkPartitions("ConsumerOptions.Partitions", r.partitions, len(info.Partitions))
 		}
-		if isPermanent(err) {
+		if r.endsRun(err) {
 			return err
 		}
 		r.waitFor(storeBackoff.delay(r.descriptions.recordFailure(ctx, err)))

@@ -2,60 +2,74 @@ package rheo
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/observe"
 )
 
-// storeCalls follows the calls of one operation of the store, such as "store.fetch". A call may take 3 seconds, so that a dead
-// connection does not hold up a run for long. After each timeout the next call may take twice as long, so that a slow store still
-// works.
+// storeCalls follows the calls of one operation of the store, such as "store.fetch".
 type storeCalls struct {
+	callTime
 	run       *run
 	operation string
+	failures  atomic.Int64 // in a row
+}
 
+// callTime limits the time of calls to the store. A call may take 3 seconds, so that a dead connection does not hold up a run for long. After
+// each timeout the next call may take twice as long, so that a slow store still works. The longer time stays for a minute after a call has
+// needed it: a store whose commits are slow still answers a fetch at once if there is nothing to lease.
+type callTime struct {
 	mu       sync.Mutex
-	failures int // in a row
-	timeouts int // in a row
+	timeouts int       // since the store became slow
+	slowAt   time.Time // when a call has last needed more than half of its time
 }
 
 const minCallTime, maxCallTime = 3 * time.Second, 30 * time.Second
 
 // limitTime returns the context for a call that may take no longer than most. Call end when the store has answered.
-func (c *storeCalls) limitTime(ctx context.Context, most time.Duration) (limited context.Context, end func()) {
+func (c *callTime) limitTime(ctx context.Context, most time.Duration) (limited context.Context, end func()) {
+	began := time.Now()
 	c.mu.Lock()
+	if began.Sub(c.slowAt) > time.Minute {
+		c.timeouts = 0
+	}
 	limit := min(minCallTime<<min(c.timeouts, 10), most)
 	c.mu.Unlock()
 	limited, cancel := context.WithTimeout(ctx, limit)
 	return limited, func() {
-		isOver := limited.Err() != nil && ctx.Err() == nil
 		cancel()
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if !isOver {
-			c.timeouts = 0
+		took := time.Since(began)
+		if took <= limit/2 {
 			return
 		}
-		c.timeouts++
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.slowAt = time.Now()
+		if took >= limit-limit/10 { // a server that knows the deadline gives up just before it
+			c.timeouts++
+		}
 	}
 }
 
 // recordFailure returns how many failures there were in a row.
 func (c *storeCalls) recordFailure(ctx context.Context, err error) int {
 	c.run.outage.recordFailure(ctx, c.operation, err)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.failures++
-	return c.failures
+	return int(c.failures.Add(1))
 }
 
 func (c *storeCalls) recordSuccess(ctx context.Context) {
 	c.run.outage.recordSuccess(ctx, c.operation)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.failures = 0
+	c.failures.Store(0)
+}
+
+// endsRun reports whether the run must end with this error of the store. At the start, a refusal means a wrong password or a missing table. Once
+// the run has worked, it is something that passes, such as a change of passwords.
+func (r *run) endsRun(err error) bool {
+	return isPermanent(err) && (!r.hasWorked.Load() || !errors.Is(err, ErrRefused))
 }
 
 // outage remembers which operations of the store fail for a run. It begins with the first failure. It ends when all operations work

@@ -40,6 +40,10 @@ func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
 			r.waitFor(wait)
 			continue
 		}
+		if r.hasSuspects && r.client.turn.restLeft() == 0 {
+			r.handleSuspects(ctx, to)
+			continue
+		}
 		r.lookAtGroup(ctx)
 		demand := min(to.countWanted(), r.rate.maxFetch())
 		if demand == 0 || r.renewer.isBehind() {
@@ -48,17 +52,19 @@ func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
 		}
 		asked := time.Now()
 		batches, report, err := r.leaseEvents(ctx, demand, false)
+		isNews := report.SuspectDue && !r.hasSuspects
+		r.hasSuspects = r.hasSuspects || report.SuspectDue
 		switch {
-		case isPermanent(err):
+		case r.endsRun(err):
 			return err
 		case err != nil:
 			r.waitFor(storeBackoff.delay(r.fetches.recordFailure(ctx, err)))
-		case report.SuspectDue:
-			r.handleSuspects(ctx, to)
 		case len(batches) > 0:
 			r.rate.recordFetch(asked, batches)
 			to.dispatch(batches)
-		case report.Skipped > 0: // there may be more behind them
+		case report.Skipped > 0, isNews: // there may be more behind them
+		case r.hasSuspects:
+			r.waitForEvents(hints, asked, min(poll, r.client.turn.endRestIfQuiet()))
 		default:
 			r.waitForEvents(hints, asked, poll)
 		}
@@ -77,11 +83,15 @@ func (r *run) leaseEvents(ctx context.Context, limit int, alone bool) ([][]*held
 	}
 	defer r.client.turn.endFetch(r)
 	deliveries, report, err := r.fetchDeliveries(ctx, limit, alone)
-	r.health.set(err)
+	r.health.set(fetchCall, err)
 	if err != nil {
 		return nil, report, err
 	}
+	r.hasWorked.Store(true)
 	r.fetches.recordSuccess(ctx)
+	if _, isLookedFor := r.client.ownStore.(store.DueFinder); len(deliveries) > 0 || !isLookedFor {
+		r.recordLook(ctx, nil)
+	}
 	if len(deliveries) == 0 {
 		return nil, report, nil
 	}
@@ -113,9 +123,15 @@ func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*De
 		return nil, store.FetchReport{}, err
 	}
 	held := r.leases.len()
+	var maxBytes int
+	if r.isConsumer { // the caller of a receiver says itself how much it wants
+		maxBytes = maxFetchBytes
+		limit = min(limit, maxBytes/max(r.eventSize, 1)+1) // for stores that do not count bytes
+	}
 	deliveries, report, err := r.client.store.Fetch(ctx, store.FetchRequest{
 		Stream: r.group.stream.name, Group: r.group.name, GroupID: r.groupID, Consumer: r.client.process,
 		Partitions: r.partitions, Max: limit, LeaseDuration: r.renewer.duration, Alone: alone, Where: where, StoredFilter: true,
+		MaxBytes: maxBytes,
 	})
 	r.keyWaits.Store(report.KeyWaits)
 	if report.KeyWaits && r.leases.len() < held { // the key may have become free while the reply was under way
@@ -130,13 +146,16 @@ func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*De
 func (r *run) holdDeliveries(ctx context.Context, deliveries []*Delivery) [][]*heldLease {
 	all := make([]heldLease, len(deliveries))
 	leases := make([]*heldLease, len(deliveries))
-	now := time.Now()
+	now, bytes := time.Now(), 0
 	for i, d := range deliveries {
 		l := &all[i]
 		l.run, l.delivery, l.lease, l.event, l.since = r, d, d.Lease, describeEvent(d), now
 		d.held = l
+		l.size = sizeOf(&d.Event)
+		bytes += l.size
 		leases[i] = l
 	}
+	r.eventSize = bytes / len(deliveries)
 	batches, lost := r.divideLeases(leases)
 	lost = append(lost, r.leases.add(leases)...)
 	if r.dropLost(ctx, lost, slices.Repeat([]error{errTaken}, len(lost))) > 0 {
@@ -147,6 +166,15 @@ func (r *run) holdDeliveries(ctx context.Context, deliveries []*Delivery) [][]*h
 		return nil
 	}
 	return batches
+}
+
+// sizeOf counts as [store.FetchRequest].MaxBytes does.
+func sizeOf(e *Event) int {
+	size := len(e.Payload) + len(e.Key)
+	for name, value := range e.Metadata {
+		size += len(name) + len(value)
+	}
+	return size
 }
 
 func describeEvent(d *Delivery) observe.Event {

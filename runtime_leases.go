@@ -22,6 +22,7 @@ type heldLease struct {
 	event    observe.Event // what logs and observers say of the event
 	batch    *orderedBatch // nil if order does not matter
 	since    time.Time     // when it was fetched
+	size     int           // of the event, in bytes
 
 	isTry       bool      // the consumer has paused and looks whether the event succeeds
 	notDueUntil time.Time // if the event fails, it waits until then, and the attempt does not count; usually zero
@@ -199,6 +200,7 @@ type leaseSet struct {
 
 	mu     sync.Mutex
 	leases map[place]*heldLease
+	bytes  int // of their events
 }
 
 func newLeaseSet(limit int) *leaseSet {
@@ -209,6 +211,12 @@ func (s *leaseSet) len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.leases)
+}
+
+func (s *leaseSet) countBytes() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bytes
 }
 
 // countFree returns how many more leases the limit allows.
@@ -222,8 +230,10 @@ func (s *leaseSet) add(leases []*heldLease) (replaced []*heldLease) {
 		place := l.place()
 		if older := s.leases[place]; older != nil {
 			replaced = append(replaced, older)
+			s.bytes -= older.size
 		}
 		s.leases[place] = l
+		s.bytes += l.size
 	}
 	return replaced
 }
@@ -234,6 +244,7 @@ func (s *leaseSet) remove(leases []*heldLease) {
 	for _, l := range leases {
 		if place := l.place(); s.leases[place] == l {
 			delete(s.leases, place)
+			s.bytes -= l.size
 		}
 	}
 	s.mu.Unlock()

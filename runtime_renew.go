@@ -64,10 +64,8 @@ func (r *renewer) renewAll(ctx context.Context) (failures int) {
 	if ctx.Err() != nil { // everything is settled, so the result does not matter
 		return 0
 	}
-	if len(all) > 0 {
-		r.run.health.set(failure)
-	}
-	r.failing.Store(failure != nil && !isPermanent(failure)) // the next fetch returns a permanent error
+	r.run.health.set(renewCall, failure)
+	r.failing.Store(failure != nil && !r.run.endsRun(failure)) // otherwise the next fetch must return the error
 	if failure != nil {
 		return r.calls.recordFailure(ctx, failure)
 	}

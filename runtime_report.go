@@ -1,6 +1,7 @@
 package rheo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -17,7 +18,7 @@ import (
 type Health struct {
 	Stream string `json:"stream"`
 	Group  string `json:"group"`
-	// Err is nil if the consumer runs and its last call to the store succeeded. It is [ErrClosed] if the consumer does not run.
+	// Err is nil if the consumer runs and the store does what it asks. It is [ErrClosed] if the consumer does not run.
 	Err error `json:"-"`
 	// Since is the time since which Err has been nil, or not nil.
 	Since time.Time `json:"since"`
@@ -33,33 +34,58 @@ var (
 	errStarting   = fmt.Errorf("%w: it has just started and waits for the store", ErrUnavailable)
 )
 
-// health remembers whether the last call to the store succeeded.
+// callKind says why a run calls the store. A store can fail for one kind only: a read-only database answers a fetch that finds nothing.
+type callKind int
+
+const (
+	fetchCall callKind = iota
+	settlingCall
+	renewCall
+	lookCall
+	callKinds
+)
+
+// health remembers whether the last call of each kind succeeded.
 type health struct {
 	demand atomic.Pointer[demand] // of the last run of a consumer; it knows the time of the handler
 
 	mu    sync.Mutex
-	err   error
+	errs  [callKinds]error
 	since time.Time
 }
 
-func newHealth() *health { return &health{err: errNotRunning, since: time.Now()} }
+func newHealth() *health { return &health{errs: [callKinds]error{errNotRunning}, since: time.Now()} }
 
-func (h *health) set(err error) {
+func (h *health) set(kind callKind, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if (err == nil) != (h.err == nil) {
+	errs := h.errs
+	errs[kind] = err
+	h.replace(errs)
+}
+
+// reset makes err the only error.
+func (h *health) reset(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.replace([callKinds]error{err})
+}
+
+// replace sets all errors. The caller holds the lock.
+func (h *health) replace(errs [callKinds]error) {
+	if (cmp.Or(errs[:]...) == nil) != (cmp.Or(h.errs[:]...) == nil) {
 		h.since = time.Now()
 	}
-	h.err = err
+	h.errs = errs
 }
 
 // setStopped notes that the consumer or receiver does not run any more. Failure is why, or nil if it was asked to stop.
 func (h *health) setStopped(failure error) {
 	if failure != nil {
-		h.set(fmt.Errorf("%w: %w", errNotRunning, failure))
+		h.reset(fmt.Errorf("%w: %w", errNotRunning, failure))
 		return
 	}
-	h.set(errNotRunning)
+	h.reset(errNotRunning)
 }
 
 // describeHealth returns the health of a consumer or receiver of the group. Its run is nil while it does not run.
@@ -76,7 +102,7 @@ func (h *health) describeHealth(g *Group, r *run) Health {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	described.Err, described.Since = h.err, h.since
+	described.Err, described.Since = cmp.Or(h.errs[:]...), h.since
 	return described
 }
 
@@ -173,12 +199,6 @@ func (r *reporter) partitionsUnblocked(ctx context.Context, partitions []int) {
 	r.logger.LogAttrs(ctx, slog.LevelInfo, "the group gets new events from these partitions again",
 		slog.Any("partitions", partitions))
 	r.sendCount(ctx, observe.PartitionsUnblocked, len(partitions))
-}
-
-func (r *reporter) handlerPanicked(ctx context.Context, e *observe.Event, err error, stack []byte) {
-	r.logger.LogAttrs(ctx, slog.LevelError, err.Error(),
-		slog.String("event", e.ID), slog.Int("partition", e.Partition), slog.Int64("sequence", e.Sequence),
-		slog.String("stack", string(stack)))
 }
 
 // handlersHang names the events whose handlers should have returned. There are none if the leases were lost before.

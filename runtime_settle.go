@@ -322,12 +322,12 @@ func (p *pendingSettle) setError(err error) {
 func (s *settler) recordCall(ctx context.Context, errs []error, isSecond bool) {
 	failed := slices.IndexFunc(errs, func(err error) bool { return err != nil && !isLost(err) })
 	if failed >= 0 {
-		s.run.health.set(errs[failed])
+		s.run.health.set(settlingCall, errs[failed])
 		s.calls.recordFailure(ctx, errs[failed])
 		return
 	}
-	s.run.health.set(nil)
 	if !isSecond && !s.hasFailed() {
+		s.run.health.set(settlingCall, nil)
 		s.calls.recordSuccess(ctx)
 	}
 }
@@ -372,6 +372,7 @@ func (s *settler) settleFailed(ctx context.Context) {
 				continue
 			}
 			if ctx.Err() == nil {
+				s.run.health.set(settlingCall, nil)
 				s.calls.recordSuccess(ctx)
 			}
 			return

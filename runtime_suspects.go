@@ -1,6 +1,7 @@
 package rheo
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -13,12 +14,18 @@ import (
 
 // A suspect is an event whose process has ended twice while it held the event; see [store.FetchReport]. A run fetches suspects one by
 // one, while the process handles nothing else. If the process ends then, the suspect is the reason, and no other event is blamed.
+//
+// After a series of kills, every process has suspects. So a process that has other work gives them only a quarter of its time, in short turns.
 
 const (
 	// quietTime is how long a process fetches nothing so that its handlers can finish. Then a suspect begins beside the handlers that still work.
 	quietTime = 10 * time.Second
 	// aloneTime is how long a suspect may keep its process from other work.
 	aloneTime = time.Minute
+	// turnTime is the time after which a turn begins no further suspect.
+	turnTime = 2 * time.Second
+	// restFactor says how much longer than a turn the process does other work afterwards. That is at most aloneTime.
+	restFactor = 3
 	// turnInterval is how often a run looks whether it may fetch.
 	turnInterval = 10 * time.Millisecond
 )
@@ -26,10 +33,11 @@ const (
 // suspectTurn is taken by the run that handles suspects. No other run of the process fetches meanwhile. It has no channels, because
 // those of testing/synctest belong to one test, and all tests of a process share the turn.
 type suspectTurn struct {
-	mu       sync.Mutex
-	fetching map[*run]bool // has all runs of the process
-	holder   *run          // nil if no run handles suspects
-	since    time.Time     // when the holder took the turn
+	mu        sync.Mutex
+	fetching  map[*run]bool // has all runs of the process
+	holder    *run          // nil if no run handles suspects
+	since     time.Time     // when the holder took the turn
+	restUntil time.Time     // when the next turn may begin
 }
 
 // processTurn is shared by all clients of the process, because one event that ends the process ends the leases of all of them.
@@ -55,6 +63,9 @@ func (t *suspectTurn) removeRun(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.fetching, r)
+	if len(t.fetching) == 0 {
+		t.restUntil = time.Time{}
+	}
 }
 
 // beginFetch returns false if another run handles suspects.
@@ -79,7 +90,7 @@ func (t *suspectTurn) endFetch(r *run) {
 func (t *suspectTurn) tryAcquire(r *run) (ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.holder == nil {
+	if t.holder == nil && !time.Now().Before(t.restUntil) {
 		t.holder, t.since = r, time.Now()
 	}
 	return t.holder == r && (t.isQuiet() || time.Since(t.since) >= quietTime)
@@ -100,22 +111,43 @@ func (t *suspectTurn) giveBack(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.holder == r {
-		t.holder = nil
+		t.holder, t.restUntil = nil, time.Now().Add(min(restFactor*time.Since(t.since), aloneTime))
 	}
 }
 
-// handleSuspects handles suspects until there is none, or until one takes longer than aloneTime. If the store fails, an ordinary fetch
-// finds them again later.
+// restLeft returns the time until the next turn may begin.
+func (t *suspectTurn) restLeft() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return max(time.Until(t.restUntil), 0)
+}
+
+// endRestIfQuiet is like restLeft, for a run that has nothing else to do. If no other run has either, it returns 0.
+func (t *suspectTurn) endRestIfQuiet() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.isQuiet() {
+		t.restUntil = time.Time{}
+	}
+	return max(time.Until(t.restUntil), 0)
+}
+
+// handleSuspects handles suspects for one turn. It forgets them if there is none left, if one takes longer than aloneTime, or if the store
+// fails: an ordinary fetch finds them again later.
 func (r *run) handleSuspects(ctx context.Context, to dispatcher) {
+	defer r.client.turn.giveBack(r)
 	r.settler.releaseUnstarted(r.leases.list())
-	for r.takeTurn(to) && r.handleSuspect(ctx, to) {
+	for end := (time.Time{}); r.takeTurn(to); {
+		end = cmp.Or(end, time.Now().Add(turnTime))
+		if r.hasSuspects = r.handleSuspect(ctx, to); !r.hasSuspects || time.Now().After(end) {
+			return
+		}
 	}
-	r.client.turn.giveBack(r)
 }
 
-// takeTurn waits until the run may handle a suspect and has a free handler. It returns false if the run stops.
+// takeTurn waits until the run may handle a suspect and has a free handler. It returns false if the run stops, or the process rests.
 func (r *run) takeTurn(to dispatcher) (ok bool) {
-	for !r.isStopping() {
+	for !r.isStopping() && r.client.turn.restLeft() == 0 {
 		switch {
 		case !to.hasFreeHandler():
 			r.client.turn.giveBack(r) // this may take long, so other runs go on

@@ -113,6 +113,9 @@ func TestPermanentErrors(t *testing.T) {
 	t.Parallel()
 	for _, permanent := range permanentErrors {
 		for _, op := range []faultstore.Op{faultstore.Groups, faultstore.Fetch} {
+			if errors.Is(permanent, rheo.ErrRefused) && op == faultstore.Fetch {
+				continue // see TestRefusalPasses
+			}
 			withGroup(t, func(b *testbed) {
 				b.append("e")
 				fault := faultstore.Fail(fmt.Errorf("%w: %w", permanent, errors.New("error of the driver")))

@@ -28,6 +28,7 @@ func TestConsumerOptions(t *testing.T) {
 			"in flight > most":       {rheo.ConsumerOptions{MaxInFlight: 20_001}, "ConsumerOptions.MaxInFlight is 20001, must be 10 to 20000"},
 			"in flight most":         {rheo.ConsumerOptions{MaxInFlight: 20_000}, ""},
 			"handler timeout < 0":    {rheo.ConsumerOptions{HandlerTimeout: -1}, "ConsumerOptions.HandlerTimeout is -1ns, must not be negative"},
+			"lease too short":        {rheo.ConsumerOptions{LeaseDuration: 15}, "ConsumerOptions.LeaseDuration is 15ns, must be 10ms to 24h"},
 			"rate < 0":               {rheo.ConsumerOptions{RateLimit: -2}, "ConsumerOptions.RateLimit is -2, must be at least 0.00001"},
 			"stop < 0":               {rheo.ConsumerOptions{StopTimeout: -time.Second}, "ConsumerOptions.StopTimeout is -1s, must not be negative"},
 			"size without batches":   {rheo.ConsumerOptions{BatchSize: 5}, "ConsumerOptions.BatchSize and BatchWait need a BatchHandler"},

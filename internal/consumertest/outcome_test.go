@@ -97,7 +97,7 @@ func TestOutcomes(t *testing.T) {
 				var lastError string
 				run := b.start(seen.of(func(_ context.Context, d *rheo.Delivery) error {
 					if len(seen.list()) > 1 {
-						lastError = d.LastError
+						lastError, _, _ = strings.Cut(d.LastError, "\nconsumertest.") // a stack may follow
 						return nil
 					}
 					return test.first()

@@ -263,3 +263,26 @@ func TestSuspectsInBatches(t *testing.T) {
 		expectEqual(t, "batches", seen.list(), []string{"s1 after 0s", "s2 after 0s", "s3 after 0s", "e1,e2,e3,e4,e5 after 0s"})
 	})
 }
+
+// A process with many slow suspects does its other work most of the time.
+func TestSuspectsTakeTurnsWithOtherWork(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.append(numbered("s", 30)...)
+		b.pass(b.makeSuspects("group", 30))
+		b.append(numbered("e", 1000)...)
+		seen := newCalls()
+		run := b.start(seen.of(func(context.Context, *rheo.Delivery) error {
+			b.pass(time.Second)
+			return nil
+		}), nil)
+		b.pass(30 * time.Second)
+		others := len(slices.DeleteFunc(seen.events(), func(id string) bool { return id[0] == 's' }))
+		if suspects := len(seen.list()) - others; others < 150 || suspects < 4 {
+			t.Errorf("%d suspects and %d of 300 possible other events in 30 s", suspects, others)
+		}
+		b.pass(3 * time.Minute)
+		run.stop()
+		b.expectLag(0)
+	})
+}

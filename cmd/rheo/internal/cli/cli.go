@@ -37,7 +37,6 @@ type app struct {
 	storeFlag     string        // --store
 	json          bool          // --json
 	processName   string        // --process-name
-	leaseDuration time.Duration // --lease-duration
 	watch         bool          // --watch
 	watchInterval time.Duration // --interval
 	commandLine   []string

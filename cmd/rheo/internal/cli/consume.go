@@ -91,10 +91,8 @@ func (a *app) newConsumeCommand() *cobra.Command {
 		"after Ctrl-C, kill commands that run longer (default: wait)")
 	addInts(cmd, &o.consumer.Partitions, "partitions", nil, 0, store.MaxPartitions-1, "only events of these partitions (default all)")
 	flags.StringVar(&a.processName, "process-name", "", "the `NAME` of the consumer (default: machine and process ID)")
-	// Only the tour and the tests need short leases, so that they need not wait for those of a process that they kill.
-	flags.Var(durationFlag{&a.leaseDuration, 10 * time.Millisecond, time.Hour}, "lease-duration",
-		"the time after which others get the events of this process if it is killed")
-	_ = flags.MarkHidden("lease-duration")
+	flags.Var(durationFlag{&o.consumer.LeaseDuration, 10 * time.Millisecond, time.Hour}, "lease-duration",
+		"the time after which others get the events of this process if it is killed (default 15s)")
 	return a.refuseEmptyFlags(cmd) // without its --exec or --webhook, it would print the events and finish them
 }
 

@@ -150,9 +150,6 @@ func (a *app) connectTo(ctx context.Context, kind storeKind, r request) (*connec
 	if err := checkStore(ctx, s, ensureSchema); err != nil {
 		return nil, errors.Join(err, closeStore())
 	}
-	if a.leaseDuration > 0 {
-		s = &leaseStore{s, a.leaseDuration}
-	}
 	client := rheo.New(s, &rheo.Options{Logger: r.logger, ProcessName: a.processName})
 	return &connection{Client: client, store: s, close: closeStore}, nil
 }

@@ -1,0 +1,62 @@
+package rheo
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path"
+	"runtime"
+	"runtime/debug"
+	"strings"
+
+	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/store"
+)
+
+// panicError is the error of a handler that panicked.
+type panicError struct {
+	value any
+	stack string // a line for each of the first calls
+}
+
+func (e *panicError) Error() string { return fmt.Sprintf("handler panicked: %v", e.value) }
+
+// reason returns the message, and the stack on further lines. A long message does not push out the stack.
+func (e *panicError) reason() string {
+	message := e.Error()
+	return storedReason(strings.ToValidUTF8(message[:min(len(message), store.MaxReasonBytes/2)], "") + e.stack)
+}
+
+// errExited is the error of a handler that has ended its goroutine.
+var errExited = &panicError{value: "runtime.Goexit was called, as t.Fatal does"}
+
+// handlerPanicked logs a panic and returns its error. Call it from a deferred function, while the stack still has the handler.
+func (r *reporter) handlerPanicked(ctx context.Context, e *observe.Event, value any) error {
+	err := &panicError{value: value, stack: shortStack()}
+	r.logger.LogAttrs(ctx, slog.LevelError, err.Error(),
+		slog.String("event", e.ID), slog.Int("partition", e.Partition), slog.Int64("sequence", e.Sequence),
+		slog.String("stack", string(debug.Stack())))
+	return err
+}
+
+// shortStack returns the innermost calls that belong neither to this package nor to the standard library.
+func shortStack() string {
+	const most = 5
+	callers := make([]uintptr, 64)
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
+	first, _ := frames.Next() // runtime.Callers
+	own, _ := frames.Next()
+	library := path.Dir(path.Dir(first.File)) + "/" // it is "./" in a program that was built with -trimpath
+	ownPackage := strings.TrimSuffix(own.Function, "shortStack")
+	var stack strings.Builder
+	for n, more := 0, true; more && n < most; {
+		var f runtime.Frame
+		f, more = frames.Next()
+		if strings.HasPrefix(f.Function, ownPackage) || strings.HasPrefix(f.Function, "runtime.") || strings.HasPrefix(f.File, library) {
+			continue
+		}
+		fmt.Fprintf(&stack, "\n%s %s:%d", path.Base(f.Function), path.Base(f.File), f.Line)
+		n++
+	}
+	return stack.String()
+}
