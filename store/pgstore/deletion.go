@@ -84,12 +84,17 @@ func (p *pgStore) queueDisable(batch *pgx.Batch) {
 // and its groups.
 func (p *pgStore) removeDeleted(ctx context.Context, stream *int64, steps int) error {
 	var streams, groups []int64
+	var hasScheduled bool
 	err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		// While the stream was deleted, others may have created a group, or appended in a transaction.
 		p.queueDisable(batch)
 		batch.Queue(p.sql("deleted_pending"))
 		batch.Queue(p.sql("deleted_find"), stream).QueryRow(func(row pgx.Row) error { return row.Scan(&streams, &groups) })
+		p.queueRemoveScheduled(batch, &hasScheduled)
 	})
+	for ; err == nil && hasScheduled && steps > 0; steps-- {
+		err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { p.queueRemoveScheduled(batch, &hasScheduled) })
+	}
 	if err != nil || len(streams)+len(groups) == 0 {
 		return err
 	}

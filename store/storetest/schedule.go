@@ -40,6 +40,7 @@ func scheduleTxCases() []testCase {
 	return addNeed(transactions, addNeed(scheduler, []testCase{
 		{name: "an event is scheduled if the transaction commits", run: scheduleInTransaction},
 		{name: "a scheduled event is cancelled if the transaction commits", run: cancelInTransaction},
+		{name: "an open transaction holds up only the scheduled events that it has changed", run: openTransactionHoldsFew},
 	}))
 }
 
@@ -426,4 +427,25 @@ func cancelInTransaction(s *subject) {
 	})
 	s.appendDueAfter(0)
 	equalList(s, "log", s.allIDs(), []string{"appended", "kept"})
+}
+
+func openTransactionHoldsFew(s *subject) {
+	s.createStream(1)
+	if s.config.OneWriter {
+		return
+	}
+	s.schedule(s.laterEvents(time.Hour, "later")...)
+	first, second := s.beginTx(), s.beginTx()
+	for i, tx := range []Transaction{first, second} { // in the same gap of an index
+		cancelled, err := s.stream.CancelTx(s.Context(), tx.Tx, "", fmt.Sprint("missing ", i))
+		s.noError(err)
+		equal(s, "cancelled", cancelled, false)
+	}
+	s.noError(s.stream.ScheduleTx(s.Context(), first.Tx, s.laterEvents(0, "first")...))
+	s.noError(s.stream.ScheduleTx(s.Context(), second.Tx, s.laterEvents(0, "second")...))
+	s.schedule(s.laterEvents(0, "third")...)
+	s.noError(second.Commit())
+	equal(s, "events appended while a transaction is open", s.appendDueAfter(0), 2)
+	s.noError(first.Commit())
+	s.checkScheduled("first", "later")
 }

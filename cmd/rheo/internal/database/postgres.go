@@ -117,6 +117,8 @@ var postgresIndexes = []struct {
 	{name: "pending_pkey", index: index{"pending", "stream_id, serial", true}},
 	{name: "pending_id", index: index{"pending", "stream_id, partition, id", false}, where: "NOT new_id"},
 	{name: "moved_pkey", index: index{"moved", "stream_id, candidate", true}},
+	{name: "scheduled_pkey", index: index{"scheduled", "stream_id, key, name", true}},
+	{name: "scheduled_due", index: index{"scheduled", "stream_id, due, version", false}, where: "due > '-infinity'"},
 	{name: "kept_pkey", index: index{"kept", "stream_id, partition, sequence", true}},
 	{name: "groups_pkey", index: index{"groups", "id", true}},
 	{name: "groups_stream_id_name_key", index: index{"groups", "stream_id, name", true}},

@@ -1,0 +1,248 @@
+package pgstore
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// scheduledRow is an event as the SQL functions schedule, unschedule and find_ids take it. Each of them reads the fields that it needs.
+type scheduledRow struct {
+	Due       time.Time         `json:"due,omitzero"`
+	Timestamp time.Time         `json:"ts,omitzero"`
+	Partition int               `json:"partition"`
+	Version   string            `json:"version"`
+	Name      string            `json:"name,omitempty"`
+	ID        string            `json:"id,omitempty"`
+	Key       string            `json:"key"`
+	Type      string            `json:"type"`
+	Metadata  map[string]string `json:"metadata,omitempty"`
+	Payload   string            `json:"payload,omitempty"`
+}
+
+// scheduleFunction runs a statement that calls one of these functions, in your transaction or in one of its own. It returns their result,
+// or nil if there is no such stream.
+type scheduleFunction func(ctx context.Context, does intent, statement string, parameters ...any) (*string, error)
+
+func (p *pgStore) callFunction(ctx context.Context, does intent, statement string, parameters ...any) (result *string, err error) {
+	if err := p.begin(ctx); err != nil {
+		return nil, err
+	}
+	err = p.pool.roundTrip(ctx, does, func(batch *pgx.Batch) {
+		batch.Queue(p.sql(statement), parameters...).QueryRow(scanRow(new(bool), &result))
+	})
+	return result, err
+}
+
+func (t *txStore) callFunction(ctx context.Context, _ intent, statement string, parameters ...any) (result *string, err error) {
+	err = t.runQuery(ctx, t.sql(statement), func(row row) error { return row.Scan(&result) }, parameters...)
+	return result, err
+}
+
+// callWithRows passes the rows to a function, and decodes its result.
+func callWithRows[T any](
+	ctx context.Context, call scheduleFunction, does intent, statement string, r store.ScheduleRequest, rows []scheduledRow,
+) (result []T, err error) {
+	text, err := call(ctx, does, statement, r.Stream, r.Partitions, string(rheo.JSON(rows)))
+	if err != nil {
+		return nil, err
+	}
+	if text == nil {
+		return nil, storekit.ErrNoStream
+	}
+	err = json.Unmarshal([]byte(*text), &result)
+	return result, storeError(ctx, err, does)
+}
+
+func (call scheduleFunction) schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
+	rows := make([]scheduledRow, len(events))
+	for i := range events {
+		e := &events[i]
+		rows[i] = scheduledRow{e.At, e.Timestamp, e.Partition, e.Version, e.Name, e.ID, e.Key, e.Type, e.Metadata, string(e.Payload)}
+	}
+	_, err := callWithRows[string](ctx, call, writing, "scheduled_add", r, rows)
+	return err
+}
+
+func (call scheduleFunction) unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
+	rows := make([]scheduledRow, len(events))
+	for i := range events {
+		rows[i] = scheduledRow{Key: events[i].Key, Name: events[i].Name, Version: events[i].Version}
+	}
+	return callWithRows[string](ctx, call, writing, "scheduled_remove", r, rows)
+}
+
+func (call scheduleFunction) findIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
+	var rows []scheduledRow
+	for partition, list := range ids {
+		for _, id := range list {
+			rows = append(rows, scheduledRow{Partition: partition, ID: id})
+		}
+	}
+	type foundRow struct {
+		scheduledRow
+		Sequence int64 `json:"sequence"`
+		Micros   int64 `json:"micros"`
+	}
+	found, err := callWithRows[foundRow](ctx, call, reading, "find_ids", store.ScheduleRequest{Stream: stream}, rows)
+	events := make([]rheo.Event, len(found))
+	for i := range found {
+		f := &found[i]
+		events[i] = rheo.Event{
+			Stream: stream, Partition: f.Partition, Sequence: f.Sequence, Timestamp: time.UnixMicro(f.Micros).UTC(),
+			ID: f.ID, Key: f.Key, Type: f.Type, Metadata: f.Metadata,
+		}
+		if f.Payload != "" { // otherwise it was erased
+			events[i].Payload = []byte(f.Payload)
+		}
+	}
+	return events, err
+}
+
+// Schedule implements [rheo.Scheduler].
+func (p *pgStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
+	return scheduleFunction(p.callFunction).schedule(ctx, r, events)
+}
+
+// Schedule implements [rheo.Scheduler].
+func (t *txStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
+	return scheduleFunction(t.callFunction).schedule(ctx, r, events)
+}
+
+// Unschedule implements [rheo.Scheduler].
+func (p *pgStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
+	return scheduleFunction(p.callFunction).unschedule(ctx, r, events)
+}
+
+// Unschedule implements [rheo.Scheduler].
+func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
+	return scheduleFunction(t.callFunction).unschedule(ctx, r, events)
+}
+
+// FindIDs implements [rheo.Scheduler].
+func (p *pgStore) FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
+	return scheduleFunction(p.callFunction).findIDs(ctx, stream, ids)
+}
+
+// FindIDs implements [rheo.Scheduler].
+func (t *txStore) FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
+	return scheduleFunction(t.callFunction).findIDs(ctx, stream, ids)
+}
+
+// useSchedule sends statements about the scheduled events of a stream, in one round trip.
+func (p *pgStore) useSchedule(ctx context.Context, does intent, name string, queue func(*pgx.Batch, *stream)) (used *stream, err error) {
+	err = p.withStream(ctx, name, func(s *stream) error {
+		var exists bool
+		err := p.pool.roundTrip(ctx, does, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("scheduled_begin"), s.id, s.name).QueryRow(scanRow(&exists, nil))
+			queue(batch, s)
+		})
+		if used = s; err == nil && !exists {
+			return p.dropStream(s)
+		}
+		return err
+	})
+	return used, err
+}
+
+// AppendScheduled implements [rheo.Scheduler]. One statement makes pending events of them, as if your transaction had appended them. So the
+// mover reports those whose ID is taken, and there is no conflict.
+func (p *pgStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (moved int, err error) {
+	n := len(events)
+	keys, names, versions, timestamps := make([]string, n), make([]string, n), make([]string, n), make([]time.Time, n)
+	for i := range events {
+		keys[i], names[i], versions[i], timestamps[i] = events[i].Key, events[i].Name, events[i].Version, events[i].Timestamp
+	}
+	s, err := p.useSchedule(ctx, writing, name, func(batch *pgx.Batch, s *stream) {
+		batch.Queue(p.sql("scheduled_lock"), s.id, p.names.quoteName("scheduled"))
+		batch.Queue(p.sql("scheduled_move"), s.id, keys, names, versions, timestamps).Exec(func(tag pgconn.CommandTag) error {
+			moved = int(tag.RowsAffected())
+			return nil
+		})
+	})
+	if err != nil || moved == 0 {
+		return 0, err
+	}
+	_ = s.mover.MoveAll(ctx) // if it fails, the next read or append does it
+	return moved, nil
+}
+
+// Scheduled implements [rheo.Scheduler].
+func (p *pgStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (events []rheo.ScheduledEvent, err error) {
+	var e rheo.ScheduledEvent
+	reader := rowReader{stream: r.Stream}
+	read := func(rows pgx.Rows) error {
+		events = nil
+		_, err := pgx.ForEachRow(rows, append(reader.scanTargets(), &e.Name, &e.At, &e.Version), func() (err error) {
+			e.Event, err = reader.readEvent()
+			e.At = e.At.UTC()
+			events = append(events, e)
+			return err
+		})
+		return err
+	}
+	_, err = p.useSchedule(ctx, reading, r.Stream, func(batch *pgx.Batch, s *stream) {
+		batch.Queue(p.sql("scheduled_page"), s.id, r.AfterTime, r.AfterVersion, r.Until, r.Limit, r.Bytes, time.Time{}).Query(read)
+	})
+	return events, err
+}
+
+// NextScheduled implements [rheo.Scheduler].
+func (p *pgStore) NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error) {
+	if err := p.begin(ctx); err != nil {
+		return nil, now, err
+	}
+	var testTime, due *time.Time
+	if micros := p.clock.NowParameter(); micros != nil {
+		t := time.UnixMicro(*micros)
+		testTime = &t
+	}
+	var name string
+	next = make(map[string]time.Time)
+	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("scheduled_next"), streams, testTime).Query(func(rows pgx.Rows) error {
+			_, err := pgx.ForEachRow(rows, []any{&name, &due}, func() error {
+				if due != nil {
+					next[name] = due.UTC()
+				}
+				return nil
+			})
+			return err
+		})
+	})
+	now = next[""]
+	delete(next, "")
+	return next, now, err
+}
+
+// CountScheduled implements [rheo.Scheduler].
+func (p *pgStore) CountScheduled(ctx context.Context, name string) (n int64, err error) {
+	if err := p.begin(ctx); err != nil {
+		return 0, err
+	}
+	var exists bool
+	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) { batch.Queue(p.sql("scheduled_count"), name).QueryRow(scanRow(&exists, &n)) })
+	if err == nil && !exists {
+		err = storekit.ErrNoStream
+	}
+	return n, err
+}
+
+// scheduledStep is the number of events of deleted streams that one statement removes.
+const scheduledStep = 2000
+
+// queueRemoveScheduled queues one step that removes scheduled events of deleted streams.
+func (p *pgStore) queueRemoveScheduled(batch *pgx.Batch, more *bool) {
+	batch.Queue("SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)")
+	batch.Queue(p.sql("deleted_scheduled"), scheduledStep).Exec(func(tag pgconn.CommandTag) error {
+		*more = tag.RowsAffected() == scheduledStep
+		return nil
+	})
+}

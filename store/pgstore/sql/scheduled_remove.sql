@@ -1,0 +1,1 @@
+SELECT {unschedule}(s.id, $3::text::jsonb)::text FROM {streams} s WHERE s.name = $1::text AND $2::integer IN (0, s.partitions)
