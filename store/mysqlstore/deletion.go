@@ -122,7 +122,9 @@ func (m *mysqlStore) removeRows(ctx context.Context, ids []int64, steps int) err
 
 func (q *session) removeSomeRows(ctx context.Context, id int64) (isDone bool, err error) {
 	const limit = 2000
-	for _, statement := range []string{"remove-deleted-events", "remove-deleted-keys", "remove-deleted-kept", "remove-deleted-letters"} {
+	for _, statement := range []string{
+		"remove-deleted-events", "remove-deleted-keys", "remove-deleted-kept", "remove-deleted-letters", "remove-deleted-scheduled",
+	} {
 		if n, err := q.exec(ctx, statement, id, limit); err != nil || n == limit {
 			return false, err
 		}

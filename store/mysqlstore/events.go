@@ -32,12 +32,16 @@ func rangesOf(places []place) map[int][]store.Range {
 }
 
 // scanEvent reads the columns part, seq, ts, id, event_key, type, metadata and payload.
-func (s *stream) scanEvent(rows *sql.Rows, e *rheo.Event) error {
+func (s *stream) scanEvent(rows *sql.Rows, e *rheo.Event) error { return s.scanEventAnd(rows, e) }
+
+// scanEventAnd is like scanEvent, and reads further columns into more.
+func (s *stream) scanEventAnd(rows *sql.Rows, e *rheo.Event, more ...any) error {
 	var r struct { // one allocation for all three
 		partition, micros int64
 		metadata          []byte
 	}
-	if err := rows.Scan(&r.partition, &e.Sequence, &r.micros, &e.ID, &e.Key, &e.Type, &r.metadata, (*[]byte)(&e.Payload)); err != nil {
+	columns := []any{&r.partition, &e.Sequence, &r.micros, &e.ID, &e.Key, &e.Type, &r.metadata, (*[]byte)(&e.Payload)}
+	if err := rows.Scan(append(columns, more...)...); err != nil {
 		return err
 	}
 	e.Stream, e.Partition, e.Timestamp = s.name, int(r.partition), time.UnixMicro(r.micros).UTC()

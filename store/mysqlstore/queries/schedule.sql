@@ -1,0 +1,38 @@
+-- name: schedule
+INSERT INTO {scheduled} (stream_id, event_key, name, due, version, bytes, part, ts, id, type, metadata, payload) VALUES $1
+ON DUPLICATE KEY UPDATE due = VALUES(due), version = VALUES(version), bytes = VALUES(bytes), part = VALUES(part), ts = VALUES(ts),
+    id = VALUES(id), type = VALUES(type), metadata = VALUES(metadata), payload = VALUES(payload);
+
+-- name: reserve-name
+-- A search for a missing row would lock the gap around it, and your transactions could deadlock when they schedule other events.
+INSERT INTO {scheduled} (stream_id, event_key, name, due, version, bytes, part, ts, id, type, payload)
+VALUES ($1, $2, $3, 9223372036854775807, x'', 0, 0, 0, x'', x'', x'') ON DUPLICATE KEY UPDATE bytes = bytes;
+
+-- name: lock-scheduled
+SELECT given.number, w.id, w.version
+FROM ($2) given STRAIGHT_JOIN {scheduled} w FORCE INDEX (PRIMARY) ON w.stream_id = $1 AND w.event_key = given.event_key AND w.name = given.name
+FOR UPDATE $3;
+
+-- name: remove-scheduled
+DELETE w FROM ($2) given STRAIGHT_JOIN {scheduled} w FORCE INDEX (PRIMARY) ON w.stream_id = $1 AND w.event_key = given.event_key AND w.name = given.name;
+
+-- name: scheduled-between
+{scheduled} FORCE INDEX (by_due) WHERE stream_id = $1 AND (due > $2 OR due = $2 AND version > $3) AND due <= $4 ORDER BY due, version LIMIT $5;
+
+-- name: scheduled-sizes
+SELECT bytes FROM $1;
+
+-- name: scheduled
+SELECT part, 0, ts, id, event_key, type, metadata, payload, name, due, version FROM $1;
+
+-- name: next-scheduled
+-- The row with the empty name has the present time.
+SELECT s.name, (SELECT w.due FROM {scheduled} w FORCE INDEX (by_due) WHERE w.stream_id = s.id ORDER BY w.due LIMIT 1) FROM {streams} s WHERE s.name IN ($1)
+UNION ALL
+SELECT x'', $2;
+
+-- name: count-scheduled
+SELECT COUNT(*) FROM {scheduled} WHERE stream_id = $1;
+
+-- name: remove-deleted-scheduled
+DELETE FROM {scheduled} WHERE stream_id = $1 ORDER BY event_key, name LIMIT $2;
