@@ -11,17 +11,14 @@ import (
 )
 
 // AppendDue appends the scheduled events that are due, and returns how many. Consumers and receivers do this by themselves. Call it if
-// the stream has none, for example because you read it only with [Stream.Tail]. If another process is appending them at the same moment,
-// AppendDue leaves the rest to that process.
+// the stream has none, for example because you read it only with [Stream.Tail]. When it returns, all events that were due at its
+// start are in the log, except for those that an open transaction has cancelled or replaced.
 func (s *Stream) AppendDue(ctx context.Context) (appended int, err error) {
-	for more := true; more && err == nil; {
-		var due dueEvents
-		if due, err = s.findDue(ctx); err == nil {
-			more, err = due.appendPages(ctx)
-			appended += due.appended
-		}
+	due, err := s.findDue(ctx)
+	for more := due.hasAny(due.now); more && err == nil; {
+		more, err = due.appendPages(ctx)
 	}
-	return appended, s.wrapError("append the due events of", err)
+	return due.appended, s.wrapError("append the due events of", err)
 }
 
 // dueEvents appends the events of a stream that are due at one time of the store's clock. Any number of processes may do so at once: the
@@ -43,7 +40,11 @@ func (s *Stream) findDue(ctx context.Context) (dueEvents, error) {
 	return dueEvents{stream: s, scheduler: scheduler, now: now, first: next[s.name]}, err
 }
 
-// appendPages appends some pages of events. More is true if it has stopped only so that other streams get their turn.
+// hasAny reports whether an event waits that is due at this time.
+func (d *dueEvents) hasAny(at time.Time) bool { return !d.first.IsZero() && !d.first.After(at) }
+
+// appendPages appends some pages of events. More is true if it has stopped so that other streams get their turn, or because another
+// process is faster.
 func (d *dueEvents) appendPages(ctx context.Context) (more bool, err error) {
 	const maxPages = 5
 	r := store.ScheduledRequest{Stream: d.stream.name, Until: d.now, Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
@@ -61,7 +62,7 @@ func (d *dueEvents) appendPages(ctx context.Context) (more bool, err error) {
 		if d.appended > before {
 			pages++
 		} else if isHeld, err := d.stillWaits(ctx, r, first); !isHeld {
-			return false, err // another process is faster
+			return true, err
 		}
 		r.AfterTime, r.AfterVersion = last.At, last.Version
 	}
@@ -192,7 +193,7 @@ func (c *Client) appendDueOnce(ctx context.Context, scheduler Scheduler) (wait t
 		case errors.Is(err, ErrNotFound): // its consumers end
 		case err != nil:
 			failure = due.stream.wrapError("append the due events of", err)
-		case more:
+		case more && due.appended > 0:
 			wait = 0
 		case due.appended > 0:
 			wait = min(wait, minDueWait)
@@ -328,10 +329,10 @@ func (r *repetition) scheduleNext(ctx context.Context) (wait time.Duration, err 
 func (r *repetition) appendDue(ctx context.Context) (now time.Time, isClear bool, err error) {
 	due, err := r.stream.findDue(ctx)
 	now = due.now
-	if err == nil && !due.first.IsZero() && !due.first.After(now) {
+	if err == nil && due.hasAny(now) {
 		if _, err = due.appendPages(ctx); err == nil {
 			due, err = r.stream.findDue(ctx)
 		}
 	}
-	return now, due.first.IsZero() || due.first.After(now), err
+	return now, !due.hasAny(now), err
 }

@@ -33,18 +33,10 @@ func Advance(tb testing.TB, client *rheo.Client, d time.Duration) {
 	}
 }
 
-// appendDue returns when no scheduled event is late, also if a running consumer appends some of them.
+// appendDue ignores a store that keeps no scheduled events.
 func appendDue(tb testing.TB, stream *rheo.Stream) {
 	tb.Helper()
-	for {
-		_, err := stream.AppendDue(tb.Context())
-		if errors.Is(err, rheo.ErrUnsupported) {
-			return
-		}
+	if _, err := stream.AppendDue(tb.Context()); !errors.Is(err, rheo.ErrUnsupported) {
 		requireNoError(tb, err)
-		info, err := stream.ScheduleInfo(tb.Context())
-		if requireNoError(tb, err); info.Late == 0 {
-			return
-		}
 	}
 }

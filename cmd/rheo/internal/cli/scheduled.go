@@ -130,6 +130,12 @@ func (a *app) findKey(ctx context.Context, stream *rheo.Stream, name string) (ke
 	return key, nil
 }
 
+// countScheduled returns 0 if the store cannot tell, because the number is only a remark.
+func countScheduled(ctx context.Context, stream *rheo.Stream) int64 {
+	info, _ := stream.ScheduleInfo(ctx)
+	return info.Waiting
+}
+
 // dueLateAfter is the time after which doctor reports due events. The guide docs/guides/doctor.md names it.
 const dueLateAfter = 10 * time.Second
 

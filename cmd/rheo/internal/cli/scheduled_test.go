@@ -50,6 +50,8 @@ func TestScheduledAndCancel(t *testing.T) {
 	fails(exitFailed, "did you mean users", "cancel", "user", "reminder")
 	fails(exitFailed, "did you mean users", "scheduled", "user", "--append-due")
 	fails(exitUsage, "takes no flags that select", "scheduled", "users", "--append-due", "--key", "bob")
+	fails(exitDone, "3 scheduled events not included", "stream", "info", "users")
+	contains(t, s.run("stream", "delete", "users").stderr, "3 scheduled events")
 	contains(t, s.ok("cancel", "users", "reminder", "--key", "alice"), "cancelled the event reminder of key alice")
 	contains(t, s.ok("cancel", "users", "o-1"), "of key bob")
 	contains(t, s.ok("cancel", "users", "keyless", "--json"), `"cancelled":true`)
@@ -64,4 +66,14 @@ func TestDoctorFindsDueEvents(t *testing.T) {
 	contains(t, late.Command, "scheduled users --append-due")
 	contains(t, s.ok("scheduled", "users", "--append-due"), "appended 1 due event")
 	s.runDoctor().expect(database.OK, "scheduled", "None is late")
+}
+
+func TestConsumeUntilEmptyHandlesDueEvents(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	s := withScheduled(t, rheo.ScheduledEvent{At: now, Event: rheo.Event{ID: "due"}}, rheo.ScheduledEvent{At: now.Add(time.Hour)})
+	s.ok("group", "create", "users", "mail")
+	if handled := events(t, s.ok("consume", "users", "mail", "--until-empty", "--json")); len(handled) != 1 || handled[0].ID != "due" {
+		t.Errorf("handled: %+v", handled)
+	}
 }

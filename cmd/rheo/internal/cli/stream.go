@@ -119,6 +119,9 @@ func (a *app) newStreamInfoCommand() *cobra.Command {
 				}
 			}
 			a.noteOverdue(&info)
+			if n := countScheduled(ctx, c.Stream(args[0])); n > 0 {
+				a.suggest(countOf(n, "scheduled event")+" not included", "scheduled", args)
+			}
 			t := newTable(">PARTITION", ">FIRST SEQUENCE", ">LAST SEQUENCE")
 			for partition, last := range info.Last {
 				t.add(strconv.Itoa(partition), formatNumber(info.First[partition]), formatNumber(last))
@@ -169,8 +172,11 @@ func (a *app) newStreamDeleteCommand() *cobra.Command {
 					return err
 				}
 				if !confirmed {
-					warning := fmt.Sprintf("this deletes stream %s with %s and %s for good",
-						args[0], countOf(info.Events, "event"), countOf(len(groups), "group"))
+					events := countOf(info.Events, "event")
+					if n := countScheduled(ctx, stream); n > 0 {
+						events += ", " + countOf(n, "scheduled event")
+					}
+					warning := fmt.Sprintf("this deletes stream %s with %s and %s for good", args[0], events, countOf(len(groups), "group"))
 					if err := a.confirm(ctx, warning); err != nil {
 						return err
 					}

@@ -16,8 +16,9 @@ func (c *consumption) waitUntilFinished(ctx context.Context, group *rheo.Group, 
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	reports := waitReports{app: c.app, partitions: c.options.consumer.Partitions}
+	_, _ = group.Stream().AppendDue(ctx) // they count as unfinished; the consumer itself reports errors
 	for {
-		info, err := group.Info(ctx) // the consumer itself reports errors
+		info, err := group.Info(ctx)
 		if err == nil && !slices.ContainsFunc(info.Partitions, func(p rheo.PartitionInfo) bool {
 			return p.Unfinished > 0 && reports.includesPartition(p.Partition)
 		}) {
