@@ -35,7 +35,7 @@ func (rs *redisStore) Append(
 	for i := range appends {
 		calls[i] = rs.newAppendCall(&appends[i], r, events)
 	}
-	rs.runAppends(ctx, appends, calls, events)
+	rs.runAppends(ctx, mayChange, appends, calls, events)
 	stored = slices.Clone(events)
 	succeeded := false
 	for i, c := range calls {
@@ -65,9 +65,9 @@ func (rs *redisStore) Append(
 //
 // If an event has the ID of one in the log and differs from it, the script stores nothing. It cannot compare JSON. If the values
 // are the same, runAppends repeats the call with the text from the log.
-func (rs *redisStore) runAppends(ctx context.Context, appends []partitionAppend, calls []*call, events []rheo.Event) {
+func (rs *redisStore) runAppends(ctx context.Context, e effect, appends []partitionAppend, calls []*call, events []rheo.Event) {
 	for run := calls; len(run) > 0; {
-		_, _ = rs.runCalls(ctx, mayChange, run...)
+		_, _ = rs.runCalls(ctx, e, run...)
 		run = nil
 		for i, c := range calls {
 			switch list, _ := c.reply.([]any); {
@@ -186,15 +186,21 @@ func (rs *redisStore) newAppendCall(a *partitionAppend, r store.AppendRequest, e
 	if sequence, ok := r.Expected[a.part.number]; ok {
 		expected = formatInt(sequence)
 	}
+	keys, args := rs.appendArguments(a, expected, events)
+	return newCall(appendScript, keys, args...)
+}
+
+// appendArguments returns what append.lua needs.
+func (rs *redisStore) appendArguments(a *partitionAppend, expected string, events []rheo.Event) (keys []string, args []any) {
 	const options = 6
-	args := make([]any, options+len(a.places))
+	args = make([]any, options+len(a.places))
 	args[0], args[1], args[2] = rs.testTime(), formatInt(rs.options.IdempotencyWindow.Milliseconds()), expected
 	args[3], args[4], args[5] = formatBool(a.hasRisingTimestamps(events)), formatBool(a.risingIDs), a.part.identity
 	for i, place := range a.places {
 		args[options+i] = encodeEvent(&events[place])
 	}
-	keys := a.part.keys()
-	return newCall(appendScript, []string{keys.meta, keys.log, keys.ids[0], keys.ids[1], keys.late, keys.erased, keys.erasedIDs, keys.byKey}, args...)
+	k := a.part.keys()
+	return []string{k.meta, k.log, k.ids[0], k.ids[1], k.late, k.erased, k.erasedIDs, k.byKey}, args
 }
 
 // hasRisingTimestamps reports whether no event has an earlier timestamp than the one before it.

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,13 +23,17 @@ var luaFiles embed.FS
 // script is a Lua script that runs on the server. It changes one partition in one atomic step.
 type script struct{ name, text, hash string }
 
-// loadScript reads a script and the files with functions that it needs.
+// loadScript reads a script and the files with functions that it needs. A name that ends in () makes a function of another script.
 func loadScript(name string, libraries ...string) *script {
 	s := &script{name: name}
 	for _, file := range append(append([]string{"prelude"}, libraries...), name) {
+		file, isFunction := strings.CutSuffix(file, "()")
 		text, err := luaFiles.ReadFile("lua/" + file + ".lua")
 		if err != nil {
 			panic(err) // the file is part of the program
+		}
+		if isFunction {
+			text = fmt.Appendf(nil, "local function %s(KEYS, ARGV)\n%s\nend", file, text)
 		}
 		s.text += string(text) + "\n"
 	}

@@ -2,6 +2,9 @@ package storekit
 
 import (
 	"cmp"
+	"fmt"
+	"strconv"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -46,4 +49,27 @@ func EventsOf(scheduled []rheo.ScheduledEvent) []rheo.Event {
 		events[i] = scheduled[i].Event
 	}
 	return events
+}
+
+// placeDigits is the length of the time in a place: microseconds since 1970, up to the year 10000.
+const placeDigits = 18
+
+// ScheduledPlace returns a text that sorts like [CompareScheduled]: the time, and then the version.
+func ScheduledPlace(at time.Time, version string) string {
+	return fmt.Sprintf("%0*d%s", placeDigits, max(0, at.UnixMicro()), version)
+}
+
+// ParsePlace reads what [ScheduledPlace] has returned.
+func ParsePlace(place string) (at time.Time, version string, err error) {
+	digits := min(len(place), placeDigits)
+	micros, err := strconv.ParseInt(place[:digits], 10, 64)
+	if err != nil {
+		return time.Time{}, "", fmt.Errorf("%w: a scheduled event has no valid time: %w", rheo.ErrRefused, err)
+	}
+	return time.UnixMicro(micros).UTC(), place[digits:], nil
+}
+
+// PlacesOf returns the places between which the events of a request lie. It includes neither of them.
+func PlacesOf(r store.ScheduledRequest) (after, before string) {
+	return ScheduledPlace(r.AfterTime, r.AfterVersion), ScheduledPlace(r.Until.Add(time.Microsecond), "")
 }

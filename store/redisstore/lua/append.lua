@@ -140,7 +140,7 @@ if not all_highest and not all_late then
     end
   end
 end
-if #duplicates == n then
+if #duplicates == n or argv[3] == 'find' then -- in place of an expected sequence: only look for the IDs
   return {base, duplicates}
 end
 for _, duplicate in ipairs(duplicates) do
