@@ -27,6 +27,7 @@ type collections struct {
 	ledgers     *mongo.Collection
 	deadLetters *mongo.Collection // pages of dead letters
 	log         *mongo.Collection // commits
+	scheduled   *mongo.Collection
 	deletions   *mongo.Collection // streams and groups that are deleted, until all of their documents are
 }
 
@@ -46,6 +47,7 @@ func collectionsOf(database *mongo.Database, prefix string) collections {
 		ledgers:     named("ledgers"),
 		deadLetters: named("dead_letters"),
 		log:         named("log"),
+		scheduled:   named("scheduled"),
 		deletions:   named("deletions"),
 	}
 }

@@ -182,6 +182,9 @@ func (m *mongoStore) removeStream(ctx context.Context, d *deletion, maxSteps *in
 	if err := m.closePartitions(ctx, s); err != nil {
 		return err
 	}
+	if err := m.deleteScheduled(ctx, s.log); err != nil {
+		return err
+	}
 	groups, err := m.findGroups(ctx, s, nil)
 	if err != nil {
 		return err
@@ -260,6 +263,9 @@ func (m *mongoStore) deleteEvents(ctx context.Context, s *stream) (done bool, er
 
 // removeClosing deletes the closing commits of a stream when no process can remember it.
 func (m *mongoStore) removeClosing(ctx context.Context, d *deletion) error {
+	if err := m.deleteScheduled(ctx, d.ID); err != nil { // of calls that were under way during the deletion
+		return err
+	}
 	if _, err := m.collections.log.DeleteMany(ctx, bson.D{{Key: "stream", Value: d.ID}}); err != nil {
 		return m.writeError(ctx, err)
 	}

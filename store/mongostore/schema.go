@@ -73,6 +73,8 @@ func indexesFor(o Options) []Index {
 		index("log", "newest", "stream", "partition", "newest", "oldest", "first"),
 		index("log", "oldest", "stream", "partition", "oldest"),
 		index("groups", "stream", "stream"),
+		index("scheduled", "due", "stream", "place"),
+		index("scheduled", "moving", "stream", "moving"),
 	}
 	if o.PayloadIndex {
 		all = append(all, index("log", payloadIndex, "stream", "partition", "terms", "first"))

@@ -38,6 +38,9 @@ func (m *mongoStore) Trim(ctx context.Context, r store.TrimRequest) (int64, erro
 		return 0, err
 	}
 	if count > 0 {
+		if _, _, err := m.finishMoves(ctx, s); err != nil { // only its ID in the log says that a marked event was appended
+			return 0, err
+		}
 		if err := m.keepNeeded(ctx, s, groups, through); err != nil {
 			return 0, err
 		}

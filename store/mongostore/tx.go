@@ -28,13 +28,13 @@ func (t sessionTx) Bind(s rheo.Store) (rheo.Store, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: this is a transaction of MongoDB, but the store is a %T", rheo.ErrUnsupported, s)
 	}
-	return &txStore{Store: own, mongo: own.mongo, session: t.session}, nil
+	return &txStore{backend: own, mongo: own.mongo, session: t.session}, nil
 }
 
 // txStore is the store in a transaction. The driver takes the session from the context, so Append and Settle use two contexts: one
 // with the session for commands in the transaction, and one without it to find out about the stream and the group.
 type txStore struct {
-	rheo.Store
+	backend
 	mongo   *mongoStore
 	session *mongo.Session
 }

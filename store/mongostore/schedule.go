@@ -1,0 +1,357 @@
+package mongostore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// scheduledDocument is a scheduled event. Without a transaction, it moves into the log in three steps: it is marked, appended, and
+// deleted. Nobody can cancel or replace a marked event. Whoever meets one finishes its move, and its ID makes a repetition harmless.
+type scheduledDocument struct {
+	Key       string `bson:"_id"`    // scheduledKey
+	Stream    string `bson:"stream"` // stream.log
+	Place     string `bson:"place"`  // storekit.ScheduledPlace
+	Version   string `bson:"version"`
+	Name      string `bson:"name"`
+	Partition int    `bson:"partition"`
+	ID        string `bson:"id"`
+	Event     entry  `bson:"event"`
+	IsMoving  bool   `bson:"moving,omitempty"`
+}
+
+func scheduledKey(s *stream, e *rheo.ScheduledEvent) string { return joinID(s.log, e.Key, e.Name) }
+
+// selectWaiting returns a filter for an event that is not marked.
+func selectWaiting(s *stream, e *rheo.ScheduledEvent, version string) bson.D {
+	filter := bson.D{{Key: "_id", Value: scheduledKey(s, e)}, {Key: "moving", Value: nil}}
+	if version != "" {
+		filter = append(filter, bson.E{Key: "version", Value: version})
+	}
+	return filter
+}
+
+// selectVersions returns a filter for those of the events that have not been replaced. No version belongs to two events.
+func selectVersions(s *stream, events []rheo.ScheduledEvent) bson.D {
+	keys, versions := make([]string, len(events)), make([]string, len(events))
+	for i := range events {
+		keys[i], versions[i] = scheduledKey(s, &events[i]), events[i].Version
+	}
+	return append(withID(keys), bson.E{Key: "version", Value: bson.D{{Key: "$in", Value: versions}}})
+}
+
+// beginSchedule begins a call, and reads the stream.
+func (m *mongoStore) beginSchedule(ctx context.Context, r store.ScheduleRequest) (context.Context, *stream, error) {
+	ctx, err := m.begin(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := m.findStream(ctx, r.Stream)
+	if err != nil {
+		return nil, nil, err
+	}
+	return ctx, s, storekit.CheckPartitions(r.Partitions, len(s.lasts))
+}
+
+// Schedule implements [rheo.Scheduler].
+func (m *mongoStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
+	ctx, s, err := m.beginSchedule(ctx, r)
+	if err != nil {
+		return err
+	}
+	writes, err := newScheduleWrites(s, events)
+	for pause := (retryPause{}); err == nil; {
+		if _, err = m.collections.scheduled.BulkWrite(ctx, writes, options.BulkWrite().SetOrdered(false)); !onlyDuplicates(err) {
+			return addDoubt(m.writeError(ctx, err), pause.tries > 0 && len(events) > 1)
+		}
+		if _, _, err = m.finishMoves(ctx, s); err == nil { // they have some of the names
+			err = pause.wait(ctx)
+		}
+		err = addDoubt(err, len(events) > 1)
+	}
+	return err
+}
+
+func newScheduleWrites(s *stream, events []rheo.ScheduledEvent) ([]mongo.WriteModel, error) {
+	writes := make([]mongo.WriteModel, len(events))
+	for i := range events {
+		e := &events[i]
+		if _, err := newAppendCall([]rheo.Event{e.Event}); err != nil { // it must fit into the log later
+			return nil, err
+		}
+		writes[i] = mongo.NewReplaceOneModel().SetUpsert(true).SetFilter(selectWaiting(s, e, "")).SetReplacement(&scheduledDocument{
+			Key: scheduledKey(s, e), Stream: s.log, Place: storekit.ScheduledPlace(e.At, e.Version), Version: e.Version,
+			Name: e.Name, Partition: e.Partition, ID: e.ID, Event: newEntry(&e.Event),
+		})
+	}
+	return writes, nil
+}
+
+// Schedule implements [rheo.Scheduler].
+func (t *txStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
+	outside, inTx, s, err := t.beginSchedule(ctx, r)
+	if err != nil {
+		return err
+	}
+	writes, err := newScheduleWrites(s, events)
+	if err != nil {
+		return err
+	}
+	if _, err = t.mongo.collections.scheduled.BulkWrite(inTx, writes); onlyDuplicates(err) {
+		_, _, _ = t.mongo.finishMoves(outside, s) // the transaction has failed, and its repetition finds the name free
+	}
+	return t.convertError(inTx, err)
+}
+
+func (t *txStore) beginSchedule(ctx context.Context, r store.ScheduleRequest) (outside, inTx context.Context, s *stream, err error) {
+	if outside, inTx, err = t.begin(ctx); err == nil {
+		_, s, err = t.mongo.beginSchedule(outside, r)
+	}
+	return outside, inTx, s, err
+}
+
+// Unschedule implements [rheo.Scheduler]. If an event is marked, it is in the log when Unschedule returns.
+func (m *mongoStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
+	ctx, s, err := m.beginSchedule(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := m.deleteWaiting(ctx, s, events)
+	if err = m.writeError(ctx, err); err == nil && len(ids) < len(events) {
+		_, _, err = m.finishMoves(ctx, s)
+	}
+	return ids, addDoubt(err, len(ids) > 0)
+}
+
+// Unschedule implements [rheo.Scheduler].
+func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
+	_, inTx, s, err := t.beginSchedule(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := t.mongo.deleteWaiting(inTx, s, events)
+	return ids, t.convertError(inTx, err)
+}
+
+// deleteWaiting returns the error of the driver.
+func (m *mongoStore) deleteWaiting(ctx context.Context, s *stream, events []rheo.ScheduledEvent) (ids []string, err error) {
+	onlyID := options.FindOneAndDelete().SetProjection(bson.D{{Key: "id", Value: 1}})
+	for i := range events {
+		var deleted scheduledDocument
+		err := m.collections.scheduled.FindOneAndDelete(ctx, selectWaiting(s, &events[i], events[i].Version), onlyID).Decode(&deleted)
+		if err == nil {
+			ids = append(ids, deleted.ID)
+		} else if !errors.Is(err, mongo.ErrNoDocuments) {
+			return ids, err
+		}
+	}
+	return ids, nil
+}
+
+// AppendScheduled implements [rheo.Scheduler].
+func (m *mongoStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (int, error) {
+	ctx, s, err := m.beginSchedule(ctx, store.ScheduleRequest{Stream: name})
+	if err != nil {
+		return 0, err
+	}
+	mark := setFields(bson.E{Key: "moving", Value: true})
+	if _, err := m.collections.scheduled.UpdateMany(ctx, selectVersions(s, events), mark); err != nil {
+		return 0, m.writeError(ctx, err)
+	}
+	n, conflicts, err := m.finishMoves(ctx, s)
+	for i := 0; i < len(events) && err == nil; i++ {
+		err = conflicts[events[i].Version]
+	}
+	return n, err
+}
+
+// finishMoves appends and deletes all marked events. If the log has another event with the ID of one, that one can never be appended: it
+// loses its mark, and conflicts has the error by its version.
+func (m *mongoStore) finishMoves(ctx context.Context, s *stream) (deleted int, conflicts map[string]error, err error) {
+	conflicts = make(map[string]error)
+	r := store.ScheduledRequest{Stream: s.name, Until: time.UnixMicro(1 << 62), Limit: 1000, Bytes: maxCommitSize / 4}
+	for {
+		marked, err := m.findScheduled(ctx, bson.D{{Key: "stream", Value: s.log}, {Key: "moving", Value: true}}, r)
+		if err != nil || len(marked) == 0 {
+			return deleted, conflicts, err
+		}
+		n, err := m.appendMarked(ctx, s, marked)
+		if errors.Is(err, rheo.ErrConflict) || errors.Is(err, rheo.ErrInvalid) { // or they are too large together
+			n, err = m.appendEach(ctx, s, marked, conflicts)
+		}
+		if deleted += n; err != nil {
+			return deleted, conflicts, err
+		}
+	}
+}
+
+func (m *mongoStore) appendEach(ctx context.Context, s *stream, marked []rheo.ScheduledEvent, conflicts map[string]error) (deleted int, err error) {
+	unmark := bson.D{{Key: "$unset", Value: bson.D{{Key: "moving", Value: ""}}}}
+	for one := range slices.Chunk(marked, 1) {
+		n, err := m.appendMarked(ctx, s, one)
+		if errors.Is(err, rheo.ErrConflict) {
+			conflicts[one[0].Version] = err
+			_, err = m.collections.scheduled.UpdateOne(ctx, selectVersions(s, one), unmark)
+			err = m.writeError(ctx, err)
+		}
+		if deleted += n; err != nil {
+			return deleted, err
+		}
+	}
+	return deleted, nil
+}
+
+func (m *mongoStore) appendMarked(ctx context.Context, s *stream, marked []rheo.ScheduledEvent) (deleted int, err error) {
+	now, err := m.now(ctx)
+	if err != nil {
+		return 0, err
+	}
+	events := storekit.EventsOf(marked)
+	for i := range events {
+		if events[i].Timestamp.IsZero() {
+			events[i].Timestamp = now
+		}
+	}
+	if _, _, err := m.Append(ctx, store.AppendRequest{Stream: s.name, Partitions: len(s.lasts)}, events); err != nil {
+		return 0, err
+	}
+	result, err := m.collections.scheduled.DeleteMany(ctx, selectVersions(s, marked))
+	if err != nil {
+		return 0, addDoubt(m.writeError(ctx, err), true)
+	}
+	return int(result.DeletedCount), nil
+}
+
+// Scheduled implements [rheo.Scheduler].
+func (m *mongoStore) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]rheo.ScheduledEvent, error) {
+	ctx, s, err := m.beginSchedule(ctx, store.ScheduleRequest{Stream: r.Stream})
+	if err != nil {
+		return nil, err
+	}
+	after, before := storekit.PlacesOf(r)
+	between := bson.D{{Key: "$gt", Value: after}, {Key: "$lt", Value: before}}
+	return m.findScheduled(ctx, bson.D{{Key: "stream", Value: s.log}, {Key: "place", Value: between}}, r)
+}
+
+// findScheduled returns one page of the selected events.
+func (m *mongoStore) findScheduled(ctx context.Context, filter bson.D, r store.ScheduledRequest) ([]rheo.ScheduledEvent, error) {
+	sorted := options.Find().SetSort(bson.D{{Key: "place", Value: 1}}).SetLimit(int64(r.Limit)).SetBatchSize(int32(r.Limit) + 1)
+	cursor, err := m.collections.scheduled.Find(ctx, filter, sorted)
+	if err != nil {
+		return nil, m.readError(ctx, err)
+	}
+	defer cursor.Close(ctx) //nolint:errcheck // the server also ends it by itself
+	page := storekit.ScheduledPage{Request: r}
+	for more := true; more && cursor.Next(ctx); {
+		var d scheduledDocument
+		if err := cursor.Decode(&d); err != nil {
+			return nil, m.readError(ctx, err)
+		}
+		e := rheo.ScheduledEvent{Name: d.Name, Event: d.Event.toEvent(r.Stream, d.Partition, 0, d.ID)}
+		if e.At, e.Version, err = storekit.ParsePlace(d.Place); err != nil {
+			return nil, err
+		}
+		more = page.Add(e)
+	}
+	return page.Events, m.readError(ctx, cursor.Err())
+}
+
+// NextScheduled implements [rheo.Scheduler]. MongoDB reads one entry of the index for each stream.
+func (m *mongoStore) NextScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, err error) {
+	if ctx, err = m.begin(ctx); err != nil {
+		return nil, now, err
+	}
+	logs := make([]string, 0, len(streams))
+	for _, name := range streams {
+		if s, err := m.stream(ctx, name); err == nil {
+			logs = append(logs, s.log)
+		} else if !errors.Is(err, rheo.ErrNotFound) {
+			return nil, now, err
+		}
+	}
+	var firsts []struct {
+		Log   string    `bson:"_id"`
+		Place string    `bson:"place"`
+		Now   time.Time `bson:"now"`
+	}
+	cursor, err := m.collections.scheduled.Aggregate(ctx, mongo.Pipeline{
+		{{Key: "$match", Value: bson.D{{Key: "stream", Value: bson.D{{Key: "$in", Value: logs}}}}}},
+		{{Key: "$sort", Value: bson.D{{Key: "stream", Value: 1}, {Key: "place", Value: 1}}}},
+		{{Key: "$group", Value: bson.D{{Key: "_id", Value: "$stream"}, {Key: "place", Value: bson.D{{Key: "$first", Value: "$place"}}}}}},
+		{{Key: "$set", Value: bson.D{{Key: "now", Value: "$$NOW"}}}},
+	})
+	if err == nil {
+		err = cursor.All(ctx, &firsts)
+	}
+	err, next = m.readError(ctx, err), make(map[string]time.Time)
+	for i := 0; i < len(firsts) && err == nil; i++ {
+		next[streamOf(firsts[i].Log)], _, err = storekit.ParsePlace(firsts[i].Place)
+	}
+	switch {
+	case err != nil:
+	case len(firsts) > 0 && m.options.Clock == nil: // the estimate of this process can be a little ahead
+		now = firsts[0].Now.UTC()
+	default:
+		now, err = m.now(ctx)
+	}
+	return next, now, err
+}
+
+// CountScheduled implements [rheo.Scheduler].
+func (m *mongoStore) CountScheduled(ctx context.Context, name string) (int64, error) {
+	ctx, s, err := m.beginSchedule(ctx, store.ScheduleRequest{Stream: name})
+	if err != nil {
+		return 0, err
+	}
+	n, err := m.collections.scheduled.CountDocuments(ctx, bson.D{{Key: "stream", Value: s.log}})
+	return n, m.readError(ctx, err)
+}
+
+// deleteScheduled deletes the scheduled events of a deleted stream.
+func (m *mongoStore) deleteScheduled(ctx context.Context, log string) error {
+	_, err := m.collections.scheduled.DeleteMany(ctx, bson.D{{Key: "stream", Value: log}})
+	return m.writeError(ctx, err)
+}
+
+// FindIDs implements [rheo.Scheduler]. It reads outside of a transaction, whose snapshot may be older than the log.
+func (m *mongoStore) FindIDs(ctx context.Context, name string, ids map[int][]string) (found []rheo.Event, err error) {
+	ctx, s, err := m.beginSchedule(ctx, store.ScheduleRequest{Stream: name})
+	if err != nil {
+		return nil, err
+	}
+	var filters bson.A
+	for partition, list := range ids {
+		filters = append(filters, bson.D{
+			{Key: "stream", Value: s.log}, {Key: "partition", Value: partition}, {Key: "ids", Value: bson.D{{Key: "$in", Value: list}}},
+		})
+	}
+	cursor, err := m.collections.log.Find(ctx, anyOf(filters), options.Find().SetProjection(withoutHashes))
+	if err != nil {
+		return nil, m.readError(ctx, err)
+	}
+	defer cursor.Close(ctx) //nolint:errcheck // the server also ends it by itself
+	for cursor.Next(ctx) {
+		var c commit
+		if err := cursor.Decode(&c); err != nil {
+			return nil, m.readError(ctx, err)
+		}
+		if err := c.checkContent(); err != nil {
+			return nil, err
+		}
+		for sequence := max(c.First, s.firsts[c.Partition].Load()); sequence <= c.Last; sequence++ {
+			if _, isWanted := slices.BinarySearch(ids[c.Partition], c.IDs[sequence-c.First]); isWanted {
+				found = append(found, c.eventAt(sequence))
+			}
+		}
+	}
+	return found, m.readError(ctx, cursor.Err())
+}

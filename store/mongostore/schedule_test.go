@@ -1,0 +1,104 @@
+package mongostore_test
+
+import (
+	"testing"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/mongostore"
+)
+
+// A process has marked the event "first" and was killed, perhaps after it had appended it. Whoever comes next finishes the move.
+func TestMarkedEventIsAppendedOnce(t *testing.T) {
+	t.Parallel()
+	due := func(id string) rheo.ScheduledEvent {
+		return rheo.ScheduledEvent{At: time.Unix(1, 0), Name: "name", Event: rheo.Event{ID: id}}
+	}
+	for name, test := range map[string]struct {
+		wasAppended bool
+		next        func(t *testing.T, s *process) error
+		want        []string
+	}{
+		"another process appends": {true, func(*testing.T, *process) error { return nil }, []string{"first"}},
+		"a cancel is too late": {false, func(t *testing.T, s *process) error {
+			cancelled, err := s.client.Stream("orders").Cancel(t.Context(), "", "name")
+			if s.expectLog(t, "orders", 0, "first"); cancelled {
+				t.Error("it was cancelled, too")
+			}
+			return err
+		}, []string{"first"}},
+		"the name is scheduled again": {false, func(t *testing.T, s *process) error {
+			_, err := s.client.Stream("orders").Schedule(t.Context(), due("second"))
+			return err
+		}, []string{"first", "second"}},
+		"it is erased": {false, func(t *testing.T, s *process) error {
+			_, err := s.client.Stream("orders").Erase(t.Context(), rheo.Filter{IDs: []string{"first"}})
+			return err
+		}, nil},
+		"the log forgets its ID": {true, func(t *testing.T, s *process) error {
+			_, err := s.Trim(t.Context(), store.TrimRequest{Stream: "orders", Through: []int64{1}, Limit: 1})
+			return err
+		}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, ctx := newProcess(t, mongostore.Options{}), t.Context()
+			s.create(t, "orders", 1)
+			orders := s.client.Stream("orders")
+			_, err := orders.Schedule(ctx, due("first"))
+			if err == nil {
+				_, err = s.collection("scheduled").UpdateMany(ctx, bson.M{}, bson.M{"$set": bson.M{"moving": true}})
+			}
+			if err == nil && test.wasAppended {
+				_, err = orders.Append(ctx, due("first").Event)
+			}
+			if err == nil {
+				err = test.next(t, s)
+			}
+			if err == nil {
+				_, err = orders.AppendDue(ctx)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			var got []string
+			for e, err := range orders.Query(ctx, rheo.Filter{}, nil) {
+				if got = append(got, e.ID); err != nil {
+					t.Fatal(err)
+				}
+			}
+			expectIDs(t, "the log", got, test.want)
+			s.expectDocuments(t, "scheduled", bson.M{}, 0)
+		})
+	}
+}
+
+func TestLookForDueEventsReadsOneKeyOfEachStream(t *testing.T) {
+	t.Parallel()
+	s, ctx, names := newProcess(t, mongostore.Options{}), t.Context(), []string{"orders", "users"}
+	events := make([]rheo.ScheduledEvent, 100)
+	for i := range events {
+		events[i].At = time.Now()
+	}
+	for _, name := range names {
+		s.create(t, name, 2)
+		if _, err := s.client.Stream(name).Schedule(ctx, events...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	pipelines := make(chan bson.RawValue, 10)
+	s.proxy.watchRequests(func(_ string, body bson.Raw) { pipelines <- body.Lookup("pipeline") })
+	_, _, err := s.NextScheduled(ctx, names)
+	if s.proxy.watchRequests(nil); err != nil || len(pipelines) != 1 {
+		t.Fatalf("%d commands, %v; want 1", len(pipelines), err)
+	}
+	plan, err := s.database.RunCommand(ctx, bson.D{{Key: "explain", Value: bson.D{
+		{Key: "aggregate", Value: s.collection("scheduled").Name()}, {Key: "pipeline", Value: <-pipelines}, {Key: "cursor", Value: bson.D{}},
+	}}}).Raw()
+	if keys, ok := plan.Lookup("stages", "0", "$cursor", "executionStats", "totalKeysExamined").AsInt64OK(); !ok || keys > 4 {
+		t.Errorf("it reads %d keys: %v %v", keys, plan, err)
+	}
+}
