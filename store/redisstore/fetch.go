@@ -45,7 +45,7 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 	order := storekit.NewFetch(r, storekit.Group{Partitions: len(g.keys)}, time.Time{}).Order(g.turn.Add(1))
 	if len(order) > 2*maxSequential {
 		err = f.fetchFrom(ctx, order[:maxSequential])
-		if order = order[maxSequential:]; err == nil && len(f.deliveries) < r.Max {
+		if order = order[maxSequential:]; err == nil && !f.isFull() {
 			order, err = f.findPartitions(ctx, order)
 		}
 	}
@@ -65,17 +65,25 @@ type fetch struct {
 	request    store.FetchRequest
 	token      uint64
 	deliveries []*rheo.Delivery
+	bytes      int // of the events, as Redis has them
 	report     store.FetchReport
 }
+
+func (f *fetch) isFull() bool {
+	return len(f.deliveries) >= f.request.Max || f.request.MaxBytes > 0 && f.bytes >= f.request.MaxBytes
+}
+
+// bytesLeft returns what a fetch that is not full has left of its limit in bytes, or 0 if there is none.
+func (f *fetch) bytesLeft() int { return max(0, f.request.MaxBytes-f.bytes) }
 
 // fetchFrom goes from partition to partition until the fetch has as many events as it needs.
 func (f *fetch) fetchFrom(ctx context.Context, partitions []int) error {
 	for _, p := range partitions {
-		if len(f.deliveries) == f.request.Max {
+		if f.isFull() {
 			return nil
 		}
 		next, err := f.leaseEvents(ctx, p, nil)
-		for err == nil && next != nil && len(f.deliveries) < f.request.Max {
+		for err == nil && next != nil && !f.isFull() {
 			var s *selection
 			if s, err = f.selectEvents(ctx, p, next); err == nil {
 				next, err = f.leaseEvents(ctx, p, s)
@@ -94,19 +102,25 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 	r := &f.request
 	args := []any{
 		r.Group, r.Consumer, f.token, r.Max - len(f.deliveries), ceilMillis(r.LeaseDuration), f.testTime(), formatBool(r.Alone),
-		formatBool(len(r.Where) > 0), f.group.identity,
+		formatBool(len(storekit.FilterOf(*r, f.group.where)) > 0), f.group.identity, f.group.filter, f.bytesLeft(),
 	}
 	if selected != nil {
-		args = append(args, formatInt(selected.after), formatInt(selected.through))
-		for _, sequence := range selected.sequences {
-			args = append(args, formatInt(sequence))
-		}
+		args = selected.appendTo(args)
 	}
-	c := newCall(fetchScript, f.group.keys[partition].all(), args...)
+	keys := &f.group.keys[partition]
+	known := f.group.stream.lasts[partition].Load()
+	c := newCall(fetchScript, append(keys.all(), keys.erased), args...)
 	if _, err := f.runOnGroup(ctx, mayChange, f.group, []int{partition}, c); err != nil {
 		return nil, err
 	}
-	return f.readReply(partition, c.reply, selected)
+	numbers, err := f.readReply(partition, c.reply, selected)
+	if numbers == nil {
+		return nil, err
+	}
+	if f.group.stream.lasts[partition].CompareAndSwap(known, numbers.last) && numbers.last < known {
+		f.report.Shortened = append(f.report.Shortened, partition)
+	}
+	return numbers.next, err
 }
 
 // findPartitions returns the partitions that may have events to fetch.
@@ -129,32 +143,50 @@ func (f *fetch) findPartitions(ctx context.Context, partitions []int) ([]int, er
 	return found, nil
 }
 
-// readReply adds the deliveries of one partition. The reply has the time when the leases expire, the events that come again, the
-// new events, the places of the new events, the events that have become dead letters, whether there are suspects, and how many events were
-// skipped and missed, and whether an event waits only because of its key. If it also says which events to compare with the filter, readReply returns that.
+// fetchNumbers has the numbers at the end of the reply of fetch.lua, in their order.
+type fetchNumbers struct {
+	last                     int64 // the sequence of the partition's last event
+	suspectDue               bool
+	skipped, missed, deleted int64
+	keyWaits                 bool
+	next                     *newRange // nil unless Rheo must compare new events with the filter
+}
+
+func parseFetchNumbers(reply any) *fetchNumbers {
+	const count, countWithNext = 6, 9
+	n := leadingIntegers(reply)
+	if len(n) != count && len(n) != countWithNext {
+		return nil
+	}
+	numbers := &fetchNumbers{last: n[0], suspectDue: n[1] == 1, skipped: n[2], missed: n[3], deleted: n[4], keyWaits: n[5] == 1}
+	if len(n) == countWithNext {
+		numbers.next = &newRange{after: n[6], cursor: n[7], last: numbers.last, isFilterKnown: n[8] == 1}
+	}
+	return numbers
+}
+
+// readReply adds the deliveries of one partition; fetch_due.lua says what the reply has.
 //
 // It leaves out events that it cannot read. Their leases expire, so in the end they become dead letters.
-func (f *fetch) readReply(partition int, reply any, selected *selection) (next *newRange, err error) {
-	const parts, partsWithNext, fieldsAgain = 9, 12, 4
+func (f *fetch) readReply(partition int, reply any, selected *selection) (*fetchNumbers, error) {
+	const parts, fieldsAgain = 6, 4
 	list, _ := reply.([]any)
-	if len(list) != parts && len(list) != partsWithNext {
+	if len(list) != parts {
 		return nil, fetchScript.unexpectedReply()
 	}
 	expires, _ := list[0].(int64)
 	again, _ := list[1].([]any)
 	events, _ := list[2].([]any)
-	first, inRow := list[3].(int64) // the place of the first event, if the events are in a row
-	ids, _ := list[3].([]any)       // the entry IDs of all events, if not
+	first, inRow := list[3].(int64)       // the sequence of the first event, if the events are in a row
+	sequences := leadingIntegers(list[3]) // those of all events, if not
 	if selected != nil {
-		events = selected.findTexts(ids)
+		events = selected.findTexts(sequences)
 	}
-	if len(again)%fieldsAgain != 0 || !inRow && len(ids) != len(events) {
+	numbers := parseFetchNumbers(list[5])
+	if numbers == nil || len(again)%fieldsAgain != 0 || !inRow && len(sequences) != len(events) {
 		return nil, fetchScript.unexpectedReply()
 	}
-	f.readReport(partition, leadingIntegers(list[4]), leadingIntegers(list[5:parts]))
-	if position := leadingIntegers(list[parts:]); len(position) > 0 {
-		next = &newRange{after: position[0], cursor: position[1], last: position[2]}
-	}
+	f.addToReport(partition, leadingIntegers(list[4]), numbers)
 	d := partitionDeliveries{
 		partition: partition, request: &f.request, token: f.token, expires: time.UnixMilli(expires).UTC(),
 		log: f.group.keys[partition].log,
@@ -163,29 +195,30 @@ func (f *fetch) readReply(partition int, reply any, selected *selection) (next *
 	for event := range slices.Chunk(again, fieldsAgain) {
 		attempt, _ := event[0].(int64)
 		reason, _ := event[1].(string)
-		d.add(entrySequence(event[2]), event[3], int(attempt), reason)
+		sequence, _ := event[2].(int64)
+		d.add(sequence, event[3], int(attempt), reason)
 	}
 	for i, event := range events {
 		sequence := first + int64(i)
 		if !inRow {
-			sequence = entrySequence(ids[i])
+			sequence = sequences[i]
 		}
 		d.add(sequence, event, 1, "")
 	}
 	for i := range d.all {
 		f.deliveries = append(f.deliveries, &d.all[i])
 	}
-	return next, d.err
+	f.bytes += d.bytes
+	return numbers, d.err
 }
 
-// readReport adds to the report what a fetch has found in one partition. Dead has the sequence and the attempts of each event
-// that has become a dead letter. Others has 1 if there are suspects, and how many events were skipped and missed, and
-// 1 if an event waits only because of its key.
-func (f *fetch) readReport(partition int, dead, others []int64) {
-	f.report.SuspectDue = f.report.SuspectDue || others[0] == 1
-	f.report.Skipped += others[1]
-	f.report.Missed += others[2]
-	f.report.KeyWaits = f.report.KeyWaits || others[3] == 1
+// addToReport adds what a fetch has found in one partition. Dead has the sequence and the attempts of each event that has become a dead letter.
+func (f *fetch) addToReport(partition int, dead []int64, n *fetchNumbers) {
+	f.report.SuspectDue = f.report.SuspectDue || n.suspectDue
+	f.report.Skipped += n.skipped
+	f.report.Missed += n.missed
+	f.report.Deleted += n.deleted
+	f.report.KeyWaits = f.report.KeyWaits || n.keyWaits
 	for event := range slices.Chunk(dead, 2) {
 		sequence, attempts := event[0], int(event[1])
 		if last := len(f.report.Dead) - 1; last >= 0 {
@@ -207,20 +240,19 @@ type partitionDeliveries struct {
 	token     uint64
 	expires   time.Time
 	all       []rheo.Delivery
+	bytes     int
 	log       string // key
 	err       error  // of the last event that cannot be read
 }
 
 func (p *partitionDeliveries) add(sequence int64, event any, attempt int, lastError string) {
-	if sequence == 0 {
-		return // somebody else has added the entry
-	}
 	p.all = append(p.all, rheo.Delivery{Group: p.request.Group, Attempt: attempt, LastError: lastError})
 	d := &p.all[len(p.all)-1]
 	d.Stream, d.Partition, d.Sequence = p.request.Stream, p.partition, sequence
 	d.Lease = store.Lease{Partition: p.partition, Sequence: sequence, ExpiresAt: p.expires, Alone: p.request.Alone}
 	d.Lease.ID, d.Lease.Receipt = leaseID(p.token, p.partition, sequence)
 	text, _ := event.(string)
+	p.bytes += len(text)
 	if err := decodeEvent(&d.Event, text); err != nil {
 		p.err = unreadableEntry(p.log, sequence, err)
 		p.all = p.all[:len(p.all)-1]

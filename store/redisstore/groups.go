@@ -3,6 +3,8 @@ package redisstore
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,6 +34,8 @@ type group struct {
 	name     string
 	identity string
 	record   groupRecord
+	filter   string // digest of the filter in the record
+	where    []store.Predicate
 	keys     []groupKeys // by partition
 	turn     *atomic.Uint64
 }
@@ -138,7 +142,11 @@ func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, rec
 		return nil, storekit.ErrNoGroup
 	}
 	g := &group{stream: s, name: name, record: record, keys: make([]groupKeys, len(s.partitions)), turn: new(atomic.Uint64)}
-	g.identity = identityOf(record.CreatedAt)
+	g.identity, g.filter = identityOf(record.CreatedAt), digestFilter(&record.Config.Filter)
+	var err error
+	if g.where, err = record.Config.Filter.Predicates(); err != nil {
+		return nil, err
+	}
 	g.turn.Store(rand.Uint64N(1 << 32)) // so that processes which start together begin at different partitions
 	if cached, ok := rs.groups.Load(groupName{s.name, name}); ok {
 		g.turn = cached.(*group).turn
@@ -160,7 +168,7 @@ func (rs *redisStore) completeGroup(ctx context.Context, g *group, encoded strin
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
 		k := &g.keys[p]
-		calls[p] = newCall(createGroupScript, []string{k.meta, k.log, k.state}, append(rs.groupArgs(g, g.record.Starts[p]), g.identity)...)
+		calls[p] = newCall(createGroupScript, []string{k.meta, k.log, k.state}, append(rs.groupArgs(g, g.record.Starts[p]), g.identity, g.filter)...)
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		err = rs.explainLoss(ctx, g.stream, g.name, err)
@@ -178,11 +186,22 @@ func (rs *redisStore) completeGroup(ctx context.Context, g *group, encoded strin
 func (rs *redisStore) groupArgs(g *group, position int64) []any {
 	c := &g.record.Config
 	return []any{
-		g.name, formatInt(min(position, maxSequence)), formatInt(int64(c.MaxAttempts)), formatOrder(c), rs.testTime(),
+		g.name, formatInt(min(position, maxSequence)), formatAttempts(c), formatOrder(c), rs.testTime(),
 	}
 }
 
-// formatOrder returns the field "ordered" of the group in each partition; prelude.lua explains it.
+// formatAttempts, digestFilter and formatOrder return fields of the group in each partition; prelude.lua explains them.
+func formatAttempts(c *rheo.GroupConfig) string { return "+" + strconv.Itoa(c.MaxAttempts) }
+
+func digestFilter(f *rheo.Filter) string {
+	where, _ := f.Predicates() // a filter was checked before it was stored
+	if len(where) == 0 {
+		return ""
+	}
+	sum := sha256.Sum256(rheo.JSON(where))
+	return hex.EncodeToString(sum[:16])
+}
+
 func formatOrder(c *rheo.GroupConfig) string {
 	switch {
 	case c.Ordering == rheo.OrderingKey:
@@ -210,7 +229,7 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 	if err != nil {
 		return err
 	}
-	changes := 0 // that were made so far
+	changes, hasLost := 0, false // changes that were made so far
 	for {
 		record, encoded, err := rs.readGroup(ctx, s, name)
 		if errors.Is(err, storekit.ErrNoGroup) {
@@ -230,9 +249,10 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 		if err != nil {
 			return errorAfter(changes, err)
 		}
-		if changed, err := rs.changeGroup(ctx, g, wanted, encoded); err != nil || changed {
+		if changed, err := rs.changeGroup(ctx, g, wanted, encoded, hasLost); err != nil || changed {
 			return err
 		}
+		hasLost = true
 	}
 }
 
@@ -258,15 +278,16 @@ func (rs *redisStore) createGroup(
 }
 
 // changeGroup changes the configuration of a group, if necessary. It returns false if another process has changed the group meanwhile. It
-// changes the partitions first: if the process dies before the end, the next EnsureGroup sees that it must try again.
-func (rs *redisStore) changeGroup(ctx context.Context, g *group, wanted rheo.GroupConfig, encoded string) (bool, error) {
+// changes the partitions first: if the process dies before the end, the next EnsureGroup sees that it must try again. If an earlier
+// try has lost against another process, the partitions may have what that try has written, so it always writes them.
+func (rs *redisStore) changeGroup(ctx context.Context, g *group, wanted rheo.GroupConfig, encoded string, hasLost bool) (bool, error) {
 	config, err := storekit.MergeGroupConfig(&g.record.Config, wanted)
-	if err != nil || isSameConfig(config, g.record.Config) {
+	if err != nil || !hasLost && isSameConfig(config, g.record.Config) {
 		return true, err
 	}
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
-		calls[p] = newCall(configureScript, []string{g.keys[p].state}, formatInt(int64(config.MaxAttempts)), formatOrder(&config))
+		calls[p] = newCall(configureScript, []string{g.keys[p].state}, formatAttempts(&config), formatOrder(&config), digestFilter(&config.Filter))
 	}
 	if n, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		return false, errorAfter(n, rs.explainLoss(ctx, g.stream, g.name, err))

@@ -2,28 +2,54 @@ package redisstore
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // newRange says which events of a partition a group has not passed. It has had the events up to cursor before: they are replayed, so its filter
 // does not apply to them.
-type newRange struct{ after, cursor, last int64 }
+type newRange struct {
+	after, cursor, last int64
+	isFilterKnown       bool // the partition has confirmed the filter that this process has cached
+}
 
 // selection has the events that the filter of a group selects, among those after one sequence and up to another.
 type selection struct {
 	after, through int64
 	sequences      []int64
 	texts          []any // of the events, as Redis has them
+	bytes          int
+	gaps           []byte // "first:last " for each range of events that the log does not have
+	// last and beginning are the sequence and the first bytes of the last event that was read. With them the script notices another log.
+	last      int64
+	beginning string
 }
 
-// findTexts returns the texts of the entries with these IDs.
-func (s *selection) findTexts(ids []any) []any {
-	texts := make([]any, len(ids))
-	for i, id := range ids {
-		if at, found := slices.BinarySearch(s.sequences, entrySequence(id)); found {
+// appendTo adds the selection to the arguments of fetch.lua.
+func (s *selection) appendTo(args []any) []any {
+	args = append(args, formatInt(s.after), formatInt(s.through), formatInt(s.last), s.beginning, string(s.gaps))
+	for _, sequence := range s.sequences {
+		args = append(args, formatInt(sequence))
+	}
+	return args
+}
+
+// noteGapBefore notes that the log has no events between the last one that was read and this sequence.
+func (s *selection) noteGapBefore(sequence int64) {
+	if first := max(s.after, s.last) + 1; first < sequence {
+		s.gaps = fmt.Appendf(s.gaps, "%d:%d ", first, sequence-1)
+	}
+}
+
+// findTexts returns the texts of the events with these sequences.
+func (s *selection) findTexts(sequences []int64) []any {
+	texts := make([]any, len(sequences))
+	for i, sequence := range sequences {
+		if at, found := slices.BinarySearch(s.sequences, sequence); found {
 			texts[i] = s.texts[at]
 		}
 	}
@@ -33,7 +59,18 @@ func (s *selection) findTexts(ids []any) []any {
 // selectEvents compares new events with the filter of the group, until it has as many as the fetch still needs. It reads them without a
 // script, because Redis then needs a quarter of the time. If another fetch leases them meanwhile, fetch.lua notices.
 func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange) (*selection, error) {
-	wanted := f.request.Max - len(f.deliveries)
+	if !next.isFilterKnown {
+		g, err := f.loadGroup(ctx, f.group.stream, f.group.name)
+		if err == nil {
+			err = storekit.CheckGroupID(f.group.identity, g.identity)
+		}
+		if err != nil {
+			return nil, err
+		}
+		f.group = g
+	}
+	const beginningBytes = 64 // enough for the timestamp and a UUID
+	where, wanted, room := storekit.FilterOf(f.request, f.group.where), f.request.Max-len(f.deliveries), f.bytesLeft()
 	s := &selection{after: next.after, through: min(next.last, next.after+storekit.MaxSelected)}
 	p := part{f.group.stream, partition}
 	size := newPageSize()
@@ -45,12 +82,16 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 		bytes := 0
 		for _, entry := range entries {
 			sequence, text := splitEntry(entry)
-			bytes += len(text)
-			if sequence == 0 || sequence > next.cursor && !f.matchesFilter(p, sequence, text) {
+			if bytes += len(text); sequence == 0 {
 				continue
 			}
-			s.sequences, s.texts = append(s.sequences, sequence), append(s.texts, text)
-			if len(s.sequences) == wanted {
+			s.noteGapBefore(sequence)
+			s.last, s.beginning = sequence, text[:min(len(text), beginningBytes)]
+			if sequence > next.cursor && !matchesFilter(where, p, sequence, text) {
+				continue
+			}
+			s.sequences, s.texts, s.bytes = append(s.sequences, sequence), append(s.texts, text), s.bytes+len(text)
+			if len(s.sequences) == wanted || room > 0 && s.bytes >= room {
 				s.through = sequence
 				return s, nil
 			}
@@ -58,17 +99,17 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 		if len(entries) < size.count {
 			break
 		}
-		last, _ := splitEntry(entries[len(entries)-1])
-		from = last + 1
+		from = max(from, s.last) + 1
 		size.adaptTo(bytes)
 	}
+	s.noteGapBefore(s.through + 1)
 	return s, nil
 }
 
 // matchesFilter reports whether the filter selects an event. It selects events that it cannot read, so that somebody notices them.
-func (f *fetch) matchesFilter(p part, sequence int64, text string) bool {
+func matchesFilter(where []store.Predicate, p part, sequence int64, text string) bool {
 	e := rheo.Event{Stream: p.name, Partition: p.number, Sequence: sequence}
-	return decodeEvent(&e, text) != nil || storekit.Match(f.request.Where, &e)
+	return decodeEvent(&e, text) != nil || storekit.Match(where, &e)
 }
 
 func (rs *redisStore) readEntries(ctx context.Context, p part, first, last int64, count int) ([]any, error) {

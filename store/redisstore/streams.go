@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -30,6 +31,7 @@ type stream struct {
 	identity   string
 	createdAt  time.Time
 	partitions []partitionKeys
+	lasts      []atomic.Int64    // the last sequence of each partition, as a fetch has seen it
 	config     rheo.StreamConfig // as it was when the stream was read
 	deletion   string            // if not empty, the stream is being deleted, and this names the deletion
 }
@@ -109,7 +111,7 @@ func (rs *redisStore) decodeStream(name, encoded string) (*stream, error) {
 	}
 	s := &stream{
 		name: name, config: record.StreamConfig, createdAt: time.UnixMicro(record.CreatedAt).UTC(), deletion: record.Deletion,
-		identity: identityOf(record.CreatedAt), partitions: make([]partitionKeys, record.Partitions),
+		identity: identityOf(record.CreatedAt), partitions: make([]partitionKeys, record.Partitions), lasts: make([]atomic.Int64, record.Partitions),
 	}
 	for p := range s.partitions {
 		s.partitions[p] = rs.partitionKeys(name, p)

@@ -38,31 +38,20 @@ local function find_suspect()
   end
 end
 
--- lease_again leases the events that were taken. If the log no longer has an event, it notes it as missing.
+-- lease_again leases the events that were taken.
 local function lease_again()
-  local sequences, entries, out = {}, {}, {}
+  local sequences, out = {}, {}
   for i, event in ipairs(again) do
     sequences[i] = event[2]
   end
   local found = load_fields(reasons, sequences)
   for attempt, list in pairs(by_attempt) do
     for_each_page(list, function(page)
-      for _, entry in ipairs(set_pending(log, group, consumer, page, expires, token * ATTEMPTS + attempt)) do
-        if entry then
-          entries[sequence_of(entry[1])] = entry
-        end
-      end
+      set_pending(log, group, consumer, page, expires, token * ATTEMPTS + attempt, 'JUSTID')
     end)
   end
-  local n = 0
-  for _, event in ipairs(again) do
-    local entry = entries[event[2]]
-    if entry then
-      out[n + 1], out[n + 2], out[n + 3], out[n + 4] = event[1], found[event[2]] or '', entry[1], event_of(entry)
-      n = n + 4
-    else
-      missing[#missing + 1] = event[2]
-    end
+  for i, event in ipairs(again) do
+    out[4 * i - 3], out[4 * i - 2], out[4 * i - 1], out[4 * i] = event[1], found[event[2]] or '', event[2], event[3]
   end
   return out
 end
@@ -94,12 +83,12 @@ local function save_strikes()
   struck = {}
 end
 
--- finish_missing finishes the events that are missing.
+-- finish_missing finishes the events that are missing. Trim keeps pending events and Erase finishes them, so somebody has deleted these.
 local function finish_missing()
   remove_pending(log, group, missing)
   remove_fields(reasons, missing)
   remove_fields(strikes, missing)
-  skipped = skipped + #missing
+  skipped, deleted = skipped + #missing, deleted + #missing
   change_field('floor', find_frontier(log, group, position))
 end
 
@@ -119,7 +108,7 @@ local function lease_suspect()
     call('HSET', strikes, sequence, count_strikes(call('HGET', strikes, sequence)) .. ALONE)
   end
   if #suspected == 1 and suspected[1] == sequence then
-    suspects = tonumber(saved[7] or NEVER) -- the others stay hidden
+    suspects = tonumber(saved.suspects or NEVER) -- the others stay hidden
   end
   return out
 end
@@ -133,103 +122,79 @@ local function skip_removed()
   end
 end
 
--- lease_new leases new events, and returns them with their places. It passes over events that are no longer in the log.
-local function lease_new()
-  local first, out, ids, size = position + 1, {}, nil, 0
-  while left > 0 and position < high do
-    local n = min(left, high - position, PAGE)
-    local args = {'XCLAIM', log, group, consumer, 0}
-    for i = 1, n do
-      args[5 + i] = position + i
-    end
-    args[n + 6], args[n + 7], args[n + 8], args[n + 9] = 'TIME', delivery_time(expires), 'RETRYCOUNT', token * ATTEMPTS + 1
-    args[n + 10], args[n + 11] = 'FORCE', 'JUSTID'
-    call(unpack(args))
-    local entries = call('XRANGE', log, position + 1, position + n)
-    if #entries ~= n and not ids then
-      ids = {}
-      for i = 1, size do
-        ids[i] = format_integer(first + i - 1) .. '-0'
-      end
-    end
-    for i = 1, #entries do
-      local entry = entries[i]
-      out[size + i] = event_of(entry)
-      if ids then
-        ids[size + i] = entry[1]
-      end
-    end
-    size, position, left = size + #entries, position + n, left - #entries
-    if #entries == 0 then
-      local next = call('XRANGE', log, position + 1, '+', 'COUNT', 1)[1]
-      position = next and min(sequence_of(next[1]) - 1, high) or high
-    end
+-- count_gap counts the events that somebody has deleted among some that the log does not have. A replay does not count them again.
+local function count_gap(first, last)
+  first = max(first, cursor + 1, oldest)
+  if first <= last then
+    deleted = deleted + last - first + 1 - call('ZCOUNT', erased, first, last)
   end
-  skipped = skipped + position + 1 - first - size
-  return out, ids or first
 end
 
--- lease_new_by_key does the same, but only for events whose key is free.
-local function lease_new_by_key()
+-- lease_new leases new events whose key is free, and returns them with their places. It passes over events that are no longer in the log.
+local function lease_new()
   local before, passed, sequences, out, n = position, 0, {}, {}, 0
   local is_busy, busy_keys, must_stop = {}, 0, false
+  local fitting = bytes_left < NEVER and 4 or PAGE -- how many events probably fit into the limit in bytes
   while left > 0 and position < high and passed < MOST_PASSED and not must_stop do
-    local count = max(min(left, PAGE), 100)
-    local entries = call('XRANGE', log, position + 1, high, 'COUNT', count)
-    local texts, found = read_entries(entries)
-    local first = #entries > 0 and sequence_of(entries[1][1])
-    local complete = first and sequence_of(entries[#entries][1]) == first + #entries - 1 -- then the place says which sequence it is
+    local count = min(per_key and max(left, 100) or left, PAGE, fitting)
+    local entries = call('XRANGE', log, position + 1, format_integer(high) .. '-0', 'COUNT', count)
+    local found, bytes = per_key and read_keys(entries) or {}, 1
+    local complete = #entries > 0 and sequence_of(entries[#entries][1]) == position + #entries -- then the place says which sequence it is
     for i = 1, #entries do
-      local sequence, key = complete and first + i - 1 or sequence_of(entries[i][1]), found[i]
-      local chosen = not key or choose_new(sequence, key)
-      if chosen then
-        n, left = n + 1, left - 1
-        sequences[n], out[n] = sequence, texts[i]
-      elseif chosen == nil then
-        must_stop = true
-        break
-      else
-        passed, busy_keys = passed + 1, busy_keys + (is_busy[key] and 0 or 1)
-        is_busy[key] = true
+      local sequence, key, event = complete and position + 1 or sequence_of(entries[i][1]), found[i], event_of(entries[i])
+      if complete or string.sub(entries[i][1], -2) == '-0' then -- if not, somebody else has added the entry
+        local chosen = not key or choose_new(sequence, key)
+        if chosen then
+          n = n + 1
+          sequences[n], out[n] = sequence, event
+          use_room(event)
+        elseif chosen == nil then
+          must_stop = true
+          break
+        else
+          passed, busy_keys = passed + 1, busy_keys + (is_busy[key] and 0 or 1)
+          is_busy[key] = true
+        end
+        if sequence > position + 1 then
+          count_gap(position + 1, sequence - 1)
+        end
+        position, bytes = sequence, bytes + #event
       end
-      position = sequence
       must_stop = left == 0 or busy_keys == MOST_BUSY_KEYS
       if must_stop then
         break
       end
     end
     if #entries < count and not must_stop then
+      count_gap(position + 1, high)
       position = high
     end
+    fitting = max(2, floor(bytes_left * #entries / bytes) + 1)
   end
   for_each_page(sequences, function(page)
     set_pending(log, group, consumer, page, expires, token * ATTEMPTS + 1, 'FORCE', 'JUSTID')
   end)
   skipped = skipped + position - before - n
-  if n > 0 and sequences[n] - sequences[1] == n - 1 then
-    return out, sequences[1]
-  end
-  local ids = {}
-  for i = 1, n do
-    ids[i] = format_integer(sequences[i]) .. '-0'
-  end
-  return out, ids
+  return out, n > 0 and sequences[n] - sequences[1] == n - 1 and sequences[1] or sequences
 end
 
 -- is_compared returns whether Rheo has compared the next new events with the filter. Another fetch may have passed some of them meanwhile. If
--- they were then replayed, Rheo must compare again, because the filter does not apply to them.
+-- they were then replayed, Rheo must compare again, because the filter does not apply to them. It must also if it has read the log of another
+-- server, before a failover, or if events that come again have used a part of the limit in bytes.
 local function is_compared()
-  if #ARGV < FIRST_SELECTED - 1 then
+  if #ARGV < SELECTION or #again > 0 then
     return false
   end
-  local after, through = tonumber(ARGV[FIRST_SELECTED - 2]), tonumber(ARGV[FIRST_SELECTED - 1])
-  return through > position and (after == position or after < position and position >= cursor)
+  local after, through, last = tonumber(ARGV[SELECTION]), tonumber(ARGV[SELECTION + 1]), tonumber(ARGV[SELECTION + 2])
+  local beginning = ARGV[SELECTION + 3]
+  return through > position and through <= high and (after == position or after < position and position >= cursor)
+    and (last == 0 or string.sub(event_at(last) or '', 1, #beginning) == beginning)
 end
 
--- lease_selected leases the new events that the filter selects, passes the others, and returns the entry IDs.
+-- lease_selected leases the new events that the filter selects, passes the others, and returns the sequences.
 local function lease_selected()
-  local sequences, ids, through, last = {}, {}, tonumber(ARGV[FIRST_SELECTED - 1]), position
-  for i = FIRST_SELECTED, #ARGV do
+  local sequences, through, last = {}, tonumber(ARGV[SELECTION + 1]), position
+  for i = SELECTION + 5, #ARGV do
     local sequence = tonumber(ARGV[i])
     if sequence > position then
       if #sequences == left then
@@ -251,14 +216,22 @@ local function lease_selected()
       end
     end
   end
+  local leased = {}
   for_each_page(sequences, function(page)
-    for _, id in ipairs(set_pending(log, group, consumer, page, expires, token * ATTEMPTS + 1, 'FORCE', 'JUSTID')) do
-      ids[#ids + 1] = id
+    local ids = set_pending(log, group, consumer, page, expires, token * ATTEMPTS + 1, 'FORCE', 'JUSTID')
+    for _, id in ipairs(ids) do
+      leased[#leased + 1] = sequence_of(id)
+    end
+    for _, sequence in ipairs(list_missing(page, ids)) do
+      count_gap(sequence, sequence)
     end
   end)
-  skipped = skipped + through - position - #ids
+  for first, last in string.gmatch(ARGV[SELECTION + 4], '(%d+):(%d+)') do
+    count_gap(max(tonumber(first), position + 1), min(tonumber(last), through))
+  end
+  skipped = skipped + through - position - #leased
   position = through
-  return ids
+  return leased
 end
 
 -- remove_gone_consumers removes Redis consumers that are no longer used. Each process may have a name of its own.
@@ -278,7 +251,7 @@ end
 local took_all, scanned = true, nil
 if ordered then
   if is_leased() then
-    return {0, {}, {}, {}, {}, 0, 0, 0, 0}
+    return leased_nothing(0)
   end
   took_all = take_in_order()
 else
@@ -300,7 +273,9 @@ if #spent > 0 then
   rejected = reject_spent()
 end
 if #suspected > 0 then
-  missing = set_waiting(log, group, SUSPECT, suspected, suspected_attempts, NEVER)
+  for _, sequence in ipairs(set_waiting(log, group, SUSPECT, suspected, suspected_attempts, NEVER)) do
+    missing[#missing + 1] = sequence
+  end
   suspects = 0
 end
 if #again > 0 then
@@ -324,18 +299,18 @@ end
 local before, comparison = position, {}
 if (took_all or not ordered and not per_key) and left > 0 and not alone and (position < high or cursor > position) then
   skip_removed()
-  if not has_filter then
-    new, places = (per_key and lease_new_by_key or lease_new)()
+  if not has_filter and #ARGV < SELECTION then
+    new, places = lease_new()
   elseif is_compared() then
     places = lease_selected()
   elseif position < high then
-    comparison = {position, cursor, high}
+    comparison = {position, cursor, stored_filter == ARGV[10] and 1 or 0}
   end
   if position == high and cursor > high then
     position = cursor -- the group begins after an event that does not exist yet
   end
 end
-local leased = #redelivered + #new + (has_filter and #places or 0)
+local leased = #redelivered + #new + (#new == 0 and #places or 0)
 if #new > 1 and type(places) == 'number' then
   call('HSET', batches, ARGV[3], format_integer(places) .. ':' .. format_integer(places + #new - 1))
 end
@@ -349,6 +324,7 @@ if position ~= before then
     change_field('cursor', position)
   end
 end
+missed = missed + deleted
 if missed > 0 then
   change_field('missed', missed + tonumber(call('HGET', state, 'missed') or 0))
 end
@@ -361,10 +337,10 @@ end
 if leased > 0 then
   lapses = min(lapses, expires)
 end
-if lapses ~= tonumber(saved[4]) then
+if lapses ~= tonumber(saved.lapses) then
   change_field('lapses', lapses)
 end
-if suspects ~= tonumber(saved[7] or NEVER) then
+if suspects ~= tonumber(saved.suspects or NEVER) then
   change_field('suspects', suspects)
 end
 if sweep <= now and (leased > 0 or scanned) then
@@ -377,4 +353,5 @@ if #changes > 0 then
   local write = (#spent + #missing + leased > 0 or position ~= before) and call or redis.pcall
   write('HSET', state, unpack(changes))
 end
-return {expires, redelivered, new, places, rejected, reports_suspects and 1 or 0, skipped, missed, key_waits and 1 or 0, unpack(comparison)}
+local numbers = {high, reports_suspects and 1 or 0, skipped, missed, deleted, key_waits and 1 or 0, unpack(comparison)}
+return {expires, redelivered, new, places, rejected, numbers}

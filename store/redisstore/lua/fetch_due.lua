@@ -1,23 +1,22 @@
 -- This is the first part of the script of a fetch: what it gets, and which events are due again. fetch_keys.lua and fetch.lua follow.
 --
 -- Leases events that are due in one partition: first those that come again, and then new ones. Or it leases one suspect.
--- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys
--- ARGV: group, consumer, token, maximum of events, lease duration in ms, time in tests, 1 for a suspect, 1 if the group has a filter,
---       its ID; and if Rheo has compared new events with the filter, the sequence after which it began, the sequence up to which it has looked,
---       and the sequences of the events that the filter selects
--- Returns when the leases expire, in ms; attempt, reason, entry ID and event of each event that comes again; the new events; the
--- sequence of the first new event, or the entry IDs of all if they are not in a row; sequence and attempts of each event that has
--- become a dead letter; 1 if there are suspects; how many events the group has skipped, and how many of them it has missed; and 1 if an
--- event waits only because of its key. The lists are flat, because a table for each event would cost the server more than everything else
--- that it does for it.
+-- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, erased events
+-- ARGV: group, consumer, token, maximum of events, lease duration in ms, time in tests, 1 for a suspect, 1 if the fetch has a filter,
+--       the ID of the group, the digest of its filter, the limit in bytes or 0; and a selection if Rheo has compared new events with the
+--       filter; select.go explains it
+-- Returns when the leases expire, in ms; attempt, reason, sequence and event of each event that comes again; the new events; the
+-- sequence of the first new event, or the sequences of all if they are not in a row; sequence and attempts of each event that has
+-- become a dead letter; and the numbers that fetchNumbers in fetch.go names. The lists are flat, because a table for each event would cost
+-- the server more than everything else that it does for it.
 --
--- If the group has a filter, the new events are empty, because Rheo has them already. If Rheo must compare events first, the script also
--- returns the group's position and cursor, and the last sequence of the partition.
+-- With a selection, the new events are empty, because Rheo has them already.
 local meta, log, state, reasons, dead, batches, strikes, keys = unpack(KEYS)
+local erased = KEYS[#KEYS]
 local group, consumer, token, left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
 local now, server = current_time(ARGV[6])
-local expires, alone, has_filter = now + ARGV[5], ARGV[7] == '1', ARGV[8] == '1'
-local FIRST_SELECTED = 12    -- the argument with the first event that the filter selects
+local expires, alone, bytes_left = now + ARGV[5], ARGV[7] == '1', ARGV[11] == '0' and NEVER or tonumber(ARGV[11])
+local SELECTION = 12         -- its first argument
 local MAX_STRIKES = 10       -- with this number of strikes, an event becomes a dead letter
 local PROCESS_ENDED = 'its process ended each time it was handled'
 local SUSPECT_DELAY = 30000  -- ms for which only one process hears of the suspects
@@ -30,21 +29,35 @@ if not ends[1] then
   return missing_key('LOSTMETA', meta)
 end
 local high, oldest = tonumber(ends[1]), tonumber(ends[2] or 1)
-local saved = call('HMGET', state, 'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id')
-if not saved[1] then
+local saved = {}
+do
+  local names = {'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id', 'attempts', 'filter'}
+  for i, value in ipairs(call('HMGET', state, unpack(names))) do
+    saved[names[i]] = value
+  end
+end
+if not saved.position then
   return missing_key('LOSTGROUP', state)
 end
-if saved[10] and saved[10] ~= ARGV[9] then
-  return other_id(saved[10], state)
+if saved.id and saved.id ~= ARGV[9] then
+  return other_id(saved.id, state)
 end
-if is_paused(saved[9], now) then
-  return {expires, {}, {}, {}, {}, 0, 0, 0, 0}
+
+-- leased_nothing returns the reply of a fetch that ends early.
+local function leased_nothing(skipped)
+  return {expires, {}, {}, {}, {}, {high, 0, skipped, 0, 0, 0}}
 end
-local position, cursor, waits, lapses = tonumber(saved[1]), tonumber(saved[2]), tonumber(saved[3]), tonumber(saved[4])
-local ordered, sweep, suspects = saved[5] == '1', tonumber(saved[6]), tonumber(saved[7] or NEVER)
+
+if is_paused(saved.paused_until, now) then
+  return leased_nothing(0)
+end
+local position, cursor, waits, lapses = tonumber(saved.position), tonumber(saved.cursor), tonumber(saved.waits), tonumber(saved.lapses)
+local ordered, sweep, suspects = saved.ordered == '1', tonumber(saved.sweep), tonumber(saved.suspects or NEVER)
+local stored_filter = string.sub(saved.attempts, 1, 1) == '+' and saved.filter -- false if only the hash of groups knows
+local has_filter = ARGV[8] == '1' or stored_filter and stored_filter ~= ARGV[10]
 -- How many events of a key may be leased at the same time: 0 if they are in order, and nil if there is no limit. If there was one, some events
 -- may still wait for their key.
-local per_key = saved[5] == 'key' and 0 or tonumber(string.match(saved[5], '^max (%d+)$')) or saved[8] == '1' and NEVER or nil
+local per_key = saved.ordered == 'key' and 0 or tonumber(string.match(saved.ordered, '^max (%d+)$')) or saved.behind == '1' and NEVER or nil
 local changes = {} -- fields and values for the hash of the group
 
 local function change_field(field, value)
@@ -78,7 +91,7 @@ local function list_pending(from, count, within, only_consumer)
   return list
 end
 
-local again = {}       -- {attempt, sequence} of each event to deliver again, in order
+local again = {}       -- {attempt, sequence, event} of each event to deliver again, in order
 local by_attempt = {}  -- the sequences of the same events, by attempt
 local spent = {}       -- {sequence, attempts, reason} of each event that becomes a dead letter
 local suspected, suspected_attempts = {}, {} -- sequences of new suspects, and how often each has failed
@@ -86,14 +99,43 @@ local struck = {}      -- sequence and strikes of all events that have got a str
 local ended = {}       -- tokens of the expired leases that these events had
 local returned, returned_attempts = {}, {} -- sequences of events whose lease this fetch has only ended, and how often each has failed
 local missing = {}     -- sequences of events that were due, but are no longer in the log
-local skipped, missed = 0, 0 -- events that the group has passed without a delivery, and those among them that it could never read
+-- Events that the group has passed without a delivery, those among them that it could never read, and of these, those that somebody has deleted.
+local skipped, missed, deleted = 0, 0, 0
+
+-- event_of returns the event of an entry, or '' if somebody else has added the entry.
+local function event_of(entry)
+  local fields = entry[2]
+  return fields[1] == 'e' and fields[2] or ''
+end
+
+local last_sequence, last_event
+
+-- event_at returns the event with a sequence, or nil if the log no longer has it.
+local function event_at(sequence)
+  if sequence ~= last_sequence then
+    local entry = call('XRANGE', log, sequence, format_integer(sequence) .. '-0')[1]
+    last_sequence, last_event = sequence, entry and event_of(entry)
+  end
+  return last_event
+end
+
+-- use_room notes that the fetch returns an event.
+local function use_room(event)
+  bytes_left = bytes_left - #event
+  left = bytes_left > 0 and left - 1 or 0
+end
 
 -- deliver_again chooses an event for this fetch.
 local function deliver_again(sequence, attempt)
+  local event = event_at(sequence)
+  use_room(event or '')
+  if not event then
+    missing[#missing + 1] = sequence
+    return
+  end
   by_attempt[attempt] = by_attempt[attempt] or {}
   table.insert(by_attempt[attempt], sequence)
-  again[#again + 1] = {attempt, sequence}
-  left = left - 1
+  again[#again + 1] = {attempt, sequence, event}
 end
 
 -- take_expired decides about an event whose lease has ended without an answer. That costs no attempt, but the event gets strikes.

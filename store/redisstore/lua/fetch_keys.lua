@@ -25,12 +25,6 @@ local first_pending = per_key and find_frontier(log, group, position) + 1 -- the
 local behind_count     -- how many events wait in the partition
 local key_waits = false -- an event waits only because of its key
 
--- event_of returns the event of an entry, or '' if somebody else has added the entry.
-local function event_of(entry)
-  local fields = entry[2]
-  return fields[1] == 'e' and fields[2] or ''
-end
-
 -- key_of returns the digest of an event's key, or nil if it has none. A pattern would take four times as long.
 local function key_of(event)
   local id = find(event, '\0', 1, true)
@@ -43,8 +37,7 @@ end
 
 -- key_at returns the same for a sequence. If the log no longer has the event, it counts as an event without a key.
 local function key_at(sequence)
-  local entry = call('XRANGE', log, sequence, sequence)[1]
-  return entry and key_of(event_of(entry))
+  return key_of(event_at(sequence) or '')
 end
 
 local function new_blockers()
@@ -93,7 +86,7 @@ local function look_at_keys(list)
       unknown[#unknown + 1], blockers[key] = key, false
     end
   end
-  if #unknown == 0 or first_pending > tonumber(saved[1]) then -- nothing is pending
+  if #unknown == 0 or first_pending > tonumber(saved.position) then -- nothing is pending
     return
   end
   for_each_page(unknown, function(page)
@@ -184,7 +177,7 @@ local function take_by_key(p)
   if #again > leased then
     take_key(key, sequence)
   elseif taken and #suspected == suspects_before then
-    remove_open(key, sequence) -- it is a dead letter
+    remove_open(key, sequence) -- it is a dead letter, or missing
   else
     hold_back(key, sequence)
     hidden_keys[key] = taken or nil
@@ -228,7 +221,7 @@ end
 -- take_due_by_key takes due events whose key is free, and returns whether these were all. Scanned says which events can be due: all, those of one
 -- Redis consumer, or none if it is nil.
 local function take_due_by_key(scanned)
-  local waiting, next = not alone and saved[8] == '1' and list_behind(scanned ~= nil) or {}, 1
+  local waiting, next = not alone and saved.behind == '1' and list_behind(scanned ~= nil) or {}, 1
   local function take_waiting(before)
     while waiting[next] and waiting[next].sequence < before do
       if not take_by_key(waiting[next]) then
@@ -244,18 +237,17 @@ local function take_due_by_key(scanned)
   return took_all and take_waiting(NEVER)
 end
 
--- read_entries returns the events of entries and their keys, and looks at the keys.
-local function read_entries(entries)
-  local texts, found, any = {}, {}, false
+-- read_keys returns the keys of entries, and looks at them.
+local function read_keys(entries)
+  local found, any = {}, false
   for i = 1, #entries do
-    local text = event_of(entries[i])
-    local key = key_of(text) or false
-    texts[i], found[i], any = text, key, any or key
+    local key = key_of(event_of(entries[i])) or false
+    found[i], any = key, any or key
   end
   if any then
     look_at_keys(found)
   end
-  return texts, found
+  return found
 end
 
 -- choose_new returns whether to lease a new event with a key. If not, it waits until its key is free. It returns nil if too many events wait already.

@@ -19,7 +19,8 @@
 --   sweep             when to look for consumers that are gone
 --   missed            number of events that were removed before the group could read them
 --   seen              when a process has last said that it runs consumers of the group; only the one in partition 0 counts
---   attempts          the largest number of attempts
+--   attempts          the largest number of attempts, with a + before it if the field "filter" is up to date. Older versions write no +
+--   filter            digest of the filter, or '' if there is none; the hash of groups has the filter itself
 --   ordered           1 if the events of the partition are in order, 'key' if those of each key are, 'max <n>' if n events of a key may be in
 --                     flight, or 0
 --   behind            1 if events may wait for others with the same key; fetch_keys.lua explains it
