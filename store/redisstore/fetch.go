@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	fetchScript    = loadScript("fetch", "fetch_due", "fetch_keys")
+	fetchScript    = loadScript("fetch", "lanes", "fetch_due", "fetch_keys", "fetch_lanes")
 	mayFetchScript = loadScript("may_fetch")
 )
 

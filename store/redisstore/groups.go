@@ -191,7 +191,7 @@ func (rs *redisStore) groupArgs(g *group, position int64) []any {
 }
 
 // formatAttempts, digestFilter and formatOrder return fields of the group in each partition; prelude.lua explains them.
-func formatAttempts(c *rheo.GroupConfig) string { return "+" + strconv.Itoa(c.MaxAttempts) }
+func formatAttempts(c *rheo.GroupConfig) string { return "+" + strconv.Itoa(max(0, c.MaxAttempts)) }
 
 func digestFilter(f *rheo.Filter) string {
 	where, _ := f.Predicates() // a filter was checked before it was stored

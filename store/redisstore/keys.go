@@ -68,6 +68,8 @@ type groupKeys struct {
 	batches string // hash: token → first and last sequence of an untouched batch; settle.lua explains it
 	strikes string // hash: sequence → strikes, for events whose lease has ended without an answer; prelude.lua explains it
 	keys    string // hash: key → sequences of the events that were leased last with it; fetch_keys.lua explains it
+	// These find the events that are parked; lanes.lua explains them.
+	parked, lanes, turns string
 }
 
 func (p *partitionKeys) forGroup(group string) groupKeys {
@@ -80,6 +82,9 @@ func (p *partitionKeys) forGroup(group string) groupKeys {
 		batches:       p.base + "whole:" + name,
 		strikes:       p.base + "strikes:" + name,
 		keys:          p.base + "keys:" + name,
+		parked:        p.base + "parked:" + name,
+		lanes:         p.base + "lanes:" + name,
+		turns:         p.base + "turns:" + name,
 	}
 }
 
@@ -87,7 +92,7 @@ func (g *groupKeys) all() []string { return append([]string{g.meta, g.log}, g.ow
 
 // own returns the keys that belong to the group alone.
 func (g *groupKeys) own() []string {
-	return []string{g.state, g.reasons, g.dead, g.batches, g.strikes, g.keys}
+	return []string{g.state, g.reasons, g.dead, g.batches, g.strikes, g.keys, g.parked, g.lanes, g.turns}
 }
 
 // maxSequence is the largest sequence that a number in a Lua script holds exactly.

@@ -8,7 +8,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-var listPendingScript = loadScript("list_pending")
+var listPendingScript = loadScript("list_pending", "lanes")
 
 // Pending implements [rheo.Store].
 func (rs *redisStore) Pending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error) {
@@ -20,7 +20,7 @@ func (rs *redisStore) Pending(ctx context.Context, r store.PendingRequest) ([]st
 	after := r.AfterSequence
 	for p := r.AfterPartition; p < len(g.keys) && len(page) < r.Limit; p++ {
 		k := &g.keys[p]
-		c := newCall(listPendingScript, []string{k.meta, k.log, k.state, k.reasons},
+		c := newCall(listPendingScript, []string{k.meta, k.log, k.state, k.reasons, k.parked},
 			g.name, rs.testTime(), formatInt(after), r.Limit-len(page))
 		if _, err := rs.runOnGroup(ctx, readOnly, g, []int{p}, c); err != nil {
 			return nil, err

@@ -13,9 +13,9 @@ import (
 )
 
 var (
-	replayScript        = loadScript("replay")
+	replayScript        = loadScript("replay", "lanes")
 	discardScript       = loadScript("discard")
-	changeWaitingScript = loadScript("change_waiting")
+	changeWaitingScript = loadScript("change_waiting", "lanes")
 	seekGroupScript     = loadScript("seek_group")
 )
 

@@ -11,7 +11,7 @@ import (
 
 var (
 	trimScript  = loadScript("trim", "groups", "key_index")
-	eraseScript = loadScript("erase", "groups", "key_index")
+	eraseScript = loadScript("erase", "groups", "key_index", "lanes")
 )
 
 // Trim implements [rheo.Store]. One run of the script removes a limited number of events.

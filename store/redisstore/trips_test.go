@@ -41,9 +41,8 @@ func newMonitor(t *testing.T, server *testservers.RedisServer) *monitor {
 	return m
 }
 
-// readCommands sends an ECHO with the mark, and returns the commands that clients have sent before it. It leaves out the commands
-// of scripts.
-func (m *monitor) readCommands(t *testing.T, s *subject, mark string) (commands []string) {
+// readLines sends an ECHO with the mark, and returns what the server has listed before it.
+func (m *monitor) readLines(t *testing.T, s *subject, mark string) (lines []string) {
 	t.Helper()
 	s.do(t, "echo", mark)
 	if err := m.conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
@@ -55,13 +54,22 @@ func (m *monitor) readCommands(t *testing.T, s *subject, mark string) (commands 
 			t.Fatal(err)
 		}
 		if strings.Contains(line, `"`+mark+`"`) {
-			return commands
+			return lines
 		}
+		lines = append(lines, line)
+	}
+}
+
+// readCommands returns the commands that clients have sent. It leaves out the commands of scripts.
+func (m *monitor) readCommands(t *testing.T, s *subject, mark string) (commands []string) {
+	t.Helper()
+	for _, line := range m.readLines(t, s, mark) {
 		if !strings.Contains(line, " lua] ") {
 			_, command, _ := strings.Cut(line, "] ")
 			commands = append(commands, strings.Fields(command)[0])
 		}
 	}
+	return commands
 }
 
 // Each operation sends one command to each partition that it needs, however large the batch is.

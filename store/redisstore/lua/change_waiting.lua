@@ -1,5 +1,5 @@
 -- Changes events that wait for a consumer: it makes them due now, or makes dead letters of them.
--- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes
+-- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns
 -- ARGV: group; time in tests; reason of a dead letter that has no other, or '' to make the events due; and the first and last
 --       sequence of each range, in order
 -- Returns how many events it has changed, and the first and last sequence of what is left for another run.
@@ -12,11 +12,12 @@ local high = tonumber(call('HGET', meta, 'high'))
 if not high then
   return missing_key('LOSTMETA', meta)
 end
-local saved = call('HMGET', state, 'position', 'cursor')
+local saved = call('HMGET', state, 'position', 'cursor', 'ranks')
 if not saved[1] then
   return missing_key('LOSTGROUP', state)
 end
 local position, cursor = tonumber(saved[1]), tonumber(saved[2])
+local lanes = open_lanes(saved[3], unpack(KEYS, 9, 11))
 
 -- If a replay has moved the position back, the events after it wait, too, but they are not in the pending list. So they must get
 -- there first.
@@ -35,6 +36,21 @@ if given_up ~= '' and position < last_wanted then
   return {0, 1, NEVER}
 end
 
+-- make_parked_due ends the wait of parked events that have failed.
+local function make_parked_due(list)
+  local failed, sequences, events = {}, {}, {}
+  for _, p in ipairs(list) do
+    failed[#failed + 1] = p[2] == PARKED and p[4] > 0 and sequence_of(p[1]) or nil
+  end
+  for sequence, e in pairs(find_parked(lanes, failed)) do
+    if e.due > now then
+      e.due, sequences[#sequences + 1], events[#events + 1] = now, sequence, e
+    end
+  end
+  change_lanes(lanes, sequences, events)
+  return #events
+end
+
 -- make_due ends the wait of events that have failed.
 local function make_due(list)
   local sequences, attempts, server = {}, {}, server_time()
@@ -46,7 +62,7 @@ local function make_due(list)
   end
   local missing = set_waiting(log, group, WAITING, sequences, attempts, 0)
   remove_fields(reasons, missing)
-  return #sequences - #missing
+  return #sequences - #missing + make_parked_due(list)
 end
 
 local function give_up(list)
@@ -62,6 +78,7 @@ local function give_up(list)
     letter[3] = found[letter[1]] or given_up
   end
   remove_pending(log, group, sequences)
+  change_lanes(lanes, sequences)
   add_dead_letters(dead, letters, now)
   remove_fields(reasons, sequences)
   remove_fields(strikes, sequences)

@@ -31,7 +31,7 @@ for _, consumer in ipairs(total > 0 and summary[4] or {}) do
   end
 end
 local expired, counted = 0, 0
-if total > waiting and tonumber(saved[3]) <= now then
+if total > waiting and parse_lapses(saved[3]) <= now then
   expired, counted = count_expired(log, group, ARGV[2], '-')
 end
 local frontier = find_frontier(log, group, position)

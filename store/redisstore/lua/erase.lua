@@ -1,5 +1,5 @@
 -- Removes the key, the metadata and the payload of events, and finishes the events for all groups.
--- KEYS: metadata, log, erased events, IDs of erased events, index by key, and six keys of each group
+-- KEYS: metadata, log, erased events, IDs of erased events, index by key, and nine keys of each group
 -- ARGV: the number of ranges, the first and last sequence of each range, and the names of all groups
 -- Returns the number of events that had content. Or it returns names of groups; see groups.lua.
 --
@@ -52,6 +52,7 @@ end
 
 -- finish_pending finishes the events of a range that a group has begun.
 local function finish_pending(group, first, last)
+  local lanes = open_lanes(call('HGET', group.state, 'ranks'), unpack(group.lane_keys))
   while true do
     local sequences = {}
     for i, p in ipairs(call('XPENDING', log, group.name, first, last, PAGE)) do
@@ -62,6 +63,9 @@ local function finish_pending(group, first, last)
     end
     remove_pending(log, group.name, sequences)
     call('UNLINK', group.batches)
+    if change_lanes(lanes, sequences) then
+      call('HSET', group.state, 'waits', 0)
+    end
   end
 end
 

@@ -148,9 +148,6 @@ local function lease_new()
           n = n + 1
           sequences[n], out[n] = sequence, event
           use_room(event)
-        elseif chosen == nil then
-          must_stop = true
-          break
         else
           passed, busy_keys = passed + 1, busy_keys + (is_busy[key] and 0 or 1)
           is_busy[key] = true
@@ -208,10 +205,7 @@ local function lease_selected()
         look_at_keys({key})
         chosen = not key or choose_new(sequence, key)
       end
-      if chosen == nil then
-        through = sequence - 1
-        break
-      elseif chosen then
+      if chosen then
         sequences[#sequences + 1] = sequence
       end
     end
@@ -253,17 +247,22 @@ if ordered then
   if is_leased() then
     return leased_nothing(0)
   end
+  prepare_lanes()
   took_all = take_in_order()
 else
+  prepare_lanes()
   if lapses <= now then
     scanned = 'all'
-  elseif waits <= now and not alone then
+  elseif waits <= now and not alone and not lanes then
     scanned = WAITING
   end
   if per_key then
     took_all = take_due_by_key(scanned)
   elseif scanned then
     took_all = take_due_events(take_event, scanned ~= 'all' and scanned or nil)
+  end
+  if lanes and took_all and not alone and #ARGV < SELECTION then
+    take_from_lanes()
   end
 end
 
@@ -285,16 +284,13 @@ save_strikes()
 local reports_suspects = not alone and (#suspected > 0 or suspects <= now and find_suspect() ~= nil)
 if reports_suspects then
   suspects = now + SUSPECT_DELAY
-elseif alone and suspects < NEVER then
+elseif alone and suspects < NEVER and (unparked == 0 or per_key ~= 0) then
   redelivered = lease_suspect()
   end_old_leases()
   save_strikes()
 end
 for lease in pairs(ended) do
   call('HDEL', batches, format_integer(lease))
-end
-if #missing > 0 then
-  finish_missing()
 end
 local before, comparison = position, {}
 if (took_all or not ordered and not per_key) and left > 0 and not alone and (position < high or cursor > position) then
@@ -311,11 +307,21 @@ if (took_all or not ordered and not per_key) and left > 0 and not alone and (pos
   end
 end
 local leased = #redelivered + #new + (#new == 0 and #places or 0)
+if leased == 0 and position ~= before and call('EXISTS', log) == 0 then -- the events are not missing one by one
+  return missing_key('LOSTLOG', log)
+end
 if #new > 1 and type(places) == 'number' then
   call('HSET', batches, ARGV[3], format_integer(places) .. ':' .. format_integer(places + #new - 1))
 end
 if per_key then
   save_keys()
+end
+local next_parked = lanes and finish_lanes(leased > #redelivered)
+if #missing > 0 then
+  finish_missing()
+end
+if lanes then
+  close_lanes()
 end
 if position ~= before then
   set_position(log, group, position)
@@ -330,15 +336,19 @@ if missed > 0 then
 end
 if took_all and (ordered or scanned == 'all') then
   lapses = find_quiet_time()
-  change_field('waits', lapses)
+  waits = lapses
 elseif took_all and scanned then
-  change_field('waits', find_quiet_time(WAITING))
+  waits = find_quiet_time(WAITING)
+end
+waits = next_parked or waits
+if waits ~= tonumber(saved.waits) then
+  change_field('waits', waits)
 end
 if leased > 0 then
   lapses = min(lapses, expires)
 end
-if lapses ~= tonumber(saved.lapses) then
-  change_field('lapses', lapses)
+if format_lapses(lapses, lanes) ~= saved.lapses then
+  change_field('lapses', format_lapses(lapses, lanes))
 end
 if suspects ~= tonumber(saved.suspects or NEVER) then
   change_field('suspects', suspects)

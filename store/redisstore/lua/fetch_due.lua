@@ -1,7 +1,7 @@
--- This is the first part of the script of a fetch: what it gets, and which events are due again. fetch_keys.lua and fetch.lua follow.
+-- This is the first part of the script of a fetch: what it gets, and which events are due again. fetch_keys.lua, fetch_lanes.lua and fetch.lua follow.
 --
 -- Leases events that are due in one partition: first those that come again, and then new ones. Or it leases one suspect.
--- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, erased events
+-- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns, erased events
 -- ARGV: group, consumer, token, maximum of events, lease duration in ms, time in tests, 1 for a suspect, 1 if the fetch has a filter,
 --       the ID of the group, the digest of its filter, the limit in bytes or 0; and a selection if Rheo has compared new events with the
 --       filter; select.go explains it
@@ -31,7 +31,9 @@ end
 local high, oldest = tonumber(ends[1]), tonumber(ends[2] or 1)
 local saved = {}
 do
-  local names = {'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id', 'attempts', 'filter'}
+  local names = {
+    'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id', 'attempts', 'filter', 'ranks', 'sorted', 'odd',
+  }
   for i, value in ipairs(call('HMGET', state, unpack(names))) do
     saved[names[i]] = value
   end
@@ -51,7 +53,8 @@ end
 if is_paused(saved.paused_until, now) then
   return leased_nothing(0)
 end
-local position, cursor, waits, lapses = tonumber(saved.position), tonumber(saved.cursor), tonumber(saved.waits), tonumber(saved.lapses)
+local position, cursor, waits, lapses = tonumber(saved.position), tonumber(saved.cursor), tonumber(saved.waits), parse_lapses(saved.lapses)
+local lanes = select(2, parse_lapses(saved.lapses)) and open_lanes(saved.ranks or '', unpack(KEYS, 9, 11)) -- false while nothing is parked
 local ordered, sweep, suspects = saved.ordered == '1', tonumber(saved.sweep), tonumber(saved.suspects or NEVER)
 local stored_filter = string.sub(saved.attempts, 1, 1) == '+' and saved.filter -- false if only the hash of groups knows
 local has_filter = ARGV[8] == '1' or stored_filter and stored_filter ~= ARGV[10]
@@ -81,10 +84,15 @@ local function read_pending(...)
 end
 
 -- list_pending returns pending events that are due within some ms. XPENDING looks at the clock later than this script did, so an event is
--- surely due only if its field "due" is true.
+-- surely due only if its field "due" is true. While events are parked, it looks only at leases.
 local function list_pending(from, count, within, only_consumer)
   local idle = TEN_YEARS + server - now - within
-  local list, later = read_pending('IDLE', idle, from, '+', count, unpack({only_consumer}))
+  local list, later
+  if lanes and not only_consumer then
+    list, later = list_leases(log, group, idle, from, count), server_time() - server
+  else
+    list, later = read_pending('IDLE', idle, from, '+', count, unpack({only_consumer}))
+  end
   for _, p in ipairs(list) do
     p.due = p[3] - later >= idle
   end
@@ -171,7 +179,7 @@ local function take_event(p)
     return false
   elseif not is_waiting(p) then
     return take_expired(p)
-  elseif alone or p[2] == SUSPECT then
+  elseif alone or p[2] == SUSPECT or p[2] == PARKED then
     return false
   end
   deliver_again(sequence_of(p[1]), p[4] % ATTEMPTS + 1)
@@ -197,11 +205,17 @@ local function take_due_events(take, only_consumer)
   end
 end
 
--- each_pending calls f with each pending event, and whether it is due, until f returns false. It returns whether f never did.
-local function each_pending(f)
+-- each_pending calls f with each pending event, or with each that has a lease, and whether it is due, until f returns false. It returns whether
+-- f never did.
+local function each_pending(only_leases, f)
   local from, idle = '-', TEN_YEARS + server - now
   while true do
-    local list, later = read_pending(from, '+', PAGE)
+    local list, later
+    if only_leases then
+      list, later = list_leases(log, group, 0, from, PAGE), server_time() - server
+    else
+      list, later = read_pending(from, '+', PAGE)
+    end
     for _, p in ipairs(list) do
       if not f(p, p[3] - later >= idle) then
         return false
@@ -216,14 +230,14 @@ end
 
 -- is_leased returns whether a lease of the partition is valid.
 local function is_leased()
-  return not each_pending(function(p, due)
-    return is_waiting(p) or due
+  return not each_pending(true, function(_, due)
+    return due
   end)
 end
 
 -- take_in_order takes pending events up to the first that is not due or a suspect, and returns whether these were all.
 local function take_in_order()
-  return each_pending(function(p, due)
+  return each_pending(false, function(p, due)
     return due and take_event(p) and #suspected == 0
   end)
 end

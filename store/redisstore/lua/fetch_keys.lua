@@ -5,11 +5,10 @@
 -- counts only if it is pending.
 --
 -- An event that only waits because of its key belongs to the Redis consumer BEHIND .. key, and is never due. So other fetches step over it, and
--- list_behind finds it when its key is free.
+-- list_behind finds it when its key is free. If there are many, they are parked; lanes.lua explains it.
 --
 -- These keys are digests, because nothing may be left of the key of an erased event. If two keys had the same one, their events would wait for
 -- each other without need.
-local MAX_BEHIND = 10000 -- events that may wait in the partition before new ones with a busy key hold up the group
 local MOST_PASSED = 1000 -- new events with a busy key after which a fetch does not look further, because other clients wait meanwhile
 -- After so many different busy keys, a fetch goes on to the next partition. Another fetch probably has most keys of this one. The few free keys
 -- would get far ahead, and then pause until the others have caught up.
@@ -22,7 +21,7 @@ local leased_keys = {} -- the sequence that this fetch has leased, or a text wit
 local hidden_keys = {} -- keys of which this fetch has found a new suspect
 local behind, behind_attempts = {}, {} -- sequences of events that will wait for others, by key, and how often each has failed
 local first_pending = per_key and find_frontier(log, group, position) + 1 -- the group has finished all events before it
-local behind_count     -- how many events wait in the partition
+local has_lane = {}    -- keys with parked events, if the events of each key are in order
 local key_waits = false -- an event waits only because of its key
 
 -- key_of returns the digest of an event's key, or nil if it has none. A pattern would take four times as long.
@@ -52,9 +51,10 @@ end
 
 -- find_blockers looks at the events that were leased last with a key.
 local function find_blockers(key, sequences)
-  local list, b = {}, new_blockers()
+  local list, is_listed, b = {}, {}, new_blockers()
   for sequence in string.gmatch(sequences, '%d+') do
-    list[#list + 1] = tonumber(sequence)
+    list[#list + 1] = not is_listed[sequence] and tonumber(sequence) or nil -- an event that was leased again is there twice
+    is_listed[sequence] = true
   end
   for i = #list, 1, -1 do
     local sequence = list[i]
@@ -63,7 +63,7 @@ local function find_blockers(key, sequences)
       pending, later = read_pending(sequence, sequence, 1)
     end
     local p = pending[1]
-    if not p or p[2] == BEHIND .. key then -- list_behind finds the latter
+    if not p or p[2] == BEHIND .. key or p[2] == PARKED then -- list_behind or the lane finds these
     elseif is_waiting(p) then
       b.open[#b.open + 1] = sequence
     elseif p[3] - later >= TEN_YEARS + server - now then
@@ -90,6 +90,9 @@ local function look_at_keys(list)
     return
   end
   for_each_page(unknown, function(page)
+    for i, turn in ipairs(lanes and per_key == 0 and call('ZMSCORE', lanes.turns, unpack(page)) or {}) do
+      has_lane[page[i]] = turn or nil
+    end
     for i, sequences in ipairs(call('HMGET', keys, unpack(page))) do
       if sequences and (tonumber(sequences) or NEVER) >= first_pending then
         blockers[page[i]] = find_blockers(page[i], sequences)
@@ -98,8 +101,8 @@ local function look_at_keys(list)
   end)
 end
 
--- is_free returns whether the fetch may lease an event with a key. It must have looked at the key before.
-local function is_free(key, sequence)
+-- is_unblocked returns whether the events that were leased with a key allow another lease. The fetch must have looked at the key before.
+local function is_unblocked(key, sequence)
   local b = blockers[key]
   if not b then
     return true
@@ -107,6 +110,17 @@ local function is_free(key, sequence)
     return b.in_flight < per_key
   end
   return b.in_flight == 0 and b.stays >= sequence and (b.open[#b.open] or NEVER) >= sequence
+end
+
+-- is_free returns whether the fetch may lease an event with a key that is not parked.
+local function is_free(key, sequence)
+  if has_lane[key] then
+    local head = sequence <= position and read_lane(lanes, key, 1)[1]
+    if not head or parse_member(lanes, head) < sequence then
+      return false
+    end
+  end
+  return is_unblocked(key, sequence)
 end
 
 -- remove_open notes that an event no longer holds back others by waiting.
@@ -221,7 +235,7 @@ end
 -- take_due_by_key takes due events whose key is free, and returns whether these were all. Scanned says which events can be due: all, those of one
 -- Redis consumer, or none if it is nil.
 local function take_due_by_key(scanned)
-  local waiting, next = not alone and saved.behind == '1' and list_behind(scanned ~= nil) or {}, 1
+  local waiting, next = not alone and not lanes and saved.behind == '1' and list_behind(scanned ~= nil) or {}, 1
   local function take_waiting(before)
     while waiting[next] and waiting[next].sequence < before do
       if not take_by_key(waiting[next]) then
@@ -250,9 +264,9 @@ local function read_keys(entries)
   return found
 end
 
--- choose_new returns whether to lease a new event with a key. If not, it waits until its key is free. It returns nil if too many events wait already.
+-- choose_new returns whether to lease a new event with a key. If not, it waits until its key is free.
 local function choose_new(sequence, key)
-  if per_key == 0 and not blockers[key] and not leased_keys[key] then -- the usual case
+  if per_key == 0 and not blockers[key] and not leased_keys[key] and not has_lane[key] then -- the usual case
     leased_keys[key] = sequence
     return true
   elseif is_free(key, sequence) then
@@ -260,16 +274,6 @@ local function choose_new(sequence, key)
     return true
   end
   key_waits = true
-  if not behind_count then
-    behind_count = 0
-    for _, c in ipairs(call('XPENDING', log, group)[4] or {}) do
-      behind_count = behind_count + (is_waiting({'', c[1]}) and c[2] or 0)
-    end
-  end
-  if behind_count >= MAX_BEHIND then
-    return nil
-  end
-  behind_count = behind_count + 1
   put_behind(key, sequence, 0)
   return false
 end
@@ -281,7 +285,7 @@ local function comes_first(key, sequence)
     return true
   end
   local from = '-'
-  while waits <= now do
+  while waits <= now and not lanes do
     local list = call('XPENDING', log, group, from, sequence - 1, PAGE, WAITING)
     for _, p in ipairs(list) do
       if key_at(sequence_of(p[1])) == key then
@@ -351,7 +355,7 @@ local function save_keys()
   if count > 0 and call('HLEN', keys) > KEPT_KEYS then
     forget_keys(2 * count)
   end
-  for key, sequences in pairs(behind) do
+  for key, sequences in pairs(lanes and {} or behind) do
     set_waiting(log, group, BEHIND .. key, sequences, behind_attempts[key], NEVER, 'FORCE')
     change_field('behind', 1)
   end

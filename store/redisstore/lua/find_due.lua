@@ -5,8 +5,15 @@
 local now, server = current_time(ARGV[1])
 local due, highs = {}, {}
 
--- is_any_due returns whether a pending event is due. The times in the hash of the group can be too early.
-local function is_any_due(log, group)
+-- is_any_due returns whether a pending event is due. The times in the hash of the group can be too early. If many events wait, it leaves the search
+-- to a fetch.
+local function is_any_due(log, group, waits, lapses_field)
+  local lapses, has_parked = parse_lapses(lapses_field)
+  if min(waits, lapses) > now then
+    return false
+  elseif has_parked or has_many_waiting(log, group) then
+    return true
+  end
   local list = redis.pcall('XPENDING', log, group, 'IDLE', TEN_YEARS + server - now, '-', '+', 1)
   return list.err or #list > 0
 end
@@ -20,7 +27,7 @@ for i = 1, #KEYS / 3 do
   if saved[7] and saved[7] ~= ARGV[2 * i + 1] then
     due[i] = 1
   elseif not is_paused(saved[6], now) and (has_new or saved[5] == '1' or tonumber(saved[4] or NEVER) <= now
-    or min(tonumber(saved[2]), tonumber(saved[3])) <= now and is_any_due(log, ARGV[2 * i])) then
+    or is_any_due(log, ARGV[2 * i], tonumber(saved[2]), saved[3])) then
     due[i] = 1
   end
 end

@@ -13,7 +13,7 @@ local now = current_time(ARGV[1])
 if is_paused(state[7], now) then
   return 0
 end
-local suspects, lapses = tonumber(state[5] or NEVER), tonumber(state[3])
+local suspects, lapses = tonumber(state[5] or NEVER), parse_lapses(state[3])
 if ARGV[2] == '1' then
   return (suspects < NEVER or lapses <= now) and 1 or 0
 end

@@ -14,7 +14,10 @@
 --   position          sequence after which events are new to Redis
 --   cursor            highest sequence that the group has had; above position after a replay
 --   floor             last known frontier, from which a destroyed group continues
---   waits, lapses     no retry is due, and no lease expires, before these times
+--   waits, lapses     no retry is due, and no lease expires, before these times. While events are parked, lapses begins with FENCE
+--   ranks             while events are parked, what sorts their lanes: 'sequence' or 'due'; lanes.lua explains it
+--   sorted            while the lanes are built again, the sequence up to which they have the parked events
+--   odd               1 if parked events get the odd place of the next fetch
 --   suspects          when a fetch next reports that there are suspects; NEVER if there are none
 --   sweep             when to look for consumers that are gone
 --   missed            number of events that were removed before the group could read them
@@ -41,6 +44,9 @@ local ATTEMPTS = 1048576       -- a pending entry has token * ATTEMPTS + attempt
 local WAITING = '\0waiting'    -- the Redis consumer of all events that wait for their next attempt
 local SUSPECT = '\0suspect'    -- the Redis consumer of all suspects that nobody has leased
 local BEHIND = '\0behind '     -- with a key behind it, the Redis consumer of events that wait for others with this key
+local PARKED = BEHIND .. '*'   -- the Redis consumer of all parked events
+local MOST_WAITING = 64        -- if more events wait in a partition, they are parked
+local FENCE = 'parked '        -- older versions would deliver parked events too early. With this in place of a number, their fetch fails
 local SUSPECT_STRIKES = 2      -- with this number of strikes, an event is a suspect
 local ALONE = ' alone'
 local NEVER = 9007199254740991
@@ -54,6 +60,16 @@ end
 -- is_paused needs the field paused_until of a group, and the time in ms.
 local function is_paused(paused_until, now)
   return paused_until and now < floor(paused_until / 1000)
+end
+
+-- parse_lapses returns the time in the field lapses of a group, and whether events are parked.
+local function parse_lapses(field)
+  local time = tonumber(field)
+  return time or tonumber(string.sub(field, #FENCE + 1)), not time
+end
+
+local function format_lapses(time, has_parked)
+  return (has_parked and FENCE or '') .. format_integer(time)
 end
 
 local function server_time()
@@ -278,24 +294,46 @@ local function find_frontier(log, group, position)
   return first and sequence_of(first[1]) - 1 or position
 end
 
+-- find_list_time returns the time of the server from which a reply of XPENDING counts how long entries have been idle. It asks for one of them
+-- again, because so short a command mostly begins and ends in the same ms. On a slow server, the result is a little too late.
+local function find_list_time(log, group, p)
+  local found = NEVER
+  for _ = 1, 10 do
+    local before = server_time()
+    local idle = call('XPENDING', log, group, p[1], p[1], 1)[1][3]
+    local after = server_time()
+    found = min(found, after - idle + p[3])
+    if before == after then
+      break
+    end
+  end
+  return found
+end
+
+-- list_leases returns the first pending events that have a lease and have been idle for so long. It asks for each process, because XPENDING would
+-- otherwise step over all events that wait.
+local function list_leases(log, group, idle, from, count)
+  local found = {}
+  for _, c in ipairs(call('XPENDING', log, group)[4] or {}) do
+    for _, p in ipairs(is_waiting({'', c[1]}) and {} or call('XPENDING', log, group, 'IDLE', idle, from, '+', count, c[1])) do
+      p.sequence, found[#found + 1] = sequence_of(p[1]), p
+    end
+  end
+  table.sort(found, function(a, b) return a.sequence < b.sequence end)
+  return {unpack(found, 1, min(#found, count))}
+end
+
+-- has_many_waiting returns whether the next fetch will park the events that wait for a retry.
+local function has_many_waiting(log, group)
+  return #redis.pcall('XPENDING', log, group, '-', '+', MOST_WAITING + 1, WAITING) > MOST_WAITING
+end
+
 -- count_expired counts expired leases, but only some thousands in one call. It returns the count, and the sequence up to which
 -- it has looked, or 0 if it has seen all.
 local function count_expired(log, group, time_from_test, from)
   local now, server = current_time(time_from_test)
-  local idle, n = TEN_YEARS + server - now, 0
-  for _ = 1, 10 do
-    local list = call('XPENDING', log, group, 'IDLE', idle, from, '+', PAGE)
-    for _, p in ipairs(list) do
-      if not is_waiting(p) then
-        n = n + 1
-      end
-    end
-    if #list < PAGE then
-      return n, 0
-    end
-    from = '(' .. list[#list][1]
-  end
-  return n, sequence_of(string.sub(from, 2))
+  local list = list_leases(log, group, TEN_YEARS + server - now, from, 5 * PAGE)
+  return #list, #list == 5 * PAGE and list[#list].sequence or 0
 end
 
 -- missing_key returns an error that tells Rheo which key is missing.

@@ -8,10 +8,11 @@ local group = ARGV[1]
 local expires = current_time(ARGV[2]) + ARGV[3]
 local FIRST_RUN, RUN_ARGUMENTS = 4, 4
 
-local lapses = tonumber(call('HGET', state, 'lapses'))
-if not lapses then
+local field = call('HGET', state, 'lapses')
+if not field then
   return missing_key('LOSTGROUP', state)
 end
+local lapses, has_parked = parse_lapses(field)
 
 local lost, places, renewed = {}, 0, false
 
@@ -54,6 +55,6 @@ for i = FIRST_RUN, #ARGV, RUN_ARGUMENTS do
   end
 end
 if renewed and expires < lapses then
-  call('HSET', state, 'lapses', expires)
+  call('HSET', state, 'lapses', format_lapses(expires, has_parked))
 end
 return lost

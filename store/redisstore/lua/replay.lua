@@ -1,5 +1,5 @@
 -- Delivers events to a group again.
--- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes
+-- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns
 -- ARGV: group; 1 for dead letters only; and the first and last sequence of each range, in order
 -- Returns how many events will be delivered again, and the first and last sequence of what is left for another run. It begins
 -- with the last events.
@@ -12,13 +12,22 @@ if not ends[1] then
   return missing_key('LOSTMETA', meta)
 end
 local high, oldest = tonumber(ends[1]), tonumber(ends[2] or 1)
-local saved = call('HMGET', state, 'position', 'cursor')
+local saved = call('HMGET', state, 'position', 'cursor', 'ranks')
 if not saved[1] then
   return missing_key('LOSTGROUP', state)
 end
 local position, cursor = tonumber(saved[1]), tonumber(saved[2])
+local lanes = open_lanes(saved[3], unpack(KEYS, 9, 11))
 local count, reopened = 0, 0
 local done = tonumber(ARGV[3]) -- from here on
+
+-- limit_rewind returns from where this run rewinds: from the first sequence, unless too many events are pending after it.
+local function limit_rewind(first)
+  if #call('XPENDING', log, group, first, '+', MOST + 1) <= MOST then
+    return first
+  end
+  return sequence_of(call('XPENDING', log, group)[3]) - MOST + 1
+end
 
 -- rewind makes all events from a sequence on new again. It takes as long as there are pending events, not replayed ones.
 local function rewind(first)
@@ -31,6 +40,7 @@ local function rewind(first)
       break
     end
     remove_pending(log, group, sequences)
+    change_lanes(lanes, sequences)
     remove_fields(reasons, sequences)
     remove_fields(strikes, sequences)
   end
@@ -58,6 +68,7 @@ end
 local function reopen(sequences)
   for_each_page(sequences, function(page)
     set_pending(log, group, WAITING, page, 0, 0, 'FORCE', 'JUSTID')
+    change_lanes(lanes, page)
     remove_fields(reasons, page)
     remove_fields(strikes, page)
   end)
@@ -73,9 +84,14 @@ for i = #ARGV - 1, 3, -2 do
     first = max(first, oldest)
   end
   if first <= last and not dead_only and last >= position then
-    count = count + last - first + 1
-    if first <= position then
-      rewind(first)
+    local from = first <= position and limit_rewind(first) or first
+    count = count + last - from + 1
+    if from <= position then
+      rewind(from)
+    end
+    if from > first then
+      done = from
+      break
     end
   elseif first <= last then
     local sequences = last_sequences(first, last)
@@ -93,7 +109,7 @@ if count > 0 then
   call('UNLINK', batches)
   call('HSET', state, 'position', position, 'floor', find_frontier(log, group, position))
 end
-if reopened > 0 then
+if reopened > 0 or lanes then
   call('HSET', state, 'waits', 0)
 end
 return {count, 1, done - 1}

@@ -1,9 +1,9 @@
 -- Creates the Redis consumer group of a partition again after somebody has destroyed it. It starts at the last frontier that
 -- Rheo has saved: the group had finished all events up to there.
--- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys
+-- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns
 -- ARGV: group
 -- Returns 1 and the sequence after which the group starts, or 0 if the group exists.
-local meta, log, state, reasons, dead, batches, strikes, keys = unpack(KEYS)
+local meta, log, state, reasons, dead = unpack(KEYS)
 local group = ARGV[1]
 local ends = call('HMGET', meta, 'high', 'first')
 if not ends[1] then
@@ -30,5 +30,5 @@ set_position(log, group, position)
 call('HSET', state, 'position', position, 'waits', NEVER, 'lapses', NEVER, 'suspects', NEVER)
 -- Dead letters after the position are delivered again, unless the partition no longer has their events.
 call('ZREMRANGEBYSCORE', dead, max(position + 1, oldest), '+inf')
-call('UNLINK', reasons, batches, strikes, keys)
+call('UNLINK', reasons, unpack(KEYS, 6))
 return {1, tonumber(position)}

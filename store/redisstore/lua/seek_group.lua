@@ -1,8 +1,8 @@
 -- Moves a group to a position in one partition, and forgets all leases and attempts.
--- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys
+-- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns
 -- ARGV: group, position, maximum of attempts, order, time in tests,
 --       1 to create the group if it does not exist
-local meta, log, state, reasons, dead, batches, strikes, keys = unpack(KEYS)
+local meta, log, state, reasons, dead = unpack(KEYS)
 local group, position = ARGV[1], start_of(meta, ARGV[2])
 if not position then
   return missing_key('LOSTMETA', meta)
@@ -24,5 +24,5 @@ call('HSET', state, 'position', position, 'cursor', position, 'floor', position,
   'missed', 0)
 call('HSETNX', state, 'seen', (current_time(ARGV[5])))
 call('ZREMRANGEBYSCORE', dead, '(' .. position, '+inf')
-call('UNLINK', reasons, batches, strikes, keys)
+call('UNLINK', reasons, unpack(KEYS, 6))
 return 1

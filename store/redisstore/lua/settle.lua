@@ -17,7 +17,7 @@ if not saved[1] then
   return missing_key('LOSTGROUP', state)
 end
 local position, max_attempts, waits = tonumber(saved[1]), tonumber(saved[2]), tonumber(saved[3])
-local lost, places = {}, 0
+local lost, places, has_retried = {}, 0, false
 
 -- find_held returns the sequences from first to last whose lease has the token, and their attempts. It notes the others as lost.
 local function find_held(token, first, last)
@@ -97,7 +97,7 @@ local function await_retry(sequences, attempts, delay)
     return {}
   end
   local due = delay == 0 and 0 or now + delay
-  waits = min(waits, due)
+  waits, has_retried = min(waits, due), true
   return set_waiting(log, group, WAITING, sequences, attempts, due)
 end
 
@@ -174,6 +174,9 @@ end
 for i = FIRST_RUN, #ARGV, RUN_ARGUMENTS do
   local token, first, last, outcome, delay, reason = unpack(ARGV, i, i + RUN_ARGUMENTS - 1)
   settle_run(token, tonumber(first), tonumber(last), outcome, tonumber(delay), reason)
+end
+if has_retried and waits > now and has_many_waiting(log, group) then
+  waits = 0 -- so that the next fetch parks them
 end
 if #lost < places then
   call('HSET', state, 'waits', waits, 'floor', find_frontier(log, group, position))

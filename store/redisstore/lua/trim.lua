@@ -1,5 +1,5 @@
 -- Removes the oldest events of a partition.
--- KEYS: metadata, log, erased events, IDs of erased events, index by key, and six keys of each group
+-- KEYS: metadata, log, erased events, IDs of erased events, index by key, and nine keys of each group
 -- ARGV: the last sequence to remove, and the names of all groups
 -- Returns how many events it has removed, and the first sequence of the partition. Or it returns names of groups; see groups.lua.
 --

@@ -1,0 +1,74 @@
+-- Keeps the events that are parked. If more than MOST_WAITING events wait in a partition, for a retry or for their key, a fetch parks all of them,
+-- so that no script has to step over them. They stay in the pending list, with the Redis consumer PARKED, and three keys of the group find them:
+--
+--   parked   hash: sequence → lane and due time. The lane of an event is the digest of its key, or NO_KEY
+--   lanes    sorted set with a member for each event: its lane, due time and sequence, or its lane, sequence and due time if the events of
+--            the lane are in order. All scores are 0, so Redis sorts the members as text, and the first one of a lane is its head
+--   turns    sorted set of lanes. The score is the due time of the head. A fetch gives a lane that is due a negative score: its place in the queue
+--
+-- The pending list has the last word. Older versions remove events from it and leave these keys as they are, so a fetch checks each event.
+local NO_KEY = '----------------'
+
+-- open_lanes returns what the other functions need, or nil if nothing is parked. Ranks is the field of the group's hash.
+local function open_lanes(ranks, parked, lanes, turns)
+  return ranks and {by_sequence = ranks == 'sequence', parked = parked, members = lanes, turns = turns} or nil
+end
+
+local function format_member(lanes, lane, sequence, due)
+  if lanes.by_sequence and lane ~= NO_KEY then
+    return string.format('%s%016.0f%016.0f', lane, sequence, due)
+  end
+  return string.format('%s%016.0f%016.0f', lane, due, sequence)
+end
+
+-- parse_member returns the sequence and the due time.
+local function parse_member(lanes, member)
+  local first, second = tonumber(string.sub(member, 17, 32)), tonumber(string.sub(member, 33))
+  if lanes.by_sequence and string.sub(member, 1, 16) ~= NO_KEY then
+    return first, second
+  end
+  return second, first
+end
+
+local function read_lane(lanes, lane, count)
+  return call('ZRANGEBYLEX', lanes.members, '[' .. lane, '(' .. lane .. ':', 'LIMIT', 0, count)
+end
+
+-- find_parked returns the lane, sequence and due time of those events that are parked, by sequence.
+local function find_parked(lanes, sequences)
+  local events = {}
+  for sequence, field in pairs(lanes and load_fields(lanes.parked, sequences) or {}) do
+    events[sequence] = {lane = string.sub(field, 1, 16), sequence = sequence, due = tonumber(string.sub(field, 17))}
+  end
+  return events
+end
+
+-- change_lanes removes the events with some sequences, and then adds events. Each list has up to PAGE items. It returns whether a lane has changed.
+local function change_lanes(lanes, removed, added)
+  local changed, old, fields, members = {}, {}, {}, {}
+  for _, e in pairs(find_parked(lanes, removed)) do
+    changed[e.lane], old[#old + 1] = true, format_member(lanes, e.lane, e.sequence, e.due)
+  end
+  if #old > 0 then
+    call('HDEL', lanes.parked, unpack(removed))
+    call('ZREM', lanes.members, unpack(old))
+  end
+  for i, e in ipairs(added or {}) do
+    changed[e.lane] = true
+    fields[2 * i - 1], fields[2 * i] = e.sequence, e.lane .. format_integer(e.due)
+    members[2 * i - 1], members[2 * i] = '0', format_member(lanes, e.lane, e.sequence, e.due)
+  end
+  if #fields > 0 then
+    call('HSET', lanes.parked, unpack(fields))
+    call('ZADD', lanes.members, unpack(members))
+  end
+  for lane in pairs(changed) do
+    local head = read_lane(lanes, lane, 1)[1]
+    if not head then
+      call('ZREM', lanes.turns, lane)
+    elseif tonumber(call('ZSCORE', lanes.turns, lane) or 0) >= 0 then -- a lane in the queue keeps its place
+      call('ZADD', lanes.turns, select(2, parse_member(lanes, head)), lane)
+    end
+  end
+  return next(changed) ~= nil
+end
