@@ -110,6 +110,13 @@ type Store interface {
 // Predicates returns the filter in the form that stores work with, or what is wrong with it. You need it only to write a store.
 func (f *Filter) Predicates() ([]store.Predicate, error) { return f.parse() }
 
+// ErasedReader is a [Store] that can list erased events. An export and a copy need it to take their IDs along.
+type ErasedReader interface {
+	// ReadErased returns the erased events of the log among the r.Limit sequences that follow r.After, in order. They have their ID,
+	// type, time and place.
+	ReadErased(ctx context.Context, r store.ReadRequest) ([]Event, error)
+}
+
 // Scheduler is a [Store] that can keep scheduled events. It only stores them: Rheo decides what is due, and when to look. The rules for the
 // methods of Store apply. DeleteStream also removes the scheduled events of the stream.
 //

@@ -20,7 +20,8 @@ type StreamConfig struct {
 	// partitions, the processes of a group wait less for each other. In a group with [OrderingPartition], it is also the number of
 	// events that can be handled at the same time. Begin with 16 if you may need that. It cannot be changed later. Default: 1. The largest is 1024.
 	Partitions int `json:"partitions"`
-	// MaxAge removes events whose timestamp is older. Default: events are kept forever.
+	// MaxAge removes events whose timestamp is older. An event from the future is removed with the old events that follow it. Default:
+	// events are kept forever.
 	//
 	// MaxAge and MaxEvents remove events from the beginning of each partition, in small steps while consumers run. They keep the events that a
 	// group has not finished. To have no limit again, set -1.

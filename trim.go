@@ -73,7 +73,7 @@ func (s *Stream) findTimeToOld(ctx context.Context, info *StreamInfo) (time.Dura
 			continue
 		}
 		young, err := s.findFirstSince(ctx, p, oldest, first)
-		if young == nil {
+		if young == nil || young.Timestamp.After(time.Now().Add(clockSlack)) {
 			return 0, err
 		}
 		shortest = min(shortest, young.Timestamp.Sub(oldest))
@@ -114,28 +114,62 @@ func (s *Stream) findOld(ctx context.Context, info *StreamInfo, until []int64) (
 		if info.Config.MaxAge <= 0 || until[p] < info.First[p] {
 			continue
 		}
-		switch young, err := s.findFirstSince(ctx, p, oldest, until[p]); {
-		case err != nil:
+		aged, err := s.findLastAged(ctx, p, oldest, until[p])
+		if err != nil {
 			return nil, err
-		case young == nil:
-			old[p] = until[p]
-		default:
-			old[p] = max(old[p], young.Sequence-1)
 		}
+		old[p] = max(old[p], aged)
 	}
 	return old, nil
 }
 
+// clockSlack is how far a timestamp may be ahead because clocks differ.
+const clockSlack = time.Minute
+
+// findLastAged returns the sequence up to which the events of a partition are older than t, but no later one than until. An event from the
+// future counts as old once an old event follows it. Otherwise one wrong timestamp would keep all later events.
+func (s *Stream) findLastAged(ctx context.Context, partition int, t time.Time, until int64) (int64, error) {
+	future := time.Now().Add(clockSlack)
+	first, err := s.findFirstSince(ctx, partition, t, until)
+	if first == nil {
+		return until, err
+	}
+	if !first.Timestamp.After(future) {
+		return first.Sequence - 1, nil
+	}
+	young, err := s.findOne(ctx, partition, until, false, timestampIs(">=", t), timestampIs("<=", future.UTC()))
+	if err != nil {
+		return 0, err
+	}
+	if young != nil {
+		until = young.Sequence - 1
+	}
+	last, err := s.findOne(ctx, partition, until, true, timestampIs("<", t))
+	if last == nil {
+		return first.Sequence - 1, err
+	}
+	return max(last.Sequence, first.Sequence-1), nil
+}
+
+func timestampIs(op string, t time.Time) store.Predicate {
+	return store.Predicate{Field: "timestamp", Op: op, Values: []any{t}}
+}
+
 // findFirstSince returns the first event of a partition that is not older than t, or nil. It looks no further than the sequence until.
 func (s *Stream) findFirstSince(ctx context.Context, partition int, t time.Time, until int64) (*Event, error) {
+	return s.findOne(ctx, partition, until, false, timestampIs(">=", t))
+}
+
+// findOne returns the first or the last event of a partition that meets the predicates, or nil. It looks no further than the sequence until.
+func (s *Stream) findOne(ctx context.Context, partition int, until int64, isLast bool, where ...store.Predicate) (*Event, error) {
 	found, _, err := s.client.store.Query(ctx, store.QueryRequest{
 		Stream: s.name,
-		Where: []store.Predicate{
+		Where: append([]store.Predicate{
 			{Field: "partition", Op: "=", Values: []any{jsonNumber(partition)}},
 			{Field: "sequence", Op: "<=", Values: []any{jsonNumber(int(until))}},
-			{Field: "timestamp", Op: ">=", Values: []any{t}},
-		},
-		Limit: 1,
+		}, where...),
+		Descending: isLast,
+		Limit:      1,
 	})
 	if err != nil || len(found) == 0 {
 		return nil, err

@@ -116,3 +116,14 @@ func BenchmarkValidate(b *testing.B) {
 		}
 	}
 }
+
+func TestNumbersThatPostgresRefuses(t *testing.T) {
+	t.Parallel()
+	for text, isValid := range map[string]bool{
+		"0e-400": true, "1.5e-12": true, "0e-20000": false, "0.0E99999999999": false, "0." + strings.Repeat("1", 16_384): false,
+	} {
+		if err := jsonscan.Validate([]byte(text)); (err == nil) != isValid {
+			t.Errorf("%.20s: %v", text, err)
+		}
+	}
+}

@@ -259,6 +259,23 @@ func (s *scanner) scanNumber() error {
 	if err != nil || math.IsInf(f, 0) || vanished {
 		return errors.New("number out of range, the limit is that of a float64")
 	}
+	return checkDigits(mantissa, s.data[start+len(mantissa):s.pos], f == 0)
+}
+
+// checkDigits refuses a number that PostgreSQL cannot keep, or would print with thousands of zeros.
+func checkDigits(mantissa, exponent []byte, isZero bool) error {
+	const maxExponent, maxDecimals = 400, 16_383
+	var power int64
+	if len(exponent) > 0 {
+		power, _ = strconv.ParseInt(string(exponent[1:]), 10, 32) // the limit if it is too large
+	}
+	_, decimals, _ := bytes.Cut(mantissa, []byte("."))
+	switch {
+	case isZero && (power > maxExponent || power < -maxExponent):
+		return errors.New("number out of range, the limit is that of a float64")
+	case int64(len(decimals))-power > maxDecimals:
+		return fmt.Errorf("number with more than %d decimals", maxDecimals)
+	}
 	return nil
 }
 

@@ -57,10 +57,12 @@ func (d *directory) compactDatabase(always bool) error {
 	if mostlyFree, err := isMostlyFree(path); !always && (err != nil || !mostlyFree) {
 		return nil //nolint:nilerr // the old file is good
 	}
+	returnFiles(d.path) // the copy takes a while, and somebody may end the process
 	if err := d.copyDatabase(temporary); err != nil {
 		_ = os.Remove(temporary)
 		return d.db.checkWritable()
 	}
+	returnFiles(d.path)
 	if err := d.db.close(); err != nil {
 		return err
 	}

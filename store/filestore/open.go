@@ -42,6 +42,7 @@ func openDirectory(ctx context.Context, f *fileStore) (*directory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: cannot create the directory: %w", rheo.ErrUnavailable, err)
 	}
+	defer returnFiles(path)
 	lock, err := lockDirectory(ctx, path, f.openTimeout)
 	if err != nil {
 		return nil, err

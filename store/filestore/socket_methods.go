@@ -22,6 +22,8 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 		out.Events, out.Duplicates, err = f.Append(ctx, r.Append, r.Events)
 	case "Read":
 		out.Events, err = f.Read(ctx, r.Read)
+	case "ReadErased":
+		out.Events, err = f.ReadErased(ctx, r.Read)
 	case "Query":
 		out.Events, out.More, err = f.Query(ctx, r.Query)
 	case "Trim":

@@ -72,7 +72,7 @@ type request struct {
 
 func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{
-		"Streams", "Groups", "Read", "Query", "Pending", "DeadLetters",
+		"Streams", "Groups", "Read", "ReadErased", "Query", "Pending", "DeadLetters",
 		"Scheduled", "NextScheduled", "CountScheduled", "FindIDs",
 	}, r.Method)
 }

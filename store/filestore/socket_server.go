@@ -31,6 +31,7 @@ func (f *fileStore) serveSocket(d *directory) {
 	removeSocket := func() { _ = os.Remove(filepath.Join(d.path, socketFile)) }
 	removeSocket() // we have the lock, so it is from a process that has ended
 	l, err := listenOnSocket(ctx, d.path)
+	returnFiles(d.path)
 	if err != nil {
 		_ = d.lock.writeOwner(fmt.Sprintf(", which cannot create %s (%v)", socketFile, err))
 		return

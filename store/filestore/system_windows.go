@@ -32,3 +32,6 @@ func syncDir(string) error { return nil }
 func isDiskFull(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL)
 }
+
+// returnFiles has nothing to do, because new files inherit the permissions of their directory.
+func returnFiles(string) {}

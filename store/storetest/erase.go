@@ -12,6 +12,7 @@ func eraseCases() []testCase {
 	return []testCase{
 		{name: "erased events have no content, and keep their place", run: erasedEventsKeepPlace},
 		{name: "an erased ID stores nothing when it is appended again", run: erasedIDIsKnown},
+		{name: "erased IDs can be listed", needs: []ability{erasedReader}, run: erasedIDsAreListed},
 		{name: "for every group an erased event is finished", run: erasedEventIsFinished},
 		{name: "a dead letter that only its group has is erased, too", run: keptEventIsErased},
 		{name: "erased events stay erased after a restart", needs: []ability{durable}, run: erasedAfterRestart},
@@ -72,6 +73,30 @@ func erasedIDIsKnown(s *subject) {
 		equal(s, "payload of the erased ID", string(stored[0].Payload), "")
 	}
 	equalList(s, "events", s.queryIDs(rheo.Filter{}, rheo.QueryOptions{}), []string{"e2", "e2-alice", "e2-"})
+}
+
+var erasedReader = ability{"rheo.ErasedReader", func(s *subject) bool { return hasInterface[rheo.ErasedReader](s.store) }}
+
+func erasedIDsAreListed(s *subject) {
+	s.createStream(2)
+	s.appendPeople("alice", "alice", "bob", "alice", "alice")
+	before, err := s.tryRead(s.store, 0, 1, 1)
+	s.noError(err)
+	s.erase("alice")
+	s.trim(1, 1, 0)
+	read := func(partition int, after int64, limit int) []rheo.Event {
+		erased, err := s.store.(rheo.ErasedReader).ReadErased(s.Context(), store.ReadRequest{
+			Stream: s.stream.Name(), Partition: partition, After: after, Limit: limit,
+		})
+		s.noError(err)
+		return erased
+	}
+	equalList(s, "erased events that the log has", idsOf(read(0, 0, 100)), []string{"e2", "e4", "e5"})
+	equalList(s, "erased events among the sequences 3 and 4", idsOf(read(0, 2, 2)), []string{"e4"})
+	equal(s, "erased events of another partition", len(read(1, 0, 100)), 0)
+	want := before[0]
+	want.Key, want.Metadata, want.Payload = "", nil, nil
+	equal(s, "what is left", fmt.Sprint(read(0, 1, 1)), fmt.Sprint([]rheo.Event{want}))
 }
 
 func erasedEventIsFinished(s *subject) {

@@ -18,6 +18,7 @@ func retentionCases() []testCase {
 		{name: "a group keeps the events that it has begun", run: groupKeepsBegunEvents},
 		{name: "a dead letter keeps its event", run: deadLetterKeepsEvent},
 		{name: "a stream keeps no more than its limits and its groups need", run: streamKeepsLimits},
+		{name: "a timestamp in the future does not stop MaxAge", run: futureStopsNothing},
 		{name: "an abandoned group holds nothing back", run: abandonedGroupHoldsNothing},
 		{name: "many processes can trim while others append and consume", run: trimWhileWorking},
 		{name: "limits, removed events and kept dead letters last over a restart", needs: []ability{durable}, run: retentionAfterRestart},
@@ -224,6 +225,18 @@ func streamKeepsLimits(s *subject) {
 	equalList(s, "first sequences after old events were removed", s.streamInfo().First, []int64{6, 4})
 	s.ensureConfig(rheo.StreamConfig{MaxAge: -1})
 	equal(s, "configuration without limits", s.streamInfo().Config, rheo.StreamConfig{Partitions: 2})
+}
+
+func futureStopsNothing(s *subject) {
+	s.createStream(1)
+	const year = 365 * 24 * time.Hour
+	for i, age := range []time.Duration{-year, year, -year, year, -year, 0, year} {
+		s.appendTo(0, rheo.Event{ID: fmt.Sprint("e", i+1), Timestamp: time.Now().Add(-age)})
+	}
+	s.ensureConfig(rheo.StreamConfig{MaxAge: time.Hour})
+	equal(s, "events removed", s.trimStream(), 4)
+	equal(s, "events removed again", s.trimStream(), 0)
+	equalList(s, "events", s.queryIDs(rheo.Filter{}, rheo.QueryOptions{}), []string{"e5", "e6", "e7"})
 }
 
 func abandonedGroupHoldsNothing(s *subject) {

@@ -27,6 +27,10 @@ WHERE stream_id = $1 AND (part > $2 OR part = $2 AND seq > $3) ORDER BY part, se
 -- name: remove-kept
 DELETE k FROM {kept} k FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
+-- name: list-erased
+SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (PRIMARY)
+WHERE stream_id = $1 AND part = $2 AND seq > $3 AND seq <= $4 AND payload IS NULL ORDER BY seq;
+
 -- name: erase-events
 UPDATE {events} FORCE INDEX (PRIMARY) SET event_key = x'', metadata = NULL, payload = NULL
 WHERE stream_id = $1 AND ($2) AND payload IS NOT NULL;

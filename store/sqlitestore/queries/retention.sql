@@ -48,3 +48,6 @@ DELETE FROM {streams} WHERE name < ' ' AND id < (SELECT max(id) FROM {streams});
 
 -- name: remove-deleted-groups
 DELETE FROM {groups} WHERE name < ' ' AND id < (SELECT max(id) FROM {groups});
+
+-- name: list-erased
+SELECT place, id, timestamp, key, type, metadata, payload FROM {events} WHERE place > ? AND place <= ? AND payload = '' ORDER BY place;

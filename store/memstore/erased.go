@@ -1,0 +1,27 @@
+package memstore
+
+import (
+	"context"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// ReadErased implements [rheo.ErasedReader].
+func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []rheo.Event, err error) {
+	found, err := s.backend.(*memStore).findStream(ctx, r.Stream)
+	if err != nil {
+		return nil, err
+	}
+	if r.Partition >= len(found.partitions) {
+		return nil, storekit.ErrNoStream // it had more partitions before it was deleted
+	}
+	v := found.partitions[r.Partition].view()
+	for sequence := max(r.After+1, v.first); sequence <= min(r.After+int64(r.Limit), v.last()); sequence++ {
+		if e := v.event(sequence); e.Payload == nil {
+			erased = append(erased, *e)
+		}
+	}
+	return erased, nil
+}

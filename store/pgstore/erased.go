@@ -1,0 +1,24 @@
+package pgstore
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// ReadErased implements [rheo.ErasedReader].
+func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []rheo.Event, err error) {
+	p := s.store
+	found, err := p.findStream(ctx, r.Stream)
+	if err != nil {
+		return nil, err
+	}
+	err = p.readStream(ctx, found, func(batch *pgx.Batch) {
+		erased = nil
+		batch.Queue(p.sql("read_erased"), found.id, r.Partition, r.After, r.After+int64(r.Limit)).Query(readEvents(found.name, &erased))
+	})
+	return erased, err
+}

@@ -1,0 +1,27 @@
+package sqlitestore
+
+import (
+	"context"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// ReadErased implements [rheo.ErasedReader].
+func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []rheo.Event, err error) {
+	found, err := s.sqlite.readStream(ctx, r.Stream)
+	if err != nil {
+		return nil, err
+	}
+	if r.Partition >= found.config.Partitions {
+		return nil, storekit.ErrNoStream // it had more partitions before it was deleted
+	}
+	reader := newEventReader(found)
+	err = s.sqlite.session.queryRows(ctx, "list-erased", reader.dest, func() error {
+		e, err := reader.decode()
+		erased = append(erased, e)
+		return err
+	}, found.placeOf(r.Partition, r.After), found.placeOf(r.Partition, r.After+int64(r.Limit)))
+	return erased, err
+}
