@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/phash2"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -127,6 +128,8 @@ func (s *Stream) PartitionOf(ctx context.Context, key string) (int, error) {
 	}
 	return partitionOf(key, n), nil
 }
+
+func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 
 // EnsureGroup creates the group if it does not exist, and otherwise changes it to fit config. Call it when your program starts; many processes
 // may do so at the same time. Fields of config that are zero mean the default for a new group, and the present value for an existing one.

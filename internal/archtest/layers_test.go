@@ -46,6 +46,7 @@ var layers = map[string]layer{
 	"rheowatermill": integration,
 	"rheootel":      integration,
 	"rheohttp":      integration,
+	"rheocopy":      integration,
 	"inbox":         integration,
 	"dashboard":     integration,
 

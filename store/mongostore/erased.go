@@ -22,19 +22,21 @@ func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []r
 	if err := found.checkPartition(r.Partition); err != nil {
 		return nil, err
 	}
-	wanted := eventRange{r.Partition, max(r.After+1, found.first(r.Partition)), r.After + int64(r.Limit)}
-	if found.erasedAt.Load() == 0 || wanted.from > wanted.to {
-		return nil, nil
-	}
-	filter, _ := found.selectRanges([]eventRange{wanted})
-	commits, err := m.findCommitsWhere(ctx, filter, options.Find())
-	if err != nil {
-		return nil, err
-	}
-	loaded := newLoadedCommits(commits)
-	for sequence := wanted.from; sequence <= wanted.to; sequence++ {
-		if e := loaded.findEvent(found, r.Partition, sequence); e.ID != "" && e.Payload == nil {
-			erased = append(erased, e)
+	const step = 2000 // the other events may be large
+	last := r.After + int64(r.Limit)
+	for first := max(r.After+1, found.first(r.Partition)); first <= last && found.erasedAt.Load() != 0; first += step {
+		wanted := eventRange{r.Partition, first, min(first+step-1, last)}
+		filter, _ := found.selectRanges([]eventRange{wanted})
+		commits, err := m.findCommitsWhere(ctx, filter, options.Find())
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range newLoadedCommits(commits)[partitionName{found.log, r.Partition}] {
+			for sequence := max(wanted.from, c.First); sequence <= min(wanted.to, c.Last); sequence++ {
+				if !c.hasEvent(sequence) {
+					erased = append(erased, c.eventAt(sequence))
+				}
+			}
 		}
 	}
 	return erased, nil

@@ -121,7 +121,7 @@ func (a *app) newRootCommand() *cobra.Command {
 	}{
 		{"Streams and their events:", []*cobra.Command{
 			a.newStreamCommand(), a.newAppendCommand(), a.newQueryCommand(), a.newTailCommand(),
-			a.newExportCommand(), a.newImportCommand(), a.newTrimCommand(), a.newEraseCommand(),
+			a.newExportCommand(), a.newImportCommand(), a.newCopyCommand(), a.newTrimCommand(), a.newEraseCommand(),
 		}},
 		{"Events at a chosen time:", []*cobra.Command{a.addWatch(a.newScheduledCommand()), a.newCancelCommand()}},
 		{"Groups:", []*cobra.Command{a.newGroupCommand(), a.newConsumeCommand(), a.addWatch(a.newLagCommand()), a.newReplayCommand()}},

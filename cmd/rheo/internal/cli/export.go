@@ -6,79 +6,107 @@ import (
 	"context"
 	"errors"
 	"io"
-	"iter"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheocopy"
 )
 
 const exportHelp = `Writes the events of a stream to FILE, or to standard output if FILE is -. Each
-event is a line of JSON, and the file is compressed with gzip. FILE appears when
-it is complete. "rheo import" reads it.
+event is a line of JSON, and the file is compressed with gzip, whatever its
+name. Further lines have only the field "scheduled" with a scheduled event, or
+"erased" with the ID of an erased one. FILE appears when it is complete. "rheo
+import" reads it.
 
 ` + filterHelp
 
 func (a *app) newExportCommand() *cobra.Command {
-	var filter rheo.Filter
+	var options rheocopy.ExportOptions
+	var isPlain bool
 	cmd := a.newCommand("export STREAM FILE|- [flags]", "Write events to a compressed file", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			if args[1] == "-" && isTerminal(a.stdout) {
-				return usagef("the output is compressed; name a file instead of -, or redirect the output")
+				return usagef("the output is for a file; name one instead of -, or redirect the output")
 			}
+			options.Logger = a.newLogger()
 			return a.withStore(ctx, func(c *connection) error {
+				var r rheocopy.Result
 				bar := a.showProgress("exporting", 0, nil)
-				n, err := a.exportEvents(args[1], c.Stream(args[0]).Query(ctx, filter, nil))
+				err := a.writeOutput(args[1], !isPlain, func(w io.Writer) (err error) {
+					r, err = rheocopy.Export(ctx, c.store, args[0], w, &options)
+					return err
+				})
 				bar.stop()
+				if err == nil && r.Events == 0 {
+					a.explainNoMatch(ctx, c.Stream(args[0]), options.Filter)
+				}
 				if err != nil || args[1] == "-" {
 					return err
 				}
-				return a.printResult(map[string]any{"stream": args[0], "file": args[1], "exported": n},
-					"exported %s of stream %s to %s", countOf(n, "event"), args[0], args[1])
+				if !isPlain && !strings.EqualFold(filepath.Ext(args[1]), ".gz") {
+					a.printNote("%s has lines of JSON and is compressed with gzip, despite its name. For plain lines, add --plain.", args[1])
+				}
+				return a.printResult(exportResult{args[0], args[1], r.Events, r.Scheduled, r.Erased},
+					"exported %s of stream %s to %s", describeCounts(&r), args[0], args[1])
 			})
 		})
 	cmd.Long = exportHelp
 	cmd.Example = `  rheo export orders orders.ndjson.gz
-  rheo export orders - --before 2026-01-01 | zcat | jq .payload`
-	addFilter(cmd, &filter)
+  rheo export orders - --plain --before 2026-01-01 | jq .payload`
+	cmd.Flags().BoolVar(&isPlain, "plain", false, "do not compress")
+	addFilter(cmd, &options.Filter)
 	return cmd
 }
 
-// exportEvents writes to a temporary file beside the wanted one, so that an export that fails leaves the old file as it was.
-func (a *app) exportEvents(name string, events iter.Seq2[rheo.Event, error]) (n int64, err error) {
+// exportResult is what export prints with --json.
+type exportResult struct {
+	Stream    string `json:"stream"`
+	File      string `json:"file"`
+	Exported  int64  `json:"exported"`
+	Scheduled int64  `json:"scheduled,omitzero"`
+	Erased    int64  `json:"erased,omitzero"`
+}
+
+// writeOutput writes to a temporary file beside the wanted one, so that an export that fails leaves the old file as it was.
+func (a *app) writeOutput(name string, compress bool, write func(io.Writer) error) (err error) {
 	if name == "-" {
-		return compressEvents(a.stdout, events)
+		return writeBuffered(a.stdout, compress, write)
 	}
 	file, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".part-")
 	if err != nil {
-		return 0, err
+		return err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(file.Name()))
-		}
-	}()
-	n, err = compressEvents(file, events)
-	err = errors.Join(err, file.Chmod(0o644), file.Sync(), file.Close())
+	err = errors.Join(writeBuffered(file, compress, write), file.Chmod(0o644), file.Sync(), file.Close())
 	if err == nil {
 		err = os.Rename(file.Name(), name)
 	}
-	return n, err
+	if err != nil {
+		return errors.Join(err, os.Remove(file.Name()))
+	}
+	return nil
 }
 
-func compressEvents(to io.Writer, events iter.Seq2[rheo.Event, error]) (n int64, err error) {
+func writeBuffered(to io.Writer, compress bool, write func(io.Writer) error) error {
 	out := bufio.NewWriter(to)
-	compressed := gzip.NewWriter(out)
-	for event, err := range events {
-		if err != nil {
-			return n, err
-		}
-		if err := writeJSON(compressed, &event); err != nil {
-			return n, err
-		}
-		n++
+	var lines io.Writer = escapingWriter{out}
+	finish := func() error { return nil }
+	if compress {
+		compressed := gzip.NewWriter(out)
+		lines, finish = compressed, compressed.Close
 	}
-	return n, outputError(errors.Join(compressed.Close(), out.Flush()))
+	if err := write(lines); err != nil {
+		return err
+	}
+	return outputError(errors.Join(finish(), out.Flush()))
+}
+
+// escapingWriter escapes control characters in lines of JSON. Each write must have whole lines.
+type escapingWriter struct{ w io.Writer }
+
+func (e escapingWriter) Write(p []byte) (int, error) {
+	_, err := io.WriteString(e.w, escapeControls(string(p)))
+	return len(p), outputError(err)
 }

@@ -2,117 +2,81 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
+	"github.com/rheo-go/rheo/rheocopy"
 )
 
 const importHelp = `Appends the events of a file that "rheo export" has written, with their IDs,
-keys, types, times and metadata. Importing a file twice adds nothing. So you can
-repeat an import that was interrupted, and move a stream to another store:
-
-  rheo --store file:data export orders orders.ndjson.gz
-  rheo --store postgres://... stream create orders --partitions 16
-  rheo --store postgres://... import orders orders.ndjson.gz
+keys, types, times and metadata. It also takes over scheduled events, and the
+IDs of erased events: if the stream has such an event, it is erased. Importing a
+file twice adds nothing, so you can repeat an import that was interrupted.
 
 The key decides about the partition, as for new events. If your program chooses
-partitions itself, add --keep-partitions.`
+partitions itself, add --keep-partitions.
 
-// importer appends events that were exported.
-type importer struct {
-	stream         *rheo.Stream
-	keepPartitions bool
-}
+To move a stream with its groups, use "rheo copy".`
 
 func (a *app) newImportCommand() *cobra.Command {
-	var keepPartitions bool
+	var options rheocopy.ImportOptions
+	format := records.Options{Format: records.JSON, MaxBytes: rheocopy.MaxPayload}
 	cmd := a.newCommand("import STREAM [FILE|-] [flags]", "Append events that were exported", cobra.RangeArgs(1, 2),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
-				var counter appendCounter
-				stream := rheo.New(c.store, &rheo.Options{Logger: a.newLogger(), Observer: &counter}).Stream(args[0])
-				if _, err := stream.Info(ctx); err != nil {
+				r, err := a.importFile(ctx, c.store, args, format, &options)
+				if err != nil {
 					return err
 				}
-				if err := a.importFile(ctx, &importer{stream, keepPartitions}, inputName(args)); err != nil {
-					return fmt.Errorf("%w; %s of the file are in the stream, and you can repeat the import",
-						err, countOf(counter.appended.Load()+counter.duplicates.Load(), "event"))
-				}
-				r := appendResult{Stream: args[0], Appended: counter.appended.Load(), Duplicates: counter.duplicates.Load()}
-				return a.printResult(r, "imported %s into stream %s; %s were there already", countOf(r.Appended, "event"), r.Stream, formatNumber(r.Duplicates))
+				return a.printResult(appendResult{Stream: args[0], Appended: r.Events, Duplicates: r.Duplicates, Scheduled: r.Scheduled, Erased: r.Erased},
+					"imported %s into stream %s; %s were there already", describeCounts(&r), args[0], formatNumber(r.Duplicates))
 			})
 		})
 	cmd.Long = importHelp
-	cmd.Flags().BoolVar(&keepPartitions, "keep-partitions", false, "append each event to the partition that it had")
+	cmd.Example = `  rheo import orders orders.ndjson.gz`
+	cmd.Flags().BoolVar(&options.KeepPartitions, "keep-partitions", false, "append each event to the partition that it had")
+	addEncoding(cmd, &format.Encoding)
 	return cmd
 }
 
-func (a *app) importFile(ctx context.Context, im *importer, file string) (err error) {
+func (a *app) importFile(
+	ctx context.Context, to rheo.Store, args []string, format records.Options, options *rheocopy.ImportOptions,
+) (_ rheocopy.Result, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	in, err := a.openInput(file)
+	in, err := a.openInput(inputName(args))
 	if err != nil {
-		return err
+		return rheocopy.Result{}, err
 	}
 	defer func() { err = errors.Join(err, in.close()) }()
 	bar := a.showProgress("importing "+in.name, in.size, in.read.Load)
 	defer bar.stop()
-	events := make([]rheo.Event, 0, defaultBatchSize)
-	for l := range readAhead(ctx, records.NewReader(in, records.Options{Format: records.JSON, MaxBytes: 1 << 30}).Next) {
-		event, err := readExported(l)
-		if err != nil {
-			return fmt.Errorf("%s:%d: %w", in.name, l.Line, err)
-		}
-		events = append(events, event)
-		if len(events) == cap(events) {
-			if err := im.appendEvents(ctx, events); err != nil {
-				return fmt.Errorf("%s:%d: %w", in.name, l.Line, err)
+	where := in.name
+	result, err := rheocopy.Import(ctx, to, args[0], func(yield func([]byte, error) bool) {
+		for results := readAhead(ctx, records.NewReader(in, format).Next); ; {
+			select {
+			case r, ok := <-results:
+				if !ok && ctx.Err() == nil {
+					return
+				}
+				if ok {
+					if where = in.formatPlace(r.Place); !yield(r.JSON, r.err) {
+						return
+					}
+				}
+			case <-ctx.Done():
+				yield(nil, context.Cause(ctx))
+				return
 			}
-			events = events[:0]
 		}
+	}, options)
+	if err != nil {
+		err = fmt.Errorf("%s: %w; at least %s of the file are in the stream, and you can repeat the import",
+			where, err, countOf(result.Events+result.Duplicates, "event"))
 	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return im.appendEvents(ctx, events)
-}
-
-func readExported(l readResult) (event rheo.Event, err error) {
-	if l.err != nil {
-		return event, l.err
-	}
-	if err := json.Unmarshal(l.JSON, &event); err != nil {
-		return event, fmt.Errorf("this is no event that was exported: %w", err)
-	}
-	if event.ID == "" || event.Payload == nil {
-		return event, errors.New("this is no event that was exported, because it has no ID or no payload; for other JSON, use rheo append")
-	}
-	return event, nil
-}
-
-func (im *importer) appendEvents(ctx context.Context, events []rheo.Event) error {
-	if len(events) == 0 {
-		return nil
-	}
-	if !im.keepPartitions {
-		_, err := im.stream.Append(ctx, events...)
-		return err
-	}
-	byPartition := make(map[int][]rheo.Event)
-	for i := range events {
-		byPartition[events[i].Partition] = append(byPartition[events[i].Partition], events[i])
-	}
-	for _, p := range slices.Sorted(maps.Keys(byPartition)) {
-		if _, err := im.stream.AppendTo(ctx, p, byPartition[p]...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return result, err
 }

@@ -135,3 +135,21 @@ func TestImportPartitions(t *testing.T) {
 	}
 	s.refused(exitFailed, "you can repeat the import", "import", "new", "--keep-partitions")
 }
+
+func TestExportUnderOtherNames(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.createOne(t)
+	file := filepath.Join(t.TempDir(), "n.ndjson")
+	contains(t, s.run("export", "n", file).stderr, "compressed with gzip", "--plain")
+	if r := s.run("export", "n", file, "--plain"); r.code != exitDone || r.stderr != "" {
+		t.Errorf("%+v", r)
+	}
+	if text, err := os.ReadFile(file); err != nil || string(text) != s.ok("query", "n", "--json") {
+		t.Errorf("%q, %v", text, err)
+	}
+	s.stdin = "\n{\"id\":\"a\",\"key\":\"Zo\xeb\",\"payload\":1}"
+	s.refused(exitFailed, "<stdin>:2: the text is not valid UTF-8", "import", "n")
+	s.ok("import", "n", "--encoding", "windows-1252")
+	contains(t, s.ok("query", "n", "--key", "Zoë", "--json"), `"id":"a"`)
+}

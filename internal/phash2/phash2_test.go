@@ -1,4 +1,4 @@
-package rheo
+package phash2
 
 import (
 	"bufio"
@@ -12,7 +12,7 @@ import (
 // The first line of the file says which version of Erlang/OTP made the test vectors.
 func TestPartitionOfMatchesErlang(t *testing.T) {
 	t.Parallel()
-	f, err := os.Open("store/storetest/testdata/phash2.tsv")
+	f, err := os.Open("../../store/storetest/testdata/phash2.tsv")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,8 +30,8 @@ func TestPartitionOfMatchesErlang(t *testing.T) {
 		}
 		n, _ := strconv.Atoi(fields[1])
 		want, _ := strconv.Atoi(fields[2])
-		if got := partitionOf(string(key), n); got != want {
-			t.Fatalf("partitionOf(%x, %d) = %d, Erlang says %d", key, n, got, want)
+		if got := Partition(string(key), n); got != want {
+			t.Fatalf("Partition(%x, %d) = %d, Erlang says %d", key, n, got, want)
 		}
 		checked++
 	}

@@ -1,10 +1,11 @@
-package rheo
+// Package phash2 chooses the partition of a key.
+package phash2
 
 import "encoding/binary"
 
-// partitionOf returns the partition, from 0 to n-1, for a key: Erlang's phash2/2 of the key as a binary, so that Elixir and Go
+// Partition returns the partition, from 0 to n-1, for a key: Erlang's phash2/2 of the key as a binary, so that Elixir and Go
 // programs that append to the same stream agree.
-func partitionOf(key string, n int) int {
+func Partition(key string, n int) int {
 	return int(uint64(blockHash(key, phashBinary)) % uint64(n))
 }
 

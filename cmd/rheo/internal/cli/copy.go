@@ -1,0 +1,159 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheocopy"
+	"github.com/rheo-go/rheo/store"
+)
+
+const copyHelp = `Copies a stream to another store, to another name, or to more partitions: its
+events in order for each key, the IDs of erased events, scheduled events, its
+limits, and each group with its unfinished events and dead letters. It removes
+nothing from the source. To move with a short stop:
+
+  1. Run it with --follow while your service works, until it has caught up.
+  2. Stop your service, and end the copy with Ctrl-C.
+  3. Run it without --follow. If the source changes meanwhile, this fails.
+  4. To be sure, run it with --compare.
+  5. Start your service with the new stream.
+
+You can end the command at any time, and run it again. It notes its progress in
+the stream rheo-copy-NAME of the target store. Until step 3 has succeeded, a
+paused group keeps retention from removing events of the source.
+
+Events get new sequences, so saved positions do not fit the new stream.`
+
+// copyCommand has the flags of copy.
+type copyCommand struct {
+	app             *app
+	options         rheocopy.Options
+	to              string
+	follow, compare bool
+}
+
+// copyResult is what copy prints with --json.
+type copyResult struct {
+	Stream string `json:"stream"`
+	Target string `json:"target"`
+	// Complete is false after --follow.
+	Complete bool `json:"complete"`
+	rheocopy.Result
+}
+
+func (a *app) newCopyCommand() *cobra.Command {
+	c := &copyCommand{app: a}
+	cmd := a.newCommand("copy STREAM --to URL [flags]", "Move a stream with its groups, or give it more partitions", cobra.ExactArgs(1),
+		func(ctx context.Context, args []string) error {
+			switch {
+			case c.to == "" && c.options.As == "":
+				return usagef("say where to copy: --to names another store, and --as another stream")
+			case c.follow && c.compare:
+				return usagef("use either --follow or --compare")
+			}
+			return a.withStore(ctx, func(from *connection) error { return c.run(ctx, from, args[0]) })
+		})
+	cmd.Long = copyHelp
+	cmd.Example = `  rheo --store file:data copy orders --to postgres://localhost/shop --follow
+  rheo copy orders --as orders16 --partitions 16`
+	cmd.Flags().StringVar(&c.to, "to", "", "the `URL` of the target store (default: the same store)")
+	cmd.Flags().StringVar(&c.options.As, "as", "", "the `NAME` of the new stream (default: the same name)")
+	addInt(cmd, &c.options.Partitions, "partitions", 0, 1, store.MaxPartitions, "of the new stream (default: the same number)")
+	cmd.Flags().BoolVar(&c.follow, "follow", false, "copy events as they come, until you press Ctrl-C")
+	cmd.Flags().BoolVar(&c.compare, "compare", false, "change nothing, and fail if the two sides differ")
+	return a.refuseEmptyFlags(cmd)
+}
+
+func (c *copyCommand) run(ctx context.Context, from *connection, stream string) (err error) {
+	if _, err := from.Stream(stream).Info(ctx); err != nil { // before a target store is created for a typing error
+		return err
+	}
+	operation, purpose := rheocopy.Copy, creating
+	if c.follow {
+		operation = rheocopy.Follow
+	} else if c.compare {
+		operation, purpose = rheocopy.Compare, using
+	}
+	to := from
+	if c.to != "" && c.to != c.app.storeURL() {
+		if to, err = c.app.connect(ctx, c.to, purpose); err != nil {
+			return withAdvice(err, "This concerns the store of --to.")
+		}
+		defer func() { err = errors.Join(err, to.close()) }()
+	}
+	stop := c.showProgress(stream)
+	c.options.Logger = c.app.newLogger()
+	result, err := operation(ctx, from.store, to.store, stream, &c.options)
+	stop()
+	if errors.Is(err, context.Canceled) || errors.Is(err, rheo.ErrUnavailable) || errors.Is(err, rheo.ErrAmbiguous) {
+		return withAdvice(err, "To continue, run the same command again.")
+	}
+	if err != nil {
+		return err
+	}
+	return c.printResult(&copyResult{stream, cmp.Or(c.options.As, stream), !c.follow, result})
+}
+
+// showProgress shows a bar on a terminal, and otherwise a line from time to time.
+func (c *copyCommand) showProgress(stream string) (stop func()) {
+	const whole, interval = 1000, 5 * time.Second
+	var part atomic.Int64
+	bar := c.app.showProgress("stream "+stream, whole, part.Load)
+	stop = func() { bar.stop(); bar = nil }
+	shownAt, hasCaughtUp := time.Now(), false
+	c.options.Progress = func(done, total int64) {
+		part.Store(done * whole / max(total, 1))
+		switch {
+		case c.follow && done == total && !hasCaughtUp:
+			stop()
+			hasCaughtUp = true
+			c.app.printNote("The copy has caught up at %s, and follows the stream. To finish, stop your service, press Ctrl-C, and run it "+
+				"without --follow.", countOf(done, "event"))
+		case bar == nil && time.Since(shownAt) >= interval && (!hasCaughtUp || time.Since(shownAt) >= time.Minute):
+			shownAt = time.Now()
+			c.app.printNote("%s %s of %s", formatClock(shownAt), formatNumber(done), countOf(total, "event"))
+		}
+	}
+	return stop
+}
+
+func (c *copyCommand) printResult(r *copyResult) error {
+	counts := describeCounts(&r.Result)
+	switch {
+	case c.compare:
+		return c.app.printResult(r, "stream %s and its copy %s are equal: %s", r.Stream, r.Target, counts)
+	case c.follow:
+		return c.app.printResult(r, "copied %s to stream %s; to finish, run it without --follow", counts, r.Target)
+	}
+	if err := c.app.printResult(r, "copied %s to stream %s; the copy is complete", counts, r.Target); err != nil {
+		return err
+	}
+	target := app{storeFlag: cmp.Or(c.to, c.app.storeFlag)}
+	c.app.printNote("When you have moved, delete the notes of the copy:\n  %s", target.formatCommand("stream delete", quoteWord(rheocopy.JournalName(r.Target))))
+	return nil
+}
+
+// describeCounts returns "7 events", or "7 events, 2 groups and 1 dead letter".
+func describeCounts(r *rheocopy.Result) string {
+	texts := []string{countOf(r.Events, "event")}
+	for _, count := range []struct {
+		n     int64
+		thing string
+	}{{r.Scheduled, "scheduled event"}, {r.Erased, "erased ID"}, {r.Groups, "group"}, {r.DeadLetters, "dead letter"}} {
+		if count.n > 0 {
+			texts = append(texts, countOf(count.n, count.thing))
+		}
+	}
+	if last := len(texts) - 1; last > 0 {
+		return strings.Join(texts[:last], ", ") + " and " + texts[last]
+	}
+	return texts[0]
+}

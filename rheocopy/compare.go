@@ -1,0 +1,195 @@
+package rheocopy
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/match"
+	"github.com/rheo-go/rheo/store"
+)
+
+// Compare reads both sides of a copy, and changes nothing. Call it after [Copy], and before you start your service. It compares each event and
+// its order, the erased IDs, the scheduled events, and the configuration, unfinished events and dead letters of each group. If they differ, it
+// returns [rheo.ErrConflict] with the first difference.
+func Compare(ctx context.Context, from, to rheo.Store, stream string, options *Options) (Result, error) {
+	c := newCopier(from, to, stream, options)
+	err := c.compareAll(ctx)
+	return c.result, c.wrapError("compare the copy of", err)
+}
+
+func differencef(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", rheo.ErrConflict, fmt.Sprintf(format, args...))
+}
+
+func (c *copier) compareAll(ctx context.Context) error {
+	source, err := c.from.readState(ctx)
+	if err != nil {
+		return err
+	}
+	c.source = source.stream
+	if infos, err := c.to.store.Streams(ctx, c.to.name); err == nil && len(infos) == 0 {
+		return differencef("the target has no stream %q", c.to.name)
+	}
+	if err := c.loadJournal(ctx); err != nil {
+		return err
+	}
+	if last := &c.journal.last; last.Source != c.source.ID || last.Target != c.target.ID {
+		return differencef("the target is no copy of this stream, or the stream %s was deleted", c.journal.name)
+	}
+	if err := c.compareEvents(ctx); err != nil {
+		return err
+	}
+	if c.journal.last.Erased != source.erased {
+		return differencef("the target lacks IDs of erased events")
+	}
+	if a, b := c.source.Config, c.target.Config; a.MaxAge != b.MaxAge || a.MaxEvents != b.MaxEvents || a.AbandonedAfter != b.AbandonedAfter {
+		return differencef("the limits of the streams differ")
+	}
+	if err := c.compareDigests("the scheduled events", func(s *side) (digest, error) { return s.digestScheduled(ctx) }); err != nil {
+		return err
+	}
+	return c.compareGroups(ctx, source.groups)
+}
+
+// targetReader returns the events of a partition one by one.
+type targetReader struct {
+	page  []rheo.Event
+	after int64
+}
+
+// compareEvents reads the source in the order in which it was copied. Then each event must be the next one of its partition in the target.
+func (c *copier) compareEvents(ctx context.Context) error {
+	readers := make([]targetReader, len(c.target.Last))
+	readNext := func(p int) (e *rheo.Event, err error) {
+		r := &readers[p]
+		if len(r.page) == 0 {
+			c.to.pageSize = min(c.to.pageSize, max(16, 4*pageEvents/len(readers))) // each partition keeps a page
+			if r.page, err = c.to.readPage(ctx, p, r.after, c.target.Last[p]); err != nil || len(r.page) == 0 {
+				return nil, err
+			}
+		}
+		e, r.page, r.after = &r.page[0], r.page[1:], r.page[0].Sequence
+		return e, nil
+	}
+	done := make([]int64, len(c.source.Last))
+	compareRound := func(s *step) (err error) {
+		for p := 0; p < len(done) && err == nil; p++ {
+			err = c.from.readPages(ctx, p, done[p], s.Through[p], func(page []rheo.Event) (err error) {
+				for i := 0; i < len(page) && err == nil; i++ {
+					var copied *rheo.Event
+					if copied, err = readNext(c.routeEvent(&page[i])); err == nil {
+						err = compareEvent(&page[i], copied)
+					}
+				}
+				c.result.Events += int64(len(page))
+				return err
+			})
+		}
+		done = s.Through
+		c.reportProgress(done)
+		return err
+	}
+	if err := c.journal.readSteps(ctx, nil, compareRound); err != nil {
+		return err
+	}
+	if err := compareRound(&step{Through: c.source.Last}); err != nil {
+		return err
+	}
+	for p := range readers {
+		if e, err := readNext(p); err != nil {
+			return err
+		} else if e != nil {
+			return differencef("only the target has the event %q", e.ID)
+		}
+	}
+	return nil
+}
+
+func compareEvent(original, copied *rheo.Event) error {
+	switch {
+	case copied == nil:
+		return differencef("the target lacks the event %q", original.ID)
+	case copied.ID != original.ID:
+		return differencef("the target has the event %q where %q belongs", copied.ID, original.ID)
+	case !copied.Timestamp.Equal(original.Timestamp) || !maps.Equal(copied.Metadata, original.Metadata):
+		return differencef("the event %q has another time or other metadata in the target", original.ID)
+	}
+	if part := match.Difference((*match.Event)(original), (*match.Event)(copied)); part != "" {
+		return differencef("the event %q has another %s in the target", original.ID, part)
+	}
+	return nil
+}
+
+func (c *copier) compareDigests(things string, read func(*side) (digest, error)) error {
+	original, err := read(c.from)
+	if err != nil {
+		return err
+	}
+	copied, err := read(c.to)
+	if err == nil && copied != original {
+		return differencef("%s differ", things)
+	}
+	return err
+}
+
+func (c *copier) compareGroups(ctx context.Context, originals []rheo.GroupInfo) error {
+	copies, err := c.to.readGroups(ctx)
+	for i := 0; i < len(originals) && err == nil; i++ {
+		name := originals[i].Name
+		at := slices.IndexFunc(copies, func(g rheo.GroupInfo) bool { return g.Name == name })
+		if at < 0 {
+			return differencef("the target has no group %q", name)
+		}
+		groups := map[*side]*rheo.GroupInfo{c.from: &originals[i], c.to: &copies[at]}
+		err = c.compareDigests(fmt.Sprintf("the settings, unfinished events or dead letters of group %q", name), func(s *side) (digest, error) {
+			return s.digestGroup(ctx, groups[s])
+		})
+		c.result.Groups, c.result.DeadLetters = c.result.Groups+1, c.result.DeadLetters+originals[i].DeadLetters
+	}
+	return err
+}
+
+// digestGroup stands for the state of a group, wherever its events are.
+func (s *side) digestGroup(ctx context.Context, g *rheo.GroupInfo) (d digest, err error) {
+	config, _ := json.Marshal(g.Config) // the store has decoded it
+	d.add(string(config), g.Paused)
+	isSelected, err := g.Config.Filter.Matcher()
+	if err != nil {
+		return 0, err
+	}
+	cursors, err := s.findCursors(ctx, g)
+	for p := 0; p < len(cursors) && err == nil; p++ {
+		err = s.readPages(ctx, p, cursors[p], g.Partitions[p].Last, func(page []rheo.Event) error {
+			for i := range page {
+				if isSelected(&page[i]) {
+					d.add(page[i].ID, page[i].Key)
+				}
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return 0, err
+	}
+	err = s.readPending(ctx, g.Name, func(pending []store.PendingEvent) error {
+		events, err := s.readPendingEvents(ctx, pending)
+		for i := range events {
+			d.add(events[i].ID, events[i].Key)
+		}
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	err = s.readDeadLetters(ctx, g.Name, func(page []rheo.DeadLetter) error {
+		for i := range page {
+			d.add(page[i].ID, page[i].Key, "dead", page[i].Reason)
+		}
+		return nil
+	})
+	return d, err
+}

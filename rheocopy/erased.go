@@ -1,0 +1,148 @@
+package rheocopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/phash2"
+	"github.com/rheo-go/rheo/store"
+)
+
+// standInName is the metadata of an event that is appended only to be erased.
+const standInName = "rheo_erased"
+
+// eraser makes a stream know the IDs of events that are erased in another one.
+type eraser struct {
+	to *side
+	// fromCount and toCount are the numbers of partitions of the two streams.
+	fromCount, toCount int
+	// from is the other stream, or nil if there is only an export of it.
+	from *side
+}
+
+func (c *copier) copyErased(ctx context.Context, erased digest) error {
+	step := &c.journal.last
+	if erased == step.Erased {
+		return nil
+	}
+	step.IsErasing = true
+	if err := c.journal.write(ctx); err != nil {
+		return err
+	}
+	e := eraser{to: c.to, from: c.from, fromCount: c.source.Config.Partitions, toCount: c.target.Config.Partitions}
+	err := c.from.readErased(ctx, &c.source, func(page []rheo.Event) error {
+		c.result.Erased += int64(len(page))
+		return e.addErased(ctx, page)
+	})
+	if err != nil {
+		return err
+	}
+	if c.target, err = c.to.readInfo(ctx); err != nil {
+		return err
+	}
+	step.Ends, step.Erased, step.IsErasing = c.target.Last, erased, false
+	return c.journal.write(ctx)
+}
+
+// addErased erases the events that the stream has from an earlier time. Where it lacks an ID, it appends a stand-in and erases that. An
+// erased event has no key, so with another number of partitions its ID goes to each.
+func (r *eraser) addErased(ctx context.Context, erased []rheo.Event) (err error) {
+	known, err := r.to.findIDs(ctx, erased)
+	if err != nil {
+		return err
+	}
+	same, err := r.selectSame(ctx, erased, known)
+	if err != nil {
+		return err
+	}
+	resume, err := r.to.pauseGroups(ctx)
+	defer func() { err = errors.Join(err, resume()) }()
+	for p := 0; p < r.toCount && err == nil; p++ {
+		err = r.fillPartition(ctx, p, erased, known, same)
+	}
+	return err
+}
+
+// selectSame returns those of the known events that are erased in the other stream. An event of another key can have the same ID.
+func (r *eraser) selectSame(ctx context.Context, erased, known []rheo.Event) (same []rheo.Event, err error) {
+	byID := make(map[string][]*rheo.Event)
+	for i := range erased {
+		byID[erased[i].ID] = append(byID[erased[i].ID], &erased[i])
+	}
+	var unsure []rheo.Event
+	for _, e := range known {
+		partition := e.Partition
+		if r.fromCount != r.toCount {
+			partition = phash2.Partition(cmp.Or(e.Key, e.ID), r.fromCount)
+		}
+		isAlike := func(o *rheo.Event) bool { return o.Type == e.Type && o.Timestamp.Equal(e.Timestamp) }
+		switch {
+		case e.Metadata[standInName] != "" || slices.ContainsFunc(byID[e.ID], func(o *rheo.Event) bool { return isAlike(o) && o.Partition == partition }):
+			same = append(same, e)
+		case r.from != nil && slices.ContainsFunc(byID[e.ID], isAlike):
+			unsure = append(unsure, e) // a program may have chosen its partition
+		}
+	}
+	if len(unsure) == 0 {
+		return same, nil
+	}
+	alive, err := r.from.findIDs(ctx, unsure)
+	return append(same, slices.DeleteFunc(unsure, func(e rheo.Event) bool {
+		return slices.ContainsFunc(alive, func(o rheo.Event) bool { return o.ID == e.ID && o.Key == e.Key })
+	})...), err
+}
+
+func (r *eraser) fillPartition(ctx context.Context, partition int, erased, known, same []rheo.Event) error {
+	taken := make(map[string]bool)
+	for i := range known {
+		if known[i].Partition == partition {
+			taken[known[i].ID] = true
+		}
+	}
+	var standIns []rheo.Event
+	metadata := map[string]string{standInName: "true"}
+	for _, e := range erased {
+		if !taken[e.ID] && (r.fromCount != r.toCount || e.Partition == partition) {
+			taken[e.ID], standIns = true, append(standIns, rheo.Event{ID: e.ID, Type: e.Type, Timestamp: e.Timestamp, Metadata: metadata})
+		}
+	}
+	stored, err := r.to.stream.AppendTo(ctx, partition, standIns...)
+	if err != nil {
+		return err
+	}
+	places := make(placeSet)
+	for _, e := range slices.Concat(stored, same) {
+		if e.Partition == partition && e.Payload != nil {
+			places.add(place{partition, e.Sequence})
+		}
+	}
+	if len(places) == 0 {
+		return nil
+	}
+	_, err = r.to.store.Erase(context.WithoutCancel(ctx), store.EraseRequest{Stream: r.to.name, Ranges: places.sortRanges()})
+	return err
+}
+
+// pauseGroups keeps consumers from getting a stand-in before it is erased. If the process is killed, the pause ends by itself.
+func (s *side) pauseGroups(ctx context.Context) (resume func() error, err error) {
+	const reason, longest = "the IDs of erased events are being added", 10 * time.Minute
+	var paused []string
+	resume = func() (err error) {
+		for _, name := range paused {
+			err = errors.Join(err, s.store.PauseGroup(context.WithoutCancel(ctx), s.name, name, "", time.Time{}))
+		}
+		return err
+	}
+	groups, err := s.store.Groups(ctx, s.name)
+	for i := 0; i < len(groups) && err == nil; i++ {
+		if groups[i].Paused == "" || groups[i].Paused == reason {
+			paused = append(paused, groups[i].Name)
+			err = s.store.PauseGroup(ctx, s.name, groups[i].Name, reason, time.Now().Add(longest).Truncate(time.Second))
+		}
+	}
+	return resume, err
+}

@@ -1,0 +1,128 @@
+package rheocopy
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// line is a line of an export: an event, or one of the other fields. They are nested, so that no program takes them for events.
+type line struct {
+	*rheo.Event
+	Scheduled *rheo.ScheduledEvent `json:"scheduled,omitempty"`
+	Erased    *erasedID            `json:"erased,omitempty"`
+}
+
+// erasedID is what is left of an erased event.
+type erasedID struct {
+	ID        string    `json:"id"`
+	Type      string    `json:"type"`
+	Timestamp time.Time `json:"timestamp"`
+	Partition int       `json:"partition"`
+	// Partitions is the number that the stream had.
+	Partitions int `json:"partitions"`
+}
+
+// ExportOptions has the settings of [Export].
+type ExportOptions struct {
+	// Filter selects what is exported. An erased event has only its ID, type, time and place. Default: everything.
+	Filter rheo.Filter
+	// Logger receives warnings. Default: [slog.Default].
+	Logger *slog.Logger
+}
+
+// Export writes a stream as lines of JSON, for [Import]. Most lines are events. Others have only the field "scheduled" with a scheduled
+// event, or "erased" with the ID of an erased event. Groups are not exported.
+func Export(ctx context.Context, from rheo.Store, stream string, to io.Writer, options *ExportOptions) (Result, error) {
+	var o ExportOptions
+	if options != nil {
+		o = *options
+	}
+	x := &exporter{from: newSide(from, stream, cmp.Or(o.Logger, slog.Default())), filter: o.Filter, encoder: json.NewEncoder(to)}
+	x.encoder.SetEscapeHTML(false)
+	err := x.exportAll(ctx)
+	return x.result, err
+}
+
+type exporter struct {
+	from    *side
+	filter  rheo.Filter
+	encoder *json.Encoder
+	through map[int]int64 // the last event of each partition that was looked at
+	result  Result
+}
+
+func (x *exporter) exportAll(ctx context.Context) error {
+	before, err := x.from.stream.Info(ctx)
+	if err != nil {
+		return err
+	}
+	x.through = make(map[int]int64)
+	if err := x.exportEvents(ctx); err != nil {
+		return err
+	}
+	err = x.from.readScheduled(ctx, x.filter, func(page []rheo.ScheduledEvent) (err error) {
+		for i := 0; i < len(page) && err == nil; i++ {
+			err = x.encoder.Encode(line{Scheduled: &page[i]})
+		}
+		x.result.Scheduled += int64(len(page))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	// An event that has become due meanwhile is no longer scheduled, and was not in the log yet.
+	now, err := x.from.readInfo(ctx)
+	for p := 0; p < min(len(now.Last), len(before.Last)) && err == nil; p++ {
+		if after := max(before.Last[p], x.through[p]); now.Last[p] > after {
+			err = x.exportEvents(ctx, rheo.Condition{Field: "partition", Op: "=", Value: p},
+				rheo.Condition{Field: "sequence", Op: ">", Value: after}, rheo.Condition{Field: "sequence", Op: "<=", Value: now.Last[p]})
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return x.exportErased(ctx, &now)
+}
+
+func (x *exporter) exportEvents(ctx context.Context, where ...rheo.Condition) error {
+	filter := x.filter
+	filter.Where = slices.Concat(filter.Where, where)
+	for e, err := range x.from.stream.Query(ctx, filter, nil) {
+		if err == nil {
+			err = x.encoder.Encode(&e)
+		}
+		if err != nil {
+			return err
+		}
+		x.through[e.Partition] = e.Sequence
+		x.result.Events++
+	}
+	return nil
+}
+
+// exportErased comes last. In a new stream, an erased ID must not hide an event of another key that has the same ID.
+func (x *exporter) exportErased(ctx context.Context, info *rheo.StreamInfo) error {
+	isSelected, err := x.filter.Matcher()
+	if err != nil {
+		return err
+	}
+	return x.from.readErased(ctx, info, func(page []rheo.Event) error {
+		for _, e := range page {
+			if e.Payload = []byte("null"); !isSelected(&e) {
+				continue
+			}
+			if err := x.encoder.Encode(line{Erased: &erasedID{e.ID, e.Type, e.Timestamp, e.Partition, info.Config.Partitions}}); err != nil {
+				return err
+			}
+			x.result.Erased++
+		}
+		return nil
+	})
+}

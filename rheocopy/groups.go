@@ -1,0 +1,247 @@
+package rheocopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// groupCopier gives a group of the target the state of a group of the source. It needs only what every store can do: it creates the group
+// at a position, replays the unfinished events before it, and fails those that are dead letters or must wait.
+type groupCopier struct {
+	*copier
+	group *rheo.GroupInfo
+	marks []step
+	open  placeSet // unfinished events before the position
+}
+
+func (c *copier) copyGroups(ctx context.Context, groups []rheo.GroupInfo) error {
+	var marks []step
+	err := c.journal.readSteps(ctx, []string{markType}, func(s *step) error {
+		marks = append(marks, *s)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	marks = append(marks, c.journal.last)
+	for i := range groups {
+		g := groupCopier{copier: c, group: &groups[i], marks: marks, open: make(placeSet)}
+		if err := g.copyGroup(ctx); err != nil {
+			return fmt.Errorf("group %q: %w", groups[i].Name, err)
+		}
+		c.result.Groups++
+	}
+	return nil
+}
+
+func (g *groupCopier) copyGroup(ctx context.Context) error {
+	position, err := g.findPosition(ctx)
+	if err != nil {
+		return err
+	}
+	to, stream, name := g.to.store, g.to.name, g.group.Name
+	if err := g.to.deleteGroup(ctx, name); err != nil {
+		return err
+	}
+	// Until the end, nothing must keep a fetch from returning an event, or a retry from being one.
+	plain := rheo.GroupConfig{Start: g.group.Config.Start, Ordering: g.group.Config.Ordering, MaxAttempts: -1}
+	if err := to.EnsureGroup(ctx, stream, name, plain, position); err != nil {
+		return err
+	}
+	if err := g.from.readDeadLetters(ctx, name, func(page []rheo.DeadLetter) error { return g.addDeadLetters(ctx, page) }); err != nil {
+		return err
+	}
+	if err := g.from.readPending(ctx, name, func(page []store.PendingEvent) error { return g.addPending(ctx, page) }); err != nil {
+		return err
+	}
+	if err := g.replayEvents(ctx, g.open); err != nil {
+		return err
+	}
+	if err := to.EnsureGroup(ctx, stream, name, g.group.Config, position); err != nil || g.group.Paused == "" {
+		return err
+	}
+	return to.PauseGroup(ctx, stream, name, g.group.Paused, g.group.PausedUntil)
+}
+
+// findPosition returns the sequences of the target after which the group has had no event. It adds the earlier events that the group has
+// never had to g.open.
+func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
+	cursors, err := g.from.findCursors(ctx, g.group)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(g.marks, func(s step) bool { return isAtLeast(s.After, cursors) })
+	if at < 0 {
+		return nil, ErrSourceChanged
+	}
+	for at+1 < len(g.marks) && slices.Equal(g.marks[at+1].After, g.marks[at].After) {
+		at++ // only erased IDs lie between them
+	}
+	isSelected, err := g.group.Config.Filter.Matcher()
+	if err != nil {
+		return nil, err
+	}
+	fresh, selected := make(placeSet), make(placeSet)
+	for p := range cursors {
+		err := g.from.readPages(ctx, p, cursors[p], g.marks[at].After[p], func(page []rheo.Event) error {
+			places, err := g.findCopies(ctx, g.marks, page)
+			for i := range page {
+				if fresh.add(places[page[i].Sequence]); isSelected(&page[i]) {
+					selected.add(places[page[i].Sequence])
+				}
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	position := slices.Clone(g.marks[at].Ends)
+	for p, ranges := range fresh.sortRanges() {
+		if last := ranges[len(ranges)-1]; last.To == position[p] {
+			position[p] = last.From - 1
+		}
+	}
+	for p, ranges := range selected.sortRanges() {
+		for _, r := range ranges {
+			if r.From <= position[p] {
+				g.open[p] = append(g.open[p], r)
+			}
+		}
+	}
+	return position, nil
+}
+
+// findCursors returns the last event of each partition that the group has had. The unfinished events are the pending ones, and all later ones.
+func (s *side) findCursors(ctx context.Context, group *rheo.GroupInfo) ([]int64, error) {
+	cursors := make([]int64, len(group.Partitions))
+	for _, p := range group.Partitions {
+		cursors[p.Partition] = p.Last - p.Unfinished
+	}
+	err := s.readPending(ctx, group.Name, func(page []store.PendingEvent) error {
+		cursors[page[0].Partition] += int64(len(page))
+		return nil
+	})
+	return cursors, err
+}
+
+func (g *groupCopier) addDeadLetters(ctx context.Context, letters []rheo.DeadLetter) error {
+	events := make([]rheo.Event, len(letters))
+	for i := range letters {
+		events[i] = letters[i].Event
+	}
+	places, err := g.findCopies(ctx, g.marks, events)
+	if err != nil {
+		return err
+	}
+	failures := make(map[place]store.Settlement, len(letters))
+	for i := range letters {
+		failures[places[letters[i].Sequence]] = store.Settlement{Outcome: store.Reject, Reason: letters[i].Reason}
+	}
+	if err := g.failEvents(ctx, failures); err != nil {
+		return err
+	}
+	if len(failures) > 0 {
+		return fmt.Errorf("%w: another consumer takes events of the target; stop it, and copy again", rheo.ErrConflict)
+	}
+	g.result.DeadLetters += int64(len(letters))
+	return nil
+}
+
+func (g *groupCopier) addPending(ctx context.Context, pending []store.PendingEvent) error {
+	events, err := g.from.readPendingEvents(ctx, pending)
+	if err != nil {
+		return err
+	}
+	places, err := g.findCopies(ctx, g.marks, events)
+	if err != nil {
+		return err
+	}
+	failures := make(map[place]store.Settlement)
+	for _, e := range pending {
+		at, ok := places[e.Sequence]
+		delay := min(time.Until(e.Until), store.MaxDelay)
+		switch {
+		case !ok: // the log has lost it
+		case e.Consumer != "" || delay <= 0:
+			g.open.add(at)
+		case e.Attempts > 0:
+			failures[at] = store.Settlement{Outcome: store.Retry, Delay: delay, Reason: e.LastError}
+		default:
+			failures[at] = store.Settlement{Outcome: store.Release, Delay: delay}
+		}
+	}
+	return g.failEvents(ctx, failures) // the rest waits behind an earlier event
+}
+
+func (g *groupCopier) replayEvents(ctx context.Context, places placeSet) error {
+	if len(places) == 0 {
+		return nil
+	}
+	_, err := g.to.store.Repair(ctx, store.RepairRequest{Stream: g.to.name, Group: g.group.Name, Action: store.Replay, Ranges: places.sortRanges()})
+	return err
+}
+
+// failEvents replays events, fetches them, and settles them as failures says. It removes those from failures that it could fetch.
+func (g *groupCopier) failEvents(ctx context.Context, failures map[place]store.Settlement) error {
+	places := make(placeSet)
+	for p := range failures {
+		places.add(p)
+	}
+	if err := g.replayEvents(ctx, places); err != nil {
+		return err
+	}
+	for p, ranges := range places {
+		if err := g.failInPartition(ctx, p, ranges, failures); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *groupCopier) failInPartition(ctx context.Context, partition int, ranges []store.Range, failures map[place]store.Settlement) error {
+	r := store.FetchRequest{
+		Stream: g.to.name, Group: g.group.Name, Consumer: "rheo copy", Partitions: []int{partition}, LeaseDuration: time.Minute,
+	}
+	for _, each := range ranges {
+		r.Max += int(each.To-each.From) + 1
+	}
+	var others []store.Settlement // they stay leased until the end, so that they do not come again
+	for isPast := false; r.Max > 0 && !isPast; {
+		deliveries, report, err := g.to.store.Fetch(ctx, r)
+		var wanted []store.Settlement
+		for _, d := range deliveries {
+			at := place{d.Partition, d.Sequence}
+			if s, ok := failures[at]; ok {
+				s.Lease = d.Lease
+				wanted = append(wanted, s)
+				delete(failures, at)
+			} else {
+				others = append(others, store.Settlement{Lease: d.Lease, Outcome: store.Release})
+				isPast = isPast || d.Sequence > ranges[len(ranges)-1].To
+			}
+		}
+		if err := cmp.Or(err, g.settleLeases(ctx, wanted)); err != nil {
+			return err
+		}
+		r.Max, isPast = r.Max-len(wanted), isPast || len(deliveries) == 0 && report.Skipped == 0
+	}
+	return g.settleLeases(ctx, others)
+}
+
+func (g *groupCopier) settleLeases(ctx context.Context, all []store.Settlement) error {
+	for some := range slices.Chunk(all, store.MaxBatch) {
+		each, err := g.to.store.Settle(ctx, store.SettleRequest{Stream: g.to.name, Group: g.group.Name, Settlements: some})
+		if err := cmp.Or(err, errors.Join(each...)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

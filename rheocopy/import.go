@@ -1,0 +1,147 @@
+package rheocopy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"maps"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/rheo-go/rheo"
+)
+
+// ImportOptions has the settings of [Import].
+type ImportOptions struct {
+	// KeepPartitions appends each event to the partition that it had. Set it if your program chooses partitions itself. Default: the key
+	// or the ID decides.
+	KeepPartitions bool
+}
+
+// Import adds the lines that [Export] has written to a stream that exists. It stores nothing twice, so you can repeat it after an error.
+// If the stream has an event that the export lists as erased, Import erases it. While it adds erased IDs, it pauses the groups for a moment.
+//
+// It returns [rheo.ErrInvalid] for a line that is not from an export. Each line must stay unchanged only until the next one is read.
+func Import(ctx context.Context, to rheo.Store, stream string, lines iter.Seq2[[]byte, error], options *ImportOptions) (Result, error) {
+	im := &importer{to: newSide(to, stream, slog.Default())}
+	if options != nil {
+		im.options = *options
+	}
+	info, err := im.to.stream.Info(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	im.partitions = info.Config.Partitions
+	for text, err := range lines {
+		if err == nil {
+			err = im.addLine(ctx, text)
+		}
+		if err != nil {
+			return im.result, err
+		}
+	}
+	err = im.storeLines(ctx)
+	return im.result, err
+}
+
+type importer struct {
+	to         *side
+	options    ImportOptions
+	partitions int
+	lines      []line // of one kind, not stored yet
+	size       int    // their bytes
+	result     Result
+}
+
+func decodeLine(text []byte) (l line, err error) {
+	const notExported = "%w: this is no event that was exported"
+	if !utf8.Valid(text) {
+		return l, fmt.Errorf("%w: the line is not valid UTF-8", rheo.ErrInvalid)
+	}
+	if err := json.Unmarshal(text, &l); err != nil {
+		return l, fmt.Errorf(notExported+": %w", rheo.ErrInvalid, err)
+	}
+	switch {
+	case l.Event != nil && l.ID != "" && l.Payload != nil:
+		return line{Event: l.Event}, nil
+	case l.Scheduled != nil && l.Scheduled.ID != "":
+		return line{Scheduled: l.Scheduled}, nil
+	case l.Erased != nil && l.Erased.ID != "" && l.Erased.Partition >= 0 && l.Erased.Partition < l.Erased.Partitions:
+		return line{Erased: l.Erased}, nil
+	}
+	return l, fmt.Errorf(notExported+", because it has no ID or no payload; for other JSON, use rheo append", rheo.ErrInvalid)
+}
+
+// isLike reports whether the two lines can be stored in one step.
+func (l *line) isLike(other *line) bool {
+	if l.Erased != nil && other.Erased != nil {
+		return l.Erased.Partitions == other.Erased.Partitions
+	}
+	return l.Event != nil && other.Event != nil || l.Scheduled != nil && other.Scheduled != nil
+}
+
+func (im *importer) addLine(ctx context.Context, text []byte) error {
+	l, err := decodeLine(text)
+	if err != nil {
+		return err
+	}
+	if n := len(im.lines); n == pageEvents || n > 0 && (im.size+len(text) > pageBytes || !l.isLike(&im.lines[0])) {
+		if err := im.storeLines(ctx); err != nil {
+			return err
+		}
+	}
+	im.lines, im.size = append(im.lines, l), im.size+len(text)
+	return nil
+}
+
+func (im *importer) storeLines(ctx context.Context) error {
+	lines := im.lines
+	im.lines, im.size = nil, 0
+	var events []rheo.Event
+	var scheduled []rheo.ScheduledEvent
+	for _, l := range lines {
+		switch {
+		case l.Scheduled != nil:
+			scheduled = append(scheduled, *l.Scheduled)
+		case l.Erased != nil:
+			events = append(events, rheo.Event{ID: l.Erased.ID, Type: l.Erased.Type, Timestamp: l.Erased.Timestamp, Partition: l.Erased.Partition})
+		default:
+			events = append(events, *l.Event)
+		}
+	}
+	switch {
+	case len(lines) == 0:
+		return nil
+	case lines[0].Scheduled != nil:
+		return im.to.scheduleEvents(ctx, scheduled, &im.result)
+	case lines[0].Erased != nil:
+		im.result.Erased += int64(len(events))
+		return (&eraser{to: im.to, fromCount: lines[0].Erased.Partitions, toCount: im.partitions}).addErased(ctx, events)
+	}
+	return im.appendEvents(ctx, events)
+}
+
+func (im *importer) appendEvents(ctx context.Context, events []rheo.Event) (err error) {
+	before := im.to.counter.duplicates
+	if im.options.KeepPartitions {
+		byPartition := make(map[int][]rheo.Event)
+		for i := range events {
+			byPartition[events[i].Partition] = append(byPartition[events[i].Partition], events[i])
+		}
+		for _, p := range slices.Sorted(maps.Keys(byPartition)) {
+			if _, err := im.to.stream.AppendTo(ctx, p, byPartition[p]...); err != nil {
+				return err
+			}
+		}
+	} else if _, err = im.to.stream.Append(ctx, events...); errors.Is(err, rheo.ErrConflict) {
+		return fmt.Errorf("%w; if the export has this ID in several partitions, keep them and their number", err)
+	} else if err != nil {
+		return err
+	}
+	duplicates := im.to.counter.duplicates - before
+	im.result.Events, im.result.Duplicates = im.result.Events+int64(len(events))-duplicates, im.result.Duplicates+duplicates
+	return nil
+}

@@ -1,0 +1,253 @@
+package rheocopy
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// side is a stream that is read or written.
+type side struct {
+	store     rheo.Store
+	scheduler rheo.Scheduler // nil if the store is none
+	name      string
+	client    *rheo.Client
+	stream    *rheo.Stream
+	counter   *countingStore // of the client
+	logger    *slog.Logger
+	pageSize  int
+	hasWarned bool // that the store cannot list erased events
+}
+
+// countingStore counts the duplicates of a client. It also hides store.DropNotifier, so that this client does not take the reports away
+// from yours.
+type countingStore struct {
+	rheo.Store
+	rheo.Scheduler
+	duplicates int64
+}
+
+func (s *countingStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) ([]rheo.Event, int, error) {
+	stored, duplicates, err := s.Store.Append(ctx, r, events)
+	s.duplicates += int64(duplicates)
+	return stored, duplicates, err
+}
+
+// MaxPayload is the size of the largest payload that [Import] accepts. That is the most that any client can have appended.
+const MaxPayload = 1 << 30
+
+// A page has at most so many events, and about so many bytes.
+const pageEvents, pageBytes = 1000, 4 << 20
+
+func newSide(s rheo.Store, name string, logger *slog.Logger) *side {
+	scheduler, _ := s.(rheo.Scheduler)
+	counter := &countingStore{Store: s, Scheduler: scheduler}
+	client := rheo.New(counter, &rheo.Options{Logger: logger, MaxPayload: MaxPayload})
+	return &side{
+		store: s, scheduler: scheduler, name: name, client: client, stream: client.Stream(name), counter: counter, logger: logger, pageSize: 16,
+	}
+}
+
+func (s *side) readInfo(ctx context.Context) (rheo.StreamInfo, error) {
+	infos, err := s.store.Streams(ctx, s.name)
+	if err != nil || len(infos) == 0 {
+		return rheo.StreamInfo{}, cmp.Or(err, storekit.ErrNoStream)
+	}
+	infos[0].ID = cmp.Or(infos[0].ID, infos[0].CreatedAt.String())
+	return infos[0], nil
+}
+
+// readPage returns the next events of a partition with after < sequence <= through, also those that only a group still needs. The size of
+// a page follows the size of the events.
+func (s *side) readPage(ctx context.Context, partition int, after, through int64) ([]rheo.Event, error) {
+	if after >= through {
+		return nil, nil
+	}
+	limit := int(min(int64(s.pageSize), through-after))
+	page, err := s.store.Read(ctx, store.ReadRequest{Stream: s.name, Partition: partition, After: after, Limit: limit})
+	size := 1
+	for i := range page {
+		size += len(page[i].Payload)
+	}
+	if len(page) > 0 {
+		s.pageSize = min(pageEvents, 4*s.pageSize, pageBytes/(size/len(page)+1)+1)
+	}
+	return slices.DeleteFunc(page, func(e rheo.Event) bool { return e.Sequence > through }), err
+}
+
+// readPages passes all events with after < sequence <= through to use, which may change them.
+func (s *side) readPages(ctx context.Context, partition int, after, through int64, use func([]rheo.Event) error) error {
+	for {
+		page, err := s.readPage(ctx, partition, after, through)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		after = page[len(page)-1].Sequence
+		if err := use(page); err != nil {
+			return err
+		}
+	}
+}
+
+// findIDs returns the events that have one of the IDs of the given events, and meet the conditions.
+func (s *side) findIDs(ctx context.Context, events []rheo.Event, where ...rheo.Condition) ([]rheo.Event, error) {
+	ids := make([]string, len(events))
+	for i := range events {
+		ids[i] = events[i].ID
+	}
+	return rheo.Collect(s.stream.Query(ctx, rheo.Filter{IDs: ids, Where: where}, nil))
+}
+
+// readErased passes the erased events up to the last events in info to use. If the store cannot list them, it warns.
+func (s *side) readErased(ctx context.Context, info *rheo.StreamInfo, use func([]rheo.Event) error) error {
+	const window = 50_000
+	reader, ok := s.store.(rheo.ErasedReader)
+	for p := range info.Last {
+		for after := info.First[p] - 1; ok && after < info.Last[p]; after += window {
+			erased, err := reader.ReadErased(ctx, store.ReadRequest{Stream: s.name, Partition: p, After: after, Limit: int(min(window, info.Last[p]-after))})
+			if ok = !errors.Is(err, rheo.ErrUnsupported); ok && err != nil {
+				return err
+			}
+			for page := range slices.Chunk(erased, pageEvents) {
+				if err := use(page); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	if !ok && !s.hasWarned {
+		s.hasWarned = true
+		s.logger.WarnContext(ctx, "the store cannot list erased events, so their IDs are left out; erase the same people in the new stream", "stream", s.name)
+	}
+	return nil
+}
+
+// readScheduled passes the selected scheduled events to use.
+func (s *side) readScheduled(ctx context.Context, filter rheo.Filter, use func([]rheo.ScheduledEvent) error) error {
+	if s.scheduler == nil {
+		return nil
+	}
+	var page []rheo.ScheduledEvent
+	size := 0
+	for e, err := range s.stream.Scheduled(ctx, filter) {
+		if errors.Is(err, rheo.ErrUnsupported) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if page, size = append(page, e), size+len(e.Payload); len(page) == pageEvents || size >= pageBytes {
+			if err := use(page); err != nil {
+				return err
+			}
+			page, size = nil, 0
+		}
+	}
+	if len(page) == 0 {
+		return nil
+	}
+	return use(page)
+}
+
+func (s *side) scheduleEvents(ctx context.Context, events []rheo.ScheduledEvent, result *Result) error {
+	if s.scheduler == nil {
+		return fmt.Errorf("%w: there are scheduled events, and the new store cannot keep them", rheo.ErrUnsupported)
+	}
+	_, err := s.stream.Schedule(ctx, events...)
+	if err == nil {
+		result.Scheduled += int64(len(events))
+	}
+	return err
+}
+
+// readGroups leaves out the groups of copies.
+func (s *side) readGroups(ctx context.Context) ([]rheo.GroupInfo, error) {
+	groups, err := s.store.Groups(ctx, s.name)
+	return slices.DeleteFunc(groups, func(g rheo.GroupInfo) bool { return strings.HasPrefix(g.Name, namePrefix) && g.Paused == holdReason }), err
+}
+
+// digest stands for a set of things. Their order does not matter.
+type digest uint64
+
+func (d *digest) add(parts ...string) {
+	hash := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	*d += digest(binary.BigEndian.Uint64(hash[:]))
+}
+
+func (d *digest) addGroups(groups []rheo.GroupInfo) {
+	for i := range groups {
+		g := &groups[i]
+		config, _ := json.Marshal(g.Config) // the store has decoded it
+		d.add(g.Name, g.ID, string(config), strconv.FormatInt(g.DeadLetters, 10), strconv.FormatBool(g.Paused != "" && g.PausedUntil.IsZero()))
+		for _, p := range g.Partitions {
+			d.add(g.Name, fmt.Sprint(p.Partition, p.Frontier, p.Unfinished))
+		}
+	}
+}
+
+func (s *side) digestErased(ctx context.Context, info *rheo.StreamInfo) (d digest, err error) {
+	err = s.readErased(ctx, info, func(page []rheo.Event) error {
+		for i := range page {
+			d.add(strconv.Itoa(page[i].Partition), page[i].ID)
+		}
+		return nil
+	})
+	return d, err
+}
+
+// digestProgress changes if a consumer finishes an event, or if somebody schedules one. It is never 0.
+func (s *side) digestProgress(ctx context.Context) (digest, error) {
+	groups, err := s.readGroups(ctx)
+	if err != nil {
+		return 0, err
+	}
+	d, err := s.digestScheduled(ctx)
+	d.addGroups(groups)
+	return d | 1, err
+}
+
+func (s *side) digestScheduled(ctx context.Context) (d digest, err error) {
+	err = s.readScheduled(ctx, rheo.Filter{}, func(page []rheo.ScheduledEvent) error {
+		for i := range page {
+			d.add(page[i].ID, page[i].Key, page[i].Name, page[i].Type, strconv.FormatInt(page[i].At.UnixMicro(), 10))
+		}
+		return nil
+	})
+	return d, err
+}
+
+// state is what must not change during the last run of a copy.
+type state struct {
+	stream rheo.StreamInfo
+	groups []rheo.GroupInfo
+	erased digest
+	digest digest // of everything
+}
+
+func (s *side) readState(ctx context.Context) (st state, err error) {
+	if st.stream, err = s.readInfo(ctx); err != nil {
+		return st, err
+	}
+	if st.groups, err = s.readGroups(ctx); err != nil {
+		return st, err
+	}
+	if st.erased, err = s.digestErased(ctx, &st.stream); err != nil {
+		return st, err
+	}
+	st.digest, err = s.digestScheduled(ctx)
+	st.digest.add(fmt.Sprint(st.stream.ID, st.stream.Config, st.stream.Last, st.erased))
+	st.digest.addGroups(st.groups)
+	return st, err
+}
