@@ -15,7 +15,7 @@
 //
 // The UUID of a message is the ID of the event. If you publish a UUID again that the topic's partition has, nothing is stored. So you
 // can repeat a publish that failed. A message that the poison queue or the requeuer publishes again is a new event with the same UUID, and
-// so is one that a handler publishes into the topic from which it comes.
+// so is one that a handler passes, with its context, into a topic in which it has been.
 //
 // A payload that is JSON becomes the payload of the event, so you can query it; it comes back as the
 // same JSON value, but not always as the same bytes. All other payloads come back byte for byte. With [PublisherConfig].ExactPayload, all

@@ -32,7 +32,7 @@ func newMessage(ctx context.Context, e *rheo.Event) (*message.Message, error) {
 	}
 	msg := message.NewMessage(messageUUID(e.ID, e.Metadata), payload)
 	for name, value := range e.Metadata {
-		if name != MetadataEncoding && name != MetadataUUID {
+		if !isReserved(name) {
 			msg.Metadata[name] = value
 		}
 	}

@@ -88,7 +88,6 @@ func (p *Publisher) ensureTopic(ctx context.Context, topic string) error {
 
 func (p *Publisher) newEvent(topic string, m *message.Message) rheo.Event {
 	e := rheo.Event{
-		ID:   eventID(topic, m),
 		Key:  m.Metadata.Get(p.config.KeyMetadata),
 		Type: m.Metadata.Get(p.config.TypeMetadata),
 	}
@@ -96,13 +95,11 @@ func (p *Publisher) newEvent(topic string, m *message.Message) rheo.Event {
 	e.Payload, encoding = encodePayload(m.Payload, p.config.ExactPayload)
 	e.Metadata = make(map[string]string, len(m.Metadata)+1)
 	maps.Copy(e.Metadata, m.Metadata)
-	delete(e.Metadata, MetadataEncoding) // it would be wrong for the new payload
+	maps.DeleteFunc(e.Metadata, func(name, _ string) bool { return isReserved(name) }) // it would be wrong for the new event
 	if encoding != "" {
 		e.Metadata[MetadataEncoding] = encoding
 	}
-	if delete(e.Metadata, MetadataUUID); e.ID != m.UUID {
-		e.Metadata[MetadataUUID] = m.UUID
-	}
+	setID(&e, topic, m)
 	if reason, ok := e.Metadata[metadataReason]; ok {
 		e.Metadata[metadataReason] = storableReason(reason)
 	}

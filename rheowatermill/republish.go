@@ -3,14 +3,25 @@ package rheowatermill
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/rheo-go/rheo"
 )
 
-// MetadataUUID names the metadata of an event that has the UUID of its message, if the event has another ID. Messages do not have this
-// metadata.
-const MetadataUUID = "rheo_watermill_uuid"
+// The metadata of events that messages do not have, beside [MetadataEncoding].
+const (
+	// MetadataUUID has the UUID of the message, if the event has another ID.
+	MetadataUUID = "rheo_watermill_uuid"
+	// MetadataTopics has the topics through which handlers have passed the message before, one in a line.
+	MetadataTopics = "rheo_watermill_topics"
+)
+
+func isReserved(name string) bool {
+	return name == MetadataEncoding || name == MetadataUUID || name == MetadataTopics
+}
 
 // metadataReason has the error for which the poison queue has published a message.
 const metadataReason = "reason_poisoned"
@@ -18,19 +29,27 @@ const metadataReason = "reason_poisoned"
 // republishMarks names the metadata that Watermill's poison queue and requeuer set before they publish a message again.
 var republishMarks = []string{metadataReason, "topic_poisoned", "handler_poisoned", "subscriber_poisoned", "_watermill_requeuer_retries"}
 
-// eventID returns the ID of the event for a message. That is its UUID, unless the message is published again on purpose: by the poison
-// queue, by the requeuer, or into the topic from which it comes. The topic may then have the UUID already. Such a message gets an ID that
-// is new for each round, and the same if the call is repeated.
-func eventID(topic string, m *message.Message) string {
+// setID gives the event for a message its ID. That is the UUID, unless the message is published again on purpose: by the poison queue, by
+// the requeuer, or by a handler into a topic in which it has been. The topic may then have the UUID already.
+func setID(e *rheo.Event, topic string, m *message.Message) {
+	if e.ID = m.UUID; e.ID == "" {
+		return
+	}
+	isAgain := slices.ContainsFunc(republishMarks, func(name string) bool { return m.Metadata[name] != "" })
 	from := Delivery(m.Context())
-	isAgain := from != nil && from.Stream == topic && messageUUID(from.ID, from.Metadata) == m.UUID
-	for _, name := range republishMarks {
-		_, isMarked := m.Metadata[name]
-		isAgain = isAgain || isMarked
+	if from != nil && messageUUID(from.ID, from.Metadata) == m.UUID {
+		topics := from.Metadata[MetadataTopics] + from.Stream + "\n"
+		if isAgain = isAgain || from.ID != m.UUID || slices.Contains(strings.Split(topics, "\n"), topic); !isAgain {
+			e.Metadata[MetadataTopics] = topics
+		}
 	}
-	if !isAgain || m.UUID == "" {
-		return m.UUID
+	if isAgain {
+		e.ID, e.Metadata[MetadataUUID] = roundID(m, from), m.UUID
 	}
+}
+
+// roundID returns an ID that is new for each round of a message, and the same if a call of Publish is repeated. From may be nil.
+func roundID(m *message.Message, from *rheo.Delivery) string {
 	round := []string{m.UUID}
 	for _, name := range republishMarks {
 		round = append(round, m.Metadata[name])

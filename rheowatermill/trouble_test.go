@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -141,21 +140,31 @@ func TestPoisonQueueAndRequeuer(t *testing.T) {
 	})
 }
 
-// A handler publishes its message into its own topic, and repeats each call.
+// Handlers pass a message around in a circle of topics, and repeat each call of Publish.
 func TestPublishAgainTwice(t *testing.T) {
-	inBubble(t, rheowatermill.SubscriberConfig{}, func(ps *pubsub) {
-		ps.publish(message.NewMessage("m", nil))
-		var rounds atomic.Int64
-		ps.handle(func(m *message.Message) bool {
-			if rounds.Add(1) < 3 {
-				ps.publish(m)
-				ps.publish(m)
-			}
-			return m.UUID == "m"
+	for _, next := range []string{"topic", "later"} {
+		t.Run(next, func(t *testing.T) {
+			inBubble(t, rheowatermill.SubscriberConfig{}, func(ps *pubsub) {
+				later, err := ps.subscriber.Subscribe(ps.Context(), "later")
+				messages := ps.subscribe()
+				ps.publish(message.NewMessage("m", nil))
+				for range 3 {
+					m := ps.next(messages)
+					if next == "later" {
+						err = errors.Join(err, ps.publisher.Publish(next, m), ps.publisher.Publish(next, m))
+						m.Ack()
+						m = ps.next(later)
+					}
+					ps.publish(m)
+					ps.publish(m)
+					if m.Ack(); m.UUID != "m" || len(m.Metadata) > 0 || err != nil {
+						ps.Errorf("message %s %v: %v", m.UUID, m.Metadata, err)
+					}
+				}
+				ps.next(messages).Ack()
+				synctest.Wait()
+				ps.expectAllHandled()
+			})
 		})
-		time.Sleep(time.Minute)
-		if ps.expectAllHandled(); rounds.Load() != 3 {
-			ps.Errorf("%d rounds", rounds.Load())
-		}
-	})
+	}
 }
