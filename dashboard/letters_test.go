@@ -83,6 +83,7 @@ func TestPagesOfDeadLetters(t *testing.T) {
 }
 
 func TestSearchAndRedrive(t *testing.T) {
+	t.Parallel()
 	for search, flags := range map[string]string{
 		"key=c-4": "--key c-4",
 		"field=payload.customer.email&op=%3D&value=c4@example.com": `--where 'payload.customer.email = "c4@example.com"'`,
@@ -154,7 +155,7 @@ func TestEmptySelectionNeverWidens(t *testing.T) {
 func TestMaskedPayloads(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		b.fillLetters()
-		email := regexp.MustCompile(`c\d@example.com`)
+		email := regexp.MustCompile(`c\d@example\.com`)
 		mask := Options{
 			ShowPayload: func(e rheo.Event) []byte {
 				return email.ReplaceAll(e.Payload, []byte("***"))
@@ -196,7 +197,8 @@ func TestMaskedPayloads(t *testing.T) {
 		if page := b.see(question, "--id o-4"); strings.Contains(page, "--where") {
 			t.Error("the command has a condition")
 		}
-		if b.confirm(question, "Discard 5 dead letters?"); b.countDeadLetters() != 125 {
+		b.confirm(question, "Discard 5 dead letters?")
+		if b.countDeadLetters() != 125 {
 			t.Errorf("%d dead letters are left", b.countDeadLetters())
 		}
 	})

@@ -92,7 +92,8 @@ func (d *Dashboard) readScheduled(ctx context.Context, page *scheduledPage, skip
 		if !matches(e.Event) {
 			continue
 		}
-		if skip--; skip < 0 {
+		skip--
+		if skip < 0 {
 			e.Payload = d.showPayload(e.Event)
 			q := url.Values{"action": {cancel}, "stream": {page.Stream}, "key": {e.Key}, "name": {e.Name}, "list": {list}}
 			rows = append(rows, scheduledRow{newEventRow(e.Event, nil), e.At, e.Name, "confirm?" + q.Encode()})
@@ -105,7 +106,8 @@ func (d *Dashboard) readScheduled(ctx context.Context, page *scheduledPage, skip
 func (v *view) confirmCancel(a action, s *selection) *confirmPage {
 	name, key := v.Query.Get("name"), s.Search.Key
 	q, command, what := s.query(), []string{cancel, s.Stream, name}, strconv.Quote(name)
-	if q.Set("name", name); key != "" {
+	q.Set("name", name)
+	if key != "" {
 		command, what = append(command, "--key", key), what+" of the key "+strconv.Quote(key)
 	}
 	return &confirmPage{

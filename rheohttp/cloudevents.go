@@ -46,7 +46,7 @@ func NewCloudEventsHandler(stream *rheo.Stream, options *CloudEventsOptions) htt
 	return h
 }
 
-// requestError is what is wrong with a request.
+// requestError says why a request is refused.
 type requestError struct {
 	status int
 	text   string

@@ -51,13 +51,14 @@ func parseBinary(header http.Header, body []byte) (cloudEvent, error) {
 		}
 	}
 	if len(e.attributes) == 0 {
-		return e, badRequestf("this is no CloudEvent; send the headers ce-specversion, ce-id, ce-source and ce-type, " +
+		return e, badRequestf("this is not a CloudEvent; send the headers ce-specversion, ce-id, ce-source and ce-type, " +
 			"or a body with Content-Type: application/cloudevents+json")
 	}
 	if contentType := header.Get("Content-Type"); contentType != "" {
 		e.attributes["datacontenttype"] = contentType
 	}
-	return e, e.setData(body)
+	err := e.setData(body)
+	return e, err
 }
 
 var (
@@ -109,7 +110,8 @@ func parseStructured(body []byte) (cloudEvent, error) {
 	if err != nil || e.payload != nil {
 		return e, badRequestf("data_base64 must be in base64, and cannot stand beside data")
 	}
-	return e, e.setData(data)
+	err = e.setData(data)
+	return e, err
 }
 
 // setData makes a payload of the bytes, as their content type says.

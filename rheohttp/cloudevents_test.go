@@ -85,7 +85,7 @@ func TestBadCloudEvents(t *testing.T) {
 		status        int
 		cause         string
 	}{
-		{"Content-Type: application/json", envelope + "}", 400, "this is no CloudEvent"},
+		{"Content-Type: application/json", envelope + "}", 400, "this is not a CloudEvent"},
 		{binary, "", 400, "id is missing"},
 		{strings.Replace(withID, "1.0", "0.3", 1), "", 400, "specversion"},
 		{withID + "Ce-Id: 2", "", 400, "ce-id must be sent once"},

@@ -68,7 +68,8 @@ func (p *pace) isSurplus(waiting int) bool {
 
 // drop notes that the subscription no longer holds some messages.
 func (p *pace) drop(messages int) {
-	if p.held.Add(-int64(messages)); p.countWanted() > 0 {
+	p.held.Add(-int64(messages))
+	if p.countWanted() > 0 {
 		select {
 		case p.room <- struct{}{}:
 		default:

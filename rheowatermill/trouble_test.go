@@ -70,13 +70,20 @@ func TestOutageMakesNoDeadLetters(t *testing.T) {
 }
 
 func TestSubscriptionsShareBacklog(t *testing.T) {
+	t.Parallel()
 	for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey} {
 		for _, wereFast := range []bool{false, true} {
 			t.Run(fmt.Sprint(ordering, " fast before ", wereFast), func(t *testing.T) {
 				inBubble(t, rheowatermill.SubscriberConfig{GroupConfig: &rheo.GroupConfig{Ordering: ordering}}, func(ps *pubsub) {
+					var last sync.Map // of each key, the sequence
 					for range 10 {
 						ps.handle(func(m *message.Message) bool {
-							if time.Sleep(time.Microsecond); strings.HasPrefix(m.UUID, "slow") {
+							d := rheowatermill.Delivery(m.Context())
+							if before, ok := last.Swap(d.Key, d.Sequence); ok && ordering == rheo.OrderingKey && before.(int64) >= d.Sequence {
+								t.Errorf("event %d comes after %d", d.Sequence, before)
+							}
+							time.Sleep(time.Microsecond)
+							if strings.HasPrefix(m.UUID, "slow") {
 								time.Sleep(200 * time.Millisecond)
 							}
 							return true
@@ -142,6 +149,7 @@ func TestPoisonQueueAndRequeuer(t *testing.T) {
 
 // Handlers pass a message around in a circle of topics, and repeat each call of Publish.
 func TestPublishAgainTwice(t *testing.T) {
+	t.Parallel()
 	for _, next := range []string{"topic", "later"} {
 		t.Run(next, func(t *testing.T) {
 			inBubble(t, rheowatermill.SubscriberConfig{}, func(ps *pubsub) {
@@ -157,7 +165,8 @@ func TestPublishAgainTwice(t *testing.T) {
 					}
 					ps.publish(m)
 					ps.publish(m)
-					if m.Ack(); m.UUID != "m" || len(m.Metadata) > 0 || err != nil {
+					m.Ack()
+					if m.UUID != "m" || len(m.Metadata) > 0 || err != nil {
 						ps.Errorf("message %s %v: %v", m.UUID, m.Metadata, err)
 					}
 				}
