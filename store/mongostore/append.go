@@ -3,6 +3,7 @@ package mongostore
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -12,7 +13,7 @@ import (
 // maxCommitSize limits the events of one append to one partition, in bytes. MongoDB allows 16 MB for a document.
 const maxCommitSize = 15 << 20
 
-// Append implements [rheo.Store]. Appends that arrive while another one is under way run together afterwards.
+// Append implements [rheo.Store]. Appends that arrive while another one to the same partition is under way run together afterwards.
 func (m *mongoStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	ctx, err = m.begin(ctx)
 	if err != nil {
@@ -26,7 +27,7 @@ func (m *mongoStore) Append(ctx context.Context, r store.AppendRequest, events [
 	if len(r.Expected) > 0 {
 		err = m.runAppends(ctx, s, []*appendCall{call}, r.Expected)
 	} else {
-		finished, err = s.appends.Do(ctx, call, call.size)
+		finished, err = s.chooseQueue(call).Do(ctx, call, call.size)
 	}
 	if !finished {
 		return nil, 0, err
@@ -36,6 +37,13 @@ func (m *mongoStore) Append(ctx context.Context, r store.AppendRequest, events [
 		m.hubs.Stream(r.Stream).Wake()
 	}
 	return stored, duplicates, err
+}
+
+func (s *stream) chooseQueue(call *appendCall) *storekit.Combiner[*appendCall] {
+	if len(call.events) == 0 || slices.ContainsFunc(call.events, func(e *pendingEvent) bool { return e.partition != call.events[0].partition }) {
+		return &s.appends[len(s.appends)-1]
+	}
+	return &s.appends[call.events[0].partition]
 }
 
 // prepareAppend prepares an append, and checks what does not depend on the events in the log.

@@ -170,8 +170,47 @@ var foundCommitFields = bson.D{
 	{Key: "ids", Value: 1},
 }
 
-// findEvents reads with one command which IDs the log has, and where each partition ends.
+// findEvents reads which IDs the log has, and where each partition ends. That usually takes one command. It looks for the ends first if others
+// have appended much, or if the log lacks an event that this process has seen, as after a failover.
 func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppend) error {
+	const fewCommits = 30
+	limit := 2*len(partitions) + fewCommits
+	found, err := a.findCommits(ctx, partitions, limit)
+	if err != nil {
+		return err
+	}
+	isShorter := len(found) < limit && slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return p.last > 0 && !p.lastFound })
+	if isShorter {
+		a.stream.forgetLog()
+	}
+	if isShorter || len(found) == limit {
+		for _, p := range partitions {
+			if err := a.store.readLast(ctx, a.stream, p.partition); err != nil {
+				return err
+			}
+			p.last = a.stream.last(p.partition)
+		}
+		if found, err = a.findCommits(ctx, partitions, 0); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return !p.lastFound }) ||
+		slices.ContainsFunc(found, func(c foundCommit) bool { return a.stream.isOther(c.Born) }) { // no commit shows that the stream is still there
+		if _, err := a.store.findSameStream(ctx, a.stream.name, a.stream.identity); err != nil {
+			return err
+		}
+	}
+	if err := a.awaitJournal(ctx, found); err != nil {
+		return err
+	}
+	for i := range found {
+		a.findPartition(found[i].Partition).noteCommit(&found[i], a.stream.first(found[i].Partition))
+	}
+	return nil
+}
+
+// findCommits reads up to limit commits that have one of the IDs, or the last event that we know of, or later ones. 0 means no limit.
+func (a *appendRun) findCommits(ctx context.Context, partitions []*partitionAppend, limit int) ([]foundCommit, error) {
 	var filters bson.A
 	for _, p := range partitions {
 		filter := func(field string, value any) bson.D {
@@ -182,38 +221,51 @@ func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppen
 			ids = append(ids, e.id)
 		}
 		filters = append(filters, filter("last", bson.D{{Key: "$gte", Value: p.last}}), filter("ids", bson.D{{Key: "$in", Value: ids}}))
+		p.lastFound = false
 	}
-	cursor, err := a.store.collections.log.Find(ctx, anyOf(filters), options.Find().SetProjection(foundCommitFields))
+	cursor, err := a.store.collections.log.Find(ctx, anyOf(filters), options.Find().SetProjection(foundCommitFields).SetLimit(int64(limit)))
 	var found []foundCommit
 	if err == nil {
 		err = cursor.All(ctx, &found)
 	}
 	if err != nil {
-		return a.store.readError(ctx, err)
+		return nil, a.store.readError(ctx, err)
 	}
 	for i := range found {
-		at, _ := slices.BinarySearchFunc(partitions, found[i].Partition, func(p *partitionAppend, partition int) int {
-			return cmp.Compare(p.partition, partition)
-		})
 		if found[i].Last == closedLast {
-			return a.store.forgetStream(a.stream.log)
+			return nil, a.store.forgetStream(a.stream.log)
 		}
-		partitions[at].noteCommit(&found[i], a.stream.first(found[i].Partition))
-	}
-	if slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return !p.lastFound }) ||
-		slices.ContainsFunc(found, func(c foundCommit) bool { return a.stream.isOther(c.Born) }) { // no commit shows that the stream is still there
-		if _, err := a.store.findSameStream(ctx, a.stream.name, a.stream.identity); err != nil {
-			return err
+		if p := a.findPartition(found[i].Partition); found[i].Last >= p.last {
+			p.lastFound = true
 		}
 	}
-	return a.findReplacedLog(ctx, partitions)
+	return found, nil
+}
+
+func (a *appendRun) findPartition(partition int) *partitionAppend {
+	at, _ := slices.BinarySearchFunc(a.partitions, partition, func(p *partitionAppend, partition int) int { return cmp.Compare(p.partition, partition) })
+	return a.partitions[at]
+}
+
+// awaitJournal returns when the commits are durable, if they have some of the events. A replica set shows only what a majority has. But a
+// single server also shows what is not in its journal yet. A write waits for the journal, even if it changes nothing.
+func (a *appendRun) awaitJournal(ctx context.Context, found []foundCommit) error {
+	if !slices.ContainsFunc(found, func(c foundCommit) bool {
+		p := a.findPartition(c.Partition)
+		return slices.ContainsFunc(c.IDs, func(id string) bool { return p.byID[id] != nil })
+	}) {
+		return nil
+	}
+	if isReplicated, err := a.store.hasTransactions(ctx); err != nil || isReplicated {
+		return err
+	}
+	_, err := a.store.collections.log.DeleteOne(ctx, bson.D{{Key: "_id", Value: ""}})
+	return a.store.writeError(ctx, err)
 }
 
 // noteCommit takes over what a commit says about the events and the end of the partition, whose first event has the sequence first.
 func (p *partitionAppend) noteCommit(c *foundCommit, first int64) {
-	if c.Last >= p.last {
-		p.last, p.lastFound = c.Last, true
-	}
+	p.last = max(p.last, c.Last)
 	for i, id := range c.IDs {
 		if e := p.byID[id]; e != nil && e.sequence == 0 && c.First+int64(i) >= first {
 			e.sequence = c.First + int64(i)
@@ -222,22 +274,6 @@ func (p *partitionAppend) noteCommit(c *foundCommit, first int64) {
 			}
 		}
 	}
-}
-
-// findReplacedLog reads the end of the partitions again if the log lacks an event that this process has seen. This happens after
-// somebody has restored the database from a backup.
-func (a *appendRun) findReplacedLog(ctx context.Context, partitions []*partitionAppend) error {
-	if !slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return p.last > 0 && !p.lastFound }) {
-		return nil
-	}
-	a.stream.forgetLog()
-	for _, p := range partitions {
-		if err := a.store.readLast(ctx, a.stream, p.partition); err != nil {
-			return err
-		}
-		p.last, p.lastFound = a.stream.last(p.partition), true
-	}
-	return nil
 }
 
 // insertCommits adds a commit with the missing events to each of the partitions. After an error, some of the partitions may have
@@ -271,7 +307,10 @@ func (a *appendRun) newCommit(p *partitionAppend) *commit {
 	c := newCommit(a.stream.log, p.partition, p.last+1, ids, entries)
 	c.Token, c.Born = p.token, a.stream.createdAt.UnixMicro()
 	if a.store.schema.hasPayloadIndex.Load() {
-		c.Hashes = hashValues(entries)
+		const bytesPerHash = 18
+		if c.Hashes = hashValues(entries); c.countBytes()+bytesPerHash*len(c.Hashes) > maxCommitSize {
+			c.Hashes = []int64{incomplete}
+		}
 	}
 	return c
 }

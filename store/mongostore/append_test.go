@@ -115,20 +115,20 @@ func TestAppendsRefusedTogether(t *testing.T) {
 	s := newRefusingProcess(t)
 	for round := 0; ; round++ {
 		stream := fmt.Sprint("stream ", round)
-		s.create(t, stream, 2)
+		s.create(t, stream, 4)
 		together := false
 		s.proxy.watchRequests(func(command string, body bson.Raw) {
 			together = together || command == "find" && containsAll(body.String(), `"good"`, `"bad"`, `"other partition"`, `"mixed"`)
 		})
 		results := s.appendTogether(t, stream,
-			eventsFor(0, "good"),
-			[]rheo.Event{refusedEvent(0, "bad")},
-			eventsFor(1, "other partition"),
+			append(eventsFor(0, "good"), eventsFor(3, "good")...),
+			[]rheo.Event{refusedEvent(0, "bad"), refusedEvent(2, "bad")},
+			append(eventsFor(1, "other partition"), eventsFor(3, "other partition")...),
 			[]rheo.Event{eventsFor(1, "mixed")[0], refusedEvent(0, "mixed, bad")},
 		)
 		s.proxy.watchRequests(nil)
 		for _, i := range []int{0, 2} {
-			if r := results[i]; r.err != nil || len(r.stored) != 1 || r.stored[0].Sequence == 0 || r.duplicates != 0 {
+			if r := results[i]; r.err != nil || len(r.stored) != 2 || r.stored[0].Sequence == 0 || r.duplicates != 0 {
 				t.Errorf("append %d returned %v, %d duplicates, %v", i, r.stored, r.duplicates, r.err)
 			}
 		}
@@ -159,13 +159,13 @@ func TestConflictsTogether(t *testing.T) {
 		s.append(t, stream, eventsFor(0, "old", "used ID")...)
 		together := false
 		s.proxy.watchRequests(func(command string, body bson.Raw) {
-			together = together || command == "find" && containsAll(body.String(), `"new"`, `"used ID"`, `"old"`, `"other partition"`)
+			together = together || command == "find" && containsAll(body.String(), `"new"`, `"used ID"`, `"old"`, `"another"`)
 		})
 		results := s.appendTogether(t, stream,
 			eventsFor(0, "new"),
 			conflict,
 			eventsFor(0, "old"),
-			eventsFor(1, "other partition"),
+			eventsFor(0, "another"),
 		)
 		s.proxy.watchRequests(nil)
 		for i, r := range results {
@@ -217,13 +217,17 @@ type appendResult struct {
 	err        error
 }
 
-// appendTogether starts the appends while the insert of another one is under way, so that they probably run together.
+// appendTogether starts the appends while the insert of another one to the partitions of the first is under way, so that they probably run together.
 func (s *process) appendTogether(t *testing.T, stream string, batches ...[]rheo.Event) []appendResult {
 	t.Helper()
 	underWay, release := s.holdInsert()
 	results := make([]appendResult, len(batches))
 	var wg sync.WaitGroup
-	wg.Go(func() { s.append(t, stream, eventsFor(0, "first")...) })
+	var first []rheo.Event
+	for _, e := range batches[0] {
+		first = append(first, eventsFor(e.Partition, "first")...)
+	}
+	wg.Go(func() { s.append(t, stream, first...) })
 	<-underWay
 	for i, batch := range batches {
 		wg.Go(func() {
@@ -314,4 +318,22 @@ func TestConflictInOnePartition(t *testing.T) {
 	_, _, err := s.Append(t.Context(), store.AppendRequest{Stream: "s", Expected: map[int]int64{0: 0, 1: 0}}, batch)
 	expectError(t, err, rheo.ErrConflict, "partition 1")
 	s.expectLog(t, "s", 0)
+}
+
+// TestLargeBatchWithPayloadIndex appends events whose hashes do not fit into the document.
+func TestLargeBatchWithPayloadIndex(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{PayloadIndex: true})
+	s.create(t, "s", 1)
+	batch := make([]rheo.Event, 800)
+	for i := range batch {
+		batch[i] = eventsFor(0, fmt.Sprint(i))[0]
+		payload := fmt.Appendf(nil, `{"text":%q`, strings.Repeat("x", 16_000))
+		for field := range 190 {
+			payload = fmt.Appendf(payload, `,"f%d":%d`, field, i)
+		}
+		batch[i].Payload = append(payload, '}')
+	}
+	s.append(t, "s", batch...)
+	expectIDs(t, "found", s.query(t, "s", rheo.Filter{Where: []rheo.Condition{{Field: "payload.f7", Op: "=", Value: 5}}}), []string{"5"})
 }

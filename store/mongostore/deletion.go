@@ -101,7 +101,7 @@ func (m *mongoStore) insertDeletion(ctx context.Context, d *deletion) error {
 		return err
 	}
 	d.At = now.UnixMicro()
-	if _, err := m.collections.deletions.InsertOne(ctx, d); err != nil && !mongo.IsDuplicateKeyError(err) {
+	if _, err := m.collections.deletions.InsertOne(ctx, d); err != nil && !onlyDuplicates(err) {
 		return m.writeError(ctx, err)
 	}
 	return nil
@@ -223,7 +223,7 @@ func (m *mongoStore) closePartitions(ctx context.Context, s *stream) error {
 		closing := newCommit(s.log, p, s.last(p)+1, []string{""}, []entry{{}})
 		closing.Last = closedLast
 		_, err = m.collections.log.InsertOne(ctx, closing)
-		if err != nil && !mongo.IsDuplicateKeyError(err) && !m.mayBeDone(ctx, err) {
+		if err != nil && !onlyDuplicates(err) && !m.mayBeDone(ctx, err) {
 			return m.writeError(ctx, err)
 		}
 		if err == nil {

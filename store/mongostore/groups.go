@@ -209,7 +209,7 @@ func (m *mongoStore) createGroup(
 	}
 	_, err = m.collections.groups.InsertOne(ctx, d)
 	switch {
-	case mongo.IsDuplicateKeyError(err):
+	case onlyDuplicates(err):
 		return false, nil
 	case err != nil:
 		return false, m.writeError(ctx, err)

@@ -153,7 +153,7 @@ type query struct {
 
 // bySequence returns one event more than the limit, if there are so many.
 func (q *query) bySequence(ctx context.Context) ([]rheo.Event, error) {
-	filter, narrowed := q.filterSequences(), q.filterContent()
+	filter, narrowed := q.filterSequences(q.Partitions), q.filterContent()
 	second := "last"
 	if len(narrowed) > 0 {
 		second = "first" // this is the same order, and the indexes for the narrower filters have this field
@@ -220,10 +220,10 @@ func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func
 }
 
 // filterSequences selects commits by partition and sequence.
-func (q *query) filterSequences() bson.D {
+func (q *query) filterSequences(partitions []int) bson.D {
 	var filters bson.A
 	var whole []int // partitions that the page before does not limit
-	for _, p := range q.Partitions {
+	for _, p := range partitions {
 		if q.Request.ByTime || q.Request.AfterSequence == 0 || p != q.Request.AfterPartition {
 			whole = append(whole, p)
 			continue

@@ -9,14 +9,25 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// byTime returns one event more than the limit, if there are so many. It reads the commits in the order of their oldest event, or
-// of their newest if the query is descending. It stops when it has enough events and all further commits come after them.
-func (q *query) byTime(ctx context.Context) ([]rheo.Event, error) {
+// byTime returns one event more than the limit, if there are so many.
+func (q *query) byTime(ctx context.Context) (events []rheo.Event, err error) {
+	const most = 128 // MongoDB merges up to 200 parts of an index. With more, it reads everything and sorts it
+	for partitions := range slices.Chunk(q.Partitions, most) {
+		if events, err = q.addByTime(ctx, events, partitions); err != nil {
+			return nil, err
+		}
+	}
+	return events, nil
+}
+
+// addByTime reads the commits of some partitions in the order of their oldest event, or of their newest if the query is descending. It stops
+// when it has enough events and all further commits come after them.
+func (q *query) addByTime(ctx context.Context, events []rheo.Event, partitions []int) ([]rheo.Event, error) {
 	order := bson.D{{Key: "oldest", Value: 1}}
 	if q.Request.Descending {
 		order = bson.D{{Key: "newest", Value: -1}}
 	}
-	filter := append(q.filterSequences(), q.filterContent()...)
+	filter := append(q.filterSequences(partitions), q.filterContent()...)
 	if q.Request.AfterSequence > 0 {
 		filter = append(filter, q.filterPageBefore())
 	}
@@ -24,7 +35,6 @@ func (q *query) byTime(ctx context.Context) ([]rheo.Event, error) {
 	for i, condition := range filter {
 		each[i] = bson.D{condition}
 	}
-	var events []rheo.Event
 	err := q.eachCommit(ctx, bson.D{{Key: "$and", Value: each}}, order, func(c *commit) (done bool) {
 		if len(events) > q.Request.Limit {
 			events = q.keepFirst(events)

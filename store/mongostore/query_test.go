@@ -120,20 +120,12 @@ func TestLatestEvents(t *testing.T) {
 		if descending {
 			want = []string{"e39", "e38", "e37"}
 		}
-		var mu sync.Mutex
-		documents := 0
-		s.proxy.watchReplies(func(reply bson.Raw) {
-			mu.Lock()
-			defer mu.Unlock()
-			for _, batch := range []string{"firstBatch", "nextBatch"} {
-				if list, err := reply.LookupErr("cursor", batch); err == nil {
-					values, _ := list.Array().Values()
-					documents += len(values)
-				}
-			}
+		var events []rheo.Event
+		var more bool
+		var err error
+		documents := s.countDocuments(func() {
+			events, more, err = s.Query(t.Context(), store.QueryRequest{Stream: "s", ByTime: true, Descending: descending, Limit: 3})
 		})
-		events, more, err := s.Query(t.Context(), store.QueryRequest{Stream: "s", ByTime: true, Descending: descending, Limit: 3})
-		s.proxy.watchReplies(nil)
 		if err != nil {
 			t.Fatal(err)
 		}

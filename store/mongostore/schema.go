@@ -101,7 +101,7 @@ func (m *mongoStore) ensureSchema(ctx context.Context) error {
 		return err
 	}
 	_, err = m.collections.schema.InsertOne(ctx, bson.D{{Key: "_id", Value: "version"}, {Key: "version", Value: schemaVersion}})
-	if mongo.IsDuplicateKeyError(err) {
+	if onlyDuplicates(err) {
 		_, err = m.collections.schema.UpdateOne(ctx,
 			bson.D{{Key: "_id", Value: "version"}, {Key: "version", Value: bson.D{{Key: "$lt", Value: schemaVersion}}}},
 			setFields(bson.E{Key: "version", Value: schemaVersion}))

@@ -48,7 +48,11 @@ type stream struct {
 	config    atomic.Pointer[rheo.StreamConfig]
 	createdAt time.Time
 	readAt    atomic.Int64 // when the document was read, in Unix nanoseconds
-	appends   storekit.Combiner[*appendCall]
+	// appends has a queue for each partition, so that a transaction that blocks one does not hold up the others. The last queue is for
+	// appends to several partitions.
+	appends []storekit.Combiner[*appendCall]
+	// txLasts has where each partition ended when a transaction looked last. It may include events that were rolled back.
+	txLasts []atomic.Int64
 
 	// firsts and lasts have the sequences of the first and the last event that we know of in each partition. Others may have removed events
 	// or added some.
@@ -70,8 +74,11 @@ func (m *mongoStore) newStream(d *streamDocument) *stream {
 	for p := range s.firsts {
 		s.firsts[p].Store(1)
 	}
-	s.appends.Life = &m.life
-	s.appends.Run = func(ctx context.Context, calls []*appendCall) error { return m.runAppends(ctx, s, calls, nil) }
+	s.appends, s.txLasts = make([]storekit.Combiner[*appendCall], d.Partitions+1), make([]atomic.Int64, d.Partitions)
+	run := func(ctx context.Context, calls []*appendCall) error { return m.runAppends(ctx, s, calls, nil) }
+	for i := range s.appends {
+		s.appends[i].Life, s.appends[i].Run = &m.life, run
+	}
 	return s
 }
 
@@ -127,7 +134,7 @@ func (s *stream) copyForTx() *stream {
 	}
 	for p := range s.lasts {
 		c.firsts[p].Store(s.first(p))
-		c.lasts[p].Store(s.last(p))
+		c.lasts[p].Store(max(s.last(p), s.txLasts[p].Load()))
 	}
 	return c
 }
@@ -279,7 +286,7 @@ func (m *mongoStore) createStream(ctx context.Context, name string, wanted rheo.
 	}
 	_, err = m.collections.streams.InsertOne(ctx, d)
 	switch {
-	case mongo.IsDuplicateKeyError(err):
+	case onlyDuplicates(err):
 		return m.EnsureStream(ctx, name, wanted)
 	case err != nil:
 		return m.writeError(ctx, err)

@@ -75,6 +75,9 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 		return nil, 0, err
 	}
 	missing, err := run.findMissing(inTx)
+	for _, p := range run.partitions {
+		s.txLasts[p.partition].Store(p.last)
+	}
 	if err == nil && len(missing) > 0 {
 		err = t.convertError(inTx, run.insertCommits(inTx, missing))
 	}

@@ -59,6 +59,16 @@ func TestSingleServer(t *testing.T) {
 	expectError(t, rheo.AckTx(t.Context(), tx, deliveries...), rheo.ErrUnsupported, "single MongoDB server")
 	s.expectLog(t, "s", 0, "a")
 	s.expectLag(t, "s", 1)
+
+	journaled := false
+	s.proxy.watchRequests(func(_ string, body bson.Raw) {
+		j, _ := body.Lookup("writeConcern", "j").BooleanOK()
+		journaled = journaled || j && containsAll(body.String(), s.collection("log").Name())
+	})
+	s.append(t, "s", eventsFor(0, "a")...)
+	if s.proxy.watchRequests(nil); !journaled {
+		t.Error("a repeated append has not waited for the journal")
+	}
 }
 
 // TestSessions checks that events are appended and acknowledged if and only if the transaction commits.

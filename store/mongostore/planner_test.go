@@ -1,0 +1,78 @@
+package mongostore_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/mongostore"
+)
+
+// countExamined repeats the commands "find" of a call with "explain", and returns how many documents of the log the server has looked at.
+func (s *process) countExamined(t *testing.T, call func()) (examined int64) {
+	t.Helper()
+	var finds []bson.D
+	s.proxy.watchRequests(func(command string, body bson.Raw) {
+		if name, _ := body.Lookup("find").StringValueOK(); name != s.collection("log").Name() {
+			return
+		}
+		var find bson.D
+		for _, field := range []string{"find", "filter", "sort", "hint", "limit"} {
+			if value, err := body.LookupErr(field); err == nil {
+				find = append(find, bson.E{Key: field, Value: value})
+			}
+		}
+		if _, err := body.LookupErr("limit"); err != nil && body.Lookup("batchSize").IsNumber() { // the store does not read on
+			find = append(find, bson.E{Key: "limit", Value: body.Lookup("batchSize")})
+		}
+		finds = append(finds, find)
+	})
+	call()
+	s.proxy.watchRequests(nil)
+	for _, find := range finds {
+		reply, err := s.database.RunCommand(t.Context(), bson.D{{Key: "explain", Value: find}, {Key: "verbosity", Value: "executionStats"}}).Raw()
+		if err != nil {
+			t.Fatal(err)
+		}
+		examined += reply.Lookup("executionStats", "totalDocsExamined").AsInt64()
+	}
+	return examined
+}
+
+// TestManyPartitions has more partitions than MongoDB merges in one query.
+func TestManyPartitions(t *testing.T) {
+	t.Parallel()
+	const partitions, rounds = 256, 6
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", partitions)
+	for round := range rounds {
+		var batch []rheo.Event
+		for p := range partitions {
+			batch = append(batch, eventsFor(p, fmt.Sprint(round, "-", p))...)
+			batch[p].Timestamp = time.Unix(int64(round*partitions+p), 0)
+		}
+		s.append(t, "s", batch...)
+	}
+	if _, err := s.client.Stream("s").EnsureGroup(t.Context(), "g", &rheo.GroupConfig{Start: rheo.End}); err != nil {
+		t.Fatal(err)
+	}
+	reader := s.newNeighbor(t)
+	reader.fetch(t, "s")
+	for name, call := range map[string]func(){
+		"an idle fetch": func() { reader.fetch(t, "s") },
+		"a query by time": func() {
+			events, _, err := reader.Query(t.Context(), store.QueryRequest{Stream: "s", ByTime: true, Descending: true, Limit: 2})
+			if err != nil || len(events) != 2 || events[0].ID != "5-255" {
+				t.Errorf("the latest events are %v, %v", events, err)
+			}
+		},
+	} {
+		if n := reader.countExamined(t, call); n > 2*partitions {
+			t.Errorf("%s has looked at %d of %d commits", name, n, rounds*partitions)
+		}
+	}
+}
