@@ -129,12 +129,11 @@ type FetchRequest struct {
 	// without a lease. It does not apply to events that the group has had before. If the store has a filter for the group, that one counts
 	// in place of Where; see storekit.FilterOf.
 	Where []Predicate
-	// StoredFilter says that Where does not count even if the store has no filter for the group, because somebody may have removed it.
-	// Consumers set it.
-	StoredFilter bool
+	// StoredFilter says that Where does not count even if the store has no filter for the group. Consumers set it.
+	StoredFilter bool `json:",omitzero"`
 	// MaxBytes ends the fetch with the event that makes all of them so large: their payloads, keys and metadata. So it never keeps
 	// the fetch from returning one event. 0 means no limit.
-	MaxBytes int
+	MaxBytes int `json:",omitzero"`
 }
 
 // FetchReport says what a fetch has found besides the events that it returns.

@@ -30,6 +30,7 @@ const (
 var layers = map[string]layer{
 	"store/ledger":      ledger,
 	"store/storekit":    kit,
+	"store/delivery":    kit,
 	"store/storetest":   suite,
 	"store/memstore":    store,
 	"store/kvstore":     store,

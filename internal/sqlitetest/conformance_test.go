@@ -2,6 +2,7 @@ package sqlitetest_test
 
 import (
 	"database/sql"
+	"strings"
 	"sync"
 	"testing"
 
@@ -72,6 +73,21 @@ func conformance(s setting) storetest.Config {
 				t.Fatal(err)
 			}
 			return storetest.Transaction{Tx: sqlitestore.SQLTx(tx), Commit: tx.Commit, Rollback: tx.Rollback}
+		},
+		BackUp: func(t *testing.T, store rheo.Store, _ storekit.Clock) func() rheo.Store {
+			t.Helper()
+			forEachTable := func(statement string) {
+				for _, table := range []string{"rheo_partitions", "rheo_events", "rheo_ledgers"} {
+					if _, err := databaseOf(store).pool.ExecContext(t.Context(), strings.ReplaceAll(statement, "TABLE_", table)); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			forEachTable("CREATE TABLE copy_TABLE_ AS SELECT * FROM TABLE_")
+			return func() rheo.Store {
+				forEachTable("DELETE FROM TABLE_; INSERT INTO TABLE_ SELECT * FROM copy_TABLE_; DROP TABLE copy_TABLE_")
+				return store
+			}
 		},
 		RemoveRows: func(t *testing.T, store rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()

@@ -1,6 +1,8 @@
 package filestore_test
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/rheo-go/rheo"
@@ -23,6 +25,34 @@ func config() storetest.Config {
 			}
 			return filestore.New(before.Dir(), &filestore.Options{Clock: clock})
 		},
+		BackUp: func(t *testing.T, s rheo.Store, clock storekit.Clock) func() rheo.Store {
+			t.Helper()
+			before, backup := s.(*filestore.Store), t.TempDir()
+			copyFiles(t, before.Dir(), backup)
+			return func() rheo.Store {
+				if err := before.Close(); err != nil {
+					t.Fatal(err)
+				}
+				return filestore.New(backup, &filestore.Options{Clock: clock})
+			}
+		},
+	}
+}
+
+// copyFiles copies the files of a directory, without its socket.
+func copyFiles(t *testing.T, from, to string) {
+	t.Helper()
+	entries, err := os.ReadDir(from)
+	for i := 0; i < len(entries) && err == nil; i++ {
+		if name := entries[i].Name(); entries[i].Type().IsRegular() {
+			var content []byte
+			if content, err = os.ReadFile(filepath.Join(from, name)); err == nil {
+				err = os.WriteFile(filepath.Join(to, name), content, 0o600)
+			}
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 

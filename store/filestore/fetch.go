@@ -15,19 +15,20 @@ import (
 // Fetch implements [rheo.Store]. It changes the ledgers at once, and returns when the claims log has the changes. If events have
 // become dead letters, it returns when those are on disk. After an error they stay dead letters, and a later call writes them.
 func (f *fileStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
-	deliveries, report, err := f.fetchWithMissing(ctx, r)
+	g, deliveries, report, err := f.fetchWithMissing(ctx, r)
 	if err != nil {
 		return nil, report, err
 	}
+	deliveries = g.sizes.CutAtLimit(ctx, r, deliveries, f.Settle)
 	deliveries, err = storekit.SkipMissing(ctx, r, deliveries, &report, f.Settle)
 	return deliveries, report, err
 }
 
-// fetchWithMissing also returns deliveries without an event: the log no longer has it, or it was erased.
-func (f *fileStore) fetchWithMissing(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+// fetchWithMissing also returns deliveries without an event: the log no longer has it, it was erased, or it is beyond the limit in bytes.
+func (f *fileStore) fetchWithMissing(ctx context.Context, r store.FetchRequest) (*group, []*rheo.Delivery, store.FetchReport, error) {
 	d, err := f.beginCall(ctx)
 	if err != nil {
-		return nil, store.FetchReport{}, err
+		return nil, nil, store.FetchReport{}, err
 	}
 	defer f.endCall()
 	g, err := d.findGroup(r.Stream, r.Group)
@@ -35,20 +36,25 @@ func (f *fileStore) fetchWithMissing(ctx context.Context, r store.FetchRequest) 
 		err = storekit.CheckGroupID(r.GroupID, g.identity)
 	}
 	if err != nil {
-		return nil, store.FetchReport{}, err
+		return nil, nil, store.FetchReport{}, err
 	}
 	if len(r.Partitions) > 0 {
 		if _, err := g.stream.findPartition(slices.Max(r.Partitions)); err != nil {
-			return nil, store.FetchReport{}, err
+			return nil, nil, store.FetchReport{}, err
 		}
 	}
 	now := d.currentTime()
-	if g.settings.Load().pause.IsActive(now) {
-		return nil, store.FetchReport{}, nil
+	settings := g.settings.Load()
+	stored, err := settings.config.Filter.Predicates()
+	if err != nil || settings.pause.IsActive(now) {
+		return g, nil, store.FetchReport{}, err
 	}
-	c := &fetchCall{dir: d, group: g, fetch: storekit.NewFetch(r, g.plan(), now), consumer: r.Consumer, now: now, alone: r.Alone}
+	r.Where, r.Max = storekit.FilterOf(r, stored), g.sizes.LimitCount(r)
+	c := &fetchCall{dir: d, group: g, fetch: storekit.NewFetch(r, settings.plan, now), consumer: r.Consumer, now: now, alone: r.Alone, maxBytes: r.MaxBytes}
 	deliveries, err := c.run(ctx)
-	return deliveries, c.fetch.Report(), err
+	report := c.fetch.Report()
+	report.Ordering = string(settings.config.Ordering)
+	return g, deliveries, report, err
 }
 
 // fetchCall is a fetch under way.
@@ -59,6 +65,7 @@ type fetchCall struct {
 	consumer string
 	now      time.Time
 	alone    bool // fetch one suspect
+	maxBytes int
 	claims   []claimedEvents
 	dead     []*progress // their new dead letters have to be written
 	logged   int64       // the position in the claims log after the last claim
@@ -249,20 +256,28 @@ func (c *fetchCall) writeDeadLetters(ctx context.Context) error {
 	})
 }
 
-// loadDeliveries leaves the event of a delivery empty if the log no longer has it.
+// loadDeliveries leaves the event of a delivery empty if the log no longer has it, or if the earlier ones have reached the limit in bytes.
 func (c *fetchCall) loadDeliveries() ([]*rheo.Delivery, error) {
 	var deliveries []*rheo.Delivery
+	bytes := 0
+	hasRoom := func() bool { return c.maxBytes <= 0 || bytes < c.maxBytes }
 	for _, claimed := range c.claims {
 		partition, next := claimed.progress.partition, len(deliveries)
 		deliveries = c.fetch.Deliveries(deliveries, partition.number, claimed.spans, func(int64, *rheo.Event) {})
-		for i := 0; i < len(claimed.spans); {
+		for i := 0; i < len(claimed.spans) && hasRoom(); {
 			from, to := claimed.spans[i].From, claimed.spans[i].To
 			for i++; i < len(claimed.spans) && claimed.spans[i].From == to+1; i++ { // read neighbouring spans at once
 				to = claimed.spans[i].To
 			}
 			neighbours := deliveries[next:]
 			place := func(sequence int64) *rheo.Event { return &neighbours[sequence-from].Event }
-			if err := partition.loadEvents(c.dir.db, from, to, place); err != nil {
+			err := partition.loadEventsWhile(c.dir.db, from, to, place, func(first, last int64) bool {
+				for sequence := first; sequence <= last; sequence++ {
+					bytes += storekit.EventBytes(place(sequence))
+				}
+				return hasRoom()
+			})
+			if err != nil {
 				return nil, err
 			}
 			next += int(to - from + 1)

@@ -25,6 +25,7 @@ type group struct {
 	isDeleted   atomic.Bool  // also while the commit that deletes it is under way
 	deadLetters atomic.Int64 // how many are in the database
 	turn        atomic.Uint64
+	sizes       storekit.EventSizes
 	progress    []*progress // by partition
 }
 

@@ -197,15 +197,24 @@ func (p *partition) readEvents(db *database, first, last int64) ([]rheo.Event, e
 
 // loadEvents fills in the events from first to last that the log has, or that a group still needs. Place returns the memory of each event.
 func (p *partition) loadEvents(db *database, first, last int64, place func(sequence int64) *rheo.Event) error {
-	missing := last - first + 1
+	return p.loadEventsWhile(db, first, last, place, func(int64, int64) bool { return true })
+}
+
+// loadEventsWhile is like loadEvents. It calls goOn with each piece that it has loaded, and leaves out the later events if that returns false.
+func (p *partition) loadEventsWhile(db *database, first, last int64, place func(int64) *rheo.Event, goOn func(from, to int64) bool) error {
+	inLog := last + 1
 	err := p.readBlocks(db, first, last, false, func(b *block, from, to int64) (bool, error) {
-		missing -= to - from + 1
-		return true, b.decodeEvents(from, to, p.stream.name, p.number, place)
+		inLog = min(inLog, from)
+		err := b.decodeEvents(from, to, p.stream.name, p.number, place)
+		return err == nil && goOn(from, to), err
 	})
-	if err != nil || missing == 0 {
+	if err != nil || inLog == first {
 		return err
 	}
-	return p.loadKept(db, first, first+missing-1, place)
+	return p.scanKept(db, first, inLog-1, func(b *block) (bool, error) {
+		err := b.decodeEvents(b.last, b.last, p.stream.name, p.number, place)
+		return err == nil && goOn(b.last, b.last), err
+	})
 }
 
 // readKeys returns the keys of the events in a range. A key is empty if the event has none, or if nobody needs the event any more.

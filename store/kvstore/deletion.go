@@ -16,9 +16,9 @@ func (k *kvStore) DeleteStream(ctx context.Context, name string) error {
 		s.tx.putJSON(deletedPrefix+s.Prefix, s.tx.now)
 		return nil, nil
 	})
-	for key := range k.fetches.Range {
+	for key := range k.groups.Range {
 		if key.(store.GroupName).Stream == name {
-			k.fetches.Delete(key)
+			k.groups.Delete(key)
 		}
 	}
 	k.hubs.Stream(name).Wake()
@@ -27,7 +27,7 @@ func (k *kvStore) DeleteStream(ctx context.Context, name string) error {
 
 // DeleteGroup implements [rheo.Store].
 func (k *kvStore) DeleteGroup(ctx context.Context, streamName, name string) error {
-	k.fetches.Delete(store.GroupName{Stream: streamName, Group: name})
+	k.groups.Delete(store.GroupName{Stream: streamName, Group: name})
 	return k.finishDeletion(ctx, k.changeGroup(ctx, streamName, name, func(g *group) {
 		g.tx.deleteKey(g.stream.groupsPrefix() + name)
 		g.tx.putJSON(deletedPrefix+g.Prefix, g.tx.now)

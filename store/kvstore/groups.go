@@ -73,7 +73,9 @@ func (k *kvStore) EnsureGroup(ctx context.Context, streamName, name string, want
 		existing := &g.Config
 		if !found {
 			g.Prefix, g.CreatedAt, g.SeenAt, existing = newPrefix(s.Prefix), t.now, t.now, nil
-			g.resetLedgers(after)
+			for p, cursor := range after {
+				g.putLedger(p, ledger.New(max(cursor, s.getBounds(p).First-1)))
+			}
 		}
 		if g.Config, err = storekit.MergeGroupConfig(existing, wanted); err != nil {
 			return err
@@ -135,10 +137,6 @@ func (g *group) readInfo() rheo.GroupInfo {
 	}
 	storekit.SumPartitions(&info)
 	return info
-}
-
-func (g *group) planSettings() storekit.Group {
-	return storekit.NewGroup(g.Name, g.stream.Config.Partitions, g.Config)
 }
 
 func (g *group) getLedger(p int) *ledger.Ledger {

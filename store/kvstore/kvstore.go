@@ -12,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -71,6 +72,7 @@ type backend interface {
 // New returns a store that keeps everything in db. Give it a table, a bucket or a prefix of its own.
 func New(db DB, options *Options) *Store {
 	k := &kvStore{db: db}
+	k.Engine = delivery.New(k.findDelivery)
 	if options != nil {
 		k.options = *options
 	}
@@ -79,10 +81,11 @@ func New(db DB, options *Options) *Store {
 
 // kvStore implements [rheo.Store]. Processes coordinate only through the transactions of the database.
 type kvStore struct {
+	*delivery.Engine
 	db      DB
 	options Options
 	hubs    storekit.Hubs
-	fetches sync.Map // store.GroupName → *fetchMemory
+	groups  sync.Map // store.GroupName → *delivery.Group
 }
 
 // Capabilities implements [rheo.Store].

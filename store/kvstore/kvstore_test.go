@@ -96,15 +96,23 @@ func TestModelWithRepeatedTransactions(t *testing.T) {
 	}})
 }
 
-func TestEventsDeletedByHand(t *testing.T) {
+func TestDataChangedByHand(t *testing.T) {
 	t.Parallel()
 	var db *faultyDB
 	storetest.Run(t, storetest.Config{
-		Groups: []string{"missing"},
+		Groups: []string{"missing", "restore"},
 		Serial: true,
 		Open: func(_ *testing.T, clock storekit.Clock) rheo.Store {
 			db = newDB(clock)
 			return kvstore.New(db, nil)
+		},
+		Join: func(*testing.T, rheo.Store, storekit.Clock) rheo.Store { return kvstore.New(db, nil) },
+		BackUp: func(_ *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
+			data := maps.Clone(db.data)
+			return func() rheo.Store {
+				db.data = data
+				return s
+			}
 		},
 		RemoveRows: func(_ *testing.T, _ rheo.Store, _ string, partition int, sequences []int64) {
 			for _, sequence := range sequences {

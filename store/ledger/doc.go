@@ -39,9 +39,9 @@
 //  1. Runs are ascending and disjoint, and lie within 1..cursor.
 //  2. Two runs that touch differ in more than their sequences. So a state has one representation, and one encoding.
 //  3. A leased run has Attempt >= 1. An available run has Attempt >= 0, and neither a claim nor a consumer.
-//  4. The cursor never moves down, except by Reset and UnmarshalBinary. Only Claim, Restore and Reset move it up, and only past
+//  4. The cursor never moves down, except by Reset, Rewind and UnmarshalBinary. Only Claim, Restore and Reset move it up, and only past
 //     events that they put into a run or finish on purpose.
-//  5. A finished event stays finished, except by Reopen, ReopenEach, Restore and Reset.
+//  5. A finished event stays finished, except by Reopen, ReopenEach, Restore, Rewind and Reset.
 //
 // # Cost
 //

@@ -70,3 +70,14 @@ func (l *Ledger) Finish(ranges []Range) (changed bool) {
 	l.runs.tightenDue()
 	return changed
 }
+
+// Rewind makes the events after last new again, because the log has lost them and others will get their sequences.
+func (l *Ledger) Rewind(last int64) {
+	if last = max(last, 0); last < l.cursor {
+		l.Finish([]Range{{last + 1, l.cursor}})
+		l.cursor, l.missed = last, min(l.missed, last)
+	}
+}
+
+// AddMissed counts finished events that the log had lost when the group came to them. The count never exceeds the cursor.
+func (l *Ledger) AddMissed(n int64) { l.missed = min(l.missed+max(n, 0), l.cursor) }

@@ -34,11 +34,17 @@ func (pr *progress) addDeadLetters(dead []ledger.Dead, now time.Time) {
 
 // removeDeadLetters removes the dead letters in the ranges. The caller holds the lock.
 func (pr *progress) removeDeadLetters(ranges []store.Range) {
+	if len(ranges) == 0 {
+		return
+	}
 	pr.dead = slices.DeleteFunc(pr.dead, func(d deadLetter) bool { return storekit.InRanges(ranges, d.sequence) })
 }
 
 // deadIn returns the dead letters in the ranges, as ranges. The caller holds the lock.
 func (pr *progress) deadIn(ranges []store.Range) []store.Range {
+	if len(ranges) == 0 {
+		return nil
+	}
 	var sequences []int64
 	for _, d := range pr.dead {
 		if storekit.InRanges(ranges, d.sequence) {

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -19,28 +19,31 @@ type group struct {
 	name      string
 	identity  string
 	createdAt time.Time
-	turn      atomic.Uint64
+	delivery  *delivery.Group
 	progress  []*progress // by partition
 
-	mu     sync.Mutex
-	config rheo.GroupConfig
-	pause  storekit.Pause
-	seenAt time.Time // when a consumer was last heard of
+	mu      sync.Mutex
+	config  rheo.GroupConfig
+	pause   storekit.Pause
+	encoded string    // config and pause, or "" if they have changed
+	seenAt  time.Time // when a consumer was last heard of
 }
 
-// settings returns what the plans of storekit need.
-func (g *group) settings() storekit.Group {
+func (g *group) encodedConfig() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return storekit.NewGroup(g.name, len(g.progress), g.config)
+	if g.encoded == "" {
+		g.encoded = delivery.EncodeConfig(g.config, g.pause)
+	}
+	return g.encoded
 }
 
 // progress is the state of a group in one partition.
 type progress struct {
-	mu     sync.Mutex
-	ledger *ledger.Ledger
-	dead   []deadLetter // by sequence
-	keys   storekit.KeyMemory
+	mu      sync.Mutex
+	ledger  *ledger.Ledger
+	dead    []deadLetter // by sequence
+	version int64        // see delivery.Row
 }
 
 // EnsureGroup implements [rheo.Store].
@@ -61,6 +64,7 @@ func (m *memStore) EnsureGroup(ctx context.Context, stream, name string, wanted 
 	for p, cursor := range after {
 		g.progress = append(g.progress, &progress{ledger: ledger.New(max(cursor, s.partitions[p].view().first-1))})
 	}
+	g.delivery = m.NewGroup(&groupStorage{m, s, g}, delivery.Options{Name: name, ID: g.identity, Partitions: len(g.progress)})
 	if existing, exists := s.groups.LoadOrStore(name, g); exists {
 		return existing.(*group).changeConfig(wanted)
 	}
@@ -72,7 +76,7 @@ func (g *group) changeConfig(wanted rheo.GroupConfig) error {
 	defer g.mu.Unlock()
 	merged, err := storekit.MergeGroupConfig(&g.config, wanted)
 	if err == nil {
-		g.config = merged
+		g.config, g.encoded = merged, ""
 	}
 	return err
 }
@@ -95,16 +99,10 @@ func (m *memStore) PauseGroup(ctx context.Context, stream, name, reason string, 
 		return err
 	}
 	g.mu.Lock()
-	g.pause = storekit.NewPause(reason, until)
+	g.pause, g.encoded = storekit.NewPause(reason, until), ""
 	g.mu.Unlock()
 	s.watchers.Wake()
 	return nil
-}
-
-func (g *group) isPaused(now time.Time) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.pause.IsActive(now)
 }
 
 // KeepAlive implements [rheo.Store].

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -34,11 +35,14 @@ func New(options *Options) *Store {
 	if options != nil {
 		o = *options
 	}
-	return &Store{&memStore{clock: cmp.Or(o.Clock, storekit.SystemClock())}}
+	m := &memStore{clock: cmp.Or(o.Clock, storekit.SystemClock())}
+	m.Engine = delivery.New(m.findDelivery)
+	return &Store{m}
 }
 
 // memStore implements [rheo.Store]. Each partition of a stream and each partition of a group has its own lock.
 type memStore struct {
+	*delivery.Engine
 	clock   storekit.Clock
 	streams sync.Map // name → *stream
 }

@@ -86,6 +86,22 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 			}
 			return storetest.Transaction{Tx: mysqlstore.SQLTx(executor), Commit: tx.Commit, Rollback: tx.Rollback}
 		},
+		BackUp: func(t *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
+			t.Helper()
+			prefix, _ := prefixes.Load(s)
+			forEachTable := func(statement string) {
+				for _, table := range []string{"partitions", "events", "ledgers"} {
+					execSQL(t, db, strings.ReplaceAll(statement, "TABLE_", prefix.(string)+table))
+				}
+			}
+			forEachTable("CREATE TABLE copy_TABLE_ SELECT * FROM TABLE_")
+			return func() rheo.Store {
+				forEachTable("DELETE FROM TABLE_")
+				forEachTable("INSERT INTO TABLE_ SELECT * FROM copy_TABLE_")
+				forEachTable("DROP TABLE copy_TABLE_")
+				return s
+			}
+		},
 		RemoveRows: func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()
 			prefix, _ := prefixes.Load(s)

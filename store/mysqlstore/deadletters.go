@@ -8,15 +8,16 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 )
 
 // addDeadLetters adds a dead letter for each event that the ledgers have rejected.
-func (g *group) addDeadLetters(ctx context.Context, q *session, updates []*ledgerUpdate) error {
+func (g *group) addDeadLetters(ctx context.Context, q *session, changes []*delivery.Change) error {
 	var rows []clause
-	for _, u := range updates {
-		for _, d := range u.dead {
+	for _, c := range changes {
+		for _, d := range c.Rejected {
 			for sequence := d.From; sequence <= d.To; sequence++ {
-				rows = append(rows, newRow(g.id, u.partition, sequence, d.Attempts, d.Reason, q.store.nowInSQL()))
+				rows = append(rows, newRow(g.id, c.Partition, sequence, d.Attempts, d.Reason, q.store.nowInSQL()))
 			}
 		}
 	}

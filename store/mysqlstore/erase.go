@@ -5,7 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -21,7 +23,7 @@ func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 			return err
 		}
 		for i := range groups {
-			if err := s.newGroup("", &groups[i]).finishEvents(ctx, q, r.Ranges); err != nil {
+			if err := (&group{id: groups[i].id, stream: s}).finishEvents(ctx, q, &groups[i], r.Ranges); err != nil {
 				return err
 			}
 		}
@@ -42,15 +44,24 @@ func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 	return erased, nil
 }
 
-// finishEvents ends the events in the ranges, and removes their dead letters.
-func (g *group) finishEvents(ctx context.Context, q *session, ranges map[int][]store.Range) error {
-	_, err := g.changeLocked(ctx, q, slices.Sorted(maps.Keys(ranges)), func(q *session, updates []*ledgerUpdate) error {
-		for _, u := range updates {
-			u.ledger.Finish(storekit.LedgerRanges(ranges[u.partition]))
-			u.isChanged = true // on Galera, only a write keeps other nodes from leasing the events meanwhile
+// finishEvents ends the events in the ranges, and removes their dead letters. It writes each ledger: on Galera, only that keeps other nodes from leasing
+// the events meanwhile.
+func (g *group) finishEvents(ctx context.Context, q *session, row *groupRow, ranges map[int][]store.Range) error {
+	if len(ranges) == 0 {
+		return nil
+	}
+	query := &delivery.Query{Partitions: slices.Sorted(maps.Keys(ranges))}
+	_, err := g.changeLocked(ctx, q, query, func(_ context.Context, s delivery.Snapshot) (*delivery.Write, error) {
+		w := &delivery.Write{Ordered: row.config.Ordering == rheo.OrderingPartition}
+		for _, r := range s.Rows {
+			c, err := delivery.NewChange(r)
+			if err != nil {
+				return nil, err
+			}
+			c.Ledger.Finish(storekit.LedgerRanges(ranges[c.Partition]))
+			c.Revived, w.Changes = ranges[c.Partition], append(w.Changes, c)
 		}
-		_, err := q.execInRanges(ctx, "remove-dead-letters", g.id, ranges)
-		return err
+		return w, nil
 	})
 	return err
 }

@@ -6,11 +6,11 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -19,12 +19,7 @@ type group struct {
 	id       int64
 	stream   *stream
 	name     string
-	identity string
-	row      atomic.Pointer[groupRow] // as it was read last
-	ledgers  []cachedLedger           // by partition
-	writes   atomic.Uint64            // how often this process has written one of the ledgers
-	turn     atomic.Uint64            // how often this process has fetched
-	lastLook storekit.LastLook
+	delivery *delivery.Group
 }
 
 // groupRow is a group as the database has it.
@@ -60,18 +55,12 @@ func (q *session) writeGroupRow(ctx context.Context, row *groupRow) error {
 	return err
 }
 
-func (s *stream) newGroup(name string, row *groupRow) *group {
-	g := &group{id: row.id, stream: s, name: name, identity: row.identity(), ledgers: make([]cachedLedger, s.partitions)}
-	g.row.Store(row)
-	for i := range g.ledgers {
-		g.ledgers[i].mutex = storekit.NewMutex()
-	}
+func (m *mysqlStore) newGroup(s *stream, name string, row *groupRow) *group {
+	g := &group{id: row.id, stream: s, name: name}
+	g.delivery = m.NewGroup(&groupStorage{eventSource{s, m.pool}, g}, delivery.Options{
+		Name: name, ID: row.identity(), Partitions: s.partitions, Config: string(row.encoded),
+	})
 	return g
-}
-
-// currentPlan returns the settings of the group as they were read last. Each fetch reads them.
-func (g *group) currentPlan() storekit.Group {
-	return storekit.NewGroup(g.name, g.stream.partitions, g.row.Load().config.GroupConfig)
 }
 
 // readGroup asks the database for a group and its stream.
@@ -87,44 +76,27 @@ func (m *mysqlStore) readGroup(ctx context.Context, streamName, name string) (*g
 	if err != nil {
 		return nil, err
 	}
-	g := s.refreshGroup(name, row)
-	if g == nil {
-		g = s.newGroup(name, row)
-		s.groups.Store(name, g)
+	if cached, ok := s.groups.Load(name); ok && cached.(*group).id == row.id {
+		return cached.(*group), nil
 	}
+	g := m.newGroup(s, name, row)
+	s.groups.Store(name, g)
 	return g, nil
 }
 
-// refreshGroup gives a cached group its new configuration, and returns it. It returns nil if the cache does not have the group.
-func (s *stream) refreshGroup(name string, row *groupRow) *group {
-	cached, _ := s.groups.Load(name)
-	g, _ := cached.(*group)
-	if g == nil || g.id != row.id {
-		return nil
-	}
-	g.row.Store(row)
-	return g
-}
-
-// withGroup calls use with the cached group. If there is none, or if use finds that it was deleted, it calls read first.
-func (m *mysqlStore) withGroup(
-	ctx context.Context, streamName, name string, read func(ctx context.Context, stream, name string) (*group, error), use func(*group) error,
-) error {
+// findGroup returns the cached group. If there is none, or if fresh is true, it calls read.
+func (m *mysqlStore) findGroup(
+	ctx context.Context, streamName, name string, fresh bool, read func(ctx context.Context, stream, name string) (*group, error),
+) (*group, error) {
 	if err := m.beginCall(ctx); err != nil {
-		return err
+		return nil, err
 	}
-	if s := m.cachedStream(streamName); s != nil {
+	if s := m.cachedStream(streamName); s != nil && !fresh {
 		if g, ok := s.groups.Load(name); ok {
-			if err := use(g.(*group)); !errors.Is(err, rheo.ErrNotFound) {
-				return err
-			}
+			return g.(*group), nil
 		}
 	}
-	g, err := read(ctx, streamName, name)
-	if err != nil {
-		return err
-	}
-	return use(g)
+	return read(ctx, streamName, name)
 }
 
 // EnsureGroup implements [rheo.Store].
@@ -133,7 +105,7 @@ func (m *mysqlStore) EnsureGroup(ctx context.Context, streamName, name string, w
 	if err != nil {
 		return err
 	}
-	err = m.changeStream(ctx, s, func(q *session) error {
+	return m.changeStream(ctx, s, func(q *session) error {
 		row, err := s.readGroupRow(ctx, q, name)
 		if errors.Is(err, storekit.ErrNoGroup) {
 			return s.createGroup(ctx, q, name, wanted, after)
@@ -146,8 +118,6 @@ func (m *mysqlStore) EnsureGroup(ctx context.Context, streamName, name string, w
 		}
 		return q.writeGroupRow(ctx, row)
 	})
-	s.groups.Delete(name) // it may have the old configuration
-	return err
 }
 
 func (s *stream) createGroup(ctx context.Context, q *session, name string, wanted rheo.GroupConfig, after []int64) error {
@@ -242,8 +212,7 @@ func listNames(groups []store.GroupName) (streams, pairs list) {
 
 // progressRow describes a group in one partition.
 type progressRow struct {
-	ledgerRow
-	first, last      int64
+	delivery.Row
 	group            groupRow
 	name             string
 	seenAt, now      int64
@@ -252,7 +221,7 @@ type progressRow struct {
 }
 
 func scanProgress(rows *sql.Rows, r *progressRow) error {
-	return rows.Scan(&r.partition, &r.version, &r.cursor, &r.encoded, &r.first, &r.last, &r.group.id, &r.name, &r.group.encoded,
+	return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.group.id, &r.name, &r.group.encoded,
 		&r.group.createdAt, &r.seenAt, &r.now, &r.oldestUnfinished, &r.deadLetters)
 }
 
@@ -267,7 +236,7 @@ func (m *mysqlStore) Groups(ctx context.Context, streamName string, names ...str
 		return nil, err
 	}
 	// The server would sort the ledgers in a table on disk.
-	slices.SortFunc(rows, func(a, b progressRow) int { return cmp.Or(cmp.Compare(a.name, b.name), a.partition-b.partition) })
+	slices.SortFunc(rows, func(a, b progressRow) int { return cmp.Or(cmp.Compare(a.name, b.name), a.Partition-b.Partition) })
 	for ofGroup := range slices.Chunk(rows, s.partitions) {
 		info, err := s.describeGroup(ofGroup)
 		if err != nil {
@@ -283,7 +252,6 @@ func (s *stream) describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 	if err := head.group.decode(); err != nil {
 		return rheo.GroupInfo{}, err
 	}
-	s.refreshGroup(head.name, &head.group)
 	now := time.UnixMicro(head.now)
 	info := rheo.GroupInfo{
 		Stream: s.name, Name: head.name, Config: head.group.config.GroupConfig,
@@ -291,11 +259,11 @@ func (s *stream) describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 	}
 	for i := range rows {
 		r := &rows[i]
-		l, err := r.decode()
+		l, err := storekit.DecodeLedger(r.Encoded, r.Cursor, r.Partition)
 		if err != nil {
 			return rheo.GroupInfo{}, err
 		}
-		partition := storekit.PartitionInfo(r.partition, l, r.first, r.last, 0, now)
+		partition := storekit.PartitionInfo(r.Partition, l, r.First, r.Last, 0, now)
 		if partition.Lag > 0 && r.oldestUnfinished.Valid {
 			partition.OldestUnfinished = time.UnixMicro(r.oldestUnfinished.Int64).UTC()
 		}

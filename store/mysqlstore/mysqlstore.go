@@ -28,6 +28,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -76,7 +77,7 @@ type backend interface {
 // By default, database/sql keeps only two connections open between calls. Raise that with db.SetMaxIdleConns.
 func New(db *sql.DB, options *Options) *Store {
 	m := &mysqlStore{db: db, options: options.withDefaults()}
-	m.pool = &session{store: m}
+	m.Engine, m.pool = delivery.New(m.findDelivery), &session{store: m}
 	m.clock.Override = m.options.Clock
 	m.statements = loadStatements(m.options.Prefix)
 	m.err = checkPrefix(m.options.Prefix)
@@ -96,6 +97,7 @@ func (s *Store) Close() error {
 //
 // Transactions lock rows in this order: the stream, ledgers by group and partition, partitions.
 type mysqlStore struct {
+	*delivery.Engine
 	db         *sql.DB
 	pool       *session // runs each statement as a transaction of its own
 	options    Options

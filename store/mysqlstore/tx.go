@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -114,20 +114,33 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 }
 
 // Settle implements [rheo.Store]. The ledgers stay locked until your transaction ends.
-func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) (results []error, err error) {
+func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	if slices.ContainsFunc(r.Settlements, func(s store.Settlement) bool { return s.Outcome != store.Acknowledge }) {
 		return nil, fmt.Errorf("%w: a transaction can only acknowledge events", rheo.ErrUnsupported)
 	}
-	err = t.withGroup(ctx, r.Stream, r.Group, t.readGroupInTx, func(g *group) error {
-		settle, change := g.planSettle(r, time.Time{})
-		results = settle.Results()
-		_, err := g.changeLocked(ctx, t.tx, settle.Partitions(), change)
-		return err
-	})
+	return delivery.New(t.findDeliveryInTx).Settle(ctx, r)
+}
+
+// findDeliveryInTx is a [delivery.Finder].
+func (t *txStore) findDeliveryInTx(ctx context.Context, stream, name string, fresh bool) (*delivery.Group, error) {
+	g, err := t.findGroup(ctx, stream, name, fresh, t.readGroupInTx)
 	if err != nil {
 		return nil, err
 	}
-	return results, nil
+	return g.delivery.With(&txStorage{&groupStorage{eventSource{g.stream, t.tx}, g}, g, t.tx}), nil
+}
+
+// txStorage is a [delivery.Locker] in your transaction.
+type txStorage struct {
+	delivery.Storage
+	group *group
+	tx    *session
+}
+
+// Lock implements [delivery.Locker].
+func (s *txStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
+	_, err := s.group.changeLocked(ctx, s.tx, q, plan)
+	return err
 }
 
 func (t *txStore) readGroupInTx(ctx context.Context, streamName, name string) (*group, error) {
@@ -139,5 +152,5 @@ func (t *txStore) readGroupInTx(ctx context.Context, streamName, name string) (*
 	if err != nil {
 		return nil, err
 	}
-	return s.newGroup(name, row), nil
+	return t.newGroup(s, name, row), nil
 }

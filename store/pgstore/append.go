@@ -170,7 +170,7 @@ func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent
 	case err != nil:
 		return err
 	case len(w.before) == len(w.partitions):
-		w.setSequences(s)
+		w.setSequences()
 		return nil
 	case yields && len(expected) == 0:
 		return errPending
@@ -218,7 +218,7 @@ func (p *pgStore) appendAfterCheck(ctx context.Context, s *stream, events []*new
 		return nil
 	})
 	if err == nil {
-		w.setSequences(s)
+		w.setSequences()
 	}
 	return err
 }
@@ -294,10 +294,7 @@ func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bo
 }
 
 // setSequences gives the events their sequences after the write.
-func (w *logWrite) setSequences(s *stream) {
-	for i, partition := range w.partitions {
-		s.raiseLast(int(partition), w.before[partition]+w.counts[i])
-	}
+func (w *logWrite) setSequences() {
 	for i, e := range w.events {
 		e.sequence = w.before[w.columns.partition[i]] + w.numbers[i]
 	}

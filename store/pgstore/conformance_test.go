@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 
@@ -84,6 +85,26 @@ func (e *emptySchemas) deleteRows(t *testing.T, prefix string) {
 	}
 }
 
+// backUpTables copies the rows of the tables that appends and fetches change.
+func backUpTables(t *testing.T, pool *pgxpool.Pool, prefix string) (restore func()) {
+	t.Helper()
+	tables := []string{prefix + "partitions", prefix + "events", prefix + "ledgers"}
+	copies := make([]string, len(tables))
+	for i, table := range tables {
+		if err := pool.QueryRow(t.Context(), "SELECT coalesce(array_agg(t), '{}')::text FROM "+table+" t").Scan(&copies[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return func() {
+		for i, table := range tables {
+			statement := fmt.Sprintf("DELETE FROM %[1]s; INSERT INTO %[1]s SELECT * FROM unnest($rows$%s$rows$::%[1]s[])", table, copies[i])
+			if _, err := pool.Exec(t.Context(), statement, pgx.QueryExecModeSimpleProtocol); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
 // testConformance runs the suite on one database, or only these groups of its cases.
 func testConformance(
 	t *testing.T, pool *pgxpool.Pool, options pgstore.Options, beginTx func(*testing.T, *pgxpool.Pool) storetest.Transaction, groups ...string,
@@ -119,6 +140,15 @@ func testConformance(
 		BeginTx: func(t *testing.T, _ rheo.Store) storetest.Transaction {
 			t.Helper()
 			return beginTx(t, pool)
+		},
+		BackUp: func(t *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
+			t.Helper()
+			prefix, _ := prefixes.Load(s)
+			restore := backUpTables(t, pool, prefix.(string))
+			return func() rheo.Store {
+				restore()
+				return s
+			}
 		},
 		RemoveRows: func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -24,7 +25,7 @@ func (p *pgStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64
 	err = p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, nil))
 		batch.Queue(p.sql("confirm"), s.name)
-		batch.Queue(p.sql("erase_lock"), s.id, partitions).Query(readGroupLedgers(s, &ledgers))
+		batch.Queue(p.sql("erase_lock"), s.id, partitions).Query(readGroupLedgers(&ledgers))
 	}, func(batch *pgx.Batch) error {
 		if !exists {
 			return p.dropStream(s)
@@ -59,21 +60,19 @@ func (p *pgStore) Confirm(ctx context.Context, stream string) error {
 
 // groupLedger is the ledger of any group of a stream.
 type groupLedger struct {
-	group *group
-	ledgerRow
+	group     int64
+	isOrdered bool
+	delivery.Row
 }
 
 // readGroupLedgers returns a function that reads rows of the group's ID, whether it is ordered, partition, version, cursor and ledger.
-func readGroupLedgers(s *stream, into *[]groupLedger) func(pgx.Rows) error {
+func readGroupLedgers(into *[]groupLedger) func(pgx.Rows) error {
 	*into = nil
 	return func(rows pgx.Rows) error {
-		var id int64
-		var isOrdered bool
-		var r ledgerRow
-		_, err := pgx.ForEachRow(rows, []any{&id, &isOrdered, &r.partition, &r.version, &r.cursor, &r.encoded}, func() error {
-			g := &group{id: id, stream: s, plan: storekit.Group{Ordered: isOrdered}}
-			*into = append(*into, groupLedger{g, r})
-			r.encoded = nil
+		var l groupLedger
+		_, err := pgx.ForEachRow(rows, []any{&l.group, &l.isOrdered, &l.Partition, &l.Version, &l.Cursor, &l.Encoded}, func() error {
+			*into = append(*into, l)
+			l.Encoded = nil
 			return nil
 		})
 		return err
@@ -85,14 +84,14 @@ func readGroupLedgers(s *stream, into *[]groupLedger) func(pgx.Rows) error {
 func (p *pgStore) queueFinish(batch *pgx.Batch, ledgers []groupLedger, ranges map[int][]store.Range) error {
 	for i := range ledgers {
 		l := &ledgers[i]
-		u, err := l.newUpdate()
+		c, err := delivery.NewChange(l.Row)
 		if err != nil {
 			return err
 		}
-		if u.ledger.Finish(storekit.LedgerRanges(ranges[l.partition])) {
-			p.queueUpdate(batch, "ledger_update", l.group, u)
-			batch.Queue(p.sql("ledger_take"), l.group.id, []int{l.partition}, p.names.quoteName("acked"))
-			batch.Queue(p.sql("erase_acked"), l.group.id, l.partition, slices.Collect(storekit.EachIn(ranges[l.partition])))
+		if c.Ledger.Finish(storekit.LedgerRanges(ranges[l.Partition])) {
+			p.queueChange(batch, "ledger_update", l.group, l.isOrdered, c)
+			p.queueTake(batch, l.group, []int{l.Partition})
+			batch.Queue(p.sql("erase_acked"), l.group, l.Partition, slices.Collect(storekit.EachIn(ranges[l.Partition])))
 		}
 	}
 	return nil

@@ -139,15 +139,23 @@ func compactColumn(column []string) (single string, each []string) {
 // readEvents returns a function that appends the event of each row to the slice. The columns are sequence, ts, partition, id,
 // key, type, metadata and payload.
 func readEvents(stream string, into *[]rheo.Event) func(pgx.Rows) error {
+	return scanEvents(stream, func(e *rheo.Event) bool {
+		*into = append(*into, *e)
+		return true
+	})
+}
+
+// scanEvents is like readEvents, but passes the events to a function until that returns false.
+func scanEvents(stream string, receive func(*rheo.Event) bool) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
 		defer rows.Close()
 		fast, slow := binaryReader{stream: stream}, rowReader{stream: stream}
 		targets, isBinary, first := slow.scanTargets(), false, true
+		var e rheo.Event
 		for rows.Next() {
 			if first {
 				isBinary, first = sendsBinary(rows.FieldDescriptions()), false
 			}
-			var e rheo.Event
 			var err error
 			if isBinary {
 				e, err = fast.decodeEvent(rows.RawValues())
@@ -157,7 +165,9 @@ func readEvents(stream string, into *[]rheo.Event) func(pgx.Rows) error {
 			if err != nil {
 				return err
 			}
-			*into = append(*into, e)
+			if !receive(&e) {
+				break
+			}
 		}
 		return rows.Err()
 	}

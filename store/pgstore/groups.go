@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -21,12 +21,7 @@ type group struct {
 	id       int64
 	stream   *stream
 	name     string
-	identity string
-	plan     storekit.Group
-	ledgers  []*cachedLedger // by partition
-	changes  atomic.Uint64   // how often this process has changed one of the ledgers
-	turn     atomic.Uint64   // how often this process has fetched
-	lastLook storekit.LastLook
+	delivery *delivery.Group
 }
 
 type groupKey struct{ stream, group string }
@@ -67,7 +62,6 @@ func (p *pgStore) ensureGroup(ctx context.Context, s *stream, name string, wante
 			return err
 		}
 		if changed, err := p.changeConfig(ctx, p.sql("group_change"), existing, encodeConfig(merged)); err != nil || changed {
-			p.groups.Delete(groupKey{s.name, name}) // it has the old configuration
 			return err
 		}
 	}
@@ -105,26 +99,14 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 	if !found {
 		return nil, p.explainMissing(ctx, s, storekit.ErrNoGroup)
 	}
-	config, err := decodeGroupConfig(encoded)
-	if err != nil {
-		return nil, err
-	}
-	g.identity = storekit.Identity(createdAt, g.id)
-	g.plan = storekit.NewGroup(name, s.partitions, config.GroupConfig)
-	for partition := range s.partitions {
-		g.ledgers = append(g.ledgers, newCachedLedger(partition))
-	}
+	g.delivery = p.NewGroup(&groupStorage{p, g}, delivery.Options{
+		Name: name, ID: storekit.Identity(createdAt, g.id), Partitions: s.partitions, Config: string(encoded), LateKeys: true,
+	})
 	if cached, loaded := p.groups.LoadOrStore(key, g); loaded && cached.(*group).stream == s {
 		return cached.(*group), nil
 	}
 	p.groups.Store(key, g) // in place of the group of a stream that no longer exists
 	return g, nil
-}
-
-// dropGroup removes a group from the cache that the database no longer has.
-func (p *pgStore) dropGroup(g *group) error {
-	p.groups.CompareAndDelete(groupKey{g.stream.name, g.name}, g)
-	return storekit.ErrNoGroup
 }
 
 // explainMissing returns err. But if a group is missing because its stream was deleted, it says so. Call it without a connection of the pool.
@@ -195,23 +177,11 @@ func splitNames(groups []store.GroupName) (streams, names []string) {
 // Groups implements [rheo.Store].
 func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string) (infos []rheo.GroupInfo, err error) {
 	err = p.withStream(ctx, streamName, func(s *stream) error {
-		err := p.readGroups(ctx, s, names, func(batch *pgx.Batch) {
+		return p.readGroups(ctx, s, names, func(batch *pgx.Batch) {
 			batch.Queue(p.sql("groups"), s.id, names, p.clock.NowParameter()).Query(readGroupInfos(s, &infos))
 		})
-		for i := range infos {
-			p.dropChangedGroup(s, &infos[i])
-		}
-		return err
 	})
 	return infos, err
-}
-
-// dropChangedGroup removes a group from the cache if its configuration has changed.
-func (p *pgStore) dropChangedGroup(s *stream, info *rheo.GroupInfo) {
-	key := groupKey{s.name, info.Name}
-	if cached, ok := p.groups.Load(key); ok && cached.(*group).plan != storekit.NewGroup(info.Name, s.partitions, info.Config) {
-		p.groups.CompareAndDelete(key, cached)
-	}
 }
 
 // groupRow describes a group in one partition.
@@ -221,7 +191,7 @@ type groupRow struct {
 	config     []byte
 	createdAt  time.Time
 	seenAt     time.Time
-	ledger     ledgerRow
+	ledger     delivery.Row
 	now        int64 // microseconds since 1970
 	unfinished *time.Time
 	dead       int64
@@ -233,7 +203,7 @@ func readGroupInfos(s *stream, infos *[]rheo.GroupInfo) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
 		var r groupRow
 		targets := []any{
-			&r.id, &r.name, &r.config, &r.createdAt, &r.seenAt, &r.ledger.partition, &r.ledger.cursor, &r.ledger.encoded, &r.ledger.first, &r.ledger.last,
+			&r.id, &r.name, &r.config, &r.createdAt, &r.seenAt, &r.ledger.Partition, &r.ledger.Cursor, &r.ledger.Encoded, &r.ledger.First, &r.ledger.Last,
 			&r.now, &r.unfinished, &r.dead,
 		}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
@@ -263,11 +233,11 @@ func readGroupInfos(s *stream, infos *[]rheo.GroupInfo) func(pgx.Rows) error {
 }
 
 func (r *groupRow) describePartition() (rheo.PartitionInfo, error) {
-	l, err := r.ledger.decode()
+	l, err := storekit.DecodeLedger(r.ledger.Encoded, r.ledger.Cursor, r.ledger.Partition)
 	if err != nil {
 		return rheo.PartitionInfo{}, err
 	}
-	info := storekit.PartitionInfo(r.ledger.partition, l, r.ledger.first, r.ledger.last, 0, time.UnixMicro(r.now))
+	info := storekit.PartitionInfo(r.ledger.Partition, l, r.ledger.First, r.ledger.Last, 0, time.UnixMicro(r.now))
 	if info.Lag > 0 && r.unfinished != nil {
 		info.OldestUnfinished = r.unfinished.UTC()
 	}

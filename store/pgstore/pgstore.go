@@ -28,6 +28,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -67,6 +68,7 @@ type backend interface {
 // New returns a store that uses your pool. It does not connect, and it never closes the pool.
 func New(pool *pgxpool.Pool, options *Options) *Store {
 	p := &pgStore{}
+	p.Engine = delivery.New(p.findDelivery)
 	if options != nil {
 		p.options = *options
 	}
@@ -95,6 +97,7 @@ func (s *Store) Close() error {
 // pgStore implements [rheo.Store]. A group has a row for each partition, with a [ledger.Ledger] that says which events it has
 // had and finished. A process changes a ledger if the row still has the version that the process knows.
 type pgStore struct {
+	*delivery.Engine
 	pool    *poolConn
 	options Options
 	names   names
@@ -102,10 +105,9 @@ type pgStore struct {
 	clock   storekit.DatabaseClock
 	life    storekit.Lifetime
 
-	statements    sync.Map // name → SQL
-	streams       sync.Map // name → *stream
-	groups        sync.Map // groupKey → *group
-	cachedLedgers atomic.Int64
+	statements sync.Map // name → SQL
+	streams    sync.Map // name → *stream
+	groups     sync.Map // groupKey → *group
 
 	watchers storekit.Hubs
 	listen   sync.Once

@@ -28,15 +28,6 @@ type stream struct {
 	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
 	checkDuplicatesFirst atomic.Int64
 	nextKept             atomic.Pointer[place] // where removeKept continues
-	last                 []atomic.Int64        // by partition: a sequence that exists; there may be later ones
-}
-
-// raiseLast stores that the partition has an event with this sequence.
-func (s *stream) raiseLast(partition int, sequence int64) {
-	last := &s.last[partition]
-	for known := last.Load(); known < sequence && !last.CompareAndSwap(known, sequence); {
-		known = last.Load()
-	}
 }
 
 // EnsureStream implements [rheo.Store].
@@ -135,7 +126,6 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 		return nil, err
 	}
 	s.identity, s.indexKeys = storekit.Identity(createdAt, s.id), config.IndexKeys
-	s.last = make([]atomic.Int64, s.partitions)
 	s.mover, s.appends = p.newMover(s), p.newCombiner(s)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, p.newCombiner(s))

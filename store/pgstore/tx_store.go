@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -120,22 +121,22 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 		return nil, storekit.ErrNoGroup
 	}
 	for _, found := range answer.Ledgers {
-		row := ledgerRow{partition: found.Partition, cursor: found.Cursor, encoded: found.Ledger}
-		l, err := row.decode()
+		c, err := delivery.NewChange(delivery.Row{
+			Partition: found.Partition, Cursor: found.Cursor, Encoded: found.Ledger, Notes: notesOf(answer.Repeated, found.Partition),
+		})
 		if err != nil {
 			return nil, err
 		}
-		finishEvents(l, refsOf(answer.Repeated, found.Partition))
-		settle.Apply(found.Partition, l, 0)
+		settle.Apply(found.Partition, c.Ledger, 0)
 	}
 	return settle.Results(), nil
 }
 
-func refsOf(leases []txLease, partition int) (refs []ledger.Ref) {
+func notesOf(leases []txLease, partition int) (notes []delivery.Note) {
 	for _, l := range leases {
 		if l.Partition == partition {
-			refs = append(refs, ledger.Ref{Sequence: l.Sequence, Claim: uint64(l.Claim)})
+			notes = append(notes, delivery.Note{Ref: ledger.Ref{Sequence: l.Sequence, Claim: uint64(l.Claim)}})
 		}
 	}
-	return refs
+	return notes
 }

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -23,15 +25,12 @@ type group struct {
 	config     rheo.GroupConfig
 	pause      storekit.Pause
 	configText string // config and pause, as they are in the database
-	plan       storekit.Group
 	createdAt  time.Time
 	seenAt     time.Time // when a consumer was last heard of
 
-	keys []storekit.KeyMemory // by partition; only write transactions use it, and there is one at a time
-
-	turn     atomic.Uint64
-	idle     atomic.Bool // the last fetch found nothing
-	outdated atomic.Bool // the group was deleted, or has another configuration now
+	openDelivery sync.Once
+	delivery     *delivery.Group
+	outdated     atomic.Bool // the group was deleted
 }
 
 // EnsureGroup implements [rheo.Store].
@@ -145,8 +144,6 @@ func (s *stream) readGroups(ctx context.Context, from *session, statement string
 			return err
 		}
 		g.pause = stored.Pause
-		g.plan = storekit.NewGroup(name, s.config.Partitions, g.config)
-		g.keys = make([]storekit.KeyMemory, s.config.Partitions)
 		all = append(all, g)
 		return nil
 	}, append([]any{s.id}, args...)...)
@@ -294,7 +291,7 @@ func (g *group) describeGroup(ctx context.Context, from *session, now time.Time)
 	var cursor, first, last int64
 	var state []byte
 	err := from.queryRows(ctx, "ledgers", []any{&partition, &cursor, &state, &first, &last}, func() error {
-		l, err := decodeLedger(state, cursor, partition)
+		l, err := storekit.DecodeLedger(state, cursor, partition)
 		if err != nil {
 			return err
 		}

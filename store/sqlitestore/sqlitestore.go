@@ -43,6 +43,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -113,6 +114,7 @@ func New(db *sql.DB, options *Options) *Store {
 		write:   newWriter(db, texts, life).write,
 		watcher: &watcher{db: db, texts: texts, life: life, interval: o.WatchInterval},
 	}
+	s.Engine = delivery.New(s.findDelivery)
 	s.session.unused.Store(true)
 	return &Store{backend: s, sqlite: s}
 }
@@ -139,6 +141,7 @@ func (s *Store) Close() error {
 
 // sqliteStore implements [rheo.Store]. There is one that uses your pool, and one for each of your transactions: see [SQLTx].
 type sqliteStore struct {
+	*delivery.Engine
 	options Options
 	err     error // what is wrong with the arguments of New; each call returns it
 	life    *storekit.Lifetime
@@ -153,8 +156,8 @@ type sqliteStore struct {
 	catalog atomic.Pointer[catalog] // nil until the database was checked
 }
 
-// catalog has the streams of a database that the store has used. Append, Fetch, Renew and Settle notice if another process has deleted one,
-// or has changed a group. All other calls read the rows again.
+// catalog has the streams of a database that the store has used. Append and the calls of package delivery notice if another process has
+// deleted one. All other calls read the rows again.
 type catalog struct {
 	file    string   // the path of the database; "" if it is in memory
 	streams sync.Map // name → *stream

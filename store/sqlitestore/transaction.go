@@ -3,11 +3,7 @@ package sqlitestore
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"math/rand/v2"
 
-	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -84,12 +80,12 @@ func (t *transaction) loadPartitions(ctx context.Context, s *stream) ([]*partiti
 // openLedger is a ledger that the transaction may change. Call markChanged after a change.
 type openLedger struct {
 	*ledger.Ledger
-	revision    int64 // of the row in the database; another one with each change
-	changed     bool
-	pausedUntil int64 // the end of the group's pause; see storekit.Pause
+	revision int64 // of the row in the database; another one with each change
+	changed  bool
+	config   string // of the group
 }
 
-// loadLedger returns the ledger of a group in a partition.
+// loadLedger returns the ledger of a group in a partition. If that is damaged, it returns the rest of the row together with the error.
 func (t *transaction) loadLedger(ctx context.Context, g *group, partition int) (*openLedger, error) {
 	key := ledgerKey{g.id, partition}
 	if l := t.ledgers[key]; l != nil {
@@ -99,9 +95,8 @@ func (t *transaction) loadLedger(ctx context.Context, g *group, partition int) (
 	l := &openLedger{Ledger: cached.ledger}
 	var cursor int64
 	var state []byte // NULL if the cached ledger is still valid
-	var reconfigured bool
-	columns := []any{&l.revision, &cursor, &state, &reconfigured, &l.pausedUntil}
-	found, err := t.queryRow(ctx, "ledger", columns, cached.revision, g.configText, g.id, partition)
+	columns := []any{&l.revision, &cursor, &state, &l.config}
+	found, err := t.queryRow(ctx, "ledger", columns, cached.revision, g.id, partition)
 	if err != nil {
 		return nil, err
 	}
@@ -109,44 +104,23 @@ func (t *transaction) loadLedger(ctx context.Context, g *group, partition int) (
 		g.outdated.Store(true)
 		return nil, g.stream.explainNoGroup(ctx, t.session)
 	}
-	if reconfigured {
-		g.outdated.Store(true) // the next call reads the new configuration
-	}
 	if l.revision != cached.revision {
-		if l.Ledger, err = decodeLedger(state, cursor, partition); err != nil {
-			return nil, err
+		if l.Ledger, err = storekit.DecodeLedger(state, cursor, partition); err != nil {
+			return l, err
 		}
 	}
 	t.ledgers[key] = l
 	return l, nil
 }
 
-// decodeLedger returns a ledger from its row. The state of a new ledger is empty.
-func decodeLedger(state []byte, cursor int64, partition int) (*ledger.Ledger, error) {
-	l := ledger.New(cursor)
-	if len(state) == 0 {
-		return l, nil
-	}
-	switch err := l.UnmarshalBinary(state); {
-	case errors.Is(err, ledger.ErrVersion):
-		return nil, storekit.NewerVersionError(fmt.Errorf("the ledger of partition %d: %w", partition, err))
-	case err != nil:
-		return nil, fmt.Errorf("%w: the ledger of partition %d is damaged; restore the database from a backup, or use Seek: %w",
-			rheo.ErrRefused, partition, err)
-	}
-	return l, nil
-}
-
-// replaceLedger replaces a ledger without reading the one that the database has.
-func (t *transaction) replaceLedger(g *group, partition int, by *ledger.Ledger) {
-	key := ledgerKey{g.id, partition}
-	t.cache.remove(key)
-	t.ledgers[key] = &openLedger{Ledger: by, pausedUntil: g.pause.Until}
-	t.markChanged(t.ledgers[key])
+// replaceLedger replaces a ledger that the transaction has loaded.
+func (t *transaction) replaceLedger(g *group, partition int, by *openLedger) {
+	t.ledgers[ledgerKey{g.id, partition}], by.changed = by, true
+	t.changes++
 }
 
 func (t *transaction) markChanged(l *openLedger) {
-	l.changed = true
+	l.changed, l.revision = true, storekit.RandomVersion()
 	t.changes++
 }
 
@@ -170,7 +144,6 @@ func (t *transaction) save(ctx context.Context) error {
 		if !l.changed {
 			continue
 		}
-		l.revision = newRevision()
 		state, err := l.MarshalBinary()
 		if err != nil {
 			return err
@@ -196,10 +169,6 @@ func (t *transaction) finishCommit() {
 		f()
 	}
 }
-
-// newRevision returns a number that no other state of a ledger has had. It is random and not counted: after a rollback, a count
-// would come to the same number again.
-func newRevision() int64 { return rand.Int64() + 1 }
 
 type ledgerKey struct {
 	group     int64

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -55,7 +56,7 @@ func (s *sqliteStore) inTx(tx SQLExecutor) *sqliteStore {
 	// The wait for a lock is limited, because the connection that holds it may itself wait for your transaction.
 	const lockTimeout = 5 * time.Second
 	session := &session{queryer: tx, texts: s.session.texts, lockTimeout: lockTimeout, isUsersTx: true}
-	return &sqliteStore{
+	inTx := &sqliteStore{
 		options: s.options,
 		err:     s.err,
 		life:    s.life,
@@ -64,6 +65,8 @@ func (s *sqliteStore) inTx(tx SQLExecutor) *sqliteStore {
 		write:   session.writeInTx,
 		pool:    s,
 	}
+	inTx.Engine = delivery.New(inTx.findDelivery)
+	return inTx
 }
 
 // writeInTx calls change in your transaction. If change fails, it leaves nothing of it behind.

@@ -28,7 +28,8 @@ func (m *KeyMemory) find(sequence int64) (key uint64, known bool) {
 	return key, known
 }
 
-func hashKey(key string) uint64 {
+// HashKey returns the number that stands for a key in [ledger.Keys]. It differs between processes.
+func HashKey(key string) uint64 {
 	if key == "" {
 		return 0
 	}
@@ -121,10 +122,22 @@ func (m *KeyMemory) Learn(from int64, keys []string) {
 		m.keys = make(map[int64]uint64)
 	}
 	for i, key := range keys {
-		m.keys[from+int64(i)] = hashKey(key)
+		m.keys[from+int64(i)] = HashKey(key)
 	}
 	m.last = max(m.last, from+int64(len(keys))-1)
 }
+
+// Confirm remembers the key of an event that was read. It returns false if the memory has another key for it.
+func (m *KeyMemory) Confirm(sequence int64, key string) bool {
+	if known, ok := m.keys[sequence]; ok {
+		return known == HashKey(key)
+	}
+	m.Learn(sequence, []string{key})
+	return true
+}
+
+// Len returns the number of events whose key the memory has.
+func (m *KeyMemory) Len() int { return len(m.keys) }
 
 // NeedsKeys reports whether the group needs the keys of events; see [Fetch.Missing].
 func (f *Fetch) NeedsKeys() bool { return f.group.NeedsKeys() }
@@ -139,7 +152,7 @@ func ReleaseBlocked(
 	releases := store.SettleRequest{Stream: r.Stream, Group: r.Group}
 	deliveries = slices.DeleteFunc(deliveries, func(d *rheo.Delivery) bool {
 		keys := late[d.Lease.Partition]
-		if keys == nil || keys.MayKeep(d.Lease.Sequence, hashKey(d.Key)) {
+		if keys == nil || keys.MayKeep(d.Lease.Sequence, HashKey(d.Key)) {
 			return false
 		}
 		releases.Settlements = append(releases.Settlements, store.Settlement{Lease: d.Lease, Outcome: store.Release})

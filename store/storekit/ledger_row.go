@@ -20,7 +20,7 @@ func DecodeLedger(encoded []byte, cursor int64, partition int) (*ledger.Ledger, 
 	case errors.Is(err, ledger.ErrVersion):
 		return nil, NewerVersionError(fmt.Errorf("the ledger of partition %d: %w", partition, err))
 	case err != nil:
-		return nil, fmt.Errorf("%w: the ledger of partition %d is damaged; restore the database from a backup: %w", rheo.ErrRefused, partition, err)
+		return nil, fmt.Errorf("%w: the ledger of partition %d is damaged; restore the database from a backup, or use Seek: %w", rheo.ErrRefused, partition, err)
 	}
 	return l, nil
 }

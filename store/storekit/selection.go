@@ -38,13 +38,18 @@ func (f *Fetch) SelectEvents(
 	if !f.HasFilter() {
 		return nil, nil
 	}
-	through, wanted := min(last, cursor+MaxSelected), f.missing
+	through := min(last, cursor+MaxSelected)
+	return Select(f.request.Where, cursor, through, f.missing, walk(cursor+1, through))
+}
+
+// Select compares the events with after < sequence <= through with a filter, until it has as many as wanted.
+func Select(where []store.Predicate, after, through int64, wanted int, events iter.Seq2[*rheo.Event, error]) (*ledger.Selection, error) {
 	var selected []int64
-	for e, err := range walk(cursor+1, through) {
+	for e, err := range events {
 		if err != nil {
 			return nil, err
 		}
-		if e.Payload == nil || !Match(f.request.Where, e) {
+		if e.Payload == nil || !Match(where, e) {
 			continue
 		}
 		if selected = append(selected, e.Sequence); len(selected) >= wanted {
@@ -52,7 +57,7 @@ func (f *Fetch) SelectEvents(
 			break
 		}
 	}
-	return NewSelection(cursor, through, selected), nil
+	return NewSelection(after, through, selected), nil
 }
 
 // HasFilter reports whether the group has a filter.

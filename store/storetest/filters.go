@@ -16,6 +16,7 @@ func filterCases() []testCase {
 		{name: "a group has the filter that it was given", run: groupHasFilter},
 		{name: "a replay delivers only what the filter selects", run: replayIsFiltered},
 		{name: "a filter can be changed", run: filterCanChange},
+		{name: "only the stored filter passes events", run: storedFilterCounts},
 		{name: "an ordered group can have a filter", run: orderedFilter},
 	}
 }
@@ -151,4 +152,35 @@ func orderedFilter(s *subject) {
 	ids, _ := s.fetchSelected("g", 2, typeIs("rare"))
 	equalList(s, "events that follow", ids, []string{"e20", "e30", "e40"})
 	s.checkFinished("g")
+}
+
+// A deploy widens the filter, while an old process goes on with the one that it has read.
+func storedFilterCounts(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"placed"}}})
+	old := s.store
+	if s.config.Join != nil {
+		old = s.joinStore()
+	}
+	appendAndFetch := func(group, round string) (types []string) {
+		for _, name := range []string{"refunded", "other", "placed"} {
+			s.appendTo(0, rheo.Event{ID: round + " " + name, Type: name})
+		}
+		for {
+			deliveries, report, err := s.tryFetchReport(old, group, store.FetchRequest{Max: 10, Where: typeIs("placed"), StoredFilter: true})
+			s.noError(err)
+			if len(deliveries) == 0 && report.Skipped == 0 {
+				return types
+			}
+			s.noError(s.tryAck(old, deliveries...))
+			for _, d := range deliveries {
+				types = append(types, d.Type)
+			}
+		}
+	}
+	equalList(s, "events of the first filter", appendAndFetch("g", "first"), []string{"placed"})
+	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"placed", "refunded"}}})
+	equalList(s, "events of the wider filter", appendAndFetch("g", "wider"), []string{"refunded", "placed"})
+	s.createGroup("plain", rheo.GroupConfig{Start: rheo.End})
+	equalList(s, "events without a filter", appendAndFetch("plain", "none"), []string{"refunded", "other", "placed"})
 }

@@ -11,6 +11,7 @@ import (
 func missingCases() []testCase {
 	return addNeed(removableRows, []testCase{
 		{name: "a group skips events that are missing", run: groupSkipsMissing},
+		{name: "events that somebody has deleted count as missed", run: deletedEventsAreMissed},
 		{name: "a replay delivers what is left", run: replaySkipsMissing},
 		{name: "an event that is missing when it is due again is finished", run: missingRetryIsFinished},
 		{name: "queries, reads and pending events leave out missing events", run: readersSkipMissing},
@@ -43,6 +44,34 @@ func groupSkipsMissing(s *subject) {
 	for _, group := range []string{"g", "ordered"} {
 		equalList(s, "events of group "+group, sortIDs(s.finishAll(group)), want)
 		s.checkFinished(group)
+	}
+}
+
+// An erased event is no loss. Of those that are deleted, one is new and one waits for its next attempt.
+func deletedEventsAreMissed(s *subject) {
+	s.createStream(1, "none")
+	s.createGroup("key", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.fillPartition(0, 6)
+	groups := []string{"none", "key"}
+	for _, group := range groups {
+		s.retry("failed", 0, s.fetchNext(group, 1)...)
+	}
+	_, err := s.stream.Erase(s.Context(), rheo.Filter{IDs: []string{"0-3"}})
+	s.noError(err)
+	s.removeRows(0, 1, 5)
+	for _, group := range groups {
+		var ids []string
+		var missed, deleted int64
+		for {
+			deliveries, report := s.fetchReport(group, store.FetchRequest{Max: 10})
+			if len(deliveries) == 0 && report.Skipped == 0 {
+				break
+			}
+			ids, missed, deleted = append(ids, deliveredIDs(deliveries)...), missed+report.Missed, deleted+report.Deleted
+			s.ack(deliveries...)
+		}
+		equalList(s, "events of "+group, ids, []string{"0-2", "0-4", "0-6"})
+		equalList(s, "missed and deleted in the reports, and missed in the group", []int64{missed, deleted, s.groupInfo(group).Missed}, []int64{2, 2, 2})
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 
 // plantedBugs has, for each bug that the simple store can have, a case that must fail.
 var plantedBugs = map[string]string{
+	"the filter of the caller counts":                    "filters/only the stored filter passes events",
+	"deleted events are not counted":                     "missing/events that somebody has deleted count as missed",
 	"a sequence is missing":                              "log/a reader that follows concurrent writers sees no gaps",
 	"the last sequence is too high":                      "log/a reader that follows concurrent writers sees no gaps",
 	"Read includes the sequence":                         "log/Read returns what follows a sequence, up to the limit",

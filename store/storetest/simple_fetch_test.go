@@ -27,6 +27,7 @@ func (b *simpleStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.
 	if err != nil || b.has("missing events are delivered") {
 		return deliveries, report, err
 	}
+	deliveries = new(storekit.EventSizes).CutAtLimit(ctx, r, deliveries, b.Settle)
 	deliveries, err = storekit.SkipMissing(ctx, r, deliveries, &report, b.Settle)
 	return deliveries, report, err
 }
@@ -53,6 +54,9 @@ func (b *simpleStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 	}
 	if b.has("a fetch returns too much") {
 		r.Max *= 2
+	}
+	if stored, _ := g.config.Filter.Predicates(); !b.has("the filter of the caller counts") {
+		r.Where = storekit.FilterOf(r, stored)
 	}
 	f := &simpleFetch{simpleStore: b, FetchRequest: r, stream: s, group: g}
 	for i := range partitions {
@@ -219,6 +223,11 @@ func (f *simpleFetch) leaseEvent(at place) *rheo.Delivery {
 	d := &rheo.Delivery{
 		Event: f.findEvent(f.stream, at), Group: f.Group, Attempt: e.attempt, LastError: e.reason,
 		Lease: store.Lease{ID: e.leaseID, Receipt: receiptOf(at), Partition: at.partition, Sequence: at.sequence, ExpiresAt: e.at, Alone: f.Alone},
+	}
+	if f.stream.removed[at] && !f.has("deleted events are not counted") {
+		f.group.missed[at.partition]++
+		f.report.Missed++
+		f.report.Deleted++
 	}
 	if f.has("the last error is forgotten") {
 		d.LastError = ""

@@ -42,6 +42,9 @@ type Config struct {
 	// RemoveRows deletes events from the data of s without the store, as an impatient operator would. Leave it nil if only the store can reach
 	// its data.
 	RemoveRows func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64)
+	// BackUp copies the data of s. Restore replaces the data by the copy, and returns the store to go on with: s itself if that can be done while s is open, as
+	// by a failover. Leave BackUp nil if the data cannot be copied.
+	BackUp func(t *testing.T, s rheo.Store, clock storekit.Clock) (restore func() rheo.Store)
 	// OneWriter says that an open transaction holds up all other writers, as in SQLite.
 	OneWriter bool
 	// Groups are the names of the groups of cases that [Run] runs. Use it for a second run that differs only in the server or in the
@@ -90,6 +93,7 @@ var (
 	scheduler     = ability{"rheo.Scheduler", func(s *subject) bool { return hasInterface[rheo.Scheduler](s.store) }}
 	removableRows = ability{"data that others can change", func(s *subject) bool { return s.config.RemoveRows != nil }}
 	identities    = ability{"IDs of streams and groups", (*subject).hasIDs}
+	restorable    = ability{"data that can be restored", func(s *subject) bool { return s.config.BackUp != nil }}
 	closer        = ability{"io.Closer", func(s *subject) bool { return hasInterface[io.Closer](s.store) }}
 )
 
@@ -154,6 +158,7 @@ func allGroups() []group {
 		{"index", indexCases()},
 		{"groups", groupCases()},
 		{"leases", leaseCases()},
+		{"sizes", sizeCases()},
 		{"strikes", strikeCases()},
 		{"fencing", fencingCases()},
 		{"settle", settleCases()},
@@ -167,6 +172,7 @@ func allGroups() []group {
 		{"deadletters", deadLetterCases()},
 		{"pending", pendingCases()},
 		{"missing", missingCases()},
+		{"restore", restoreCases()},
 		{"retention", retentionCases()},
 		{"erase", eraseCases()},
 		{"deletion", deletionCases()},

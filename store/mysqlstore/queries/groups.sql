@@ -43,15 +43,11 @@ WHERE s.name IN ($1) AND (s.name, g.name) IN ($2)
       WHERE l.group_id = g.id AND p.stream_id = s.id AND $4 LIMIT 1) IS NULL);
 
 -- name: due-ledgers
--- Partition 0 is always in the result, and has what concerns the whole group. $4 is is-due.
--- Large ledgers are left out, because the process has probably cached them.
-SELECT l.part, l.version, l.cursor_seq, IF(LENGTH(l.ledger) <= 4096, l.ledger, NULL), p.first_seq, p.last_seq,
-       $4, $3, IF(l.part = 0, (SELECT config FROM {groups} WHERE id = $2), NULL), EXISTS (SELECT 1 FROM {pending} WHERE stream_id = $1)
+-- Partition 0 is always in the result, and has what concerns the whole group. $4 selects the others. $5 is the size of the largest ledger to send.
+SELECT l.part, l.version, l.cursor_seq, IF(LENGTH(l.ledger) <= $5, l.ledger, NULL), p.first_seq, p.last_seq,
+       $4, $3, COALESCE(IF(l.part = 0, (SELECT config FROM {groups} WHERE id = $2), NULL), ''), EXISTS (SELECT 1 FROM {pending} WHERE stream_id = $1)
 FROM {ledgers} l STRAIGHT_JOIN {partitions} p ON p.stream_id = $1 AND p.part = l.part
 WHERE l.group_id = $2 AND (l.part = 0 OR $4);
-
--- name: open-ledgers
-SELECT part, version, cursor_seq, ledger FROM {ledgers} WHERE group_id = $1 AND part >= $2 AND frontier < cursor_seq ORDER BY part;
 
 -- name: lock-ledgers
 SELECT part, version, cursor_seq, ledger FROM {ledgers} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE;
@@ -63,6 +59,9 @@ WHERE group_id = $1 AND part IN ($2) AND $3;
 
 -- name: and-has-config
 $1 AND (SELECT config FROM {groups} WHERE id = $2) = $3;
+
+-- name: and-has-event
+$1 AND EXISTS (SELECT 1 FROM {events} e WHERE e.stream_id = $2 AND e.part = $3 AND e.seq = $4);
 
 -- name: add-dead-letters
 REPLACE INTO {rejected} (group_id, part, seq, attempts, reason, failed_at) VALUES $1;

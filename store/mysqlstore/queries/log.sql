@@ -70,9 +70,9 @@ SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE
 SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
 -- name: read-keys
-SELECT part, seq, event_key FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2)
+SELECT part, seq, ts, id, event_key, '', NULL, NULL FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2)
 UNION ALL
-SELECT part, seq, event_key FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+SELECT part, seq, ts, id, event_key, '', NULL, NULL FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
 -- name: query
 SELECT part, seq, ts, id, event_key, type, metadata, payload FROM $2

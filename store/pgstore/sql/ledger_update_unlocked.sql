@@ -4,5 +4,7 @@ WHERE group_id = $1::bigint AND version = $3::bigint AND partition = (
     SELECT l.partition FROM {ledgers} l
     WHERE l.group_id = $1::bigint AND l.partition = $2::integer AND l.version = $3::bigint
     FOR UPDATE SKIP LOCKED)
-  AND (SELECT coalesce((g.config ->> 'paused_until')::bigint, 0) FROM {groups} g WHERE g.id = $1::bigint) <= $10::bigint
+  AND (SELECT g.config::text FROM {groups} g WHERE g.id = $1::bigint) = $10::text
+  AND ($11::bigint = 0 OR $11::bigint <= (
+    SELECT p.high FROM {groups} g JOIN {partitions} p ON p.stream_id = g.stream_id WHERE g.id = $1::bigint AND p.partition = $2::integer))
 RETURNING partition

@@ -20,7 +20,7 @@ INSERT INTO {ledgers} (group_id, partition, log, start, cursor, revision, due, s
 VALUES (?, ?, ?, ?, ?, 1, 9223372036854775807, x'');
 
 -- name: ledger
-SELECT l.revision, l.cursor, CASE WHEN l.revision = ? THEN NULL ELSE l.state END, g.config <> ?, coalesce(g.config ->> 'paused_until', 0)
+SELECT l.revision, l.cursor, CASE WHEN l.revision = ? THEN NULL ELSE l.state END, g.config
   FROM {ledgers} l JOIN {groups} g ON g.id = l.group_id WHERE l.group_id = ? AND l.partition = ?;
 
 -- name: set-ledger
@@ -31,8 +31,7 @@ SELECT l.partition, l.cursor, l.state, p.low, p.high
   FROM {ledgers} l JOIN {partitions} p ON p.log = l.log WHERE l.group_id = ? ORDER BY l.partition;
 
 -- name: due-partitions
-SELECT l.partition, (l.due <= ? OR l.cursor < p.high) AND coalesce(g.config ->> 'paused_until', 0) <= ? AS is_due,
-       max(l.cursor, p.low - 1), p.high
+SELECT l.partition, l.due <= ? OR l.cursor < p.high AS is_due, l.cursor, p.low, p.high, CASE l.partition WHEN 0 THEN g.config ELSE '' END
   FROM {ledgers} l JOIN {partitions} p ON p.log = l.log JOIN {groups} g ON g.id = l.group_id
  WHERE l.group_id = ? AND (is_due OR l.partition = 0);
 

@@ -47,7 +47,10 @@ SELECT place, id, timestamp, key, type, metadata, payload FROM {events}
  WHERE place > ? AND place <= ? AND payload <> '' ORDER BY place LIMIT ?;
 
 -- name: keys
-SELECT place, key FROM {events} WHERE place >= ? AND place <= ?;
+SELECT place, id, timestamp, key, '', NULL, '' FROM {events} WHERE place >= ? AND place <= ?;
+
+-- name: leased-events
+SELECT place, id, timestamp, key, type, metadata, payload FROM {events} WHERE place >= ? AND place <= ? ORDER BY place;
 
 -- name: timestamp
 SELECT timestamp FROM {events} WHERE place = ?;

@@ -1,0 +1,225 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// batch has the events that one step of a fetch leases. A delivery has no sequence until its event is read.
+type batch struct {
+	plan   *storekit.Fetch
+	claims []*claim
+	reader Reader
+	limit  int // in bytes; 0 means none
+	// events and bytes count what the last read has received.
+	events, bytes int
+	last          *claim // of the last event that was received
+}
+
+func (b *batch) isFull(bytes int) bool { return b.limit > 0 && bytes >= b.limit }
+
+// newRequest returns a request for the leased events.
+func (b *batch) newRequest() ReadRequest {
+	var ranges []Range
+	for _, c := range b.claims {
+		for _, span := range c.Spans {
+			ranges = extendRanges(ranges, Range{c.Partition, span.From, span.To})
+		}
+	}
+	sortRanges(ranges)
+	return ReadRequest{Ranges: ranges, Receive: b.receiveEvent}
+}
+
+func (b *batch) deliveriesOf(c *claim) []*rheo.Delivery {
+	if c.deliveries == nil {
+		c.deliveries = b.plan.Deliveries(make([]*rheo.Delivery, 0, c.countLeased()), c.Partition, c.Spans, func(int64, *rheo.Event) {})
+	}
+	return c.deliveries
+}
+
+func (c *claim) countLeased() (n int) {
+	for _, span := range c.Spans {
+		n += span.Len()
+	}
+	return n
+}
+
+// receiveEvent puts an event into its delivery, and reports whether there is room for more.
+func (b *batch) receiveEvent(e *rheo.Event) bool {
+	if b.last == nil || b.last.Partition != e.Partition {
+		i := slices.IndexFunc(b.claims, func(c *claim) bool { return c.Partition == e.Partition })
+		if i < 0 {
+			return true
+		}
+		b.last = b.claims[i]
+	}
+	c, deliveries := b.last, b.deliveriesOf(b.last)
+	if c.next >= len(deliveries) || deliveries[c.next].Lease.Sequence != e.Sequence {
+		var found bool
+		c.next, found = slices.BinarySearchFunc(deliveries, e.Sequence, func(d *rheo.Delivery, sequence int64) int {
+			return cmp.Compare(d.Lease.Sequence, sequence)
+		})
+		if !found {
+			return true
+		}
+	}
+	deliveries[c.next].Event = *e
+	c.next++
+	b.events, b.bytes = b.events+1, b.bytes+storekit.EventBytes(e)
+	return !b.isFull(b.bytes)
+}
+
+// findUnread returns the events that were not read, although the limit in bytes has room for them.
+func (b *batch) findUnread() (unread []Range) {
+	bytes := 0
+	for _, c := range b.claims {
+		for _, d := range b.deliveriesOf(c) {
+			if b.isFull(bytes) {
+				return unread
+			}
+			if bytes += storekit.EventBytes(&d.Event); d.Sequence == 0 {
+				unread = extendRanges(unread, Range{c.Partition, d.Lease.Sequence, d.Lease.Sequence})
+			}
+		}
+	}
+	return unread
+}
+
+// finishBatch reads and checks the leased events. It returns those that handlers may have, and ends the leases of the others.
+func (f *fetch) finishBatch(ctx context.Context) ([]*rheo.Delivery, error) {
+	b := f.batch
+	slices.SortFunc(b.claims, func(x, y *claim) int { return x.Partition - y.Partition }) // as they are read
+	if b.events == 0 {
+		if err := b.reader.Read(ctx, b.newRequest()); err != nil {
+			return nil, err
+		}
+	}
+	f.sizes.Note(b.events, b.bytes)
+	for unread := b.findUnread(); len(unread) > 0; unread = b.findUnread() {
+		if err := f.explainUnread(ctx, unread); err != nil {
+			return nil, err
+		}
+	}
+	deliveries, others := f.chooseDeliveries()
+	if len(others) == 0 {
+		return deliveries, nil
+	}
+	if _, err := f.settleLeases(ctx, store.SettleRequest{Settlements: others}, true); err != nil && len(deliveries) == 0 {
+		return nil, err
+	}
+	return deliveries, nil // if the store has failed, the other events come again when their leases end
+}
+
+// chooseDeliveries returns the deliveries that handlers may have now, and how to settle the others.
+func (f *fetch) chooseDeliveries() (deliveries []*rheo.Delivery, others []store.Settlement) {
+	b, bytes := f.batch, 0
+	deliveries = make([]*rheo.Delivery, 0, b.events)
+	for _, c := range b.claims {
+		isCut := !f.confirmKeys(c) // once an event goes back, the later ones of the partition do, too
+		for _, d := range b.deliveriesOf(c) {
+			outcome := store.Release
+			switch isCut = isCut || d.Sequence == 0 || b.isFull(bytes); {
+			case isCut:
+			case d.Payload == nil: // erased
+				outcome = store.Acknowledge
+				f.report.Skipped++
+			case c.LateKeys != nil && !c.LateKeys.MayKeep(d.Sequence, storekit.HashKey(d.Key)):
+				f.report.KeyWaits = true
+				f.report.Skipped++
+			default:
+				deliveries, bytes = append(deliveries, d), bytes+storekit.EventBytes(&d.Event)
+				continue
+			}
+			others = append(others, store.Settlement{Lease: d.Lease, Outcome: outcome})
+		}
+	}
+	return deliveries, others
+}
+
+// explainUnread reads events again that the first read has not returned. This read cannot be from the past, because the step has first seen the leases, and
+// writes afterwards. So the events that it does not find are gone, and it ends their leases.
+func (f *fetch) explainUnread(ctx context.Context, unread []Range) error {
+	b := f.batch
+	q := Query{WithConfig: true, WithBounds: true}
+	for _, r := range unread {
+		q.Partitions = append(q.Partitions, r.Partition)
+	}
+	q.Partitions = slices.Compact(q.Partitions)
+	losses := make(map[int]loss)
+	err := f.updateLedgers(ctx, q, func(ctx context.Context, s *step) error {
+		b.events, b.bytes = 0, 0
+		if err := readAll(ctx, s.reader, unread, false, func(_ int, e *rheo.Event) bool { return b.receiveEvent(e) }); err != nil {
+			return err
+		}
+		for _, c := range s.ledgers {
+			losses[c.Partition] = loss{}
+			if !b.isFull(b.bytes) { // otherwise the read has stopped early
+				losses[c.Partition] = b.endLost(c, unread)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, c := range b.claims {
+		lost := losses[c.Partition]
+		c.deliveries = slices.DeleteFunc(b.deliveriesOf(c), func(d *rheo.Delivery) bool { return storekit.InRanges(lost.ended, d.Lease.Sequence) })
+		f.report.Skipped, f.report.Missed, f.report.Deleted = f.report.Skipped+lost.finished, f.report.Missed+lost.missed, f.report.Deleted+lost.deleted
+		if lost.isShorter {
+			f.noteEnd(c.Partition, lost.last, f.ticks.Add(1))
+			f.report.Shortened = append(f.report.Shortened, c.Partition)
+		}
+	}
+	return nil
+}
+
+// loss says what has become of the leased events of a partition that the log does not have.
+type loss struct {
+	ended                     []store.Range // their leases
+	finished, missed, deleted int64
+	isShorter                 bool // some lie beyond the last event
+	last                      int64
+}
+
+// endLost ends the leases of the events in the ranges that are still unread.
+func (b *batch) endLost(row *Change, ranges []Range) (lost loss) {
+	c := b.claims[slices.IndexFunc(b.claims, func(c *claim) bool { return c.Partition == row.Partition })]
+	var acks []ledger.Settlement
+	for _, d := range b.deliveriesOf(c) {
+		sequence := d.Lease.Sequence
+		if _, isAsked := findRange(ranges, c.Partition, sequence); d.Sequence != 0 || !isAsked {
+			continue
+		}
+		lost.ended = store.ExtendRanges(lost.ended, sequence)
+		if sequence <= row.Last {
+			acks = append(acks, ledger.Settlement{Ref: ledger.Ref{Sequence: sequence, Claim: b.plan.Claim()}, Outcome: ledger.Ack})
+		} else {
+			lost.isShorter, lost.last = true, row.Last
+		}
+	}
+	for i, isHeld := range row.Ledger.Settle(acks, 0).Held {
+		if !isHeld {
+			continue
+		}
+		lost.finished++
+		switch sequence := acks[i].Sequence; {
+		case sequence >= row.First:
+			lost.missed, lost.deleted = lost.missed+1, lost.deleted+1
+		case sequence > c.before: // it was trimmed before the group had it
+			lost.missed++
+		}
+	}
+	row.Ledger.AddMissed(lost.missed)
+	if lost.isShorter {
+		row.Ledger.Rewind(row.Last) // later events will get these sequences
+	}
+	row.isChanged = row.isChanged || lost.finished > 0 || lost.isShorter
+	return lost
+}

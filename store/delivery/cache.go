@@ -1,0 +1,122 @@
+package delivery
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// partition has what a process remembers of a group in one partition.
+type partition struct {
+	// turn keeps the calls of this process from failing each other's swaps. If you need several, lock them by ascending partition.
+	turn storekit.Mutex
+	// cached is the ledger as this process last saw it, or nil. To use it, take it out: a step changes it before anybody knows whether
+	// the store accepts that.
+	cached   atomic.Pointer[cachedRow]
+	isQueued atomic.Bool // in the cacheLimit
+	keys     atomic.Pointer[keyMemory]
+
+	mu       sync.Mutex
+	end      int64  // the highest last sequence that a fetch has seen
+	endFound uint64 // the tick after that
+}
+
+// cachedRow is a row with a decoded ledger. If the store still has its version, it has the same ledger.
+type cachedRow struct {
+	Row
+	written uint64 // the tick after this process has written the version, or 0
+	isLarge bool   // it costs much to send the ledger
+}
+
+// cacheLedgers keeps the ledgers of a step that has succeeded.
+func (g *Group) cacheLedgers(ledgers []*Change) {
+	const largeRuns = 64
+	if g.swapper == nil {
+		return
+	}
+	for _, c := range ledgers {
+		if c.isChanged && !c.Written {
+			continue
+		}
+		p := &g.partitions[c.Partition]
+		cached := &cachedRow{
+			Row:     Row{Partition: c.Partition, Version: c.Version, Ledger: c.Ledger, First: c.First, Last: c.Last, Own: c.Own},
+			isLarge: c.Ledger.Len() >= largeRuns,
+		}
+		if c.Written {
+			cached.Version, cached.written = c.NewVersion, g.ticks.Add(1)
+			p.cached.Store(cached)
+		} else {
+			p.cached.CompareAndSwap(nil, cached) // another call may have written a later version
+		}
+		g.cache.add(p)
+	}
+}
+
+// largeVersions returns the versions of the cached ledgers that cost much to send.
+func (m *memory) largeVersions() (versions []int64) {
+	for i := range m.partitions {
+		if cached := m.partitions[i].cached.Load(); cached != nil && cached.isLarge {
+			versions = append(versions, cached.Version)
+		}
+	}
+	return versions
+}
+
+// takeTurns waits until no other call of this process swaps the ledgers of the partitions, which are ascending.
+func (m *memory) takeTurns(ctx context.Context, partitions []int) error {
+	for i, p := range partitions {
+		if err := m.partitions[p].turn.Lock(ctx); err != nil {
+			m.endTurns(partitions[:i])
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *memory) endTurns(partitions []int) {
+	for _, p := range partitions {
+		m.partitions[p].turn.Unlock()
+	}
+}
+
+// noteEnd notes the last sequence that a read has returned, which began at the given tick. It reports whether the log has become shorter.
+func (m *memory) noteEnd(partition int, last int64, began uint64) (isShorter bool) {
+	p := &m.partitions[partition]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	isShorter = last < p.end && p.endFound < began
+	if isShorter || last > p.end {
+		p.end, p.endFound = last, m.ticks.Add(1)
+	}
+	return isShorter
+}
+
+func (p *partition) knownEnd() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.end
+}
+
+// cacheLimit limits how many ledgers a store caches. The ledger that was cached first goes first.
+type cacheLimit struct {
+	mu    sync.Mutex
+	queue []*partition
+}
+
+const maxCached = 4096
+
+func (l *cacheLimit) add(p *partition) {
+	if p.isQueued.Swap(true) {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.queue = append(l.queue, p); len(l.queue) > maxCached {
+		l.queue[0].isQueued.Store(false)
+		l.queue[0].cached.Store(nil)
+		l.queue[0], l.queue = nil, l.queue[1:]
+	}
+}

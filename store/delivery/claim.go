@@ -1,0 +1,139 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// attempt is what a step of a fetch has planned. It counts only for the ledgers that are written.
+type attempt struct {
+	batch *batch
+	// expired has partitions with leases that have ended without an answer, ascending. A transaction may have acknowledged their events, so only
+	// a step that takes leases may claim them. They go first: if there are any, the step has claimed nothing.
+	expired []int
+}
+
+// claim is the part of a fetch in one partition.
+type claim struct {
+	*Change
+	ledger.Claimed
+	log        storekit.PartitionLog
+	before     int64      // the cursor before the claim
+	keys       *keyMemory // if the group needs keys
+	deliveries []*rheo.Delivery
+	next       int // the index of the delivery whose event probably comes next
+}
+
+// claimEvents claims events on the ledgers of a step, in their order.
+func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
+	*a = attempt{}
+	if s.config.pause.IsActive(s.now) {
+		return nil
+	}
+	r := f.request
+	r.Where = storekit.FilterOf(r, s.config.where)
+	plan := storekit.NewFetch(r, s.config.settings, s.now)
+	claims := make([]claim, len(s.ledgers))
+	for i, c := range s.ledgers {
+		if f.swapper != nil && !s.write.TookLeases && c.Ledger.HasExpired(s.now.UnixMicro()) {
+			a.expired = append(a.expired, c.Partition)
+		}
+		claims[i] = claim{Change: c, before: c.Ledger.Cursor(), log: storekit.PartitionLog{First: c.First, Last: c.Last, LateKeys: f.options.LateKeys}}
+		if plan.HasFilter() && !r.Alone {
+			claims[i].log.Selection = f.findSelection(s.config, c)
+		}
+	}
+	if slices.Sort(a.expired); len(a.expired) > 0 {
+		return nil
+	}
+	if plan.NeedsKeys() {
+		if err := f.learnKeys(ctx, s.reader, plan, claims); err != nil {
+			return err
+		}
+	}
+	a.batch = &batch{plan: plan, limit: r.MaxBytes}
+	for i := 0; i < len(claims) && !plan.Done(); i++ {
+		c := &claims[i]
+		c.applyPlan(plan)
+		f.isOutdated = f.isOutdated || c.KeyUnknown && !c.Changed()
+		if c.Changed() {
+			a.batch.claims = append(a.batch.claims, c)
+		}
+	}
+	s.write.Config, s.write.FlushLater, s.write.Leased = s.config.encoded, true, a.batch.newRequest()
+	return nil
+}
+
+func (c *claim) applyPlan(plan *storekit.Fetch) {
+	if c.keys != nil {
+		c.keys.mu.Lock()
+		defer c.keys.mu.Unlock()
+		c.log.Keys = &c.keys.known
+	}
+	c.Claimed = plan.Apply(c.Ledger, c.log)
+	plan.Took(c.Partition, c.Claimed)
+	c.Rejected, c.isChanged = c.Claimed.Dead, c.isChanged || c.Changed()
+	if c.Unselected > 0 {
+		c.Passed = c.Ledger.Cursor()
+	}
+}
+
+// takeResult adds to the fetch what a step has written.
+func (f *fetch) takeResult(s *step, a *attempt) {
+	b := a.batch
+	if b == nil {
+		return
+	}
+	f.report.KeyWaits = f.report.KeyWaits || b.plan.Report().KeyWaits // also of ledgers that have not changed
+	b.claims = slices.DeleteFunc(b.claims, func(c *claim) bool { return !c.Written })
+	for _, c := range b.claims {
+		storekit.AddClaimed(f.report, c.Partition, c.Claimed)
+		if len(c.Spans) > 0 {
+			f.batch, b.reader, f.report.Ordering = b, s.reader, string(s.config.ordering)
+		}
+	}
+}
+
+// selectEvents compares the new events of the rows with the filter, if the group has one. No ledger is locked meanwhile.
+func (f *fetch) selectEvents(ctx context.Context, config *config, rows []Row) error {
+	if !f.hasFilter(config) || f.request.Alone {
+		return nil
+	}
+	var ranges []Range
+	for i := range rows {
+		r := &rows[i]
+		if after := max(r.Cursor, r.First-1); after < r.Last {
+			ranges = append(ranges, Range{r.Partition, after + 1, min(r.Last, after+storekit.MaxSelected)})
+		}
+	}
+	if len(ranges) == 0 {
+		return nil
+	}
+	sortRanges(ranges)
+	selections, err := f.storage.Select(ctx, storekit.FilterOf(f.request, config.where), ranges, f.request.Max)
+	if err != nil {
+		return err
+	}
+	if f.selections == nil || f.selectedBy != config.encoded {
+		f.selections, f.selectedBy = make(map[int]*ledger.Selection, len(ranges)), config.encoded
+	}
+	for i, r := range ranges {
+		f.selections[r.Partition] = selections[i]
+	}
+	return nil
+}
+
+// findSelection returns the selection of a partition. It returns nil if there is none that fits the filter, the cursor and the end of the log.
+func (f *fetch) findSelection(config *config, c *Change) *ledger.Selection {
+	after := max(c.Ledger.Cursor(), c.First-1)
+	s := f.selections[c.Partition]
+	if s != nil && f.selectedBy == config.encoded && s.After <= after && after < s.Through && s.Through <= c.Last {
+		return s
+	}
+	f.isOutdated = f.isOutdated || after < c.Last
+	return nil
+}

@@ -1,0 +1,149 @@
+package delivery_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func forEachKind(t *testing.T, config rheo.GroupConfig, run func(t *testing.T, d *database, p, other process)) {
+	t.Helper()
+	for kind := range kinds {
+		t.Run(kind, func(t *testing.T) {
+			d := newDatabase(config)
+			run(t, d, newProcess(d, kind), newProcess(d, kind))
+		})
+	}
+}
+
+func mustFetch(t *testing.T, p process, most, want int) ([]*rheo.Delivery, store.FetchReport) {
+	t.Helper()
+	deliveries, report, err := p.fetch(t.Context(), most)
+	if err != nil || len(deliveries) != want {
+		t.Fatalf("fetched %d events, want %d: %+v, %v", len(deliveries), want, report, err)
+	}
+	return deliveries, report
+}
+
+func mustSettle(t *testing.T, p process, outcome store.Outcome, deliveries []*rheo.Delivery) {
+	t.Helper()
+	if err := p.settle(t.Context(), outcome, deliveries); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestShorterLogIsReportedOnce(t *testing.T) {
+	forEachKind(t, rheo.GroupConfig{}, func(t *testing.T, d *database, p, _ process) {
+		d.appendEvents(1, "aaaaa")
+		mustFetch(t, p, 1, 1)
+		d.goBack(2)
+		var shortened []int
+		for range 3 {
+			d.appendEvents(1, "b")
+			_, report := mustFetch(t, p, 1, 1)
+			shortened = append(shortened, report.Shortened...)
+		}
+		if !slices.Equal(shortened, []int{1}) {
+			t.Errorf("the reports name the partitions %v", shortened)
+		}
+	})
+}
+
+// The second read must not mistake its own limit in bytes for the end of the events.
+func TestDeletedEventsBetweenLargeOnes(t *testing.T) {
+	forEachKind(t, rheo.GroupConfig{}, func(t *testing.T, d *database, p, _ process) {
+		d.appendEvents(0, "abcde")
+		d.log[0][0].ID, d.log[0][2].ID, d.isStale = "", "", true
+		var ids []string
+		var deleted int64
+		for range 6 {
+			deliveries, report, err := p.Fetch(t.Context(), store.FetchRequest{Max: 10, MaxBytes: 1, LeaseDuration: leaseDuration})
+			if err != nil || len(deliveries) > 1 {
+				t.Fatalf("fetched %d events, %v", len(deliveries), err)
+			}
+			if deleted += report.Deleted; len(deliveries) > 0 {
+				ids = append(ids, deliveries[0].ID)
+			}
+		}
+		if !slices.Equal(ids, []string{"e2", "e4", "e5"}) || deleted != 2 {
+			t.Errorf("fetched %v, and %d were deleted", ids, deleted)
+		}
+	})
+}
+
+func TestSettleFollowsMaxAttempts(t *testing.T) {
+	forEachKind(t, rheo.GroupConfig{MaxAttempts: 1}, func(t *testing.T, d *database, p, _ process) {
+		d.appendEvents(0, "a")
+		deliveries, _ := mustFetch(t, p, 1, 1)
+		d.config = delivery.EncodeConfig(rheo.GroupConfig{MaxAttempts: 2}, storekit.Pause{})
+		if mustSettle(t, p, store.Retry, deliveries); d.dead > 0 {
+			t.Error("the event is a dead letter")
+		}
+		mustFetch(t, p, 1, 1)
+	})
+}
+
+func TestManyKeysAreReadOnce(t *testing.T) {
+	const waiting = 1000
+	forEachKind(t, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(t *testing.T, d *database, p, other process) {
+		d.appendEvents(0, strings.Repeat("a", waiting))
+		held, _ := mustFetch(t, other, 1, 1)
+		mustFetch(t, p, waiting, 0)
+		if _, err := other.Renew(t.Context(), store.RenewRequest{Leases: []store.Lease{held[0].Lease}, LeaseDuration: 2 * leaseDuration}); err != nil {
+			t.Fatal(err)
+		}
+		d.appendEvents(0, "b")
+		d.keysRead = 0
+		if mustFetch(t, p, 1, 1); d.keysRead > 2 {
+			t.Errorf("the fetch has read %d keys", d.keysRead)
+		}
+	})
+}
+
+// The log is replaced between two calls of one fetch, while the ledger keeps its version.
+func TestKeysChangeDuringAFetch(t *testing.T) {
+	d := newDatabase(rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	p := newProcess(d, "both")
+	d.appendEvents(0, "a")
+	mustFetch(t, p, 1, 1)
+	d.appendEvents(0, "b")
+	d.faultAt, d.fault = d.calls+3, func(d *database) { // after the ledger and the key were read
+		d.goBack(1)
+		d.appendEvents(0, "a")
+	}
+	mustFetch(t, p, 2, 0)
+	if _, report := mustFetch(t, p, 2, 0); !report.KeyWaits {
+		t.Errorf("no event waits for its key: %+v", report)
+	}
+}
+
+func TestSeekRepairsADamagedLedger(t *testing.T) {
+	forEachKind(t, rheo.GroupConfig{}, func(t *testing.T, d *database, p, _ process) {
+		d.appendEvents(0, "abc")
+		d.rows[0].Encoded = []byte{1, 2, 3}
+		if _, _, err := p.fetch(t.Context(), 1); !errors.Is(err, rheo.ErrRefused) {
+			t.Fatalf("a fetch returns %v", err)
+		}
+		if err := p.Seek(t.Context(), "", "", []int64{1, 0}); err != nil {
+			t.Fatal(err)
+		}
+		mustFetch(t, p, 10, 2)
+	})
+}
+
+func TestFetchOfAnotherGroup(t *testing.T) {
+	p := newProcess(newDatabase(rheo.GroupConfig{}), "locker")
+	if _, _, err := p.Fetch(t.Context(), store.FetchRequest{GroupID: "an earlier group", Max: 1}); !errors.Is(err, rheo.ErrNotFound) {
+		t.Errorf("the fetch returns %v", err)
+	}
+}

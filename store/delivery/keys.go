@@ -1,0 +1,150 @@
+package delivery
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// keyMemory has the keys of the open events in one partition. Never wait for the store while you hold the mutex.
+//
+// If the database has gone back in time, the sequences belong to other events. That is ruled out while only this process has changed
+// the ledger. Otherwise the keys are read again, unless they are many and the newest of their events is still the same.
+type keyMemory struct {
+	mu      sync.Mutex
+	known   storekit.KeyMemory
+	version int64 // of the ledger for which the keys are right
+	newest  eventMark
+}
+
+// eventMark tells an event from others that have had its sequence.
+type eventMark struct {
+	sequence  int64
+	id        string
+	timestamp time.Time
+}
+
+func markOf(e *rheo.Event) eventMark { return eventMark{e.Sequence, e.ID, e.Timestamp.UTC()} }
+
+// followVersion notes that this process replaces a ledger. If the write fails, no ledger will have the new version.
+func (k *keyMemory) followVersion(old, new int64) {
+	if k == nil {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.version == old {
+		k.version = new
+	}
+}
+
+// learnKeys reads the keys that the claims need and this process does not know.
+func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
+	if err := f.checkKeyMemories(ctx, reader, claims); err != nil {
+		return err
+	}
+	var ranges []Range
+	memories := make(map[int]*keyMemory, len(claims))
+	for i := range claims {
+		c := &claims[i]
+		memories[c.Partition] = c.keys
+		c.keys.mu.Lock()
+		c.keys.version = c.Version
+		for _, r := range plan.Missing(&c.keys.known, c.Ledger, c.log) {
+			ranges = append(ranges, Range{c.Partition, r.From, r.To})
+		}
+		c.keys.mu.Unlock()
+	}
+	sortRanges(ranges)
+	keys, newest := make([][]string, len(ranges)), make([]eventMark, len(ranges))
+	for i, r := range ranges {
+		keys[i] = make([]string, r.To-r.From+1)
+	}
+	err := readAll(ctx, reader, ranges, true, func(i int, e *rheo.Event) bool {
+		keys[i][e.Sequence-ranges[i].From] = e.Key
+		if e.Sequence > newest[i].sequence {
+			newest[i] = markOf(e)
+		}
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	for i, r := range ranges {
+		k := memories[r.Partition]
+		k.mu.Lock()
+		k.known.Learn(r.From, keys[i])
+		k.noteMark(newest[i])
+		k.mu.Unlock()
+	}
+	return nil
+}
+
+func (k *keyMemory) noteMark(m eventMark) {
+	if m.sequence > k.newest.sequence {
+		k.newest = m
+	}
+}
+
+// checkKeyMemories gives each claim the memory of its partition, or an empty one if that may be wrong.
+func (f *fetch) checkKeyMemories(ctx context.Context, reader Reader, claims []claim) error {
+	const many = 500 // to read fewer keys costs about as much as the check
+	var ranges []Range
+	marks := make(map[int]eventMark)
+	for i := range claims {
+		c := &claims[i]
+		k := f.partitions[c.Partition].keys.Load()
+		if k == nil {
+			continue
+		}
+		k.mu.Lock()
+		if c.Version != 0 && k.version == c.Version {
+			c.keys = k
+		} else if k.known.Len() >= many {
+			c.keys, marks[c.Partition] = k, k.newest
+			ranges = append(ranges, Range{c.Partition, k.newest.sequence, k.newest.sequence})
+		}
+		k.mu.Unlock()
+	}
+	sortRanges(ranges)
+	err := readAll(ctx, reader, ranges, true, func(_ int, e *rheo.Event) bool {
+		if marks[e.Partition] == markOf(e) {
+			delete(marks, e.Partition)
+		}
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	for i := range claims {
+		c := &claims[i]
+		if _, isOther := marks[c.Partition]; isOther || c.keys == nil {
+			c.keys = new(keyMemory)
+			f.partitions[c.Partition].keys.Store(c.keys)
+		}
+	}
+	return nil
+}
+
+// confirmKeys remembers the keys of the events that a claim has read. It returns false if the claim has counted on another key for one of them.
+func (f *fetch) confirmKeys(c *claim) bool {
+	if c.keys == nil || f.swapper == nil && !f.options.LateKeys { // it has read all keys under its lock
+		return true
+	}
+	c.keys.mu.Lock()
+	defer c.keys.mu.Unlock()
+	for _, d := range c.deliveries {
+		if d.Payload == nil {
+			continue
+		}
+		if !c.keys.known.Confirm(d.Sequence, d.Key) {
+			f.partitions[c.Partition].keys.CompareAndSwap(c.keys, nil)
+			return false
+		}
+		c.keys.noteMark(markOf(&d.Event))
+	}
+	return true
+}

@@ -1,0 +1,147 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Settle implements [rheo.Store].
+func (e *Engine) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
+	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) ([]error, error) { return g.settleLeases(ctx, r, false) })
+}
+
+// settleLeases ends leases. If flushLater is true, a crash of the database may take that back.
+func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flushLater bool) (_ []error, err error) {
+	var q Query
+	var now time.Time
+	for i := range r.Settlements {
+		s := &r.Settlements[i]
+		q.WithConfig = q.WithConfig || s.Outcome == store.Retry // for MaxAttempts
+		q.TakesLeases = q.TakesLeases || s.InTx && s.Outcome != store.Acknowledge
+		if s.Delay > 0 && now.IsZero() {
+			if now, err = g.storage.Now(ctx); err != nil {
+				return nil, err
+			}
+		}
+	}
+	plan := storekit.NewSettle(r, storekit.Group{Partitions: len(g.partitions)}, now)
+	q.Partitions = plan.Partitions()
+	wakes := storekit.MakesAvailable(r.Settlements)
+	err = g.changeLeases(ctx, q, func(_ context.Context, s *step) error {
+		s.write.FlushLater, s.write.Wakes = flushLater, wakes
+		for _, c := range s.ledgers {
+			dead, isChanged := plan.Apply(c.Partition, c.Ledger, s.config.settings.MaxAttempts)
+			c.Rejected, c.isChanged = dead, c.isChanged || isChanged
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return plan.Results(), nil
+}
+
+// Renew implements [rheo.Store].
+func (e *Engine) Renew(ctx context.Context, r store.RenewRequest) ([]error, error) {
+	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) ([]error, error) {
+		now, err := g.storage.Now(ctx)
+		if err != nil {
+			return nil, err
+		}
+		plan := storekit.NewRenew(r, storekit.Group{Partitions: len(g.partitions)}, now)
+		err = g.changeLeases(ctx, Query{Partitions: plan.Partitions()}, func(_ context.Context, s *step) error {
+			s.write.FlushLater = true // a lease that ends too early costs only another delivery
+			for _, c := range s.ledgers {
+				c.isChanged = plan.Apply(c.Partition, c.Ledger) || c.isChanged
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		return plan.Results(), nil
+	})
+}
+
+// changeLeases is like updateLedgers, but tries the cached ledgers first. Only a write shows that a cached ledger is up to date. So if one has none
+// of the leases, it asks the store.
+func (g *Group) changeLeases(ctx context.Context, q Query, apply change) error {
+	if g.swapper == nil {
+		return g.updateLedgers(ctx, q, apply)
+	}
+	if err := g.takeTurns(ctx, q.Partitions); err != nil {
+		return err
+	}
+	defer g.endTurns(q.Partitions)
+	s := &step{config: g.config.Load()}
+	if q.WithConfig {
+		s.write.Config = s.config.encoded
+	}
+	q.WithConfig = q.WithConfig || s.config.settings.Ordered // the ordering may have changed, and then the ledger must not be held
+	if q.TakesLeases || slices.ContainsFunc(q.Partitions, func(p int) bool { return g.partitions[p].cached.Load() == nil }) {
+		return g.updateLedgers(ctx, q, apply)
+	}
+	for _, p := range q.Partitions {
+		if cached := g.partitions[p].cached.Swap(nil); cached != nil {
+			s.ledgers = append(s.ledgers, cached.newChange())
+		}
+	}
+	if err := g.swapStep(ctx, s, apply); err != nil {
+		return err
+	}
+	q.Partitions = slices.DeleteFunc(slices.Clone(q.Partitions), func(p int) bool {
+		return slices.ContainsFunc(s.write.Changes, func(c *Change) bool { return c.Partition == p && c.Written })
+	})
+	return addDoubt(g.updateLedgers(ctx, q, apply), s.hasWritten())
+}
+
+func (r *cachedRow) newChange() *Change {
+	return &Change{Row: r.Row, NewVersion: storekit.RandomVersion()}
+}
+
+// FinishTx implements [store.TxFinisher], for a store that has notes.
+func (e *Engine) FinishTx(ctx context.Context, stream, group string, leases []store.Lease) error {
+	ranges := make([]Range, len(leases))
+	for i, lease := range leases {
+		ranges[i] = Range{lease.Partition, lease.Sequence, lease.Sequence}
+	}
+	sortRanges(ranges)
+	return e.finishNotes(ctx, stream, group, slices.Compact(ranges))
+}
+
+// FinishNotes moves all notes of the partitions into their ledgers. The partitions are ascending. Call it before you describe a group.
+func (e *Engine) FinishNotes(ctx context.Context, stream, group string, partitions []int) error {
+	return e.finishNotes(ctx, stream, group, allOf(partitions))
+}
+
+func (e *Engine) finishNotes(ctx context.Context, stream, group string, ranges []Range) error {
+	q := Query{Notes: ranges}
+	for _, r := range ranges {
+		q.Partitions = append(q.Partitions, r.Partition)
+	}
+	q.Partitions = slices.Compact(q.Partitions)
+	return e.changeGroup(ctx, stream, group, func(g *Group) error {
+		if err := g.checkPartitions(q.Partitions); err != nil {
+			return err
+		}
+		if err := g.takeTurns(ctx, q.Partitions); err != nil {
+			return err
+		}
+		defer g.endTurns(q.Partitions)
+		q.WithConfig = g.config.Load().settings.Ordered
+		return g.updateLedgers(ctx, q, func(_ context.Context, s *step) error {
+			s.write.FlushLater = true // after a crash, the notes are there again
+			return nil
+		})
+	})
+}
+
+// changeGroup is withGroup for a call without a result.
+func (e *Engine) changeGroup(ctx context.Context, stream, group string, use func(*Group) error) error {
+	_, err := withGroup(ctx, e, stream, group, func(g *Group) (struct{}, error) { return struct{}{}, use(g) })
+	return err
+}

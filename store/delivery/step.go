@@ -1,0 +1,200 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// step is one try to change ledgers: read, change, write.
+type step struct {
+	now     time.Time
+	config  *config
+	reader  Reader
+	ledgers []*Change
+	more    bool // see Snapshot
+	// write is what the storage gets. A change sets its options, and newWrite adds the ledgers.
+	write Write
+}
+
+// change changes ledgers of a step, and sets isChanged for them. If it returns an error, it has changed none.
+type change func(ctx context.Context, s *step) error
+
+// newStep returns a step on the ledgers of a snapshot.
+func (g *Group) newStep(q *Query, snapshot *Snapshot) (s *step, err error) {
+	if q.Due == nil && len(snapshot.Rows) < len(q.Partitions) {
+		return nil, storekit.ErrNoGroup
+	}
+	s = &step{now: snapshot.Now, reader: snapshot.Reader, more: snapshot.More, write: Write{TookLeases: q.TakesLeases}}
+	if s.config, err = g.useConfig(snapshot.Config); err != nil {
+		return nil, err
+	}
+	if s.reader == nil {
+		s.reader = g.storage
+	}
+	sortRows(q, snapshot.Rows)
+	s.ledgers = make([]*Change, len(snapshot.Rows))
+	for i, r := range snapshot.Rows {
+		if q.Resets {
+			r.Ledger = ledger.New(0)
+		}
+		if s.ledgers[i], err = NewChange(r); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// sortRows sorts rows as [Query.InTurn] does.
+func sortRows(q *Query, rows []Row) {
+	rank := func(partition int) int {
+		if q.Due != nil && partition < q.Due.Start {
+			return partition + math.MaxInt32/2
+		}
+		return partition
+	}
+	slices.SortFunc(rows, func(a, b Row) int { return cmp.Compare(rank(a.Partition), rank(b.Partition)) })
+}
+
+// newWrite returns the write of a step, or nil if it has changed nothing.
+func (g *Group) newWrite(s *step) *Write {
+	w := &s.write
+	w.Ordered = s.config.settings.Ordered
+	for _, c := range s.ledgers {
+		if !c.isChanged {
+			continue
+		}
+		w.Changes = append(w.Changes, c)
+		g.partitions[c.Partition].keys.Load().followVersion(c.Version, c.NewVersion)
+		w.FlushLater = w.FlushLater && len(c.Rejected) == 0 // dead letters must last
+	}
+	if len(w.Changes) == 0 {
+		return nil
+	}
+	slices.SortFunc(w.Changes, func(a, b *Change) int { return a.Partition - b.Partition }) // all processes lock rows in this order
+	return w
+}
+
+// swapStep changes ledgers that are not locked, and writes those that nobody else has changed.
+func (g *Group) swapStep(ctx context.Context, s *step, apply change) error {
+	if err := apply(ctx, s); err != nil {
+		return err
+	}
+	if w := g.newWrite(s); w != nil {
+		if err := g.swapper.Swap(ctx, w); err != nil {
+			return err
+		}
+	}
+	g.cacheLedgers(s.ledgers)
+	return nil
+}
+
+// runStep reads ledgers from the store, changes them, and writes them. Without a Locker, that may leave conflicts.
+func (g *Group) runStep(ctx context.Context, q *Query, apply change) (s *step, err error) {
+	if g.locker == nil {
+		snapshot, err := g.storage.Load(ctx, q)
+		if err == nil {
+			s, err = g.newStep(q, &snapshot)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return s, g.swapStep(ctx, s, apply)
+	}
+	var planned *step // after an error, the storage may still use it
+	err = g.locker.Lock(ctx, q, func(ctx context.Context, snapshot Snapshot) (_ *Write, err error) {
+		if planned, err = g.newStep(q, &snapshot); err == nil {
+			err = apply(ctx, planned)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return g.newWrite(planned), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	planned.reader = g.storage // the transaction has ended
+	for _, c := range planned.ledgers {
+		c.Written = c.isChanged
+	}
+	g.cacheLedgers(planned.ledgers)
+	return planned, nil
+}
+
+// conflicts returns the partitions that the step has changed and the store has not accepted, ascending.
+func (s *step) conflicts() (partitions []int) {
+	for _, c := range s.write.Changes {
+		if !c.Written {
+			partitions = append(partitions, c.Partition)
+		}
+	}
+	return partitions
+}
+
+func (s *step) hasWritten() bool {
+	return slices.ContainsFunc(s.write.Changes, func(c *Change) bool { return c.Written })
+}
+
+// updateLedgers runs steps until it has changed all ledgers of the query. For each partition, the last call of apply counts.
+func (g *Group) updateLedgers(ctx context.Context, q Query, apply change) error {
+	if err := g.checkPartitions(q.Partitions); err != nil {
+		return err
+	}
+	if q.TakesLeases {
+		q.Notes = allOf(q.Partitions)
+	}
+	hasWritten := false
+	for try := 0; len(q.Partitions) > 0; try++ {
+		if err := pauseBefore(ctx, try); err != nil {
+			return addDoubt(err, hasWritten)
+		}
+		s, err := g.runStep(ctx, &q, apply)
+		if err != nil {
+			return addDoubt(err, hasWritten)
+		}
+		q.Partitions, hasWritten = s.conflicts(), hasWritten || s.hasWritten()
+	}
+	return nil
+}
+
+// pauseBefore waits for a random time after a conflict, so that the same processes do not meet again.
+func pauseBefore(ctx context.Context, try int) error {
+	if try < 2 {
+		return nil
+	}
+	timer := time.NewTimer(rand.N(time.Millisecond << min(try-2, 6)))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("the context ended while other processes changed the same partition: %w", ctx.Err())
+	}
+}
+
+// addDoubt returns the error of a call that may have written something before it failed.
+func addDoubt(err error, hasWritten bool) error {
+	if err == nil || !hasWritten || errors.Is(err, rheo.ErrAmbiguous) {
+		return err
+	}
+	return fmt.Errorf("%w: only a part of the call was stored; repeat it: %w", rheo.ErrAmbiguous, err)
+}
+
+// allOf selects all events of the partitions.
+func allOf(partitions []int) []Range {
+	ranges := make([]Range, len(partitions))
+	for i, p := range partitions {
+		ranges[i] = Range{p, 0, math.MaxInt64}
+	}
+	return ranges
+}

@@ -1,0 +1,225 @@
+package delivery
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Storage reads the ledgers of one group, and the log of its stream. It must also be a [Locker], a [Swapper], or both. The rules of
+// [rheo.Store] hold for all methods. If the group no longer exists, Load and Lock return [rheo.ErrNotFound].
+type Storage interface {
+	Reader
+	// Now returns the time of the store. It should not need a round trip.
+	Now(ctx context.Context) (time.Time, error)
+	// Load reads ledgers without locks.
+	Load(ctx context.Context, q *Query) (Snapshot, error)
+	// Select compares the events of each range with a filter, and returns a selection for each range. It may stop in a range after it has
+	// looked at limit events. It must see all events of the ranges. [SelectEach] does it for a store that can walk through its events.
+	Select(ctx context.Context, where []store.Predicate, ranges []Range, limit int) ([]*ledger.Selection, error)
+}
+
+// Reader reads events.
+type Reader interface {
+	// Read passes on the events of the ranges, also those that are erased, and those that Trim has kept for a group. It may leave out
+	// some, as long as it passes on one if there is one.
+	Read(ctx context.Context, r ReadRequest) error
+}
+
+// Locker is a [Storage] that can lock ledgers.
+type Locker interface {
+	// Lock locks the ledgers of the query, calls plan, and stores the write completely or not at all. The write is nil if nothing has changed.
+	// After a rollback, Lock may begin again.
+	Lock(ctx context.Context, q *Query, plan Plan) error
+}
+
+// Plan changes locked ledgers. If it returns an error, it has changed none.
+type Plan func(ctx context.Context, s Snapshot) (*Write, error)
+
+// Swapper is a [Storage] that can write without locks.
+type Swapper interface {
+	// Swap stores those changes whose ledger still has its version, each together with its dead letters, and sets Written for them. If it leaves
+	// out others, too, the engine reads them again. After an error, the engine ignores Written.
+	Swap(ctx context.Context, w *Write) error
+}
+
+// Range is a range of sequences in a partition. It includes both ends. Lists of them are sorted, and do not overlap.
+type Range struct {
+	Partition int
+	From, To  int64
+}
+
+// ReadRequest asks for events.
+type ReadRequest struct {
+	Ranges []Range
+	// KeysOnly says that the type, the metadata and the payload are not needed.
+	KeysOnly bool
+	// Receive gets the events, best in order. It copies the struct, and keeps what that points to. If it returns false, it wants no more.
+	Receive func(*rheo.Event) bool
+}
+
+// Query selects ledgers, and says what else a step needs.
+type Query struct {
+	Partitions []int // ascending
+	// Due is set for a fetch. The storage may then leave out the ledgers that have nothing to fetch, and stop early; see [Snapshot].More.
+	Due *Due
+	// WithConfig asks for the time and the configuration, and WithBounds for the first and last sequence of each partition. A fetch sets both.
+	WithConfig, WithBounds bool
+	// Notes asks for the notes in these ranges, if the store has notes.
+	Notes []Range
+	// TakesLeases says that the step may take leases away. From now on, a transaction that has not yet committed its note must check its lease again.
+	TakesLeases bool
+	// Dead asks for the dead letters in these ranges.
+	Dead []Range
+	// Reopens says that finished events may become open again, so Trim must not remove them meanwhile.
+	Reopens bool
+	// Resets says that the step replaces the ledgers without looking at them. They may be damaged.
+	Resets bool
+}
+
+// Due says what a fetch looks for.
+type Due struct {
+	Start int // the partition to begin with; the lower ones come last
+	Max   int // how many events the fetch wants
+	// Ahead is 0, unless the fetch asks for a suspect. Then it wants no new events, but those that are due within so many microseconds.
+	Ahead int64
+	// Cached has the versions of large ledgers that the engine has. The storage need not send them.
+	Cached []int64
+}
+
+// MaxDue is how many partitions a fetch works on at once. Other calls wait for all of them.
+const MaxDue = 64
+
+// InTurn yields the partitions in the order in which a fetch tries them. For other steps, it is the ascending order.
+func (q *Query) InTurn() iter.Seq[int] {
+	start := 0
+	if q.Due != nil {
+		start, _ = slices.BinarySearch(q.Partitions, q.Due.Start)
+	}
+	return func(yield func(int) bool) {
+		for i := range q.Partitions {
+			if !yield(q.Partitions[(start+i)%len(q.Partitions)]) {
+				return
+			}
+		}
+	}
+}
+
+// Wants reports whether the query needs the ledger of a partition whose last event has this sequence.
+func (q *Query) Wants(l *ledger.Ledger, last int64, now time.Time) bool {
+	return q.Due == nil || l.Due() <= now.UnixMicro()+q.Due.Ahead || q.Due.Ahead == 0 && l.Cursor() < last
+}
+
+// Snapshot is the answer to a [Query].
+type Snapshot struct {
+	Now time.Time
+	// Config is a [storekit.StoredGroup] as JSON. It may be empty if the query does not ask for it.
+	Config string
+	Rows   []Row
+	// More is true if partitions without a row may have something to fetch, too.
+	More bool
+	// Reader reads events for this step, for example in its transaction. Default: the storage.
+	Reader Reader
+
+	likely int64 // how many events the rows have for a fetch, probably
+}
+
+// Add adds a row, and reports whether the query wants more. Use it with [Query.InTurn].
+func (s *Snapshot) Add(q *Query, r Row) (wantsMore bool) {
+	s.Rows = append(s.Rows, r)
+	s.likely += max(1, r.Last-r.Cursor)
+	s.More = q.Due != nil && (s.likely >= int64(q.Due.Max) || len(s.Rows) == MaxDue)
+	return !s.More
+}
+
+// Row is the ledger of one partition, as the store has it.
+type Row struct {
+	Partition int
+	// Version is the NewVersion of the last [Change]. A store that is no [Swapper] may leave it 0. Then each fetch reads the keys again.
+	Version int64
+	Cursor  int64
+	// Encoded is the ledger, unless Ledger is set. The engine changes that one in place, and only under a lock.
+	Encoded []byte
+	Ledger  *ledger.Ledger
+	// IsOmitted says that the row has only the cursor of its ledger. Only Load may omit one, and only for a fetch.
+	IsOmitted   bool
+	First, Last int64 // sequences of the partition
+	Notes       []Note
+	Dead        []store.Range
+	// Own is for the storage. The engine caches it with the ledger, as Swap has left it.
+	Own any
+}
+
+// Note says that a committed transaction has acknowledged an event, and that the ledger may not know it yet. With notes, your
+// transactions need not wait for each other.
+type Note struct {
+	ledger.Ref
+	Location string // for the storage, to remove the note
+}
+
+// Write has the changes of one step.
+type Write struct {
+	Changes []*Change // ascending
+	// Ordered says that the group handles each partition in order, so that [ledger.Ledger.Held] matters.
+	Ordered bool
+	// If Config is not empty, Swap must write nothing unless the group still has this configuration.
+	Config string
+	// TookLeases is the field TakesLeases of the query.
+	TookLeases bool
+	// FlushLater says that a crash of the database may take the write back.
+	FlushLater bool
+	// Wakes says that events have become available, so consumers should look for them.
+	Wakes bool
+	// Leased asks for the events that a fetch has leased. Read those of the written changes only if that saves a round trip.
+	Leased ReadRequest
+}
+
+// Change replaces the ledger of a row by its field Ledger, and removes the notes of the row.
+type Change struct {
+	Row
+	NewVersion int64
+	// Revived has the sequences whose dead letters to remove, and Rejected those to add afterwards.
+	Revived  []store.Range
+	Rejected []ledger.Dead
+	// If Passed is not 0, a filter has passed events up to this sequence. Swap must write nothing if the partition is shorter.
+	Passed  int64
+	Written bool
+
+	isChanged bool
+}
+
+// NewChange returns a change that has the ledger of the row, on which the events of its notes are finished.
+func NewChange(r Row) (c *Change, err error) {
+	if r.Ledger == nil {
+		if r.Ledger, err = storekit.DecodeLedger(r.Encoded, r.Cursor, r.Partition); err != nil {
+			return nil, err
+		}
+	}
+	if len(r.Notes) > 0 {
+		acks := make([]ledger.Settlement, len(r.Notes))
+		for i, note := range r.Notes {
+			acks[i] = ledger.Settlement{Ref: note.Ref, Outcome: ledger.Ack}
+		}
+		r.Ledger.Settle(acks, 0)
+	}
+	return &Change{Row: r, NewVersion: storekit.RandomVersion(), isChanged: len(r.Notes) > 0}, nil
+}
+
+// SelectEach implements [Storage.Select]. Walk yields the events of a range in order. It may leave out events that do not meet the filter.
+func SelectEach(
+	where []store.Predicate, ranges []Range, limit int, walk func(Range) iter.Seq2[*rheo.Event, error],
+) (selections []*ledger.Selection, err error) {
+	selections = make([]*ledger.Selection, len(ranges))
+	for i, r := range ranges {
+		if selections[i], err = storekit.Select(where, r.From-1, r.To, limit, walk(r)); err != nil {
+			return nil, err
+		}
+	}
+	return selections, nil
+}

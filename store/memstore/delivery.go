@@ -1,0 +1,122 @@
+package memstore
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// groupStorage is a [delivery.Locker].
+type groupStorage struct {
+	store  *memStore
+	stream *stream
+	group  *group
+}
+
+// findDelivery is a [delivery.Finder].
+func (m *memStore) findDelivery(ctx context.Context, stream, name string, _ bool) (*delivery.Group, error) {
+	_, g, err := m.findGroup(ctx, stream, name)
+	if err != nil {
+		return nil, err
+	}
+	return g.delivery, nil
+}
+
+// Now implements [delivery.Storage].
+func (g *groupStorage) Now(context.Context) (time.Time, error) { return g.store.now(), nil }
+
+// Load implements [delivery.Storage].
+func (g *groupStorage) Load(_ context.Context, q *delivery.Query) (delivery.Snapshot, error) {
+	s := delivery.Snapshot{Now: g.store.now(), Config: g.group.encodedConfig()}
+	for p := range q.InTurn() {
+		pr := g.group.progress[p]
+		pr.mu.Lock()
+		row := g.newRow(p)
+		isWanted := q.Wants(row.Ledger, row.Last, s.Now)
+		if row.Ledger, row.IsOmitted = nil, q.Due != nil; !row.IsOmitted {
+			row.Ledger = pr.ledger.Clone()
+		}
+		pr.mu.Unlock()
+		if isWanted && !s.Add(q, row) {
+			break
+		}
+	}
+	return s, nil
+}
+
+// newRow returns the row of a partition whose progress the caller has locked.
+func (g *groupStorage) newRow(partition int) delivery.Row {
+	pr, v := g.group.progress[partition], g.stream.partitions[partition].view()
+	return delivery.Row{Partition: partition, Version: pr.version, Cursor: pr.ledger.Cursor(), Ledger: pr.ledger, First: v.first, Last: v.last()}
+}
+
+// Lock implements [delivery.Locker].
+func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
+	var s delivery.Snapshot
+	partitions := q.Partitions
+	if q.Due != nil && len(partitions) > 1 { // lock only what is due
+		s, _ = g.Load(ctx, q) // it never fails
+		partitions = make([]int, len(s.Rows))
+		for i := range s.Rows {
+			partitions[i] = s.Rows[i].Partition
+		}
+		slices.Sort(partitions)
+		s.Rows = s.Rows[:0]
+	}
+	for _, p := range partitions {
+		pr := g.group.progress[p]
+		pr.mu.Lock()
+		defer pr.mu.Unlock()
+		row := g.newRow(p)
+		row.Dead = pr.deadIn(delivery.RangesIn(q.Dead, p))
+		s.Rows = append(s.Rows, row)
+	}
+	s.Now, s.Config = g.store.now(), g.group.encodedConfig()
+	w, err := plan(ctx, s)
+	if w == nil {
+		return err
+	}
+	for _, c := range w.Changes {
+		pr := g.group.progress[c.Partition]
+		pr.ledger, pr.version = c.Ledger, c.NewVersion
+		pr.removeDeadLetters(c.Revived)
+		pr.addDeadLetters(c.Rejected, s.Now)
+	}
+	if w.Wakes {
+		g.stream.watchers.Wake()
+	}
+	return nil
+}
+
+// Read implements [delivery.Reader].
+func (g *groupStorage) Read(_ context.Context, r delivery.ReadRequest) error {
+	var clone rheo.Event
+	for _, wanted := range r.Ranges {
+		p := g.stream.partitions[wanted.Partition]
+		v := p.view()
+		for e := range p.walkKept(v, wanted.From, min(wanted.To, v.last())) {
+			if !r.KeysOnly {
+				clone = storekit.CloneEvent(e)
+				e = &clone
+			}
+			if !r.Receive(e) {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// Select implements [delivery.Storage].
+func (g *groupStorage) Select(_ context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
+	return delivery.SelectEach(where, ranges, limit, func(r delivery.Range) iter.Seq2[*rheo.Event, error] {
+		return g.stream.partitions[r.Partition].view().walkEvents(r.From, r.To, false)
+	})
+}

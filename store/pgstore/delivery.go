@@ -1,0 +1,253 @@
+package pgstore
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// groupStorage is a [delivery.Locker] and a [delivery.Swapper]. Load and Swap take one round trip, and Lock two. A write also reads the
+// events that it leases.
+type groupStorage struct {
+	*pgStore
+	group *group
+}
+
+// findDelivery is a [delivery.Finder].
+func (p *pgStore) findDelivery(ctx context.Context, stream, name string, fresh bool) (*delivery.Group, error) {
+	if fresh {
+		p.streams.Delete(stream)
+	}
+	g, err := p.findGroup(ctx, stream, name)
+	if err != nil {
+		return nil, err
+	}
+	return g.delivery, nil
+}
+
+// Now implements [delivery.Storage].
+func (g *groupStorage) Now(ctx context.Context) (time.Time, error) { return g.databaseTime(ctx) }
+
+// Load implements [delivery.Storage]. It reads the notes before the ledgers: if a note is gone, its ledger has it.
+func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
+	var r reply
+	err := g.readLog(store.AllowPending(ctx), g.group.stream, func(batch *pgx.Batch, isPending *bool) {
+		r = reply{}
+		g.queueGroup(batch, &r, isPending)
+		if q.Due != nil {
+			g.queueDue(batch, "fetch_due", q, q.Due.Start, delivery.MaxDue, q.Due.Cached).Query(r.readRows)
+			return
+		}
+		g.queueNotes(batch, q.Notes, &r)
+		batch.Queue(g.sql("ledgers"), g.group.stream.id, g.group.id, q.Partitions).Query(r.readRows)
+	})
+	if err != nil {
+		return delivery.Snapshot{}, err
+	}
+	r.More = len(r.Rows) == delivery.MaxDue
+	return r.finishSnapshot()
+}
+
+// Lock implements [delivery.Locker]. A fetch locks ledgers that no other process has locked. If there are none, it waits for one.
+func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
+	const maxLocked = 8 // other processes skip the ledgers that a fetch has locked
+	skips := q.Due != nil && !q.TakesLeases
+	var w *delivery.Write
+	err := g.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+		defer rollback(ctx, conn)
+		send := func(ctx context.Context, queue func(*pgx.Batch)) error {
+			batch := new(pgx.Batch)
+			queue(batch)
+			err := conn.SendBatch(ctx, batch).Close()
+			again = canRetry(err)
+			return storeError(ctx, err, reading)
+		}
+		r := reply{Snapshot: delivery.Snapshot{Reader: eventReader{g, send}}}
+		err = send(ctx, func(batch *pgx.Batch) {
+			batch.Queue(beginStatement)
+			batch.Queue(transactionSettings)
+			if skips {
+				g.queueDue(batch, "fetch_unlocked", q, maxLocked).Query(r.readRows)
+			} else {
+				batch.Queue(g.sql("ledger_lock"), g.group.stream.id, g.group.id, q.Partitions).Query(r.readRows)
+			}
+			g.queueAfterLock(batch, q, &r)
+		})
+		if err == nil && skips && len(r.Rows) == 0 {
+			err = send(ctx, func(batch *pgx.Batch) {
+				g.queueDue(batch, "fetch_wait", q).Query(r.readRows)
+				g.queueAfterLock(batch, q, &r)
+			})
+		}
+		r.More = skips && len(r.Rows) > 0
+		if err == nil {
+			r.Snapshot, err = r.finishSnapshot()
+		}
+		if err == nil {
+			w, err = plan(ctx, r.Snapshot)
+		}
+		if err != nil || w == nil && q.Due != nil {
+			return again, err
+		}
+		batch := new(pgx.Batch) // also without a write: the rows may show a change that no standby has yet, and the commit waits for that
+		if w != nil {
+			g.queueWrite(batch, w, false)
+		}
+		return commitBatch(ctx, conn, batch, writing)
+	})
+	g.wakeAfter(w, err)
+	return err
+}
+
+// Swap implements [delivery.Swapper]. If it checks the configuration, it leaves out ledgers that are locked, so that a fetch waits for nobody.
+func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
+	err := g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { g.queueWrite(batch, w, w.Config != "") })
+	g.wakeAfter(w, err)
+	return err
+}
+
+func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
+	if err == nil && w != nil && w.Wakes {
+		g.notifyWatchers(g.group.stream.name)
+	}
+}
+
+// reply collects what the statements of a query return.
+type reply struct {
+	delivery.Snapshot
+	isMissing bool // the group
+	notes     map[int][]delivery.Note
+	dead      map[int][]store.Range
+}
+
+// readRows reads rows of the columns partition, version, cursor, first, high and ledger.
+func (r *reply) readRows(rows pgx.Rows) error {
+	var row delivery.Row
+	_, err := pgx.ForEachRow(rows, []any{&row.Partition, &row.Version, &row.Cursor, &row.First, &row.Last, &row.Encoded}, func() error {
+		row.IsOmitted = row.Encoded == nil
+		r.Rows = append(r.Rows, row)
+		row.Encoded = nil
+		return nil
+	})
+	return err
+}
+
+func (r *reply) finishSnapshot() (delivery.Snapshot, error) {
+	if r.isMissing {
+		return delivery.Snapshot{}, storekit.ErrNoGroup
+	}
+	for i := range r.Rows {
+		row := &r.Rows[i]
+		row.Notes, row.Dead = r.notes[row.Partition], r.dead[row.Partition]
+	}
+	return r.Snapshot, nil
+}
+
+// queueGroup queues a statement that reads the time and the configuration, and whether the stream has pending events.
+func (g *groupStorage) queueGroup(batch *pgx.Batch, r *reply, isPending *bool) {
+	sent := time.Now()
+	var micros int64
+	var found bool
+	scan := scanRow(&found, nil, &micros, isPending, &r.Config)
+	batch.Queue(g.sql("fetch_begin"), g.group.id, g.group.name, g.clock.NowParameter()).QueryRow(func(row pgx.Row) error {
+		err := scan(row)
+		if r.isMissing = !found; found {
+			r.Now = g.clock.AddSample(sent, micros)
+		}
+		return err
+	})
+}
+
+// queueDue queues a statement that selects ledgers with something to fetch. All of these statements have the first arguments in common.
+func (g *groupStorage) queueDue(batch *pgx.Batch, statement string, q *delivery.Query, more ...any) *pgx.QueuedQuery {
+	partitions := q.Partitions
+	if len(partitions) == g.group.stream.partitions {
+		partitions = nil // NULL means all
+	}
+	arguments := []any{g.group.stream.id, g.group.id, g.clock.NowParameter(), partitions, q.Due.Ahead}
+	return batch.Queue(g.sql(statement), append(arguments, more...)...)
+}
+
+// queueAfterLock queues the statements for what a query needs besides its ledgers.
+func (g *groupStorage) queueAfterLock(batch *pgx.Batch, q *delivery.Query, r *reply) {
+	if q.WithConfig {
+		g.queueGroup(batch, r, new(bool)) // the next Load takes care of pending events
+	}
+	if q.TakesLeases {
+		g.queueTake(batch, g.group.id, q.Partitions)
+	}
+	g.queueNotes(batch, q.Notes, r)
+	if len(q.Dead) == 0 {
+		return
+	}
+	partitions, first, last := flattenRanges(q.Dead)
+	batch.Queue(g.sql("dead_letters_in"), g.group.id, partitions, first, last).Query(func(rows pgx.Rows) error {
+		r.dead = make(map[int][]store.Range)
+		var partition int
+		var sequence int64
+		_, err := pgx.ForEachRow(rows, []any{&partition, &sequence}, func() error {
+			r.dead[partition] = store.ExtendRanges(r.dead[partition], sequence)
+			return nil
+		})
+		return err
+	})
+}
+
+// flattenRanges returns the partition, the first and the last sequence of each range.
+func flattenRanges(ranges []delivery.Range) (partitions []int, first, last []int64) {
+	for _, r := range ranges {
+		partitions, first, last = append(partitions, r.Partition), append(first, r.From), append(last, r.To)
+	}
+	return partitions, first, last
+}
+
+// queueWrite queues the statements of a write. If checks is true, they also check its configuration and the end of the log.
+func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, checks bool) {
+	if w.FlushLater || len(w.Leased.Ranges) > 0 {
+		batch.Queue(g.sql("settings"), w.FlushLater)
+	}
+	written := make(map[int]*bool, len(w.Changes))
+	for _, c := range w.Changes {
+		written[c.Partition] = &c.Written
+		if checks {
+			g.queueChange(batch, "ledger_update_unlocked", g.group.id, w.Ordered, c, w.Config, c.Passed)
+		} else {
+			g.queueChange(batch, "ledger_update", g.group.id, w.Ordered, c)
+		}
+	}
+	g.queueEvents(batch, w.Leased, func(partition int) bool { return *written[partition] })
+}
+
+// queueChange queues a statement that writes a ledger, and statements for its notes and dead letters. Notes and revived dead letters come only with
+// locked ledgers.
+func (p *pgStore) queueChange(batch *pgx.Batch, statement string, group int64, isOrdered bool, c *delivery.Change, more ...any) {
+	l := c.Ledger
+	encoded, _ := l.MarshalBinary() // it never fails
+	held := int64(math.MinInt64)
+	if isOrdered {
+		held = l.Held()
+	}
+	arguments := []any{group, c.Partition, c.Version, c.NewVersion, l.Cursor(), l.Frontier(), l.Due(), held, encoded}
+	batch.Queue(p.sql(statement), append(arguments, more...)...).QueryRow(scanRow(&c.Written, nil))
+	p.queueRemoveNotes(batch, c.Notes)
+	if n := len(c.Revived); n > 0 {
+		first, last := make([]int64, n), make([]int64, n)
+		for i, r := range c.Revived {
+			first[i], last[i] = r.From, r.To
+		}
+		batch.Queue(p.sql("dead_letters_remove"), group, c.Partition, first, last)
+	}
+	if n := len(c.Rejected); n > 0 {
+		first, last, attempts, reasons := make([]int64, n), make([]int64, n), make([]int32, n), make([]string, n)
+		for i, d := range c.Rejected {
+			first[i], last[i], attempts[i], reasons[i] = d.From, d.To, int32(d.Attempts), d.Reason
+		}
+		batch.Queue(p.sql("dead_letters_add"), group, c.Partition, c.NewVersion, p.clock.NowParameter(), first, last, attempts, reasons)
+	}
+}

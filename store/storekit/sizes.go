@@ -1,0 +1,64 @@
+package storekit
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// EventBytes returns the size of an event as [store.FetchRequest].MaxBytes counts it.
+func EventBytes(e *rheo.Event) int {
+	n := len(e.Payload) + len(e.Key)
+	for name, value := range e.Metadata {
+		n += len(name) + len(value)
+	}
+	return n
+}
+
+// EventSizes remembers how large the events of a group's last fetch were. So the next fetch seldom leases events that it must give back. The zero
+// value is ready. It is safe for concurrent use.
+type EventSizes struct{ mean atomic.Int64 }
+
+// Note remembers that a fetch has read so many events with so many bytes.
+func (s *EventSizes) Note(events, bytes int) {
+	if events > 0 {
+		s.mean.Store(int64(bytes / events))
+	}
+}
+
+// LimitCount returns how many events a fetch should lease.
+func (s *EventSizes) LimitCount(r store.FetchRequest) int {
+	mean := int(s.mean.Load())
+	switch {
+	case r.Alone:
+		return 1
+	case r.MaxBytes <= 0 || mean == 0:
+		return r.Max
+	}
+	return min(r.Max, (r.MaxBytes-1)/mean+1)
+}
+
+// CutAtLimit returns the deliveries for which the request has room, and gives the others back with settle. The events of each partition are in order.
+func (s *EventSizes) CutAtLimit(
+	ctx context.Context, r store.FetchRequest, deliveries []*rheo.Delivery, settle func(context.Context, store.SettleRequest) ([]error, error),
+) []*rheo.Delivery {
+	if r.MaxBytes <= 0 {
+		return deliveries
+	}
+	n, bytes := 0, 0
+	for ; n < len(deliveries) && bytes < r.MaxBytes; n++ {
+		bytes += EventBytes(&deliveries[n].Event)
+	}
+	if s.Note(n, bytes); n == len(deliveries) {
+		return deliveries
+	}
+	releases := store.SettleRequest{Stream: r.Stream, Group: r.Group}
+	for _, d := range deliveries[n:] {
+		releases.Settlements = append(releases.Settlements, store.Settlement{Lease: d.Lease, Outcome: store.Release})
+		d.Event = rheo.Event{} // it shares its array with the others
+	}
+	_, _ = settle(ctx, releases) // if that fails, the events come again when their leases end
+	return deliveries[:n]
+}

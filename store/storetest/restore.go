@@ -1,0 +1,110 @@
+package storetest
+
+import (
+	"fmt"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+func restoreCases() []testCase {
+	return addNeed(restorable, []testCase{
+		{name: "the database goes back in time", run: databaseGoesBack},
+		{name: "the database goes back in time under a filter", run: filterGoesBack},
+		{name: "processes keep the order of keys after the database has gone back", needs: []ability{shared}, run: keysGoBack},
+	})
+}
+
+// backUp copies the data. Restore puts the copy back, as a failover to a replica that is behind does.
+func (s *subject) backUp() (restore func()) {
+	s.Helper()
+	putBack := s.config.BackUp(s.T, s.store, s.clock)
+	return func() {
+		s.Helper()
+		if after := putBack(); after != s.store {
+			s.useStore(after)
+		}
+	}
+}
+
+// appendNamed appends n events to partition 0, whose IDs begin with the prefix, and returns the IDs.
+func (s *subject) appendNamed(prefix string, n int, like rheo.Event) (ids []string) {
+	s.Helper()
+	events := make([]rheo.Event, n)
+	for i := range events {
+		events[i] = like
+		events[i].ID = fmt.Sprint(prefix, i+1)
+	}
+	return idsOf(s.appendTo(0, events...))
+}
+
+// The process knows of events that the database loses. Others get their sequences, so it must neither pass them nor deliver what it remembers.
+func databaseGoesBack(s *subject) {
+	s.createStream(1, "g", "idle")
+	s.appendNamed("old ", 2, rheo.Event{})
+	held := s.fetchNext("g", 1, 2)
+	s.finishAll("idle")
+	restore := s.backUp()
+	s.appendNamed("lost ", 20, rheo.Event{})
+	s.ack(s.fetchNext("g", 3, 4)...)
+	s.ack(s.fetchNext("g", 5, 6)...)
+	restore()
+
+	for _, d := range held {
+		if s.tryAck(s.store, d) != nil { // a restart may have ended the lease
+			s.expireLeases()
+			s.finishAll("g")
+		}
+	}
+	for _, group := range []string{"g", "idle"} {
+		for range 3 {
+			equalList(s, "events that are lost", deliveredIDs(s.fetchOnce(group, store.FetchRequest{Max: 2})), nil)
+		}
+		equal(s, "frontier of "+group, s.frontierOf(group), 2)
+	}
+	for _, n := range []int{3, 30} { // fewer than were lost, and more
+		want := s.appendNamed(fmt.Sprint("new ", n, " "), n, rheo.Event{})
+		for _, group := range []string{"g", "idle"} {
+			equalList(s, "new events of "+group, s.finishAll(group), want)
+			s.checkFinished(group)
+			equal(s, "missed", s.groupInfo(group).Missed, 0)
+		}
+	}
+}
+
+func filterGoesBack(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"wanted"}}})
+	s.appendNamed("old ", 2, rheo.Event{Type: "wanted"})
+	s.finishAll("g")
+	restore := s.backUp()
+	s.appendNamed("lost ", 20, rheo.Event{Type: "other"})
+	s.groupInfo("g")
+	restore()
+	equalList(s, "events that are lost", s.finishAll("g"), nil)
+	want := s.appendNamed("new ", 3, rheo.Event{Type: "wanted"})
+	equalList(s, "new events", s.finishAll("g"), want)
+}
+
+// One process remembers keys whose sequences belong to other events afterwards. Meanwhile another process has leased those.
+func keysGoBack(s *subject) {
+	for _, n := range []int{1, 600} { // stores may treat many keys in another way
+		group := fmt.Sprint("g", n)
+		s.createStream(1)
+		s.createGroup(group, rheo.GroupConfig{Start: rheo.End, Ordering: rheo.OrderingKey})
+		restore := s.backUp()
+		s.appendNamed("lost ", n, rheo.Event{Key: "bob"})
+		equal(s, "events of bob", len(s.fetchEvents(group, n)), n)
+		restore()
+
+		other := s.joinStore()
+		s.appendNamed(group+" placed ", n, rheo.Event{Key: "alice"})
+		placed, err := s.tryFetch(other, group, store.FetchRequest{Max: n})
+		s.noError(err)
+		equal(s, "events of the other process", len(placed), n)
+		cancelled := s.appendNamed(group+" cancelled ", 1, rheo.Event{Key: "alice"})
+		equalList(s, "events while the other process has earlier ones", deliveredIDs(s.fetchEvents(group, 10)), nil)
+		s.noError(s.tryAck(other, placed...))
+		equalList(s, "events afterwards", s.finishAll(group), cancelled)
+	}
+}
