@@ -160,7 +160,7 @@ var errPending = errors.New("the events of committed transactions must come firs
 func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent, expected map[int]int64, yields bool) error {
 	w := newLogWrite(events, expected)
 	if len(expected) > 0 && len(w.partitions) > 1 || s.checkDuplicatesFirst.Add(-1) >= 0 {
-		return p.appendAfterCheck(ctx, s, events, expected, yields)
+		return p.appendAfterCheck(ctx, s, events, expected, yields, nil)
 	}
 	err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { p.queueWrite(batch, s, w, yields) })
 	switch {
@@ -175,11 +175,14 @@ func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent
 	case yields && len(expected) == 0:
 		return errPending
 	}
-	return p.appendAfterCheck(ctx, s, events, expected, yields)
+	return p.appendAfterCheck(ctx, s, events, expected, yields, nil)
 }
 
-// appendAfterCheck appends in two round trips. The first one locks the partitions and finds out which events they have.
-func (p *pgStore) appendAfterCheck(ctx context.Context, s *stream, events []*newEvent, expected map[int]int64, yields bool) error {
+// appendAfterCheck appends in two round trips. The first one locks the partitions and finds out which events they have. If there is a
+// source, it appends only the events that it can take from there.
+func (p *pgStore) appendAfterCheck(
+	ctx context.Context, s *stream, events []*newEvent, expected map[int]int64, yields bool, source *scheduledSource,
+) error {
 	partitions := newLogWrite(events, nil).partitions
 	inPartitions, ids := make([]int32, len(events)), make([]string, len(events))
 	for i, e := range events {
@@ -194,7 +197,12 @@ func (p *pgStore) appendAfterCheck(ctx context.Context, s *stream, events []*new
 		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, &isPending))
 		batch.Queue(p.sql("append_lock"), s.id, partitions).Query(readNumbers(last))
 		batch.Queue("SET LOCAL enable_sort = off")
-		batch.Queue(p.sql("append_duplicates"), s.id, inPartitions, ids).Query(readEvents(s.name, &existing))
+		if source != nil {
+			source.queueLock(batch, s)
+		}
+		if source == nil || source.checksIDs {
+			batch.Queue(p.sql("append_duplicates"), s.id, inPartitions, ids).Query(readEvents(s.name, &existing))
+		}
 	}, func(batch *pgx.Batch) error {
 		if !exists || len(last) < len(partitions) {
 			return p.dropStream(s)
@@ -202,7 +210,11 @@ func (p *pgStore) appendAfterCheck(ctx context.Context, s *stream, events []*new
 		if yields && isPending {
 			return errPending
 		}
-		added, err := withoutExisting(events, existing)
+		added := events
+		if source != nil {
+			added = source.take(batch, events)
+		}
+		added, err := withoutExisting(added, existing)
 		if err != nil {
 			return err
 		}

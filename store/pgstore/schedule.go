@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -27,30 +28,33 @@ type scheduledRow struct {
 	Payload   string            `json:"payload,omitempty"`
 }
 
-// scheduleFunction runs a statement that calls one of these functions, in your transaction or in one of its own. It returns their result,
-// or nil if there is no such stream.
-type scheduleFunction func(ctx context.Context, does intent, statement string, parameters ...any) (*string, error)
+// functionCalls calls these functions, in your transaction or in one of its own.
+type functionCalls struct {
+	store *pgStore
+	// call returns the result of the statement, or nil if there is no such stream.
+	call func(ctx context.Context, does intent, statement string, parameters ...any) (*string, error)
+}
 
 func (p *pgStore) callFunction(ctx context.Context, does intent, statement string, parameters ...any) (result *string, err error) {
 	if err := p.begin(ctx); err != nil {
 		return nil, err
 	}
 	err = p.pool.roundTrip(ctx, does, func(batch *pgx.Batch) {
-		batch.Queue(p.sql(statement), parameters...).QueryRow(scanRow(new(bool), &result))
+		batch.Queue(statement, parameters...).QueryRow(scanRow(new(bool), &result))
 	})
 	return result, err
 }
 
 func (t *txStore) callFunction(ctx context.Context, _ intent, statement string, parameters ...any) (result *string, err error) {
-	err = t.runQuery(ctx, t.sql(statement), func(row row) error { return row.Scan(&result) }, parameters...)
+	err = t.runQuery(ctx, statement, func(row row) error { return row.Scan(&result) }, parameters...)
 	return result, err
 }
 
 // callWithRows passes the rows to a function, and decodes its result.
 func callWithRows[T any](
-	ctx context.Context, call scheduleFunction, does intent, statement string, r store.ScheduleRequest, rows []scheduledRow,
+	ctx context.Context, c functionCalls, does intent, statement string, r store.ScheduleRequest, rows []scheduledRow,
 ) (result []T, err error) {
-	text, err := call(ctx, does, statement, r.Stream, r.Partitions, string(rheo.JSON(rows)))
+	text, err := c.call(ctx, does, statement, r.Stream, r.Partitions, string(rheo.JSON(rows)))
 	if err != nil {
 		return nil, err
 	}
@@ -61,25 +65,25 @@ func callWithRows[T any](
 	return result, storeError(ctx, err, does)
 }
 
-func (call scheduleFunction) schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
+func (c functionCalls) schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
 	rows := make([]scheduledRow, len(events))
 	for i := range events {
 		e := &events[i]
 		rows[i] = scheduledRow{e.At, e.Timestamp, e.Partition, e.Version, e.Name, e.ID, e.Key, e.Type, e.Metadata, string(e.Payload)}
 	}
-	_, err := callWithRows[string](ctx, call, writing, "scheduled_add", r, rows)
+	_, err := callWithRows[string](ctx, c, writing, c.store.sql("scheduled_add"), r, rows)
 	return err
 }
 
-func (call scheduleFunction) unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
+func (c functionCalls) unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
 	rows := make([]scheduledRow, len(events))
 	for i := range events {
 		rows[i] = scheduledRow{Key: events[i].Key, Name: events[i].Name, Version: events[i].Version}
 	}
-	return callWithRows[string](ctx, call, writing, "scheduled_remove", r, rows)
+	return callWithRows[string](ctx, c, writing, c.store.sql("scheduled_remove"), r, rows)
 }
 
-func (call scheduleFunction) findIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
+func (c functionCalls) findIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
 	var rows []scheduledRow
 	for partition, list := range ids {
 		for _, id := range list {
@@ -91,7 +95,7 @@ func (call scheduleFunction) findIDs(ctx context.Context, stream string, ids map
 		Sequence int64 `json:"sequence"`
 		Micros   int64 `json:"micros"`
 	}
-	found, err := callWithRows[foundRow](ctx, call, reading, "find_ids", store.ScheduleRequest{Stream: stream}, rows)
+	found, err := callWithRows[foundRow](ctx, c, reading, c.store.sql("find_ids"), store.ScheduleRequest{Stream: stream}, rows)
 	events := make([]rheo.Event, len(found))
 	for i := range found {
 		f := &found[i]
@@ -108,70 +112,101 @@ func (call scheduleFunction) findIDs(ctx context.Context, stream string, ids map
 
 // Schedule implements [rheo.Scheduler].
 func (p *pgStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
-	return scheduleFunction(p.callFunction).schedule(ctx, r, events)
+	return functionCalls{p, p.callFunction}.schedule(ctx, r, events)
 }
 
 // Schedule implements [rheo.Scheduler].
 func (t *txStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
-	return scheduleFunction(t.callFunction).schedule(ctx, r, events)
+	return functionCalls{t.pgStore, t.callFunction}.schedule(ctx, r, events)
 }
 
 // Unschedule implements [rheo.Scheduler].
 func (p *pgStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
-	return scheduleFunction(p.callFunction).unschedule(ctx, r, events)
+	return functionCalls{p, p.callFunction}.unschedule(ctx, r, events)
 }
 
 // Unschedule implements [rheo.Scheduler].
 func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
-	return scheduleFunction(t.callFunction).unschedule(ctx, r, events)
+	return functionCalls{t.pgStore, t.callFunction}.unschedule(ctx, r, events)
 }
 
 // FindIDs implements [rheo.Scheduler].
 func (p *pgStore) FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
-	return scheduleFunction(p.callFunction).findIDs(ctx, stream, ids)
+	return functionCalls{p, p.callFunction}.findIDs(ctx, stream, ids)
 }
 
 // FindIDs implements [rheo.Scheduler].
 func (t *txStore) FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
-	return scheduleFunction(t.callFunction).findIDs(ctx, stream, ids)
+	return functionCalls{t.pgStore, t.callFunction}.findIDs(ctx, stream, ids)
 }
 
-// useSchedule sends statements about the scheduled events of a stream, in one round trip.
-func (p *pgStore) useSchedule(ctx context.Context, does intent, name string, queue func(*pgx.Batch, *stream)) (used *stream, err error) {
-	err = p.withStream(ctx, name, func(s *stream) error {
-		var exists bool
-		err := p.pool.roundTrip(ctx, does, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("scheduled_begin"), s.id, s.name).QueryRow(scanRow(&exists, nil))
-			queue(batch, s)
-		})
-		if used = s; err == nil && !exists {
-			return p.dropStream(s)
-		}
-		return err
-	})
-	return used, err
-}
-
-// AppendScheduled implements [rheo.Scheduler]. One statement makes pending events of them, as if your transaction had appended them. So the
-// mover reports those whose ID is taken, and there is no conflict.
-func (p *pgStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (moved int, err error) {
-	n := len(events)
-	keys, names, versions, timestamps := make([]string, n), make([]string, n), make([]string, n), make([]time.Time, n)
-	for i := range events {
-		keys[i], names[i], versions[i], timestamps[i] = events[i].Key, events[i].Name, events[i].Version, events[i].Timestamp
-	}
-	s, err := p.useSchedule(ctx, writing, name, func(batch *pgx.Batch, s *stream) {
-		batch.Queue(p.sql("scheduled_lock"), s.id, p.names.quoteName("scheduled"))
-		batch.Queue(p.sql("scheduled_move"), s.id, keys, names, versions, timestamps).Exec(func(tag pgconn.CommandTag) error {
-			moved = int(tag.RowsAffected())
-			return nil
-		})
-	})
-	if err != nil || moved == 0 {
+// AppendScheduled implements [rheo.Scheduler]. The locks of the partitions make two calls take turns.
+func (p *pgStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (int, error) {
+	columns, err := newEventColumns(storekit.EventsOf(events))
+	if err != nil || len(events) == 0 {
 		return 0, err
 	}
-	_ = s.mover.MoveAll(ctx) // if it fails, the next read or append does it
-	return moved, nil
+	added, err := collectEvents([]*appendCall{{columns: columns}})
+	if err != nil {
+		return 0, err
+	}
+	source := &scheduledSource{store: p, events: events}
+	err = p.withStream(ctx, name, func(s *stream) error {
+		for yields := true; ; {
+			switch err := p.appendAfterCheck(ctx, s, added, nil, yields, source); {
+			case errors.Is(err, errPending):
+				if err := s.mover.MoveAll(ctx); err != nil {
+					return err
+				}
+				yields = false
+			case isDuplicate(err, p.names.prefix+"events_id") && !source.checksIDs:
+				source.checksIDs = true
+			default:
+				return err
+			}
+		}
+	})
+	if err != nil || source.taken == 0 {
+		return 0, err
+	}
+	p.notifyWatchers(name)
+	return source.taken, nil
+}
+
+// scheduledSource takes the events of an append from the table of scheduled events, in the transaction of the append.
+type scheduledSource struct {
+	store     *pgStore
+	events    []rheo.ScheduledEvent
+	checksIDs bool              // otherwise the unique index refuses an ID that the log has, which is rare
+	locations map[string]string // of the locked rows, by version
+	taken     int
+}
+
+// queueLock locks the rows from the first event to the last one. That costs less than a search for each of them.
+func (c *scheduledSource) queueLock(batch *pgx.Batch, s *stream) {
+	first, last := &c.events[0], &c.events[len(c.events)-1]
+	c.locations = make(map[string]string, len(c.events))
+	batch.Queue(c.store.sql("scheduled_lock"), s.id, first.At, first.Version, last.At, last.Version).Query(func(rows pgx.Rows) error {
+		var version, location string
+		_, err := pgx.ForEachRow(rows, []any{&version, &location}, func() error {
+			c.locations[version] = location
+			return nil
+		})
+		return err
+	})
+}
+
+// take returns those of the events whose rows are locked, and queues their removal.
+func (c *scheduledSource) take(batch *pgx.Batch, events []*newEvent) (taken []*newEvent) {
+	var locations []string
+	for _, e := range events {
+		if location, ok := c.locations[c.events[e.row].Version]; ok {
+			taken, locations = append(taken, e), append(locations, location)
+		}
+	}
+	batch.Queue(c.store.sql("scheduled_remove_locked"), locations)
+	c.taken = len(taken)
+	return taken
 }
 
 // Scheduled implements [rheo.Scheduler].
@@ -188,8 +223,16 @@ func (p *pgStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (even
 		})
 		return err
 	}
-	_, err = p.useSchedule(ctx, reading, r.Stream, func(batch *pgx.Batch, s *stream) {
-		batch.Queue(p.sql("scheduled_page"), s.id, r.AfterTime, r.AfterVersion, r.Until, r.Limit, r.Bytes, time.Time{}).Query(read)
+	err = p.withStream(ctx, r.Stream, func(s *stream) error {
+		var exists bool
+		err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("scheduled_begin"), s.id, s.name).QueryRow(scanRow(&exists, nil))
+			batch.Queue(p.sql("scheduled_page"), s.id, r.AfterTime, r.AfterVersion, r.Until, r.Limit, r.Bytes, time.Time{}).Query(read)
+		})
+		if err == nil && !exists {
+			return p.dropStream(s)
+		}
+		return err
 	})
 	return events, err
 }

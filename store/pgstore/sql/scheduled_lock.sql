@@ -1,3 +1,5 @@
--- One transaction at a time moves the events of a stream, so that they keep their order. It must have its ID before the events get their
--- serials; see raise_moved.
-SELECT pg_advisory_xact_lock($2::text::regclass::integer, $1::bigint::integer), pg_current_xact_id() IS NULL
+SELECT w.version, w.ctid::text FROM {scheduled} w
+WHERE w.stream_id = $1::bigint AND w.due > '-infinity'
+  AND (w.due, w.version) >= ($2::timestamptz, $3::text) AND (w.due, w.version) <= ($4::timestamptz, $5::text)
+ORDER BY w.due, w.version
+FOR UPDATE SKIP LOCKED

@@ -1,4 +1,4 @@
--- Scheduled events wait in a table of their own. When they are due, they become pending events.
+-- Scheduled events wait in a table of their own.
 
 CREATE TABLE {scheduled} (
     stream_id bigint      NOT NULL,

@@ -1,0 +1,1 @@
+DELETE FROM {scheduled} WHERE ctid = ANY ($1::text[]::tid[])
