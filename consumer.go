@@ -41,7 +41,7 @@ type ConsumerOptions struct {
 	RateLimit float64
 	// IgnoreOutages keeps the consumer going when many events fail in a row. Set it if that is normal for your handler. Otherwise the
 	// consumer takes 20 failed new events in a row for an outage: it pauses, and tries a few events from time to time until one
-	// succeeds. Default: false.
+	// succeeds. If they have few keys or one type, it holds back only those. Default: false.
 	IgnoreOutages bool
 	// MaxInFlight limits how many events this process holds. It holds only what its handlers will begin within 100 ms, and stops to
 	// fetch ahead at 16 MiB, so you rarely need this. Default: 1000, or twice what the handlers can have at once if that is more.
@@ -99,7 +99,7 @@ func (c *Consumer) run(ctx context.Context) error {
 	defer r.stop()
 	r.isConsumer, r.partitions = true, options.Partitions
 	if !options.IgnoreOutages {
-		r.pause = &pause{}
+		r.pause = newPause(options.Concurrency)
 	}
 	if err := c.group.stream.client.addRun(ctx, r); err != nil {
 		return err

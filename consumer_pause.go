@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,7 +18,8 @@ import (
 )
 
 // If everything fails, the reason is probably a service that the handler needs, and not the events. So the consumer pauses: it gives
-// back the events that it holds, tries a few from time to time, and goes on when one succeeds.
+// back the events that it holds, tries a few from time to time, and goes on when one succeeds. If only a few keys or one type fail,
+// it holds those instead; see consumer_holds.go.
 
 // pauseAfter is the number of new events that must fail in a row.
 const pauseAfter = 20
@@ -33,68 +37,150 @@ const (
 
 // pause notices when everything fails.
 type pause struct {
-	ordered  bool
-	limit    int64
-	failures atomic.Int64           // in a row
-	reason   atomic.Pointer[string] // of the last one
+	ordered      bool
+	isKeyOrdered bool
+	limit        int64
+	failures     atomic.Int64           // in a row
+	reason       atomic.Pointer[string] // of the last one
+	holds        *holds
+	delayed      delayedEvents
 
-	retriedAll time.Time // when all events of the group were made due
+	mu     sync.Mutex
+	streak []traits // of these failures
+
+	// Only the fetch loop uses these fields:
+	retriedAll  map[scope]time.Time // when all events of a hold were made due; the empty scope is for the pause
+	heldInFetch int                 // how many events of the last fetch were held
+}
+
+func newPause(handlers int) *pause {
+	return &pause{holds: newHolds(handlers), retriedAll: make(map[scope]time.Time)}
 }
 
 // setThreshold sets how many failures are needed. In an ordered group a partition stands still behind the first event that fails, so retries
 // count, too, and five for each partition are enough.
-func (p *pause) setThreshold(ordered bool, partitions int) {
+func (p *pause) setThreshold(ordering Ordering, partitions int) {
 	if p == nil {
 		return
 	}
-	p.ordered, p.limit = ordered, pauseAfter
-	if ordered {
+	p.ordered, p.isKeyOrdered, p.limit = ordering == OrderingPartition, ordering == OrderingKey, pauseAfter
+	if p.ordered {
 		p.limit = min(5*int64(partitions), pauseAfter)
 	}
 }
 
 func (p *pause) isOn() bool { return p != nil && p.failures.Load() >= p.limit }
 
-// recordResults counts what one call of the handler has decided. A batch that fails counts once, because a single event may be the reason.
-// Retries do not count, because a few bad events come again and again. It returns true if the consumer must pause now.
-func (p *pause) recordResults(batch []pendingSettle) (begins bool) {
+// recordResults counts what one call of the handler has decided. It returns true if the consumer must pause now, or if a hold begins or ends.
+func (p *pause) recordResults(batch []pendingSettle) (isNews bool) {
 	if p == nil {
 		return false
 	}
-	hasFailed := false
+	var failed []traits
+	hasSucceeded := false
 	for i := range batch {
 		d, l := &batch[i].decision, batch[i].lease
 		switch d.outcome {
 		case store.Acknowledge:
-			if p.failures.Load() > 0 { // else there is nothing to write, and handlers do not slow each other down
-				p.failures.Store(0)
-			}
-			return false
+			hasSucceeded = true
+			isNews = p.holds.recordSuccess(l.traits) || isNews
 		case store.Retry:
-			hasFailed = hasFailed || p.ordered || l.event.Attempt == 1
-			reason := d.reason
+			isHeld, reason := p.holds.has(l.traits), d.reason
+			if !isHeld && (p.ordered || l.event.Attempt == 1) { // retries do not count, because a few bad events come again and again
+				failed = append(failed, l.traits)
+			}
 			p.reason.Store(&reason)
-			d.isQuiet = p.isOn()
-			if !l.notDueUntil.IsZero() {
-				*d = decision{outcome: store.Release, delay: max(time.Until(l.notDueUntil), 0)}
+			d.isQuiet = p.isOn() || isHeld
+			if !l.notDueUntil.IsZero() && d.isOwnDelay {
+				*d = l.putOff(0)
+			} else if !l.notDueUntil.IsZero() {
+				*d = decision{outcome: store.Release, delay: max(d.delay, time.Until(l.notDueUntil))}
 			}
 		}
 	}
-	return hasFailed && p.failures.Add(1) == p.limit
+	if hasSucceeded && p.failures.Load() > 0 { // else there is nothing to write, and handlers do not slow each other down
+		p.endStreak()
+	}
+	return p.recordFailures(failed, !hasSucceeded) || isNews
 }
 
-// pauseUntilSuccess returns when an event has succeeded or the run stops, or an error that waiting does not fix.
+// recordFailures counts the failures of one call. They count once, because a single event of a batch may be the reason.
+func (p *pause) recordFailures(failed []traits, areAll bool) (isNews bool) {
+	if len(failed) == 0 {
+		return false
+	}
+	slices.SortFunc(failed, func(a, b traits) int { return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.eventType, b.eventType)) })
+	if areAll {
+		p.mu.Lock()
+		if !p.isOn() {
+			p.streak = append(p.streak, slices.Compact(slices.Clone(failed))...)
+		}
+		isNews = p.failures.Add(1) == p.limit
+		p.mu.Unlock()
+	}
+	for i, t := range failed {
+		if t.key != "" && (i == 0 || t.key != failed[i-1].key) && !p.isOn() && !p.isKeyOrdered && !p.ordered {
+			isNews = p.holds.recordFailure(t.key, *p.reason.Load()) || isNews
+		}
+	}
+	return isNews
+}
+
+func (p *pause) endStreak() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.failures.Store(0)
+	p.streak = nil
+}
+
+// failingScopes returns the keys of the failures if they are few, or else their type if they have the same.
+func (p *pause) failingScopes() []scope {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, most := range []int{pauseAfter / 2, 1} {
+		found := make(map[scope]bool)
+		for _, t := range p.streak {
+			found[t.scopes()[i]] = true
+		}
+		if len(found) <= most && !found[traits{}.scopes()[i]] {
+			return slices.Collect(maps.Keys(found))
+		}
+	}
+	return nil
+}
+
+// putOff returns the decision to give an event back for a time. If it was made due only to be tried, it waits at least as long as before.
+func (l *heldLease) putOff(delay time.Duration) decision {
+	return decision{outcome: store.Release, delay: max(delay, time.Until(l.notDueUntil), 0), isOwnDelay: l.event.Attempt > 1}
+}
+
+// pauseUntilSuccess returns when an event has succeeded, when the failing ones are held, or when the run stops. Or it returns an error that
+// waiting does not fix.
 func (r *run) pauseUntilSuccess(ctx context.Context, to dispatcher) error {
 	began, tries := time.Now(), 0
 	r.settler.releaseUnstarted(r.leases.list())
+	s := &search{scopes: r.pause.failingScopes(), looked: make(map[int]int64)}
+	if r.holdFailing(ctx, s) {
+		return nil
+	}
 	r.report.pauseBegan(ctx, r.pause)
-	for round := 1; ; round++ {
-		hasEnded := r.waitUntil(pauseRounds.delay(round), func() bool { return !r.pause.isOn() })
+	for round, next := 1, time.Now().Add(pauseRounds.delay(1)); ; {
+		wait := time.Until(next)
+		if len(s.scopes) > 0 {
+			wait = min(wait, searchInterval)
+		}
+		if r.waitUntil(wait, func() bool { return !r.pause.isOn() }) {
+			break
+		}
 		if r.isStopping() {
 			return nil
 		}
-		if hasEnded {
-			break
+		if r.holdFailing(ctx, s) {
+			r.report.sendNotice(ctx, observe.Resumed, nil)
+			return nil
+		}
+		if time.Now().Before(next) {
+			continue
 		}
 		n, err := r.tryEvents(ctx, to, min(1<<min(round-1, 10), mostTries))
 		if r.endsRun(err) {
@@ -103,15 +189,24 @@ func (r *run) pauseUntilSuccess(ctx context.Context, to dispatcher) error {
 		if err != nil {
 			r.fetches.recordFailure(ctx, err)
 		}
-		tries += n
+		round++
+		tries, next = tries+n, time.Now().Add(pauseRounds.delay(round))
 	}
 	took := time.Since(began)
 	r.report.pauseEnded(ctx, took, tries)
-	if took > shortPause && time.Since(r.pause.retriedAll) > retryAllGap {
-		r.pause.retriedAll = time.Now()
-		r.retryNow(ctx, nil)
-	}
+	r.retryAll(ctx, scope{}, took)
 	return nil
+}
+
+// retryAll makes the events due that have failed during a hold or, for the empty scope, during a pause.
+func (r *run) retryAll(ctx context.Context, s scope, took time.Duration) {
+	p := r.pause
+	maps.DeleteFunc(p.retriedAll, func(_ scope, at time.Time) bool { return time.Since(at) > retryAllGap })
+	if _, isRecent := p.retriedAll[s]; isRecent || took <= shortPause {
+		return
+	}
+	p.retriedAll[s] = time.Now()
+	r.retryNow(ctx, p.delayed.take(maxDelayed, func(t traits) bool { return (s == scope{} || t.isIn(s)) && !p.holds.has(t) }))
 }
 
 // tryEvents handles up to n events one after the other, until one succeeds. It prefers events that have not failed yet, and chooses among
@@ -144,50 +239,102 @@ func (r *run) tryEvents(ctx context.Context, to dispatcher, n int) (tries int, e
 
 // leaseTries leases events to choose from. If none is due, it takes one that waits for its next attempt.
 func (r *run) leaseTries(ctx context.Context) ([][]*heldLease, error) {
-	limit := min(tryFrom, r.leases.countFree())
-	if limit <= 0 {
-		return nil, nil
-	}
-	batches, _, err := r.leaseEvents(ctx, limit, false)
-	if err != nil || len(batches) > 0 {
-		return batches, err
-	}
-	waiting := r.chooseWaiting(ctx)
-	if waiting == nil {
-		return nil, nil
-	}
-	r.retryNow(ctx, map[int][]store.Range{waiting.Partition: {{From: waiting.Sequence, To: waiting.Sequence}}})
-	batches, _, err = r.leaseEvents(ctx, limit, false)
-	for _, batch := range batches {
-		if batch[0].place() == (place{waiting.Partition, waiting.Sequence}) {
-			batch[0].notDueUntil = waiting.Until
+	for hasWoken := false; !r.isStopping(); {
+		limit := min(tryFrom, r.leases.countFree())
+		if limit <= 0 {
+			break
+		}
+		batches, report, err := r.leaseUnheld(ctx, limit)
+		switch {
+		case err != nil || len(batches) > 0:
+			return batches, err
+		case report.Skipped > 0: // there may be more behind them, when the store has them back
+			r.waitUntil(time.Second, func() bool { return r.leases.countFree() >= limit })
+		case hasWoken:
+			return nil, nil
+		default:
+			hasWoken = true
+			r.retryNow(ctx, r.pause.delayed.take(1, func(t traits) bool { return !r.pause.holds.has(t) }))
 		}
 	}
-	return batches, err
+	return nil, nil
 }
 
-// chooseWaiting returns one of the events that wait for their next attempt, or nil if there is none.
-func (r *run) chooseWaiting(ctx context.Context) *store.PendingEvent {
-	ctx, end := r.fetches.limitTime(ctx, maxCallTime)
-	defer end()
-	page, _ := r.client.store.Pending(ctx, store.PendingRequest{Stream: r.group.stream.name, Group: r.group.name, Limit: tryFrom})
-	page = slices.DeleteFunc(page, func(e store.PendingEvent) bool {
-		isMine := len(r.partitions) == 0 || slices.Contains(r.partitions, e.Partition)
-		return !isMine || e.Consumer != "" || e.Attempts == 0 || e.Until.IsZero()
-	})
-	if len(page) == 0 {
-		return nil
+// retryNow makes events due that wait for their next attempt. If that fails, they wait for their own time.
+func (r *run) retryNow(ctx context.Context, places []place) {
+	for some := range slices.Chunk(places, store.MaxBatch) {
+		limited, end := r.fetches.limitTime(ctx, maxCallTime)
+		_, _ = r.client.store.Repair(limited, store.RepairRequest{
+			Stream: r.group.stream.name, Group: r.group.name, Action: store.RetryNow, Ranges: rangesOf(some),
+		})
+		end()
 	}
-	return &page[rand.IntN(len(page))]
 }
 
-// retryNow makes events due that wait for their next attempt: those in the ranges, or all. If that fails, they wait for their own time.
-func (r *run) retryNow(ctx context.Context, ranges map[int][]store.Range) {
-	ctx, end := r.fetches.limitTime(ctx, maxCallTime)
-	defer end()
-	_, _ = r.client.store.Repair(ctx, store.RepairRequest{
-		Stream: r.group.stream.name, Group: r.group.name, Action: store.RetryNow, Ranges: ranges,
-	})
+// delayedEvents has the failed events whose delay this consumer has chosen. Only these may be made due early: the store does not know which
+// delays a handler has asked for. It is safe for concurrent use.
+type delayedEvents struct {
+	mu       sync.Mutex
+	events   map[place]delayedEvent
+	prunedAt time.Time
+}
+
+type delayedEvent struct {
+	traits
+	due     time.Time
+	isWoken bool // another process may have had it since
+	isTry   bool // it was woken only to be tried
+}
+
+// maxDelayed limits the memory. Further events wait for their own time.
+const maxDelayed = 50_000
+
+func (d *delayedEvents) add(l *heldLease, delay time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := time.Now()
+	if d.events == nil {
+		d.events = make(map[place]delayedEvent)
+	}
+	if now.Sub(d.prunedAt) > 10*time.Second {
+		d.prunedAt = now
+		maps.DeleteFunc(d.events, func(_ place, e delayedEvent) bool { return e.due.Before(now) })
+	}
+	if len(d.events) < maxDelayed {
+		d.events[l.place()] = delayedEvent{traits: traits{strings.Clone(l.key), strings.Clone(l.eventType)}, due: now.Add(delay)}
+	}
+}
+
+// take returns up to n events, chosen at random, that the caller will make due. If n is 1, that is for a try.
+func (d *delayedEvents) take(n int, wants func(traits) bool) (places []place) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	soon := time.Now().Add(time.Second) // another process may get these first
+	for at, e := range d.events {
+		if len(places) == n {
+			break
+		}
+		if !e.isWoken && e.due.After(soon) && wants(e.traits) {
+			e.isWoken, e.isTry = true, n == 1
+			d.events[at], places = e, append(places, at)
+		}
+	}
+	return places
+}
+
+// recordFetched forgets the events. Those that were woken for a try get the time until which they would have waited.
+func (d *delayedEvents) recordFetched(batches [][]*heldLease) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.events) == 0 {
+		return
+	}
+	for _, l := range slices.Concat(batches...) {
+		if e := d.events[l.place()]; e.isTry {
+			l.notDueUntil = e.due
+		}
+		delete(d.events, l.place())
+	}
 }
 
 func (r *reporter) pauseBegan(ctx context.Context, p *pause) {

@@ -167,7 +167,7 @@ func (r *consumerRun) retryHanging(ctx context.Context, leases []*heldLease) {
 	for _, l := range leases {
 		l.failBatch()
 		if l.takeAway(r.overtime) {
-			retry := decision{outcome: store.Retry, reason: r.overtime.Error(), delay: r.retryDelays().delay(l.event.Attempt)}
+			retry := decision{outcome: store.Retry, reason: r.overtime.Error(), delay: r.retryDelays().delay(l.event.Attempt), isOwnDelay: true}
 			taken = append(taken, pendingSettle{lease: l, decision: retry})
 		}
 	}

@@ -173,10 +173,11 @@ func Release(delay time.Duration) error {
 
 // decision says how to settle an event.
 type decision struct {
-	outcome store.Outcome
-	delay   time.Duration
-	reason  string
-	isQuiet bool // the log has said before that everything fails
+	outcome    store.Outcome
+	delay      time.Duration
+	reason     string
+	isOwnDelay bool // the event has failed, and the handler has not asked for the delay
+	isQuiet    bool // the log has said before that everything fails
 }
 
 // comesAgain reports whether the event will be delivered again.
@@ -198,6 +199,6 @@ func decisionFor(err error, l *heldLease, retry backoff) decision {
 		d.outcome, d.delay = asked.outcome, asked.delay
 		return d
 	}
-	d.delay = retry.delay(l.event.Attempt)
+	d.delay, d.isOwnDelay = retry.delay(l.event.Attempt), true
 	return d
 }

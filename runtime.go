@@ -120,7 +120,7 @@ func (r *run) readConfig(ctx context.Context) error {
 			r.descriptions.recordSuccess(ctx)
 			r.groupID = info.ID
 			r.config.Store(&info.Config)
-			r.pause.setThreshold(info.Config.Ordering == OrderingPartition, len(info.Partitions))
+			r.pause.setThreshold(info.Config.Ordering, len(info.Partitions))
 			r.partitionCount = cmp.Or(len(r.partitions), len(info.Partitions))
 			r.recordBlocked(ctx, info.Partitions)
 			if info.Paused != "" {

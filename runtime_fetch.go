@@ -29,45 +29,50 @@ func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
 	if _, ok := r.client.ownStore.(store.DueFinder); ok {
 		poll = 24 * time.Hour // the client looks for all groups together
 	}
-	for !r.isStopping() {
-		if r.pause.isOn() {
-			if err := r.pauseUntilSuccess(ctx, to); err != nil {
-				return err
-			}
-			continue
-		}
-		if wait := time.Until(r.rate.nextFetch); wait > 0 {
+	var err error
+	for !r.isStopping() && err == nil {
+		switch wait := time.Until(r.rate.nextFetch); {
+		case r.pause.isOn():
+			err = r.pauseUntilSuccess(ctx, to)
+		case wait > 0:
 			r.waitFor(wait)
-			continue
-		}
-		if r.hasSuspects && r.client.turn.restLeft() == 0 {
+		case r.hasSuspects && r.client.turn.restLeft() == 0:
 			r.handleSuspects(ctx, to)
-			continue
-		}
-		r.lookAtGroup(ctx)
-		demand := min(to.countWanted(), r.rate.maxFetch())
-		if demand == 0 || r.renewer.isBehind() {
-			r.waitForRoom()
-			continue
-		}
-		asked := time.Now()
-		batches, report, err := r.leaseEvents(ctx, demand, false)
-		isNews := report.SuspectDue && !r.hasSuspects
-		r.hasSuspects = r.hasSuspects || report.SuspectDue
-		switch {
-		case r.endsRun(err):
-			return err
-		case err != nil:
-			r.waitFor(storeBackoff.delay(r.fetches.recordFailure(ctx, err)))
-		case len(batches) > 0:
-			r.rate.recordFetch(asked, batches)
-			to.dispatch(batches)
-		case report.Skipped > 0, isNews: // there may be more behind them
-		case r.hasSuspects:
-			r.waitForEvents(hints, asked, min(poll, r.client.turn.endRestIfQuiet()))
 		default:
-			r.waitForEvents(hints, asked, poll)
+			err = r.fetchOrWait(ctx, to, hints, poll)
 		}
+	}
+	return err
+}
+
+// fetchOrWait makes one fetch if there is room, and waits if it finds nothing.
+func (r *run) fetchOrWait(ctx context.Context, to dispatcher, hints <-chan struct{}, poll time.Duration) error {
+	r.lookAtGroup(ctx)
+	demand := min(to.countWanted(), r.rate.maxFetch())
+	if r.pause != nil {
+		poll = min(poll, r.tendHolds(ctx))
+	}
+	if demand == 0 || r.renewer.isBehind() {
+		r.waitForRoom()
+		return nil
+	}
+	asked := time.Now()
+	batches, report, err := r.leaseUnheld(ctx, demand)
+	isNews := report.SuspectDue && !r.hasSuspects
+	r.hasSuspects = r.hasSuspects || report.SuspectDue
+	switch {
+	case r.endsRun(err):
+		return err
+	case err != nil:
+		r.waitFor(storeBackoff.delay(r.fetches.recordFailure(ctx, err)))
+	case len(batches) > 0:
+		r.rate.recordFetch(asked, batches)
+		to.dispatch(batches)
+	case report.Skipped > 0, isNews: // there may be more behind them
+	case r.hasSuspects:
+		r.waitForEvents(hints, asked, min(poll, r.client.turn.endRestIfQuiet()))
+	default:
+		r.waitForEvents(hints, asked, poll)
 	}
 	return nil
 }
@@ -151,7 +156,7 @@ func (r *run) holdDeliveries(ctx context.Context, deliveries []*Delivery) [][]*h
 		l := &all[i]
 		l.run, l.delivery, l.lease, l.event, l.since = r, d, d.Lease, describeEvent(d), now
 		d.held = l
-		l.size = sizeOf(&d.Event)
+		l.traits, l.size = traits{d.Key, d.Type}, sizeOf(&d.Event)
 		bytes += l.size
 		leases[i] = l
 	}

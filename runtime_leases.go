@@ -16,6 +16,7 @@ import (
 //	queued ── beginWork ──> working ── decideOutcome, takeAway ──> decided ── remove ──> gone
 //	queued ── giveBack, takeAway ──> decided
 type heldLease struct {
+	traits
 	run      *run
 	delivery *Delivery     // the handler may change it
 	lease    store.Lease   // the run's own copy
@@ -24,7 +25,7 @@ type heldLease struct {
 	since    time.Time     // when it was fetched
 	size     int           // of the event, in bytes
 
-	isTry       bool      // the consumer has paused and looks whether the event succeeds
+	isTry       bool      // the consumer has paused or holds the event, and looks whether the event succeeds
 	notDueUntil time.Time // if the event fails, it waits until then, and the attempt does not count; usually zero
 
 	// isInTx is true if AckTx was called. If a transaction commits after that, the event is finished, even if AckTx has returned an error.

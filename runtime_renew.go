@@ -52,6 +52,13 @@ func earlierOf(a, b time.Time) time.Time {
 	return a
 }
 
+func laterOf(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
 // renewAll returns how many times in a row it has failed.
 func (r *renewer) renewAll(ctx context.Context) (failures int) {
 	all := r.run.leases.list()

@@ -336,6 +336,9 @@ func (s *settler) recordSettled(ctx context.Context, p *pendingSettle) {
 	if p.decision.comesAgain() {
 		s.retries.add(p.decision.delay)
 	}
+	if p.decision.isOwnDelay && s.run.pause != nil {
+		s.run.pause.delayed.add(p.lease, p.decision.delay)
+	}
 	s.run.report.eventSettled(ctx, &p.lease.event, &p.decision, s.run.config.Load().MaxAttempts)
 }
 
