@@ -70,6 +70,7 @@ func TestLongNight(t *testing.T) {
 	b.see("12 events will be delivered again", "50 of "+format(letters-12))
 	evaluate[bool](b, `[...document.querySelectorAll(".letters a")].find(e => e.innerText.includes("panicked")).click(); true`)
 	b.waitFor(`location.hash == "#event"`)
+	b.see("Where it panicked", "nil map (at night_test.go:")
 	b.checkPage("letters")
 	b.click("Redrive 50…")
 	b.click("Redrive 50 events")
