@@ -2,6 +2,9 @@
 // raw engine doing the bare minimum for the same bytes, and the peers that a
 // user would pick.
 //
+// The first benchmark is what a service does: [OutboxSubjects] commit an order and one event in each
+// transaction, while a consumer handles the events.
+//
 // Three figures are taken of each [Subject]:
 //
 //   - [MeasureAppend]: events per second that callers append in batches, each
@@ -25,6 +28,7 @@
 // that RHEO_TEST_POSTGRES_URL names or on a throwaway one on the loopback
 // interface, with the settings of internal/testservers. Run them with
 //
+//	GOWORK=off go run ./cmd/compare --outbox 1.2s --rounds 5
 //	GOWORK=off go run ./cmd/compare --events 50000 --batch 100 --callers 1,8
 //	GOWORK=off go run ./cmd/compare --only sqlite,postgres
 //	GOWORK=off go run ./cmd/compare --only postgres --latency 100

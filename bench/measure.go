@@ -16,7 +16,7 @@ import (
 // are done by then.
 type Workload struct {
 	Events  int           // at most 1,000,000
-	Batch   int           // events per Append, and at most per Consume
+	Batch   int           // events per Append
 	Callers int           // goroutines that append, and as many that consume
 	Timeout time.Duration // of the timed part
 	Backlog bool          // a cycle consumes only when all is appended
@@ -237,6 +237,10 @@ func (r *run) appendBatches(ctx context.Context, session Session, appended *atom
 	return ctx.Err()
 }
 
+// usualFetch is how many events a consumer asks for, however few an append has. It is the default of watermill-sql. A [rheo.Consumer] with
+// fast handlers asks for at least as many.
+const usualFetch = 100
+
 // consumeEvents takes events until all are settled, and then calls finish, so that
 // consumers which still wait for more give up.
 func (r *run) consumeEvents(ctx context.Context, session Session, finish func()) error {
@@ -246,7 +250,7 @@ func (r *run) consumeEvents(ctx context.Context, session Session, finish func())
 	}
 	all := int64(r.workload.Events)
 	for r.through.Load() < all {
-		n, err := session.Consume(ctx, r.workload.Batch, handle)
+		n, err := session.Consume(ctx, max(r.workload.Batch, usualFetch), handle)
 		if r.through.Add(int64(n)) >= all {
 			finish()
 			return nil

@@ -1,6 +1,7 @@
 // Command compare measures the subjects of package bench side by side and
 // prints their figures and ratios.
 //
+//	go run ./cmd/compare --outbox 1.2s --rounds 5 --chart outbox.svg
 //	go run ./cmd/compare --events 50000 --batch 100 --callers 1,8 --only bbolt,jetstream
 //	go run ./cmd/compare --only postgres
 //	go run ./cmd/compare --only postgres --latency 100
@@ -47,6 +48,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	o, err := parse(args, progress, server, redis())
 	if err != nil {
 		return err
+	}
+	if o.outbox.time > 0 {
+		return compareOutboxes(ctx, o, out, progress)
 	}
 	if o.work > 0 {
 		return compareTransactions(ctx, o, server, out, progress)

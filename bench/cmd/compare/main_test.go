@@ -2,8 +2,11 @@ package main
 
 import (
 	"bytes"
+	"encoding/xml"
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -28,6 +31,28 @@ func TestCompare(t *testing.T) {
 	}
 	if strings.Contains(out.String(), "jetstream") {
 		t.Error("--only did not leave out jetstream")
+	}
+}
+
+func TestOutbox(t *testing.T) {
+	testservers.Postgres(t)
+	testservers.MySQL(t)
+	var out bytes.Buffer
+	chart := filepath.Join(t.TempDir(), "outbox.svg")
+	if err := run(t.Context(), []string{"--outbox", "1ms", "--rounds", "1", "--callers", "2", "--chart", chart}, &out, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	drawn, err := os.ReadFile(chart)
+	if err == nil {
+		err = xml.Unmarshal(drawn, new(struct{}))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"PostgreSQL", "MySQL", "SQLite", "2 writers", "Rheo", "watermill-sql", "River", "plain insert"} {
+		if !strings.Contains(out.String(), want) || !bytes.Contains(drawn, []byte(want)) {
+			t.Errorf("the table or the chart lacks %q:\n%s", want, out.String())
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -23,6 +24,7 @@ type options struct {
 	work     time.Duration // of handlers in transactions; 0 if they are not measured
 	ordering bool          // the cost of order per key, instead of throughput
 	pace     bench.Pace
+	outbox   outboxOptions
 	subjects []bench.Subject
 }
 
@@ -32,7 +34,7 @@ func parse(args []string, output io.Writer, postgres, redis bench.Server) (optio
 	flags := flag.NewFlagSet("compare", flag.ContinueOnError)
 	flags.SetOutput(output)
 	flags.IntVar(&o.workload.Events, "events", 50_000, "events of one measurement, at most 1,000,000; of latency, at most 10,000")
-	flags.IntVar(&o.workload.Batch, "batch", 100, "events of one append, and at most of one fetch")
+	flags.IntVar(&o.workload.Batch, "batch", 100, "events of one append; a fetch asks for as many, and at least for 100")
 	flags.DurationVar(&o.workload.Timeout, "timeout", 5*time.Second, "limit of one measurement")
 	flags.BoolVar(&o.workload.Backlog, "backlog", false, "consume only when all is appended (not with gochannel)")
 	flags.IntVar(&o.workload.History, "history", 0, "events that have been through before each measurement, at most 1,000,000")
@@ -41,9 +43,12 @@ func parse(args []string, output io.Writer, postgres, redis bench.Server) (optio
 	flags.DurationVar(&o.work, "transactions", 0,
 		"measure handlers on PostgreSQL that work for this time, such as 1ms, and finish their event in a transaction, instead")
 	flags.BoolVar(&o.ordering, "ordering", false, "measure consumers with and without order per key, instead")
-	callers := flags.String("callers", "1,8", "goroutines that append, and as many that consume; several values run one after another")
-	only := flags.String("only", inProcess,
-		"the subjects to measure, with commas between: "+listNames(joinSets(all))+"; or sets of them: "+setNames(all))
+	flags.DurationVar(&o.outbox.time, "outbox", 0, "measure one order and one event in each transaction for this time, such as 1.2s, instead")
+	flags.StringVar(&o.outbox.chart, "chart", "", "with --outbox, draw the results into this SVG file")
+	callers := flags.String("callers", "",
+		"goroutines that append, and as many that consume; several values run one after another (default 1,8; with --outbox 1,16)")
+	only := flags.String("only", "", "the subjects to measure, with commas between: "+listNames(joinSets(all))+
+		"; or sets of them: "+setNames(all)+" (default "+inProcess+"; with --outbox postgres,mysql,sqlite)")
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return options{}, err
@@ -59,10 +64,16 @@ func parse(args []string, output io.Writer, postgres, redis bench.Server) (optio
 	o.latency = o.pace.PerSecond != 0
 	o.pace.Events = min(o.workload.Events, 10*o.pace.PerSecond) // ten seconds
 	var err error
-	if o.callers, err = parseCallers(*callers); err != nil {
+	if o.outbox.time > 0 {
+		if o.callers, err = parseCallers(cmp.Or(*callers, "1,16")); err == nil {
+			o.outbox.subjects, err = chooseOutboxes(bench.OutboxSubjects(postgres, mysqlServer()), *only)
+		}
+		return o, err
+	}
+	if o.callers, err = parseCallers(cmp.Or(*callers, "1,8")); err != nil {
 		return options{}, err
 	}
-	o.subjects, err = chooseSubjects(all, *only)
+	o.subjects, err = chooseSubjects(all, cmp.Or(*only, inProcess))
 	return o, err
 }
 

@@ -1,0 +1,194 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// OutboxSubject is a way to commit an order together with an event, and to handle the event afterwards.
+type OutboxSubject struct {
+	Database, Name string
+	open           func(ctx context.Context, o *Outbox) error
+}
+
+// OutboxSubjects returns Rheo, its peers and a plain insert for each database. Rheo has its default options. The peers poll every 20ms,
+// which is more often than their defaults.
+func OutboxSubjects(postgres, mysql Server) []OutboxSubject {
+	return []OutboxSubject{
+		{"PostgreSQL", "Rheo", inPostgres(postgres, openRheoOutbox)},
+		{"PostgreSQL", "watermill-sql", inPostgres(postgres, openWatermillOutbox)},
+		{"PostgreSQL", "PgQ", inPostgres(postgres, openPgQOutbox)},
+		{"PostgreSQL", "River", inPostgres(postgres, openRiverOutbox)},
+		{"PostgreSQL", PlainInsert, inPostgres(postgres, openPlainOutbox)},
+		{"MySQL", "Rheo", inMySQL(mysql, openRheoMySQLOutbox)},
+		{"MySQL", "watermill-sql", inMySQL(mysql, openWatermillMySQLOutbox)},
+		{"MySQL", PlainInsert, inMySQL(mysql, openPlainSQLOutbox("BIGINT AUTO_INCREMENT"))},
+		{"SQLite", "Rheo", inSQLite(openRheoSQLiteOutbox)},
+		{"SQLite", PlainInsert, inSQLite(openPlainSQLOutbox("INTEGER"))},
+	}
+}
+
+// PlainInsert is the name of the subjects that insert one more row, which nobody reads. No outbox can be faster.
+const PlainInsert = "plain insert"
+
+// ErrNotInstalled means that the server lacks an extension that a subject needs.
+var ErrNotInstalled = errors.New("not installed")
+
+const (
+	outboxPoll     = 20 * time.Millisecond
+	outboxPatience = time.Minute // for the last events
+	createOrders   = "CREATE TABLE orders (id BIGINT PRIMARY KEY, total INTEGER)"
+)
+
+// Outbox is a subject with a database of its own. Close it after use.
+type Outbox struct {
+	// place commits an order and its event.
+	place func(ctx context.Context, order int64, payload []byte) error
+	// consume calls handleEvent for each event until ctx ends. It is nil if nobody reads the events.
+	consume worker
+	dir     string
+	closers []io.Closer // the last one is closed first
+
+	opened          time.Time
+	placed, handled atomic.Int64
+	mu              sync.Mutex
+	latencies       []time.Duration
+}
+
+// Open creates the database of the subject.
+func (s OutboxSubject) Open(ctx context.Context) (o *Outbox, err error) {
+	o = &Outbox{opened: time.Now()}
+	if o.dir, err = os.MkdirTemp("", "rheo-bench-"); err != nil {
+		return nil, err
+	}
+	if err := s.open(ctx, o); err != nil {
+		return nil, closeAll(fmt.Errorf("bench: opening %s on %s: %w", s.Name, s.Database, err), o)
+	}
+	return o, nil
+}
+
+// Close removes the database.
+func (o *Outbox) Close() error {
+	slices.Reverse(o.closers)
+	return errors.Join(closeAll(nil, o.closers...), os.RemoveAll(o.dir))
+}
+
+// OutboxWorkload says how orders are placed.
+type OutboxWorkload struct {
+	Writers int
+	Pause   time.Duration // of a writer after each order; 0 for full load
+	Time    time.Duration // that is measured, after a fifth of it to warm up
+}
+
+// OutboxResult has the figures of one measurement.
+type OutboxResult struct {
+	PerSecond float64       // orders, from the first one until the last event is handled
+	P50, P99  time.Duration // from the start of a transaction to the handler; 0 if nobody reads the events
+}
+
+// Measure places orders while one consumer handles their events. It returns a result for each workload.
+func (o *Outbox) Measure(ctx context.Context, workloads ...OutboxWorkload) (results []OutboxResult, err error) {
+	workers := []worker{func(ctx context.Context) error {
+		for _, w := range workloads {
+			result, err := o.measureWorkload(ctx, w)
+			if err != nil {
+				return err
+			}
+			results = append(results, result)
+		}
+		return context.Canceled // ends the consumer
+	}}
+	if o.consume != nil {
+		workers = append(workers, o.consume)
+	}
+	if err := runWorkers(ctx, workers); len(results) < len(workloads) {
+		return nil, err
+	}
+	return results, nil
+}
+
+func (o *Outbox) measureWorkload(ctx context.Context, w OutboxWorkload) (result OutboxResult, err error) {
+	if _, err := o.placeOrders(ctx, w, w.Time/5); err != nil {
+		return result, err
+	}
+	o.takeLatencies()
+	result.PerSecond, err = o.placeOrders(ctx, w, w.Time)
+	result.P50, result.P99 = findPercentiles(o.takeLatencies())
+	return result, err
+}
+
+var outboxText = strings.Repeat("x", 170)
+
+func (o *Outbox) placeOrders(ctx context.Context, w OutboxWorkload, duration time.Duration) (perSecond float64, err error) {
+	start, before := time.Now(), o.placed.Load()
+	write := func(ctx context.Context) error {
+		for ok := true; ok; ok = time.Since(start) < duration {
+			payload := fmt.Appendf(nil, `{"at":%d,"text":"%s"}`, time.Since(o.opened), outboxText)
+			if err := o.place(ctx, o.placed.Add(1), payload); err != nil {
+				return err
+			}
+			if w.Pause > 0 {
+				<-time.After(w.Pause)
+			}
+		}
+		return nil
+	}
+	if err := runWorkers(ctx, slices.Repeat([]worker{write}, w.Writers)); err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, outboxPatience)
+	defer cancel()
+	err = pollWhile(ctx, func(again *bool) error {
+		*again = o.consume != nil && o.handled.Load() < o.placed.Load()
+		return nil
+	})
+	return float64(o.placed.Load()-before) / time.Since(start).Seconds(), err
+}
+
+// handleEvent reads the first number of the payload. To decode the JSON would take time from the subjects.
+func (o *Outbox) handleEvent(payload []byte) {
+	_, rest, _ := bytes.Cut(payload, []byte(":"))
+	number, _, _ := bytes.Cut(rest, []byte(","))
+	at, _ := strconv.ParseInt(string(bytes.TrimSpace(number)), 10, 64)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.latencies = append(o.latencies, time.Since(o.opened)-time.Duration(at))
+	o.handled.Add(1)
+}
+
+func (o *Outbox) takeLatencies() (taken []time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	taken, o.latencies = o.latencies, nil
+	return taken
+}
+
+// useRheo creates a stream and its consumer. It returns a function that appends the event of an order.
+func (o *Outbox) useRheo(ctx context.Context, s rheo.Store) (publisher[rheo.Tx], error) {
+	session, err := openRheo(ctx, s, 1)
+	if err != nil {
+		return nil, err
+	}
+	o.closers = append(o.closers, session)
+	o.consume = func(ctx context.Context) error {
+		return rheo.NewConsumer(session.stream.Group(rheoGroup), func(_ context.Context, d *rheo.Delivery) error {
+			o.handleEvent(d.Payload)
+			return nil
+		}, nil).Run(ctx)
+	}
+	return func(ctx context.Context, tx rheo.Tx, order int64, payload []byte) error {
+		return session.stream.AppendTx(ctx, tx, rheo.Event{Type: "placed", Key: strconv.FormatInt(order%1000, 10), Payload: payload})
+	}, session.Subscribe(ctx)
+}
