@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rheo-go/rheo/internal/testservers"
 )
 
 // The tests with servers are in package cli.
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testservers.Main(m)) }
 
 func TestClock(t *testing.T) {
 	t.Parallel()

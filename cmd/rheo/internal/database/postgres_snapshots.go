@@ -1,0 +1,23 @@
+package database
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// snapshotCheck names what has held a snapshot for the given time, or for a hundredth of it on a busy server.
+func (p *postgres) snapshotCheck(limit time.Duration) Check {
+	return Check{Name: "snapshots", Promise: "PostgreSQL can remove old versions of rows", Examine: func(ctx context.Context, found *Findings) error {
+		rows, _ := p.admin.Query(ctx, readSQL("postgres_snapshots"), limit.Seconds()/100, limit.Seconds()) // ForEachRow returns the error
+		var holder, remedy string
+		_, err := pgx.ForEachRow(rows, []any{&holder, &remedy}, func() error {
+			found.Addf(Warning, "%s holds an old snapshot. Until that ends, appends and fetches become slower and slower.", holder).
+				Advise("A dump ends by itself. End what is no longer needed.", remedy)
+			return nil
+		})
+		found.Otherwisef("No snapshot is old.")
+		return err
+	}}
+}
