@@ -47,6 +47,9 @@ func (s *Stream) AppendTo(ctx context.Context, partition int, events ...Event) (
 //		return orders.AppendTx(ctx, pgstore.PgxTx(tx), placed)
 //	})
 //
+// The events keep their order, and come before those of each append that begins after the commit. Events of a transaction that is open at
+// the same time can come before, between or after them. To prevent that, lock your row before you call AppendTx.
+//
 // Your store's package makes tx out of your transaction, for example pgstore.PgxTx. If the store has no transactions, AppendTx
 // returns [ErrUnsupported].
 func (s *Stream) AppendTx(ctx context.Context, tx Tx, events ...Event) error {
@@ -142,6 +145,7 @@ func (s *Stream) storeEvents(
 	if err := checkRepeatedIDs(events, prepared); err != nil {
 		return nil, 0, err
 	}
+	r.NewIDs = !slices.ContainsFunc(events, func(e Event) bool { return e.ID != "" })
 	stored, duplicates, err = into.Append(ctx, r, prepared)
 	if err != nil && len(stored) == 0 || errors.Is(err, ErrNotFound) {
 		stored = prepared

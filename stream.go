@@ -165,7 +165,7 @@ func (s *Stream) countPartitions(ctx context.Context, from Store) (int, error) {
 	if n, ok := s.client.partitions.Load(s.name); ok {
 		return n.(int), s.client.checkCall(ctx)
 	}
-	info, err := s.readInfo(ctx, from)
+	info, err := s.readInfo(store.AllowPending(ctx), from)
 	return info.Config.Partitions, err
 }
 

@@ -8,7 +8,6 @@ import (
 	"log"
 	"os"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 
@@ -33,12 +32,13 @@ func run(ctx context.Context, url string) error {
 	if err := db.AutoMigrate(&Order{}, &Invoice{}); err != nil {
 		return err
 	}
-	pool, err := pgxpool.New(ctx, url) // for the events, beside the connections of GORM
+	pool, err := db.DB()
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	store := pgstore.New(pool, nil)
+	pool.SetMaxIdleConns(16)
+	store := pgstore.NewSQL(pool, nil)
 	defer store.Close()
 	if err := store.EnsureSchema(ctx); err != nil {
 		return err

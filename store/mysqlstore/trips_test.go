@@ -48,7 +48,7 @@ func TestRoundTrips(t *testing.T) {
 		checkTrips("fetch known events", 2, func() { leases = p.fetchLeases(1) })
 	}
 	tx := beginTx(t, p.db)
-	checkTrips("AppendTx", 3, func() { noError(t, p.stream.AppendTx(t.Context(), mysqlstore.SQLTx(tx), make([]rheo.Event, 100)...)) })
+	checkTrips("AppendTx", 2, func() { noError(t, p.stream.AppendTx(t.Context(), mysqlstore.SQLTx(tx), make([]rheo.Event, 100)...)) })
 	checkTrips("AckTx", 2, func() { noError(t, p.ackInTx(tx, leases)) })
 }
 

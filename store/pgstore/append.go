@@ -295,6 +295,12 @@ func newLogWrite(events []*newEvent, expected map[int]int64) *logWrite {
 // queueWrite queues the statement. It locks several partitions in ascending order first, as all writers do, so that no two of
 // them wait for each other.
 func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bool) {
+	if c := w.columns; c.len() == 1 && yields && w.expected[0] < 0 {
+		batch.Queue("SET LOCAL enable_seqscan = off")
+		batch.Queue(p.sql("append_one"), s.id, c.partition[0], c.ts[0], c.id[0], c.key[0], c.kind[0], c.metadata[0], c.payload[0]).
+			Query(readNumbers(w.before))
+		return
+	}
 	if len(w.partitions) == 1 {
 		arguments := append([]any{s.id, w.partitions[0], w.counts[0], w.expected[0]}, w.columns.partitionArguments()...)
 		batch.Queue(p.sql("append_partition"), append(arguments, yields)...).Query(readNumbers(w.before))

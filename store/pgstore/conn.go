@@ -3,9 +3,27 @@ package pgstore
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 )
+
+// connSource is your pool: one of pgx, or one of database/sql.
+type connSource interface {
+	// withConn lends a connection to run. It returns the error of run, or one of package rheo.
+	withConn(ctx context.Context, run func(*pgx.Conn) error) error
+	// connect opens a connection with the settings of the pool, which does not belong to it.
+	connect(ctx context.Context) (*pgx.Conn, error)
+	// closeAside closes a connection that does not belong to the pool. Closing the store waits for it.
+	closeAside(conn *pgx.Conn)
+}
+
+// poolConn runs statements on connections of your pool.
+type poolConn struct {
+	connSource
+	// changesEscapes is true if the last connection did not use UTF8.
+	changesEscapes atomic.Bool
+}
 
 // maxTries limits how often a transaction runs again after a deadlock or a serialization failure.
 const maxTries = 20
@@ -77,12 +95,13 @@ func (c *poolConn) runTransaction(ctx context.Context, read func(*pgx.Batch), st
 
 func (c *poolConn) withRetries(ctx context.Context, run func(*pgx.Conn) (again bool, err error)) error {
 	for try := 1; ; try++ {
-		conn, err := c.acquireConn(ctx)
-		if err != nil {
-			return storeError(ctx, err, reading)
-		}
-		again, err := run(conn.Conn())
-		c.releaseConn(ctx, conn, err)
+		var again bool
+		err := c.withConn(ctx, func(conn *pgx.Conn) (err error) {
+			encoding := conn.PgConn().ParameterStatus("client_encoding")
+			c.changesEscapes.Store(encoding != "UTF8" && encoding != "")
+			again, err = run(conn)
+			return err
+		})
 		if !again || try == maxTries {
 			return err
 		}

@@ -19,6 +19,7 @@ package pgstore
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -68,6 +69,24 @@ type backend interface {
 // New returns a store that uses your pool. It does not connect, and it never closes the pool.
 func New(pool *pgxpool.Pool, options *Options) *Store {
 	p := &pgStore{}
+	if pool != nil {
+		p.pool = &poolConn{connSource: newPgxPool(pool, &p.life)}
+	}
+	return newStore(p, options)
+}
+
+// NewSQL is like [New], for the pool that you use with database/sql, GORM or sqlx. It must have the driver of pgx, which is GORM's default.
+//
+// By default, database/sql keeps only two connections open between calls. Raise that with db.SetMaxIdleConns.
+func NewSQL(db *sql.DB, options *Options) *Store {
+	p := &pgStore{}
+	if db != nil {
+		p.pool = &poolConn{connSource: sqlPool{db, &p.life}}
+	}
+	return newStore(p, options)
+}
+
+func newStore(p *pgStore, options *Options) *Store {
 	p.Engine = delivery.New(p.findDelivery)
 	if options != nil {
 		p.options = *options
@@ -75,10 +94,8 @@ func New(pool *pgxpool.Pool, options *Options) *Store {
 	p.options.Prefix = cmp.Or(p.options.Prefix, defaultPrefix)
 	p.clock.Override = p.options.Clock
 	p.names, p.err = parsePrefix(p.options.Prefix)
-	if pool == nil {
+	if p.pool == nil {
 		p.err = fmt.Errorf("%w: the pool must not be nil", rheo.ErrInvalid)
-	} else {
-		p.pool = newPoolConn(pool, &p.life)
 	}
 	return &Store{backend: p, store: p}
 }

@@ -2,7 +2,6 @@ package pgstore
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -11,27 +10,35 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// poolConn takes a connection of your pool for each call. If the server is silent, as after a failover to another host, it keeps
+// pgxPool takes a connection of your pool for each call. If the server is silent, as after a failover to another host, it keeps
 // the pool usable: pgxpool closes a connection whose call was interrupted, but keeps its place for up to 15s.
-type poolConn struct {
+type pgxPool struct {
 	*pgxpool.Pool
 	life *storekit.Lifetime
 	// acquiring has an element for each call that waits for a connection. The pool may check the connection first, and then a silent
 	// server costs a place that we cannot free. So only half of the places can be lost in this way.
 	acquiring chan struct{}
 	resets    storekit.Throttle
-	// changesEscapes is true if the last connection did not use UTF8.
-	changesEscapes atomic.Bool
 }
 
-func newPoolConn(pool *pgxpool.Pool, life *storekit.Lifetime) *poolConn {
-	return &poolConn{Pool: pool, life: life, acquiring: make(chan struct{}, max(1, pool.Stat().MaxConns()/2))}
+func newPgxPool(pool *pgxpool.Pool, life *storekit.Lifetime) *pgxPool {
+	return &pgxPool{Pool: pool, life: life, acquiring: make(chan struct{}, max(1, pool.Stat().MaxConns()/2))}
+}
+
+func (c *pgxPool) withConn(ctx context.Context, run func(*pgx.Conn) error) error {
+	conn, err := c.acquireConn(ctx)
+	if err != nil {
+		return storeError(ctx, err, reading)
+	}
+	err = run(conn.Conn())
+	c.releaseConn(ctx, conn, err)
+	return err
 }
 
 // silence is the time after which a server that does not answer is probably lost. A living one needs much less to close a connection.
 const silence = 250 * time.Millisecond
 
-func (c *poolConn) acquireConn(ctx context.Context) (*pgxpool.Conn, error) {
+func (c *pgxPool) acquireConn(ctx context.Context) (*pgxpool.Conn, error) {
 	select {
 	case c.acquiring <- struct{}{}:
 		defer func() { <-c.acquiring }()
@@ -43,10 +50,6 @@ func (c *poolConn) acquireConn(ctx context.Context) (*pgxpool.Conn, error) {
 	if err != nil && ctx.Err() != nil && time.Since(start) > silence {
 		c.closeLostConns(ctx) // perhaps we have not waited for a place, but for the server
 	}
-	if err == nil {
-		encoding := conn.Conn().PgConn().ParameterStatus("client_encoding")
-		c.changesEscapes.Store(encoding != "UTF8" && encoding != "")
-	}
 	return conn, err
 }
 
@@ -54,7 +57,7 @@ func (c *poolConn) acquireConn(ctx context.Context) (*pgxpool.Conn, error) {
 // server does not answer, releaseConn frees the place of the connection, and closes the idle connections if they are lost, too.
 //
 // If the call has failed because the connection can only read, it closes all connections. The pool would keep them for an hour.
-func (c *poolConn) releaseConn(ctx context.Context, conn *pgxpool.Conn, failure error) {
+func (c *pgxPool) releaseConn(ctx context.Context, conn *pgxpool.Conn, failure error) {
 	if isReadOnly(failure) {
 		c.closeAside(conn.Hijack())
 		if c.resets.Allow() {
@@ -72,7 +75,7 @@ func (c *poolConn) releaseConn(ctx context.Context, conn *pgxpool.Conn, failure 
 
 // closeLostConns closes all connections of the pool if an idle one does not answer. It must not do so only because the server is busy:
 // new connections cost the server much, so even more calls would be interrupted, and it would never recover.
-func (c *poolConn) closeLostConns(ctx context.Context) {
+func (c *pgxPool) closeLostConns(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*silence)
 	defer cancel()
 	idle := c.AcquireAllIdle(ctx)
@@ -101,13 +104,34 @@ func isClosedWithin(conn *pgx.Conn, limit time.Duration) bool {
 	}
 }
 
-// closeAside closes a connection that does not belong to the pool. Closing the store waits for it.
-func (c *poolConn) closeAside(conn *pgx.Conn) {
+func (c *pgxPool) connect(ctx context.Context) (*pgx.Conn, error) {
+	config := c.Config()
+	if config.BeforeConnect != nil {
+		if err := config.BeforeConnect(ctx, config.ConnConfig); err != nil {
+			return nil, err
+		}
+	}
+	conn, err := pgx.ConnectConfig(ctx, config.ConnConfig)
+	if err != nil || config.AfterConnect == nil {
+		return conn, err
+	}
+	if err := config.AfterConnect(ctx, conn); err != nil {
+		c.closeAside(conn)
+		return nil, err
+	}
+	return conn, nil
+}
+
+func (c *pgxPool) closeAside(conn *pgx.Conn) {
 	if beforeClose := c.Config().BeforeClose; beforeClose != nil {
 		beforeClose(conn)
 	}
-	c.life.Go(func() {
-		ctx := c.life.Context()
+	closeInBackground(c.life, conn)
+}
+
+func closeInBackground(life *storekit.Lifetime, conn *pgx.Conn) {
+	life.Go(func() {
+		ctx := life.Context()
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
 		_ = conn.Close(closing) // it may be lost already

@@ -34,7 +34,7 @@ func PgxTx(tx pgx.Tx) rheo.Tx {
 //	pgstore.SQLTx(tx.Statement.ConnPool) // GORM
 //	pgstore.SQLTx(tx.Tx)                 // bun
 //
-// It works with the drivers of pgx and lib/pq. The store itself still needs a pool of pgx.
+// It works with the drivers of pgx and lib/pq. The store itself needs pgx: see [New] and [NewSQL].
 func SQLTx(tx SQLExecutor) rheo.Tx { return userTx{sqlQuerier{tx}, storekit.CheckSQLTx(tx)} }
 
 // SQLExecutor runs a statement in your transaction. It must also have the method Commit, so that a database is not mistaken for a
@@ -64,15 +64,17 @@ func (t userTx) Bind(s rheo.Store) (rheo.Store, error) {
 // querier runs one statement in a transaction. Its parameters are single values, because the drivers of database/sql treat
 // lists in different ways. Scan reads the next row, and is called for each.
 type querier interface {
-	query(ctx context.Context, statement string, parameters []any, scan func(row row) error) error
+	query(ctx context.Context, statement, parameter string, scan func(row row) error) error
+	// exec returns the number of rows that the statement has changed. If it cannot tell that, it runs nothing and returns 0.
+	exec(ctx context.Context, statement string, parameters ...any) (rows int64, err error)
 }
 
 type row interface{ Scan(targets ...any) error }
 
 type pgxQuerier struct{ tx pgx.Tx }
 
-func (q pgxQuerier) query(ctx context.Context, statement string, parameters []any, scan func(row) error) error {
-	rows, err := q.tx.Query(ctx, statement, parameters...)
+func (q pgxQuerier) query(ctx context.Context, statement, parameter string, scan func(row) error) error {
+	rows, err := q.tx.Query(ctx, statement, parameter)
 	if err != nil {
 		return err
 	}
@@ -85,10 +87,15 @@ func (q pgxQuerier) query(ctx context.Context, statement string, parameters []an
 	return rows.Err()
 }
 
+func (q pgxQuerier) exec(ctx context.Context, statement string, parameters ...any) (int64, error) {
+	tag, err := q.tx.Exec(ctx, statement, parameters...)
+	return tag.RowsAffected(), err
+}
+
 type sqlQuerier struct{ tx SQLExecutor }
 
-func (q sqlQuerier) query(ctx context.Context, statement string, parameters []any, scan func(row) error) (err error) {
-	rows, err := q.tx.QueryContext(ctx, statement, parameters...)
+func (q sqlQuerier) query(ctx context.Context, statement, parameter string, scan func(row) error) (err error) {
+	rows, err := q.tx.QueryContext(ctx, statement, parameter)
 	if err != nil {
 		return err
 	}
@@ -99,4 +106,18 @@ func (q sqlQuerier) query(ctx context.Context, statement string, parameters []an
 		}
 	}
 	return rows.Err()
+}
+
+func (q sqlQuerier) exec(ctx context.Context, statement string, parameters ...any) (int64, error) {
+	tx, ok := q.tx.(interface {
+		ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	})
+	if !ok {
+		return 0, nil
+	}
+	result, err := tx.ExecContext(ctx, statement, parameters...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
 }

@@ -20,8 +20,8 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	}
 	channel := t.announceCommit(r.Stream)
 	var isStored bool
-	if len(events) == 1 {
-		isStored, err = t.appendOne(ctx, r, &events[0], channel)
+	if len(events) == 1 && channel == "" {
+		isStored, err = t.appendOne(ctx, r, &events[0])
 	}
 	if err == nil && !isStored {
 		err = t.appendAll(ctx, r, events, channel)
@@ -32,17 +32,18 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	return slices.Clone(events), 0, nil
 }
 
-// appendOne is the usual case, and costs little more than a plain insert. If it stores nothing, appendAll finds out why.
-func (t *txStore) appendOne(ctx context.Context, r store.AppendRequest, e *rheo.Event, channel string) (isStored bool, err error) {
+// appendOne is the usual case in a busy stream, and costs little more than a plain insert. If it stores nothing, appendAll finds out why.
+func (t *txStore) appendOne(ctx context.Context, r store.AppendRequest, e *rheo.Event) (isStored bool, err error) {
 	metadata, err := encodeMetadata(e)
 	if err != nil {
 		return false, err
 	}
-	err = t.runQuery(ctx, t.sql("tx_append_one"), func(row) error {
-		isStored = true
-		return nil
-	}, r.Stream, r.Partitions, e.Timestamp, e.Partition, e.ID, e.Key, e.Type, metadata, string(e.Payload), r.NewIDs, channel)
-	return isStored, err
+	if err := t.begin(ctx); err != nil {
+		return false, err
+	}
+	rows, err := t.querier.exec(ctx, t.sql("tx_append_one"),
+		r.Stream, r.Partitions, e.Timestamp, e.Partition, e.ID, e.Key, e.Type, metadata, string(e.Payload), r.NewIDs)
+	return rows > 0, t.txError(ctx, err)
 }
 
 // txAppend is the parameter of tx_append.sql.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
@@ -202,20 +203,24 @@ func TestTransactionsOfABusyStreamDoNotNotify(t *testing.T) {
 	waitForHint(t, "the commit", hints)
 }
 
-// notifyCounter counts the appends that notify, and those that do not. The last argument of their statement is the channel.
+// notifyCounter counts the appends that notify, and those that do not.
 type notifyCounter struct {
 	pgx.Tx
 	notifying, silent int
 }
 
 func (c *notifyCounter) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	switch args[len(args)-1] {
-	case "":
-		c.silent++
-	case "rheo_wake":
+	if strings.Contains(fmt.Sprint(args), "rheo_wake") {
 		c.notifying++
 	}
 	return c.Tx.Query(ctx, sql, args...)
+}
+
+func (c *notifyCounter) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	if !strings.Contains(sql, "pg_notify") {
+		c.silent++
+	}
+	return c.Tx.Exec(ctx, sql, args...)
 }
 
 func TestPublicationForAllTables(t *testing.T) {

@@ -28,18 +28,21 @@ type txStore struct {
 
 // runStatement runs the statement in the file sql/NAME.sql. Its parameter is the request as JSON.
 func (t *txStore) runStatement(ctx context.Context, name string, request any, scan func(row) error) error {
+	if err := t.begin(ctx); err != nil {
+		return err
+	}
 	parameter, err := json.Marshal(request)
 	if err != nil {
 		return fmt.Errorf("%w: %w", rheo.ErrInvalid, err)
 	}
-	return t.runQuery(ctx, t.sql(name), scan, string(parameter))
+	return t.txError(ctx, t.querier.query(ctx, t.sql(name), string(parameter), scan))
 }
 
-func (t *txStore) runQuery(ctx context.Context, statement string, scan func(row) error, parameters ...any) error {
-	if err := t.begin(ctx); err != nil {
-		return err
+// txError turns an error of your transaction into one of package rheo.
+func (t *txStore) txError(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
 	}
-	err := t.querier.query(ctx, statement, parameters, scan)
 	if errors.Is(err, pgx.ErrTxClosed) || errors.Is(err, sql.ErrTxDone) {
 		return fmt.Errorf("%w: the transaction has ended: %w", rheo.ErrInvalid, err)
 	}

@@ -2,6 +2,8 @@ package pgstore
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -33,15 +35,17 @@ const callTimeout = 3 * time.Second
 
 // receiveNotifications listens on a connection of its own until that is lost. Consumers poll meanwhile.
 func (p *pgStore) receiveNotifications(ctx context.Context) error {
-	conn, err := p.connect(ctx)
+	listen, err := p.listenStatement(ctx)
+	if err != nil {
+		return err
+	}
+	connecting, cancel := context.WithTimeout(ctx, callTimeout)
+	conn, err := p.pool.connect(connecting)
+	cancel()
 	if err != nil {
 		return err
 	}
 	defer p.pool.closeAside(conn)
-	listen, err := p.listenStatement(ctx, conn)
-	if err != nil {
-		return err
-	}
 	if err := startListening(ctx, conn, listen); err != nil {
 		return err
 	}
@@ -65,33 +69,14 @@ func (p *pgStore) receiveNotifications(ctx context.Context) error {
 	}
 }
 
-// connect opens a connection with the settings of your pool.
-func (p *pgStore) connect(ctx context.Context) (*pgx.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	config := p.pool.Config()
-	if config.BeforeConnect != nil {
-		if err := config.BeforeConnect(ctx, config.ConnConfig); err != nil {
-			return nil, err
-		}
-	}
-	conn, err := pgx.ConnectConfig(ctx, config.ConnConfig)
-	if err != nil || config.AfterConnect == nil {
-		return conn, err
-	}
-	if err := config.AfterConnect(ctx, conn); err != nil {
-		p.pool.closeAside(conn)
-		return nil, err
-	}
-	return conn, nil
-}
-
 // listenStatement listens on two channels. The SQL function that appends has its own, because it cannot know Options.Prefix.
-func (p *pgStore) listenStatement(ctx context.Context, conn *pgx.Conn) (string, error) {
+func (p *pgStore) listenStatement(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var channel string
-	err := conn.QueryRow(ctx, p.sql("append_channel"), p.names.quoteName("pending")).Scan(&channel)
+	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("append_channel"), p.names.quoteName("pending")).QueryRow(func(row pgx.Row) error { return row.Scan(&channel) })
+	})
 	return "LISTEN " + pgx.Identifier{p.names.notifyChannel()}.Sanitize() + "; LISTEN " + pgx.Identifier{channel}.Sanitize(), err
 }
 
@@ -118,7 +103,7 @@ func waitForNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notificat
 type notifier struct {
 	mu    sync.Mutex
 	busy  bool
-	hints map[string]struct{} // that have not been sent yet
+	hints map[string]int // that have not been sent yet, and how often each was added
 }
 
 // notifyWatchers wakes the watchers of the stream in all processes.
@@ -141,31 +126,40 @@ func (n *notifier) add(hint string) (start bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.hints == nil {
-		n.hints = make(map[string]struct{})
+		n.hints = make(map[string]int)
 	}
-	n.hints[hint] = struct{}{}
+	n.hints[hint]++
 	start, n.busy = !n.busy, true
 	return start
 }
 
-// notifyOthers notifies other processes until there is nothing to notify them of. It does so at most once in 5ms.
+// notifyOthers notifies other processes until there is nothing to notify them of. It does so at most once in 5ms, and once in 20ms
+// while only very busy streams have hints.
 func (p *pgStore) notifyOthers() {
-	const interval = 5 * time.Millisecond
+	const interval, busyInterval, many = 5 * time.Millisecond, 20 * time.Millisecond, 4
 	ctx := p.life.Context()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for hints := p.notifier.takeHints(); len(hints) > 0; hints = p.notifier.takeHints() {
+	for {
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
 			return
 		}
+		hints := p.notifier.takeHints()
+		if len(hints) == 0 {
+			return
+		}
 		p.notifyChannel(ctx, hints)
-		timer.Reset(interval)
+		if slices.Min(slices.Collect(maps.Values(hints))) >= many {
+			timer.Reset(busyInterval)
+		} else {
+			timer.Reset(interval)
+		}
 	}
 }
 
-func (p *pgStore) notifyChannel(ctx context.Context, hints map[string]struct{}) {
+func (p *pgStore) notifyChannel(ctx context.Context, hints map[string]int) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_ = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) { // if it fails, other processes poll
@@ -175,7 +169,7 @@ func (p *pgStore) notifyChannel(ctx context.Context, hints map[string]struct{}) 
 	})
 }
 
-func (n *notifier) takeHints() map[string]struct{} {
+func (n *notifier) takeHints() map[string]int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	hints := n.hints

@@ -36,8 +36,8 @@ type MoveStep func(ctx context.Context, wait bool) (Moved, error)
 // until it has a sequence.
 //
 // While the stream has watchers in this process and events arrive, a goroutine moves them. In a quiet stream it does so at each hint. In a
-// busy one it collects them for 20ms, so that they share a step, a fetch and a settlement. It looks less and less often when no more arrive,
-// and then it ends. A Mover is safe for concurrent use.
+// busy one it collects them for 20ms, or for 40ms if there are many, so that they share a step, a fetch and a settlement. It looks less and
+// less often when no more arrive, and then it ends. A Mover is safe for concurrent use.
 type Mover struct {
 	life     *Lifetime
 	watchers *Hub
@@ -130,6 +130,8 @@ func (m *Mover) run() {
 }
 
 func (m *Mover) moveWhileEventsArrive(ctx context.Context) error {
+	const many = 20
+	var before int64
 	for pause, isBusy := moveInterval, false; pause <= maxMoveInterval && m.watchers.isWatched(); {
 		isHinted, err := m.wait(ctx, pause, isBusy)
 		if err != nil {
@@ -143,11 +145,14 @@ func (m *Mover) moveWhileEventsArrive(ctx context.Context) error {
 			return err
 		case moved.Last < moved.Newest:
 			pause, isBusy = 0, false
+		case before > 0 && moved.Last >= before+many:
+			pause, isBusy = 2*moveInterval, true
 		case isHinted || moved.IsBusy || moved.Last > 0:
 			pause, isBusy = moveInterval, m.pace.Add(time.Now())
 		default:
 			pause, isBusy = max(2*pause, moveInterval), false
 		}
+		before = moved.Last
 	}
 	return nil
 }

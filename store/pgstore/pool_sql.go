@@ -1,0 +1,65 @@
+package pgstore
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// sqlPool lends the connections of pgx that a pool of database/sql has inside.
+type sqlPool struct {
+	db   *sql.DB
+	life *storekit.Lifetime
+}
+
+func (s sqlPool) withConn(ctx context.Context, run func(*pgx.Conn) error) (err error) {
+	borrowed, err := s.db.Conn(ctx)
+	if err != nil {
+		return storeError(ctx, err, reading)
+	}
+	defer func() { _ = borrowed.Close() }()  // it fails only if the connection is closed already
+	_ = borrowed.Raw(func(inner any) error { // it returns only the error below, because nobody else has the connection
+		var conn *pgx.Conn
+		if conn, err = unwrapConn(inner); err != nil {
+			return nil
+		}
+		if err = run(conn); isReadOnly(err) || conn.IsClosed() {
+			return driver.ErrBadConn // makes the pool close it
+		}
+		return nil
+	})
+	return err
+}
+
+// unwrapConn does not name the type of pgx's driver, because to import its package would register the driver.
+func unwrapConn(inner any) (*pgx.Conn, error) {
+	switch c := inner.(type) {
+	case interface{ Conn() *pgx.Conn }:
+		return c.Conn(), nil
+	case interface{ Raw() driver.Conn }: // a driver that adds tracing, such as otelsql
+		return unwrapConn(c.Raw())
+	}
+	return nil, fmt.Errorf(`%w: the database has connections of the type %T; open it with the driver "pgx" of github.com/jackc/pgx/v5/stdlib, `+
+		"or pass a pool of pgx to pgstore.New", rheo.ErrInvalid, inner)
+}
+
+func (s sqlPool) connect(ctx context.Context) (*pgx.Conn, error) {
+	var config *pgx.ConnConfig
+	err := s.withConn(ctx, func(conn *pgx.Conn) error {
+		config = conn.Config()
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	config.OnNotification = nil // it would pass the notifications to the borrowed connection
+	return pgx.ConnectConfig(ctx, config)
+}
+
+func (s sqlPool) closeAside(conn *pgx.Conn) { closeInBackground(s.life, conn) }

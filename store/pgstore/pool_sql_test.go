@@ -1,0 +1,88 @@
+package pgstore_test
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"testing"
+
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/pgstore"
+)
+
+// openSQL returns a store on a pool of database/sql with a single connection.
+func openSQL(t *testing.T, connector driver.Connector) (*sql.DB, *pgstore.Store) {
+	t.Helper()
+	db := sql.OpenDB(connector)
+	db.SetMaxOpenConns(1)
+	s := pgstore.NewSQL(db, &pgstore.Options{PollInterval: 2 * patience}) // only notifications are fast enough
+	t.Cleanup(func() { _, _ = s.Close(), db.Close() })
+	return db, s
+}
+
+// wrappedConnector hides the connections of pgx, as a driver that adds tracing does.
+type wrappedConnector struct {
+	driver.Connector
+	wrap func(driver.Conn) driver.Conn
+}
+
+func (c wrappedConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	return c.wrap(conn), err
+}
+
+type foreignConn struct{ driver.Conn }
+
+type tracedConn struct{ driver.Conn }
+
+func (c tracedConn) Raw() driver.Conn { return c.Conn }
+
+func TestOnePoolOfDatabaseSQL(t *testing.T) {
+	t.Parallel()
+	d, ctx := newDatabase(t, pgstore.Options{}), t.Context()
+	d.createStream(t, "orders", 2, "g")
+	connector := stdlib.GetConnector(*d.pool.Config().ConnConfig)
+	db, s := openSQL(t, connector)
+	orders := rheo.New(s, nil).Stream("orders")
+	hints, stop := s.Notify("orders")
+	defer stop()
+	waitForHint(t, "the start of listening", hints)
+	d.commitEvents(t, d.Stream("orders"), rheo.Event{Payload: []byte("7")})
+	waitForHint(t, "a commit of another process", hints)
+
+	receiver := rheo.NewReceiver(orders.Group("g"), nil)
+	defer receiver.Close()
+	deliveries, err := receiver.Receive(ctx, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = pgstore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, n int) error {
+		return orders.AppendTx(ctx, pgstore.SQLTx(tx), rheo.Event{Payload: rheo.JSON(n + 1)})
+	})(ctx, deliveries[0])
+	if err == nil {
+		deliveries, err = receiver.Receive(ctx, 1)
+	}
+	if err != nil || string(deliveries[0].Payload) != "8" {
+		t.Fatalf("the event of the handler: %v, %v", deliveries, err)
+	}
+
+	db, s = openSQL(t, connector)
+	if _, err := db.ExecContext(ctx, "SET default_transaction_read_only = on"); err != nil {
+		t.Fatal(err)
+	}
+	orders = rheo.New(s, nil).Stream("orders")
+	checkError(t, "a connection that can only read", errorOf(orders.Append(ctx, rheo.Event{})), rheo.ErrUnavailable)
+	if err := errorOf(orders.Append(ctx, rheo.Event{})); err != nil {
+		t.Errorf("the pool has kept the connection: %v", err)
+	}
+
+	_, s = openSQL(t, wrappedConnector{connector, func(c driver.Conn) driver.Conn { return tracedConn{c} }})
+	if err := s.Ping(ctx); err != nil {
+		t.Errorf("with tracing: %v", err)
+	}
+	_, s = openSQL(t, wrappedConnector{connector, func(c driver.Conn) driver.Conn { return foreignConn{c} }})
+	checkError(t, "another driver", s.Ping(ctx), rheo.ErrInvalid, "foreignConn", `the driver "pgx"`)
+	checkError(t, "no pool", pgstore.NewSQL(nil, nil).Ping(ctx), rheo.ErrInvalid, "pool")
+}

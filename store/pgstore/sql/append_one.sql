@@ -1,0 +1,14 @@
+-- The last condition is has_pending. To call the function would make the statement a fifth slower.
+WITH counted AS (
+    UPDATE {partitions} p SET high = p.high + 1
+    WHERE p.stream_id = $1::bigint AND p.partition = $2::integer AND (
+        SELECT w.serial FROM {pending} w
+        WHERE w.stream_id = $1::bigint
+          AND w.serial > coalesce((SELECT m.through FROM {moved} m WHERE m.stream_id = $1::bigint ORDER BY m.candidate DESC LIMIT 1), 0)
+        ORDER BY w.serial LIMIT 1) IS NULL
+    RETURNING p.high, p.indexed_stream
+)
+INSERT INTO {events} (stream_id, sequence, ts, partition, id, key, type, metadata, payload, indexed_stream)
+SELECT $1::bigint, c.high, $3::timestamptz, $2::integer, $4::text, $5::text, $6::text, $7::text::jsonb, $8::text::jsonb, c.indexed_stream
+FROM counted c
+RETURNING partition, sequence - 1
