@@ -64,7 +64,7 @@ func (t userTx) Bind(s rheo.Store) (rheo.Store, error) {
 // querier runs one statement in a transaction. Its parameters are single values, because the drivers of database/sql treat
 // lists in different ways. Scan reads the next row, and is called for each.
 type querier interface {
-	query(ctx context.Context, statement, parameter string, scan func(row row) error) error
+	query(ctx context.Context, statement string, parameters []any, scan func(row row) error) error
 	// exec returns the number of rows that the statement has changed. If it cannot tell that, it runs nothing and returns 0.
 	exec(ctx context.Context, statement string, parameters ...any) (rows int64, err error)
 }
@@ -73,8 +73,8 @@ type row interface{ Scan(targets ...any) error }
 
 type pgxQuerier struct{ tx pgx.Tx }
 
-func (q pgxQuerier) query(ctx context.Context, statement, parameter string, scan func(row) error) error {
-	rows, err := q.tx.Query(ctx, statement, parameter)
+func (q pgxQuerier) query(ctx context.Context, statement string, parameters []any, scan func(row) error) error {
+	rows, err := q.tx.Query(ctx, statement, parameters...)
 	if err != nil {
 		return err
 	}
@@ -94,8 +94,8 @@ func (q pgxQuerier) exec(ctx context.Context, statement string, parameters ...an
 
 type sqlQuerier struct{ tx SQLExecutor }
 
-func (q sqlQuerier) query(ctx context.Context, statement, parameter string, scan func(row) error) (err error) {
-	rows, err := q.tx.QueryContext(ctx, statement, parameter)
+func (q sqlQuerier) query(ctx context.Context, statement string, parameters []any, scan func(row) error) (err error) {
+	rows, err := q.tx.QueryContext(ctx, statement, parameters...)
 	if err != nil {
 		return err
 	}

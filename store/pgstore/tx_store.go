@@ -28,14 +28,18 @@ type txStore struct {
 
 // runStatement runs the statement in the file sql/NAME.sql. Its parameter is the request as JSON.
 func (t *txStore) runStatement(ctx context.Context, name string, request any, scan func(row) error) error {
-	if err := t.begin(ctx); err != nil {
-		return err
-	}
 	parameter, err := json.Marshal(request)
 	if err != nil {
 		return fmt.Errorf("%w: %w", rheo.ErrInvalid, err)
 	}
-	return t.txError(ctx, t.querier.query(ctx, t.sql(name), string(parameter), scan))
+	return t.runQuery(ctx, t.sql(name), scan, string(parameter))
+}
+
+func (t *txStore) runQuery(ctx context.Context, statement string, scan func(row) error, parameters ...any) error {
+	if err := t.begin(ctx); err != nil {
+		return err
+	}
+	return t.txError(ctx, t.querier.query(ctx, statement, parameters, scan))
 }
 
 // txError turns an error of your transaction into one of package rheo.
