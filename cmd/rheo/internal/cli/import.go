@@ -74,9 +74,11 @@ func (a *app) importFile(
 			}
 		}
 	}, options)
+	if done := result.Events + result.Duplicates; err != nil && done > 0 {
+		err = fmt.Errorf("%w; the stream has %s of the file", err, countOf(done, "event"))
+	}
 	if err != nil {
-		err = fmt.Errorf("%s: %w; at least %s of the file are in the stream, and you can repeat the import",
-			where, err, countOf(result.Events+result.Duplicates, "event"))
+		err = fmt.Errorf("%s: %w; you can repeat the import", where, err)
 	}
 	return result, err
 }

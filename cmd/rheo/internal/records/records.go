@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -111,8 +112,13 @@ func (r *Reader) addNote(format string, args ...any) {
 	r.notes = append(r.notes, fmt.Sprintf(format, args...))
 }
 
+var exportedEvent = regexp.MustCompile(`^\{"id":".*,"payload":.*,"stream":".*","partition":\d+,"sequence":\d+\}$`)
+
 func (r *Reader) begin() error {
-	text, err := openText(r.source, r.options.Encoding)
+	text, isCompressed, err := unpack(r.source)
+	if err == nil {
+		text, err = openText(text, r.options.Encoding)
+	}
 	if err != nil {
 		return err
 	}
@@ -120,6 +126,9 @@ func (r *Reader) begin() error {
 	format := r.options.Format
 	if format == "" {
 		format = r.findFormat(h)
+		if isCompressed && r.options.HasFields == nil && len(h.lines) > 0 && exportedEvent.Match(h.lines[0]) {
+			return errors.New("this is an export, so use rheo import; to take each whole line as a payload, add --format jsonl")
+		}
 	}
 	if format == CSV || format == TSV {
 		h.readLines(sampleRows + r.options.Table.HeaderLine)

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"bufio"
 	"bytes"
 	"compress/gzip"
 	"encoding/binary"
@@ -117,6 +118,7 @@ func TestWhatIsReadAndSaid(t *testing.T) {
 		{"1\n\"\x81\"", Options{Encoding: "shift_jis"}, "1", "error in 2: the text is not valid shift_jis"},
 		{encodeUTF16("1\n\"", binary.LittleEndian) + "\x00\xd8\"\x00", Options{}, "1", "error in 2: the text is not valid UTF-16"},
 		{compress("1\n2\n")[:len(compress("1\n2\n"))-4], Options{}, "1 2", "error in 3: unexpected EOF"},
+		{compress(`{"id":"a","payload":1,"stream":"s","partition":0,"sequence":1}`), Options{}, "", "use rheo import"},
 		{"PK\x03\x04", Options{}, "", "error in 1: this is a ZIP file"},
 		{"[\n1,\n2", Options{}, "1", "error in 3: the array has no end"},
 		{"[\n1,\n]", Options{}, "1", "error in 3: the array has a comma too many"},
@@ -214,7 +216,7 @@ func FuzzUTF16(f *testing.F) {
 	f.Add(encodeUTF16("a😀", binary.LittleEndian))
 	f.Add("\x00\xd8a")
 	f.Fuzz(func(t *testing.T, file string) {
-		in, err := openText(strings.NewReader("\xff\xfea\x00"+file), "")
+		in, err := openText(bufio.NewReader(strings.NewReader("\xff\xfea\x00"+file)), "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -37,16 +37,18 @@ var otherFiles = map[string]string{
 	"\x00\x00\xfe\xff": "UTF-32; save it as UTF-8",
 }
 
-// openText returns the content of a file in UTF-8, without a byte order mark. If the file is in UTF-8, it may not be valid.
-func openText(source io.Reader, encoding string) (*bufio.Reader, error) {
+// unpack returns the content of a file that may be compressed.
+func unpack(source io.Reader) (content *bufio.Reader, isCompressed bool, err error) {
 	in := bufio.NewReaderSize(&endOnce{source: source}, bufferSize)
-	if hasPrefix(in, "\x1f\x8b") {
-		unpacked, err := gzip.NewReader(in)
-		if err != nil {
-			return nil, err
-		}
-		in = bufio.NewReaderSize(&endOnce{source: unpacked}, bufferSize)
+	if !hasPrefix(in, "\x1f\x8b") {
+		return in, false, nil
 	}
+	unpacked, err := gzip.NewReader(in)
+	return bufio.NewReaderSize(&endOnce{source: unpacked}, bufferSize), true, err
+}
+
+// openText returns the content of a file in UTF-8, without a byte order mark. If the file is in UTF-8, it may not be valid.
+func openText(in *bufio.Reader, encoding string) (*bufio.Reader, error) {
 	for prefix, kind := range otherFiles {
 		if hasPrefix(in, prefix) {
 			return nil, errors.New("this is " + kind)

@@ -1,0 +1,24 @@
+//go:build unix
+
+package cli
+
+import (
+	"testing"
+
+	"github.com/rheo-go/rheo/internal/testservers"
+)
+
+func TestCopyOnMySQL(t *testing.T) {
+	t.Parallel()
+	server := testservers.MySQL(t)
+	s := &shellOf{t: t, store: "root@unix(" + server.Socket() + ")/" + server.CreateDatabase(t)}
+	s.ok("migrate")
+	checkCopy(s)
+}
+
+func TestCopyOnMongo(t *testing.T) {
+	t.Parallel()
+	s, _ := newMongo(t)
+	s.ok("migrate")
+	checkCopy(s)
+}
