@@ -19,6 +19,7 @@ func (p *pgStore) DeadLetters(ctx context.Context, stream, name string, after *r
 		partition, sequence = after.Partition, after.Sequence
 	}
 	err = p.readStream(ctx, g.stream, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("dead_letters_begin"))
 		batch.Queue(p.sql("dead_letters"), g.stream.id, g.id, partition, sequence, limit).Query(readDeadLetters(stream, &letters))
 	})
 	return letters, err

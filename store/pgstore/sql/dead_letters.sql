@@ -1,3 +1,4 @@
+-- One lookup for each event, as in read_each.sql. With a join and old statistics, PostgreSQL reads the whole partition for each page.
 SELECT d.sequence, coalesce(e.ts, k.ts, '0001-01-01 00:00:00+00'), d.partition, coalesce(e.id, k.id, ''), coalesce(e.key, k.key, ''),
        coalesce(e.type, k.type, ''), coalesce(e.metadata, k.metadata), coalesce(e.payload, k.payload), d.attempts, d.reason, d.rejected_at
 FROM (
@@ -5,6 +6,12 @@ FROM (
     WHERE r.group_id = $2::bigint AND (r.partition, r.sequence) > ($3::integer, $4::bigint)
     ORDER BY r.partition, r.sequence LIMIT $5::bigint
 ) d
-LEFT JOIN {events} e ON e.stream_id = $1::bigint AND e.partition = d.partition AND e.sequence = d.sequence
-LEFT JOIN {kept} k ON k.stream_id = $1::bigint AND k.partition = d.partition AND k.sequence = d.sequence
+LEFT JOIN LATERAL (
+    SELECT * FROM {events} e
+    WHERE e.stream_id = $1::bigint AND e.partition = d.partition AND e.sequence BETWEEN d.sequence AND d.sequence
+    ORDER BY e.sequence LIMIT 1
+) e ON true
+LEFT JOIN LATERAL (
+    SELECT * FROM {kept} k WHERE k.stream_id = $1::bigint AND k.partition = d.partition AND k.sequence = d.sequence OFFSET 0
+) k ON true
 ORDER BY d.partition, d.sequence
