@@ -131,7 +131,7 @@ func (m *maintenance) callStore(ctx context.Context, call func(context.Context) 
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
 	err := call(ctx)
-	isFailing := err != nil && !isTemporary(err) && !errors.Is(err, ErrNotFound)
+	isFailing := err != nil && !errors.Is(err, ErrNotFound) && !m.client.isOutage(ctx, err)
 	if isFailing && !m.isFailing {
 		m.client.logger.LogAttrs(ctx, slog.LevelWarn, "cannot remove old events; trying again from time to time", slog.Any("error", err))
 	}

@@ -13,7 +13,6 @@ import (
 
 // storeCalls follows the calls of one operation of the store, such as "store.fetch".
 type storeCalls struct {
-	callTime
 	run       *run
 	operation string
 	failures  atomic.Int64 // in a row
@@ -37,7 +36,8 @@ func (c *callTime) limitTime(ctx context.Context, most time.Duration) (limited c
 	if began.Sub(c.slowAt) > time.Minute {
 		c.timeouts = 0
 	}
-	limit := min(minCallTime<<min(c.timeouts, 10), most)
+	timeouts := c.timeouts
+	limit := min(minCallTime<<min(timeouts, 10), most)
 	c.mu.Unlock()
 	limited, cancel := context.WithTimeout(ctx, limit)
 	return limited, func() {
@@ -50,9 +50,14 @@ func (c *callTime) limitTime(ctx context.Context, most time.Duration) (limited c
 		defer c.mu.Unlock()
 		c.slowAt = time.Now()
 		if took >= limit-limit/10 { // a server that knows the deadline gives up just before it
-			c.timeouts++
+			c.timeouts = max(c.timeouts, timeouts+1) // calls that time out together count once
 		}
 	}
+}
+
+// limitTime uses one limit for all operations of the run. If the commits of fetches are slow, so are those of settles.
+func (c *storeCalls) limitTime(ctx context.Context, most time.Duration) (limited context.Context, end func()) {
+	return c.run.outage.callTime.limitTime(ctx, most)
 }
 
 // recordFailure returns how many failures there were in a row.
@@ -75,7 +80,9 @@ func (r *run) endsRun(err error) bool {
 // outage remembers which operations of the store fail for a run. It begins with the first failure. It ends when all operations work
 // again, and none has failed for 5 seconds: otherwise the log would fill up if one call of ten fails.
 type outage struct {
-	run     *run
+	run      *run
+	callTime callTime
+
 	mu      sync.Mutex
 	last    time.Time            // the last failure
 	failing map[string]time.Time // the last failure of each operation that has not worked since
@@ -138,6 +145,24 @@ func (l *outageLog) noteSuccess(ctx context.Context, r *run) {
 	if len(l.runs) == 0 {
 		l.logger.LogAttrs(ctx, slog.LevelInfo, "the store works again", slog.Duration("after", time.Since(l.began)))
 	}
+}
+
+// isOutage reports whether an error of the maintenance means trouble of the whole store, which the consumers report. A refusal does
+// if the store also refuses to list its streams, as after a change of passwords.
+func (c *Client) isOutage(ctx context.Context, err error) bool {
+	if err == nil || isTemporary(err) {
+		return err != nil
+	}
+	c.outages.mu.Lock()
+	isLogged := len(c.outages.runs) > 0
+	c.outages.mu.Unlock()
+	if isLogged || !errors.Is(err, ErrRefused) {
+		return isLogged
+	}
+	ctx, cancel := context.WithTimeout(ctx, minCallTime)
+	defer cancel()
+	_, err = c.store.Streams(ctx)
+	return err != nil
 }
 
 // removeRun removes a run that ends while the store fails.

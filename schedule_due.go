@@ -148,7 +148,7 @@ func (m *maintenance) appendDueEvents(ctx context.Context, scheduler Scheduler) 
 	var lastDue time.Time
 	for {
 		wait, wasDue, err := m.client.appendDueOnce(ctx, scheduler)
-		if !isTemporary(err) && !errors.Is(err, ErrUnsupported) { // if the store cannot be reached, the consumers report it
+		if !errors.Is(err, ErrUnsupported) && !m.client.isOutage(ctx, err) {
 			failures.note(ctx, err)
 		}
 		if wasDue && err == nil {
