@@ -3,7 +3,6 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // session runs statements: on any connection of the pool, on one connection, or in your transaction.
@@ -124,7 +124,7 @@ func (q *session) sendStatement(ctx context.Context, statement clause, does inte
 	}
 	e := newEncoder(server.prefix+q.tag, q.usesParameters)
 	defer encoders.Put(e)
-	e.writeArgument(statement)
+	e.writeArgument(server.addHints(statement))
 	if size := len(e.text) + e.parameterBytes; size+q.spareBytes > server.maxStatement { // the server would close the connection
 		return fmt.Errorf("%w: a statement has %d bytes, which is too large for the server; raise max_allowed_packet, and restart your program",
 			rheo.ErrRefused, size)
@@ -164,25 +164,12 @@ func (m *mysqlStore) withConn(ctx context.Context, tag string, run func(*session
 	q := &session{store: m, conn: conn, tag: tag}
 	err = run(q)
 	if q.isBroken || needsOtherServer(err) {
-		discardConn(conn)
+		storekit.DiscardConn(conn)
 	}
 	if needsOtherServer(err) && m.resets.Allow() {
-		m.discardIdleConns(ctx) // they lead to the same server, and each would cost another call
+		storekit.DiscardIdleConns(ctx, m.db)
 	}
 	return err
-}
-
-// discardConn makes the pool close the connection.
-func discardConn(conn *sql.Conn) { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }
-
-func (m *mysqlStore) discardIdleConns(ctx context.Context) {
-	for left := m.db.Stats().Idle; left > 0 && m.db.Stats().Idle > 0; left-- {
-		conn, err := m.db.Conn(ctx)
-		if err != nil {
-			return
-		}
-		discardConn(conn)
-	}
 }
 
 // withRetries is like withConn. It calls run again after a deadlock, a lock timeout, or a conflict with another node of a cluster.

@@ -22,6 +22,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,8 @@ type Options struct {
 	// nothing happens, it looks up to 25 times less often, and even less with more than 50 streams. -1 turns it off, and then consumers
 	// find those events after PollInterval. Default: 10ms.
 	WatchInterval time.Duration
+	// Logger receives a warning for each setting of the database that can break a promise. Default: [slog.Default].
+	Logger *slog.Logger
 	// Clock is for the conformance suite. Default: the clock of the database.
 	Clock storekit.Clock
 }
@@ -78,6 +81,7 @@ type backend interface {
 func New(db *sql.DB, options *Options) *Store {
 	m := &mysqlStore{db: db, options: options.withDefaults()}
 	m.Engine, m.pool = delivery.New(m.findDelivery), &session{store: m}
+	m.settings = storekit.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
 	m.clock.Override = m.options.Clock
 	m.statements = loadStatements(m.options.Prefix)
 	m.err = checkPrefix(m.options.Prefix)
@@ -105,6 +109,7 @@ type mysqlStore struct {
 	err        error // what is wrong with the arguments of New; each call returns it
 	clock      storekit.DatabaseClock
 	life       storekit.Lifetime
+	settings   storekit.SettingsCheck
 	resets     storekit.Throttle
 
 	server  atomic.Pointer[server] // nil before the first statement

@@ -30,6 +30,9 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 // They take turns. If one of them is killed meanwhile, the others wait for up to 30 seconds.
 func (s *Store) EnsureSchema(ctx context.Context) error {
 	m := s.mysql
+	if err := m.settings.Run(ctx); err != nil {
+		return err
+	}
 	for {
 		missing, err := m.findMissingMigrations(ctx)
 		if len(missing) > 0 {

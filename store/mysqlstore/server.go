@@ -3,7 +3,6 @@ package mysqlstore
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 type server struct {
 	maxStatement int    // in bytes
 	prefix       string // changes settings for the statement that follows it
+	hints        string // do the same on MySQL, which has no such prefix
 	// isSerializable is true if a transaction locks all that it reads, unless it has asked for another isolation level.
 	isSerializable bool
 }
@@ -25,13 +25,9 @@ func (m *mysqlStore) findServer(ctx context.Context, conn SQLExecutor) (*server,
 	if known := m.server.Load(); known != nil {
 		return known, nil
 	}
-	rows, err := scanRows(ctx, conn, func(rows *sql.Rows, r *[2]string) error { return rows.Scan(&r[0], &r[1]) }, m.statements["settings"], nil)
+	settings, err := m.readSettings(ctx, conn)
 	if err != nil {
-		return nil, storeError(ctx, err, reading)
-	}
-	settings := make(map[string]string)
-	for _, r := range rows {
-		settings[r[0]] = r[1]
+		return nil, err
 	}
 	s, err := newServer(settings)
 	if err != nil {
@@ -43,6 +39,10 @@ func (m *mysqlStore) findServer(ctx context.Context, conn SQLExecutor) (*server,
 
 // newServer returns [rheo.ErrRefused] if the store cannot keep its promises on a server with these settings.
 func newServer(settings map[string]string) (*server, error) {
+	if settings["version"] == "" { // it is among the last names
+		return nil, fmt.Errorf("%w: the server shows only %d of its settings; add sql_select_limit=DEFAULT to the connection string",
+			rheo.ErrRefused, len(settings))
+	}
 	if err := checkVersion(settings["version"]); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func newServer(settings map[string]string) (*server, error) {
 		return nil, fmt.Errorf("%w: the connections use READ UNCOMMITTED, so consumers would get events that are rolled back; "+
 			"use another isolation level", rheo.ErrRefused)
 	}
-	prefix, err := choosePrefix(settings)
+	overrides, err := chooseOverrides(settings)
 	if err != nil {
 		return nil, err
 	}
@@ -63,15 +63,23 @@ func newServer(settings map[string]string) (*server, error) {
 		return nil, fmt.Errorf("%w: cannot read the setting max_allowed_packet: %w", rheo.ErrRefused, err)
 	}
 	const reserve = 1024 // for the protocol
-	return &server{maxStatement: packet - reserve, prefix: prefix, isSerializable: level == "SERIALIZABLE"}, nil
+	s := &server{maxStatement: packet - reserve, isSerializable: level == "SERIALIZABLE"}
+	switch {
+	case len(overrides) == 0:
+	case strings.Contains(settings["version"], "MariaDB"):
+		s.prefix = "SET STATEMENT " + strings.Join(overrides, ", ") + " FOR "
+	default:
+		s.hints = "/*+ SET_VAR(" + strings.Join(overrides, ") SET_VAR(") + ") */"
+	}
+	return s, nil
 }
 
-// choosePrefix returns the text that changes settings for one statement, if the server needs any.
-func choosePrefix(settings map[string]string) (string, error) {
+// chooseOverrides returns the assignments that change settings for one statement, if the server needs any.
+func chooseOverrides(settings map[string]string) ([]string, error) {
 	// A node of a Galera cluster may lack what another node has confirmed. With this value, reads and updates wait for it.
 	const readsAndUpdates = 3
 	wait, _ := strconv.Atoi(settings["wsrep_sync_wait"])
-	var changed []string
+	changed := listOverrides(settings)
 	switch {
 	case settings["wsrep_on"] != "ON":
 	case strings.Contains(settings["version"], "MariaDB"): // only MariaDB has SET STATEMENT
@@ -80,17 +88,10 @@ func choosePrefix(settings map[string]string) (string, error) {
 		// If MariaDB repeats a statement after a conflict, it leaves the changed settings on your connection. So the store repeats it.
 		changed = append(changed, "wsrep_retry_autocommit=0")
 	case wait&readsAndUpdates != readsAndUpdates:
-		return "", fmt.Errorf("%w: this node of a Galera cluster may return old data; add wsrep_sync_wait=3 to the connection string",
+		return nil, fmt.Errorf("%w: this node of a Galera cluster may return old data; add wsrep_sync_wait=3 to the connection string",
 			rheo.ErrRefused)
 	}
-	// Otherwise AckTx would fail whenever another consumer has changed the ledger since your transaction began.
-	if settings["innodb_snapshot_isolation"] == "ON" {
-		changed = append(changed, "innodb_snapshot_isolation=OFF")
-	}
-	if len(changed) == 0 {
-		return "", nil
-	}
-	return "SET STATEMENT " + strings.Join(changed, ", ") + " FOR ", nil
+	return changed, nil
 }
 
 func checkVersion(version string) error {

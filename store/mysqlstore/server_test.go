@@ -31,8 +31,8 @@ func TestOtherServers(t *testing.T) {
 
 // The settings come from one connection of the pool, on which your program may have changed them.
 func TestEachStatementWaitsForGalera(t *testing.T) {
-	prefix, err := choosePrefix(map[string]string{"version": "10.11.19-MariaDB", "wsrep_on": "ON", "wsrep_sync_wait": "3"})
-	if err != nil || !strings.Contains(prefix, "wsrep_sync_wait=3") {
-		t.Errorf("got the prefix %q, %v", prefix, err)
+	s, err := newServer(map[string]string{"version": "10.11.19-MariaDB", "max_allowed_packet": "16777216", "wsrep_on": "ON", "wsrep_sync_wait": "3"})
+	if err != nil || !strings.Contains(s.prefix, "wsrep_sync_wait=3") {
+		t.Errorf("got %+v, %v", s, err)
 	}
 }

@@ -165,6 +165,9 @@ func (m *mysqlStore) Confirm(ctx context.Context, stream string) error {
 
 // EnsureStream implements [rheo.Store].
 func (m *mysqlStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
+	if err := m.settings.Run(ctx); err != nil {
+		return err
+	}
 	for {
 		row, err := m.pool.readStreamRow(ctx, name)
 		if errors.Is(err, storekit.ErrNoStream) {

@@ -20,6 +20,9 @@ func (p *pgStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	}
 	call := &appendCall{columns: columns, expected: r.Expected}
 	err = p.withStream(ctx, r.Stream, func(s *stream) (err error) {
+		if err := p.pool.checkEncoding(events...); err != nil {
+			return err
+		}
 		switch {
 		case storekit.CheckPartitions(r.Partitions, s.partitions) != nil:
 			err = p.dropStream(s)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/puddle/v2"
 
@@ -58,6 +59,8 @@ func storeError(ctx context.Context, err error, i intent) error {
 		return serverErrorAfter(i, err, server)
 	case i == writing && !pgconn.SafeToRetry(err):
 		return fmt.Errorf("%w: the connection to PostgreSQL was lost; repeat the call to find out: %w", rheo.ErrAmbiguous, err)
+	case errors.As(err, new(pgx.ScanArgError)):
+		return fmt.Errorf("%w: cannot read a value of PostgreSQL; rheo doctor checks its settings: %w", rheo.ErrRefused, err)
 	case ctx.Err() != nil:
 		return fmt.Errorf("the context ended before PostgreSQL answered: %w", ctx.Err())
 	}

@@ -21,6 +21,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,6 +45,8 @@ type Options struct {
 	PollInterval time.Duration
 	// PayloadIndex makes queries by payload and metadata faster, and appends slower.
 	PayloadIndex bool
+	// Logger receives a warning for each setting of the database that can break a promise. Default: [slog.Default].
+	Logger *slog.Logger
 	// Clock is for the conformance suite. Your own tests can use testing/synctest with memstore. Default: the clock of the
 	// database.
 	Clock storekit.Clock
@@ -81,7 +84,7 @@ func New(pool *pgxpool.Pool, options *Options) *Store {
 func NewSQL(db *sql.DB, options *Options) *Store {
 	p := &pgStore{}
 	if db != nil {
-		p.pool = &poolConn{connSource: sqlPool{db, &p.life}}
+		p.pool = &poolConn{connSource: sqlPool{db, &p.life, new(storekit.Throttle)}}
 	}
 	return newStore(p, options)
 }
@@ -92,6 +95,7 @@ func newStore(p *pgStore, options *Options) *Store {
 		p.options = *options
 	}
 	p.options.Prefix = cmp.Or(p.options.Prefix, defaultPrefix)
+	p.settings = storekit.SettingsCheck{Find: p.findBadSettings, HasStreams: p.hasStreams, Logger: p.options.Logger}
 	p.clock.Override = p.options.Clock
 	p.names, p.err = parsePrefix(p.options.Prefix)
 	if p.pool == nil {
@@ -115,12 +119,13 @@ func (s *Store) Close() error {
 // had and finished. A process changes a ledger if the row still has the version that the process knows.
 type pgStore struct {
 	*delivery.Engine
-	pool    *poolConn
-	options Options
-	names   names
-	err     error // what is wrong with the arguments of New; each call returns it
-	clock   storekit.DatabaseClock
-	life    storekit.Lifetime
+	pool     *poolConn
+	options  Options
+	names    names
+	err      error // what is wrong with the arguments of New; each call returns it
+	clock    storekit.DatabaseClock
+	life     storekit.Lifetime
+	settings storekit.SettingsCheck
 
 	statements sync.Map // name → SQL
 	streams    sync.Map // name → *stream

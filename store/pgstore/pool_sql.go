@@ -14,8 +14,9 @@ import (
 
 // sqlPool lends the connections of pgx that a pool of database/sql has inside.
 type sqlPool struct {
-	db   *sql.DB
-	life *storekit.Lifetime
+	db     *sql.DB
+	life   *storekit.Lifetime
+	resets *storekit.Throttle
 }
 
 func (s sqlPool) withConn(ctx context.Context, run func(*pgx.Conn) error) (err error) {
@@ -34,6 +35,9 @@ func (s sqlPool) withConn(ctx context.Context, run func(*pgx.Conn) error) (err e
 		}
 		return nil
 	})
+	if isReadOnly(err) && s.resets.Allow() {
+		storekit.DiscardIdleConns(ctx, s.db)
+	}
 	return err
 }
 

@@ -94,6 +94,9 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 	if err := p.begin(ctx); err != nil {
 		return err
 	}
+	if err := p.settings.Run(ctx); err != nil {
+		return err
+	}
 	return p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
 		missing, err := p.missingMigrations(ctx, conn)
 		if err != nil || len(missing) == 0 {
@@ -147,6 +150,10 @@ type queryRower interface {
 // missingMigrations returns the migrations that the database does not have.
 func (p *pgStore) missingMigrations(ctx context.Context, q queryRower) (missing []migration, err error) {
 	var current storekit.SchemaVersion
+	hasTables, err := p.relationExists(ctx, q, "streams") // first, because another process may create everything in between
+	if err != nil {
+		return nil, err
+	}
 	// If the table did not exist, reading it would end the transaction.
 	if exists, err := p.relationExists(ctx, q, "migrations"); err != nil {
 		return nil, err
@@ -167,6 +174,9 @@ func (p *pgStore) missingMigrations(ctx context.Context, q queryRower) (missing 
 			missing = append(missing, m)
 		}
 		latest = max(latest, m.version)
+	}
+	if hasTables && current.Latest == 0 {
+		return nil, storekit.LostVersionsError(p.names.quoteName("migrations"), latest)
 	}
 	if err := current.Check(latest); err != nil {
 		return nil, err

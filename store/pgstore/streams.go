@@ -35,6 +35,9 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 	if err := p.begin(ctx); err != nil {
 		return err
 	}
+	if err := p.settings.Run(ctx); err != nil {
+		return err
+	}
 	config, err := storekit.MergeStreamConfig(nil, wanted)
 	if err != nil {
 		return err

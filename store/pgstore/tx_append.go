@@ -18,6 +18,9 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 		return nil, 0, fmt.Errorf("%w: an append in your transaction cannot expect a sequence, because events get theirs after the commit",
 			rheo.ErrUnsupported)
 	}
+	if err := t.pool.checkEncoding(events...); err != nil {
+		return nil, 0, err
+	}
 	channel := t.announceCommit(r.Stream)
 	var isStored bool
 	if len(events) == 1 && channel == "" {

@@ -77,7 +77,8 @@ func (p *pgStore) listenStatement(ctx context.Context) (string, error) {
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("append_channel"), p.names.quoteName("pending")).QueryRow(func(row pgx.Row) error { return row.Scan(&channel) })
 	})
-	return "LISTEN " + pgx.Identifier{p.names.notifyChannel()}.Sanitize() + "; LISTEN " + pgx.Identifier{channel}.Sanitize(), err
+	listen := "LISTEN " + pgx.Identifier{p.names.notifyChannel()}.Sanitize() + "; LISTEN " + pgx.Identifier{channel}.Sanitize()
+	return p.sql("check_primary") + "; " + listen, err // a former primary would stay silent forever
 }
 
 func startListening(ctx context.Context, conn *pgx.Conn, listen string) error {

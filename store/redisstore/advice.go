@@ -7,26 +7,33 @@ import (
 	"sync"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Advise looks at the settings of the server, or of each master of a cluster, and says which of them can lose events. Call it
 // when your program starts, and log what it returns. If all is well, it returns nothing.
 //
 // It needs the permission for INFO. With the permission for CONFIG GET, it sees more.
-func (s *Store) Advise(ctx context.Context) ([]string, error) {
-	rs := s.own
+func (s *Store) Advise(ctx context.Context) ([]string, error) { return s.own.askMasters(ctx, adviseOn) }
+
+// askMasters returns the sentences that ask finds for the server, or for each master of a cluster. They begin with the prefix.
+func (rs *redisStore) askMasters(
+	ctx context.Context, ask func(ctx context.Context, c *redis.Client, prefix string) ([]string, error),
+) ([]string, error) {
 	if err := rs.beginCall(ctx); err != nil {
 		return nil, err
 	}
 	return runReads(ctx, rs, func() ([]string, error) {
 		cluster, ok := rs.client.(*redis.ClusterClient)
 		if !ok {
-			return adviseOn(ctx, rs.client.(*redis.Client), "")
+			return ask(ctx, rs.client.(*redis.Client), "")
 		}
 		var mu sync.Mutex
 		var all []string
 		err := cluster.ForEachMaster(ctx, func(ctx context.Context, c *redis.Client) error {
-			advice, err := adviseOn(ctx, c, c.Options().Addr+": ")
+			advice, err := ask(ctx, c, c.Options().Addr+": ")
 			mu.Lock()
 			defer mu.Unlock()
 			all = append(all, advice...)
@@ -46,14 +53,47 @@ func adviseOn(ctx context.Context, c *redis.Client, prefix string) (advice []str
 	if info["role"] != "master" {
 		advice = append(advice, prefix+"this server is a replica, so Rheo cannot append events")
 	}
-	if policy := info["maxmemory_policy"]; policy != "noeviction" {
-		advice = append(advice, prefix+"maxmemory-policy is "+policy+": Redis may delete events when memory runs short; set noeviction")
+	if eviction := adviseOnEviction(info); eviction != "" {
+		advice = append(advice, prefix+eviction)
+	}
+	if _, waits := info["min_slaves_good_slaves"]; !waits && info["role"] == "master" && info["connected_slaves"] != "0" {
+		advice = append(advice, prefix+"min-replicas-to-write is 0: a master that has lost its replicas confirms events that a failover loses; set 1")
 	}
 	persistence, err := adviseOnPersistence(ctx, c, info["aof_enabled"] == "1")
 	if persistence != "" {
 		advice = append(advice, prefix+persistence)
 	}
 	return advice, err
+}
+
+func adviseOnEviction(info map[string]string) string {
+	if policy := info["maxmemory_policy"]; policy != "noeviction" && policy != "" {
+		return "maxmemory-policy is " + policy + ": Redis may delete events or their IDs when memory runs short; set noeviction"
+	}
+	return ""
+}
+
+// findBadSettings returns the eviction of servers that have a limit for their memory. If the user may not run INFO, it returns nothing.
+func (rs *redisStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+	texts, err := rs.askMasters(ctx, func(ctx context.Context, c *redis.Client, prefix string) ([]string, error) {
+		text, err := c.Info(ctx, "memory").Result()
+		if info := parseInfo(text); info["maxmemory"] != "0" && adviseOnEviction(info) != "" {
+			return []string{prefix + adviseOnEviction(info)}, nil
+		}
+		return nil, err
+	})
+	if errors.Is(err, rheo.ErrRefused) {
+		return nil, nil
+	}
+	for _, text := range texts {
+		found = append(found, storekit.BadSetting{Text: text})
+	}
+	return found, err
+}
+
+func (rs *redisStore) hasStreams(ctx context.Context) (bool, error) {
+	n, err := runReads(ctx, rs, func() (int64, error) { return rs.client.Exists(ctx, rs.streamsKey()).Result() })
+	return n > 0, err
 }
 
 func adviseOnPersistence(ctx context.Context, c *redis.Client, appendOnly bool) (string, error) {

@@ -208,15 +208,33 @@ func (rs *redisStore) renewConnections() {
 	})
 }
 
+// leaveReplica closes the connections that lead to a former master. Go-redis closes each one on which a change is refused.
+func (rs *redisStore) leaveReplica() {
+	if !rs.resets.Allow() {
+		return
+	}
+	rs.listener.restart()
+	switch client := rs.client.(type) {
+	case *redis.Client:
+		rs.life.Go(func() { sendOnIdleConnections(rs.life.Context(), client, "hdel", rs.streamsKey(), "") }) // no stream has this name
+	case *redis.ClusterClient:
+		client.ReloadState(rs.life.Context())
+	}
+}
+
 func pingIdleConnections(ctx context.Context, client *redis.Client) error {
+	sendOnIdleConnections(ctx, client, "ping")
+	return nil
+}
+
+func sendOnIdleConnections(ctx context.Context, client *redis.Client, args ...any) {
 	const timeout = time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	impatient := client.WithTimeout(timeout) // it shares the connections
 	var running sync.WaitGroup
 	for range client.PoolStats().IdleConns {
-		running.Go(func() { _ = impatient.Process(ctx, command{redis.NewCmd(ctx, "ping")}) })
+		running.Go(func() { _ = impatient.Process(ctx, command{redis.NewCmd(ctx, args...)}) })
 	}
 	running.Wait()
-	return nil
 }

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // effect says whether a call can change something. If its reply is lost, the caller must know.
@@ -22,6 +24,8 @@ const (
 
 // The first word of a server's error is its code. The last four codes are those of our scripts.
 const (
+	codeGeneral     = "ERR"
+	codeDenied      = "DENIED"
 	codeNoScript    = "NOSCRIPT"
 	codeNoGroup     = "NOGROUP"
 	codeReadOnly    = "READONLY"
@@ -69,7 +73,10 @@ func (rs *redisStore) translateError(err error, e effect) error {
 	case err == nil:
 		return nil
 	case errorCode(err) != "":
-		return translateServerError(err)
+		if isReadOnly(err) {
+			rs.leaveReplica()
+		}
+		return translateServerError(err, e)
 	}
 	if !errors.Is(err, context.Canceled) {
 		rs.renewConnections()
@@ -90,11 +97,23 @@ func wasNeverSent(err error) bool {
 		errors.Is(err, redis.ErrPoolExhausted) || errors.Is(err, redis.ErrClosed)
 }
 
-// translateServerError translates an error that the server has reported. Then nothing was changed, because a script fails before
-// its first change or not at all.
-func translateServerError(err error) error {
+// isReadOnly also finds the code inside the error of a script, where Redis 6.2 puts it.
+func isReadOnly(err error) bool {
+	return errorCode(err) == codeReadOnly || strings.Contains(err.Error(), "-"+codeReadOnly)
+}
+
+// blamesCall matches the errors with the general code ERR that blame the command or the account. Proxies use the code, too.
+var blamesCall = regexp.MustCompile(`(?i)script|unknown (sub)?command|wrong number|syntax|invalid|password|auth|DB index|XADD|not allowed`)
+
+// translateServerError translates an error that the server has reported, by the rule of [storekit.UnknownError]. After a known code,
+// nothing was changed, because a script fails before its first change or not at all.
+func translateServerError(err error, e effect) error {
 	kind, text := rheo.ErrRefused, "Redis refuses the command"
-	switch errorCode(err) {
+	code := errorCode(err)
+	if isReadOnly(err) {
+		code = codeReadOnly
+	}
+	switch code {
 	case codeReadOnly:
 		kind, text = rheo.ErrUnavailable, "this Redis server is a replica; connect to the master, through Sentinel or as a cluster"
 	case codeOOM:
@@ -109,6 +128,11 @@ func translateServerError(err error) error {
 		text = "Redis wants another user name or password; see the options of your client"
 	case codeWrongType:
 		text = "another program uses a key with Rheo's prefix; choose another Options.Prefix"
+	case codeCrossSlot, codeNoGroup, codeDenied, codeLostMeta, codeLostLog, codeLostGroup:
+	default:
+		if code != codeGeneral || !blamesCall.MatchString(err.Error()) {
+			return storekit.UnknownError("Redis", e == mayChange && !redis.IsMaxClientsError(err), err)
+		}
 	}
 	return fmt.Errorf("%w: %s: %w", kind, text, err)
 }

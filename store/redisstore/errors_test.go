@@ -286,6 +286,8 @@ func TestErrorsOfAServer(t *testing.T) {
 		"MISCONF Redis is configured to save RDB snapshots":        rheo.ErrUnavailable,
 		"OOM command not allowed when used memory > 'maxmemory'":   rheo.ErrUnavailable,
 		"READONLY You can't write against a read only replica.":    rheo.ErrUnavailable,
+		"ERR max number of clients reached":                        rheo.ErrUnavailable,
+		"no upstream host":                                         rheo.ErrUnavailable,
 		"NOPERM this user has no permissions":                      rheo.ErrRefused,
 		"WRONGTYPE Operation against a key holding the wrong kind": rheo.ErrRefused,
 		"ERR Error running script":                                 rheo.ErrRefused,

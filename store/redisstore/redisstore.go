@@ -51,7 +51,7 @@ type Options struct {
 	WithoutBlockingReads bool
 	// PollInterval is the time after which consumers look for new events even if there was no notification. Default: 1s.
 	PollInterval time.Duration
-	// Logger receives a warning if a consumer group was missing in Redis and had to be created again. Default: [slog.Default].
+	// Logger receives a warning if Redis may evict keys, or has lost a consumer group. Default: [slog.Default].
 	Logger *slog.Logger
 	// Clock is for the conformance suite. Default: the clock of the Redis server.
 	Clock storekit.Clock
@@ -84,6 +84,7 @@ func New(client redis.UniversalClient, options *Options) *Store {
 	o.IdempotencyWindow = cmp.Or(o.IdempotencyWindow, 24*time.Hour)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	rs := &redisStore{client: client, options: o, err: cmp.Or(checkClient(client), o.check())}
+	rs.settings = storekit.SettingsCheck{Find: rs.findBadSettings, HasStreams: rs.hasStreams, Logger: o.Logger}
 	return &Store{backend: rs, own: rs}
 }
 
@@ -113,6 +114,8 @@ type redisStore struct {
 	groups   sync.Map // groupName → *group
 	hubs     storekit.Hubs
 	listener listener
+	resets   storekit.Throttle
+	settings storekit.SettingsCheck
 	renewing atomic.Bool // whether renewConnections is at work
 	hasSlots atomic.Bool // whether Redis has refused a script with keys of several partitions
 }

@@ -53,6 +53,9 @@ func (rs *redisStore) EnsureStream(ctx context.Context, name string, wanted rheo
 	if err := rs.beginCall(ctx); err != nil {
 		return err
 	}
+	if err := rs.settings.Run(ctx); err != nil {
+		return err
+	}
 	for {
 		encoded, err := rs.readField(ctx, rs.streamsKey(), name)
 		if err == nil && encoded == "" {

@@ -69,6 +69,16 @@ func (rs *redisStore) listenTo(stream string) (stop func()) {
 	})
 }
 
+// restart makes the listener open new connections.
+func (l *listener) restart() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	select {
+	case l.added <- struct{}{}:
+	default:
+	}
+}
+
 // streamNames returns the streams to listen to, and forgets streams without watchers after a while.
 func (l *listener) streamNames() []string {
 	l.mu.Lock()

@@ -57,6 +57,9 @@ func (s *sqliteStore) ensureSchema(ctx context.Context) error {
 	if err := s.checkUsable(ctx); err != nil {
 		return err
 	}
+	if err := s.settings.Run(ctx); err != nil {
+		return err
+	}
 	version, err := s.readVersion(ctx, s.session)
 	if err != nil {
 		return err
@@ -98,6 +101,9 @@ func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version s
 		return version, err
 	}
 	_, err = from.queryRow(ctx, "schema-version", []any{&version.Latest, &version.Required})
+	if err == nil && version.Latest == 0 { // the first migration creates the table and its row together
+		err = storekit.LostVersionsError(addPrefix(s.options.Prefix, "{schema}"), len(migrations))
+	}
 	return version, err
 }
 

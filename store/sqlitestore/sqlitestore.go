@@ -34,6 +34,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"math"
 	"strings"
 	"sync"
@@ -56,6 +57,8 @@ type Options struct {
 	// WatchInterval is how often the store looks whether another process has appended events. While a consumer runs, this uses
 	// one connection of your pool. -1 turns it off, and then consumers find those events after PollInterval. Default: 10ms.
 	WatchInterval time.Duration
+	// Logger receives a warning for each setting of the database that can break a promise. Default: [slog.Default].
+	Logger *slog.Logger
 	// Clock is for the conformance suite. Default: the clock of the machine.
 	Clock storekit.Clock
 }
@@ -115,6 +118,7 @@ func New(db *sql.DB, options *Options) *Store {
 		watcher: &watcher{db: db, texts: texts, life: life, interval: o.WatchInterval},
 	}
 	s.Engine = delivery.New(s.findDelivery)
+	s.settings = &storekit.SettingsCheck{Find: s.findBadSettings, HasStreams: s.hasStreams, Logger: o.Logger}
 	s.session.unused.Store(true)
 	return &Store{backend: s, sqlite: s}
 }
@@ -142,10 +146,11 @@ func (s *Store) Close() error {
 // sqliteStore implements [rheo.Store]. There is one that uses your pool, and one for each of your transactions: see [SQLTx].
 type sqliteStore struct {
 	*delivery.Engine
-	options Options
-	err     error // what is wrong with the arguments of New; each call returns it
-	life    *storekit.Lifetime
-	watcher *watcher
+	options  Options
+	err      error // what is wrong with the arguments of New; each call returns it
+	life     *storekit.Lifetime
+	watcher  *watcher
+	settings *storekit.SettingsCheck // nil for a transaction
 
 	// session runs statements that only read.
 	session *session

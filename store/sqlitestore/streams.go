@@ -52,6 +52,9 @@ func (s *sqliteStore) EnsureStream(ctx context.Context, name string, wanted rheo
 	if err != nil {
 		return err
 	}
+	if err := s.settings.Run(ctx); err != nil {
+		return err
+	}
 	defer catalog.streams.Delete(name)
 	existing, err := findStream(ctx, s.session, name)
 	if err != nil {

@@ -1,6 +1,9 @@
 package storekit
 
 import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
 	"fmt"
 	"slices"
 	"sync"
@@ -52,4 +55,18 @@ func (t *Throttle) Allow() bool {
 	}
 	t.last = time.Now()
 	return true
+}
+
+// DiscardConn makes a pool of database/sql close the connection.
+func DiscardConn(conn *sql.Conn) { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }
+
+// DiscardIdleConns closes the idle connections of a pool. If one leads to a former primary, so do the others, and each would cost a call.
+func DiscardIdleConns(ctx context.Context, db *sql.DB) {
+	for left := db.Stats().Idle; left > 0 && db.Stats().Idle > 0; left-- {
+		conn, err := db.Conn(ctx)
+		if err != nil {
+			return
+		}
+		DiscardConn(conn)
+	}
 }

@@ -2,6 +2,7 @@ package storekit
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/rheo-go/rheo"
 )
@@ -23,6 +24,17 @@ func (v SchemaVersion) Check(known int) error {
 		return nil
 	}
 	return NewerVersionError(fmt.Errorf("the schema has version %d and is newer than this program, which knows version %d", v.Latest, known))
+}
+
+// LostVersionsError returns the error for a database that has the tables of Rheo, but no rows in its table of migrations.
+func LostVersionsError(table string, known int) error {
+	rows := make([]string, known)
+	for i := range rows {
+		rows[i] = fmt.Sprintf("(%d)", i+1)
+	}
+	return fmt.Errorf("%w: the database has the tables of Rheo, but %[2]s is empty, as after a dump without data; copy its rows from the "+
+		"original. If the tables are from this version of Rheo, you can also run: INSERT INTO %[2]s (version) VALUES %[3]s",
+		rheo.ErrRefused, table, strings.Join(rows, ", "))
 }
 
 // NewerVersionError returns the error for intact data that only a newer version of Rheo can use. The cause says which data.

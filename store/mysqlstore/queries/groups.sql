@@ -37,6 +37,8 @@ l.held_until <= $1 + $2 AND (l.due_at <= $1 + $2 OR $2 = 0 AND l.cursor_seq < p.
 SELECT s.name, g.name
 FROM {streams} s STRAIGHT_JOIN {groups} g ON g.stream_id = s.id
 WHERE s.name IN ($1) AND (s.name, g.name) IN ($2)
+  -- This locks nothing, but fails on a former primary, where nothing would ever be due.
+  AND NOT EXISTS (SELECT 1 FROM {partitions} WHERE FALSE FOR UPDATE)
   AND NOT EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
   AND (g.paused_until > $3 OR (
       SELECT 1 FROM {ledgers} l STRAIGHT_JOIN {partitions} p ON p.part = l.part

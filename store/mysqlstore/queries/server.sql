@@ -1,7 +1,11 @@
 -- name: settings
-SHOW SESSION VARIABLES WHERE Variable_name IN (
+/*M! SET STATEMENT sql_select_limit = 100, max_join_size = 100000 FOR */ SHOW SESSION VARIABLES WHERE Variable_name IN (
     'version', 'max_allowed_packet', 'autocommit', 'tx_isolation', 'transaction_isolation', 'innodb_snapshot_isolation',
-    'wsrep_on', 'wsrep_sync_wait');
+    'wsrep_on', 'wsrep_sync_wait', 'sql_select_limit', 'max_join_size', 'sql_safe_updates', 'sql_auto_is_null', 'unique_checks',
+    'max_sort_length', 'log_bin', 'binlog_format');
+
+-- name: any-stream
+SELECT id FROM {streams} LIMIT 1;
 
 -- name: schema-version
 -- The row -N says that migration N only added things.

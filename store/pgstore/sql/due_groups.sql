@@ -4,6 +4,7 @@ CROSS JOIN (SELECT coalesce($3::bigint, (extract(epoch FROM clock_timestamp()) *
 LEFT JOIN {streams} s ON s.name = n.stream
 LEFT JOIN {groups} g ON g.stream_id = s.id AND g.name = n.name
 WHERE g.id IS NULL
+   OR EXISTS (SELECT FROM {ledgers} WHERE false FOR UPDATE) -- fails on a former primary, where nothing would ever be due
    OR {has_pending}(s.id)
    OR coalesce((g.config ->> 'paused_until')::bigint, 0) <= t.now
   AND EXISTS (SELECT FROM {ledgers} l JOIN {partitions} p ON p.stream_id = s.id AND p.partition = l.partition

@@ -4,6 +4,7 @@
 -- Returns for each partition of each group 1 if it may have events, and otherwise 0.
 local now, server = current_time(ARGV[1])
 local due, highs = {}, {}
+call('HDEL', KEYS[1], '') -- no such field exists, but this fails on a former master, where nothing would ever be due
 
 -- is_any_due returns whether a pending event is due. The times in the hash of the group can be too early. If many events wait, it leaves the search
 -- to a fetch.

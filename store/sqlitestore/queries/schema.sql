@@ -8,3 +8,9 @@ SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?;
 -- The row -N says that migration N only added things.
 SELECT coalesce(max(version), 0), coalesce(max(CASE WHEN -version NOT IN (SELECT version FROM {schema}) THEN version END), 0)
 FROM {schema};
+
+-- name: settings
+SELECT coalesce(d.file, ''), j.journal_mode, e.encoding FROM pragma_database_list d, pragma_journal_mode j, pragma_encoding e WHERE d.name = 'main';
+
+-- name: any-stream
+SELECT 1 FROM {streams} LIMIT 1;

@@ -107,8 +107,10 @@ func TestDoctorOnOldStreams(t *testing.T) {
 		}},
 	}}
 	found := findings{t: t}
-	for _, check := range d.listStreamChecks()[1:] {
-		found.all = append(found.all, check.Run(t.Context())...)
+	for _, check := range d.listStreamChecks() {
+		if check.Name != "schema" && check.Name != "scheduled" { // they ask the store
+			found.all = append(found.all, check.Run(t.Context())...)
+		}
 	}
 	found.expect(database.Warning, "retention", "s has 1,000,000 events and no limit")
 	found.expect(database.Note, "retention", "even has a limit, but no consumer")
@@ -143,7 +145,8 @@ func TestDoctorOnSQLite(t *testing.T) {
 	execute("DROP INDEX rheo_events_by_time; PRAGMA journal_mode = DELETE")
 	found := s.runDoctor()
 	execute(found.expect(database.Problem, "indexes", "(stream_id, timestamp)").Command)
-	execute(found.expect(database.Warning, "store", "not in WAL mode").Command)
+	found.expect(database.Problem, "settings", "run PRAGMA journal_mode = WAL")
+	execute("PRAGMA journal_mode = WAL")
 	found = s.runDoctor()
 	found.expect(database.OK, "indexes", "")
 	found.expect(database.OK, "store", "")

@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"regexp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,7 +16,10 @@ import (
 const migrateHelp = `Creates what the store needs, such as tables and indexes, or brings it up to
 date. You can run it at any time, and in several processes at once.
 
---print changes nothing. It prints the schema for your own migration tool.
+--print changes nothing. It prints the schema for your own migration tool. The
+output is a valid file for goose and for golang-migrate. For an upgrade, add
+--after with the last version that your database has. The number of a version is
+in the comment above its statements.
 
 --index payload also creates an index for the payload and the metadata. It makes
 queries that compare them with = faster, and appends slower: by about a third on
@@ -21,7 +28,8 @@ PostgreSQL. Only PostgreSQL and MongoDB have it.`
 func (a *app) newMigrateCommand() *cobra.Command {
 	var printOnly bool
 	var index string
-	cmd := a.newCommand("migrate [--print] [--index payload]", "Prepare a store, or print its schema", cobra.NoArgs,
+	var after int
+	cmd := a.newCommand("migrate [--print [--after VERSION]] [--index payload]", "Prepare a store, or print its schema", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error {
 			kind, r, err := a.findStoreKind(a.storeURL(), migrating)
 			if err != nil {
@@ -31,13 +39,16 @@ func (a *app) newMigrateCommand() *cobra.Command {
 			switch {
 			case r.payloadIndex && !kind.hasPayloadIndex:
 				return usagef("%s: has no index for the payload; only postgres and mongodb have one", r.scheme)
+			case after != 0 && !printOnly:
+				return usagef("--after needs --print; without it, rheo migrate finds the version itself")
 			case printOnly:
-				return a.printSchema(kind, r)
+				return a.printSchema(kind, r, after)
 			}
 			return a.migrateStore(ctx, kind, r)
 		})
 	cmd.Long = migrateHelp
 	cmd.Flags().BoolVar(&printOnly, "print", false, "print the schema and change nothing")
+	cmd.Flags().IntVar(&after, "after", 0, "with --print, leave out the migrations up to this `VERSION`")
 	addChoice(cmd, &index, "index", []string{"payload"}, "also create this index")
 	return cmd
 }
@@ -55,6 +66,14 @@ func (a *app) migrateStore(ctx context.Context, kind storeKind, r request) error
 		"the store %s is ready (%s)", a.hidePasswords(r.url), formatDuration(time.Since(began)))
 }
 
+// settingsLogger returns the logger for the warnings of a store about its settings. Migrate prints them as advice instead.
+func (r request) settingsLogger() *slog.Logger {
+	if r.purpose == migrating {
+		return slog.New(slog.DiscardHandler)
+	}
+	return r.logger
+}
+
 // printAdvice prints which settings of the server can lose events, if the store looks at them.
 func (a *app) printAdvice(ctx context.Context, c *connection) error {
 	adviser, ok := c.store.(interface {
@@ -70,12 +89,15 @@ func (a *app) printAdvice(ctx context.Context, c *connection) error {
 	return err
 }
 
-func (a *app) printSchema(kind storeKind, r request) (err error) {
+func (a *app) printSchema(kind storeKind, r request, after int) (err error) {
 	schema := ""
 	if kind.printSchema != nil {
 		if schema, err = kind.printSchema(r); err != nil {
 			return err
 		}
+	}
+	if schema, err = selectMigrations(schema, after); err != nil {
+		return err
 	}
 	if a.json {
 		return writeJSON(a.stdout, map[string]string{"store": a.hidePasswords(r.url), "schema": schema})
@@ -86,3 +108,42 @@ func (a *app) printSchema(kind storeKind, r request) (err error) {
 	_, err = fmt.Fprintln(a.stdout, schema) // printText would break long comments
 	return outputError(err)
 }
+
+// migrationTitle matches the comment above each SQL migration. The payload index has no version.
+var migrationTitle = regexp.MustCompile(`(?m)^-- (?:(\d{4})_\w+|payload_index)$`)
+
+// selectMigrations returns the migrations of a SQL script that follow a version, with the comments that goose needs. It returns any
+// other script as it is.
+func selectMigrations(script string, after int) (string, error) {
+	titles := migrationTitle.FindAllStringSubmatchIndex(script, -1)
+	if len(titles) == 0 {
+		if after != 0 {
+			return "", usagef("--after is for stores with SQL migrations; leave it out")
+		}
+		return script, nil
+	}
+	texts, latest := []string{"-- +goose Up"}, 0
+	for i, title := range titles {
+		if title[2] >= 0 {
+			if latest, _ = strconv.Atoi(script[title[2]:title[3]]); latest <= after { // it has four digits
+				continue
+			}
+		}
+		end := len(script)
+		if i+1 < len(titles) {
+			end = titles[i+1][0]
+		}
+		text := strings.TrimSpace(script[title[0]:end])
+		if dollarQuote.MatchString(text) { // goose would end a statement at each semicolon inside
+			text = "-- +goose StatementBegin\n" + text + "\n-- +goose StatementEnd"
+		}
+		texts = append(texts, text)
+	}
+	if after < 0 || after > latest {
+		return "", usagef("--after is %d, must be 0 to %d, the last version that this rheo knows", after, latest)
+	}
+	return strings.Join(texts, "\n\n"), nil
+}
+
+// dollarQuote matches the quotes around the body of a function in PostgreSQL.
+var dollarQuote = regexp.MustCompile(`\$[a-z_]*\$`)

@@ -32,6 +32,7 @@ func openMySQL(_ context.Context, r request) (rheo.Store, func() error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	options.Logger = r.settingsLogger()
 	s := mysqlstore.New(db, options)
 	return s, func() error { return errors.Join(s.Close(), db.Close()) }, nil
 }

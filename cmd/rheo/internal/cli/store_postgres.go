@@ -32,6 +32,7 @@ func openPostgres(ctx context.Context, r request) (rheo.Store, func() error, err
 	if err != nil {
 		return nil, nil, err
 	}
+	options.Logger = r.settingsLogger()
 	s := pgstore.New(pool, options)
 	return s, func() error {
 		err := s.Close()

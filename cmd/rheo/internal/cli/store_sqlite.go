@@ -44,6 +44,7 @@ func openSQLite(ctx context.Context, r request) (rheo.Store, func() error, error
 		// everything still works.
 		_, _ = db.ExecContext(ctx, "PRAGMA journal_mode = WAL")
 	}
+	l.options.Logger = r.settingsLogger()
 	s := sqlitestore.New(db, l.options)
 	return s, func() error { return errors.Join(s.Close(), db.Close()) }, nil
 }

@@ -99,6 +99,28 @@ func durabilityCheck(examine examineFunc) Check {
 	return Check{Name: "durability", Promise: "the settings let confirmed events survive a crash", Examine: examine}
 }
 
+// adviser is a store that knows which settings it cannot work with.
+type adviser interface {
+	Advise(ctx context.Context) ([]string, error)
+	Close() error
+}
+
+func settingsCheck(open func() adviser) Check {
+	examine := func(ctx context.Context, found *Findings) error {
+		s := open()
+		advice, err := s.Advise(ctx)
+		if err := errors.Join(err, s.Close()); err != nil {
+			return err
+		}
+		for _, sentence := range advice {
+			found.Addf(Problem, "%s.", sentence)
+		}
+		found.Otherwisef("None changes what Rheo stores or reads.")
+		return nil
+	}
+	return Check{Name: "settings", Promise: "no setting changes what Rheo stores or reads", Examine: examine}
+}
+
 func indexCheck(examine examineFunc) Check {
 	return Check{Name: "indexes", Promise: "your store has all its indexes", Examine: examine}
 }

@@ -41,7 +41,10 @@ func MySQL(config *driver.Config, idleTime time.Duration, options *mysqlstore.Op
 func (m *mysql) Close(context.Context) error { return m.db.Close() }
 
 func (m *mysql) Checks() []Check {
-	return []Check{storeCheck(m.checkServer), clockCheck(m.readTime), durabilityCheck(m.checkDurability), indexCheck(m.checkIndexes)}
+	return []Check{
+		storeCheck(m.checkServer), clockCheck(m.readTime), durabilityCheck(m.checkDurability), indexCheck(m.checkIndexes),
+		settingsCheck(func() adviser { return mysqlstore.New(m.db, &m.options) }),
+	}
 }
 
 // queryMap runs a statement whose rows have a name and a value.
@@ -65,7 +68,8 @@ func (m *mysql) checkServer(ctx context.Context, found *Findings) error {
 	if _, fromServer := errors.AsType[*driver.MySQLError](err); err != nil && !fromServer {
 		found.Addf(Problem, "%v", err)
 	}
-	if settings["read_only"] == "ON" || settings["innodb_read_only"] == "ON" {
+	if settings["read_only"] == "ON" || settings["innodb_read_only"] == "ON" ||
+		cmp.Or(settings["transaction_read_only"], settings["tx_read_only"]) == "ON" {
 		found.Addf(Problem, "The server is read-only.").Advise("Connect to the primary server.", "")
 	}
 	product := "MySQL"

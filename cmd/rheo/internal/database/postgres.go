@@ -50,6 +50,7 @@ func (p *postgres) Checks() []Check {
 	return []Check{
 		storeCheck(p.checkServer), clockCheck(p.readTime), durabilityCheck(p.checkDurability), indexCheck(p.checkIndexes),
 		{Name: "pooler", Promise: "the URL fits the mode of the pooler", Essential: true, Examine: p.checkPooler},
+		settingsCheck(func() adviser { return pgstore.New(p.pool, &p.options) }),
 		p.snapshotCheck(10 * time.Minute),
 	}
 }

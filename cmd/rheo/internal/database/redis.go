@@ -120,6 +120,8 @@ func (r *redis) checkDurability(ctx context.Context, found *Findings) error {
 		level := Problem
 		if strings.Contains(sentence, "check yourself") { // many providers turn CONFIG off
 			level = Skipped
+		} else if strings.Contains(sentence, "min-replicas-to-write") { // a failover loses less with it, but still some
+			level = Warning
 		}
 		found.Addf(level, "%s.", sentence)
 	}

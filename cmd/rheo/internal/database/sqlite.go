@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/sqlitestore"
@@ -42,7 +43,10 @@ func (s *sqlite) Checks() []Check {
 	if s.db == nil {
 		return []Check{durabilityCheck(s.checkDurability)}
 	}
-	return []Check{storeCheck(s.checkJournal), durabilityCheck(s.checkDurability), indexCheck(s.checkIndexes)}
+	return []Check{
+		storeCheck(s.checkFile), durabilityCheck(s.checkDurability), indexCheck(s.checkIndexes),
+		settingsCheck(func() adviser { return sqlitestore.New(s.db, &s.options) }),
+	}
 }
 
 func (s *sqlite) readJournalMode(ctx context.Context) (mode string, err error) {
@@ -53,16 +57,12 @@ func (s *sqlite) readJournalMode(ctx context.Context) (mode string, err error) {
 	return mode, err
 }
 
-func (s *sqlite) checkJournal(ctx context.Context, found *Findings) error {
+func (s *sqlite) checkFile(ctx context.Context, found *Findings) error {
 	mode, err := s.readJournalMode(ctx)
 	if err != nil {
 		return err
 	}
-	if mode != "wal" {
-		found.Addf(Warning, "The file is not in WAL mode, so readers and the writer wait for each other.").
-			Advise("Change the mode once. The file remembers it:", "PRAGMA journal_mode = WAL;")
-	}
-	found.Otherwisef("SQLite in WAL mode")
+	found.Otherwisef("SQLite in %s mode", strings.ToUpper(mode))
 	return nil
 }
 

@@ -1,0 +1,85 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"regexp"
+	"strconv"
+
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// readSettings returns the settings of a connection that matter, by their names.
+func (m *mysqlStore) readSettings(ctx context.Context, conn SQLExecutor) (map[string]string, error) {
+	rows, err := scanRows(ctx, conn, func(rows *sql.Rows, r *[2]string) error { return rows.Scan(&r[0], &r[1]) }, m.statements["settings"], nil)
+	settings := make(map[string]string)
+	for _, r := range rows {
+		settings[r[0]] = r[1]
+	}
+	return settings, storeError(ctx, err, reading)
+}
+
+// neededValues has settings that would cut results short, stop statements, or let duplicates in, and the values that Rheo needs.
+var neededValues = [][2]string{
+	{"sql_select_limit", "18446744073709551615"},
+	{"max_join_size", "18446744073709551615"},
+	{"sql_safe_updates", "OFF"},
+	{"sql_auto_is_null", "OFF"},
+	{"unique_checks", "ON"},
+	{"max_sort_length", "1024"},
+	{"innodb_snapshot_isolation", "OFF"}, // or AckTx would fail whenever another consumer has changed the ledger since your transaction began
+}
+
+// listOverrides returns the assignments that each statement needs. They do not change your connection.
+func listOverrides(settings map[string]string) (assignments []string) {
+	for _, needed := range neededValues {
+		if value, exists := settings[needed[0]]; exists && value != needed[1] {
+			assignments = append(assignments, needed[0]+"="+needed[1])
+		}
+	}
+	return assignments
+}
+
+var firstKeyword = regexp.MustCompile(`^\(*(SELECT|INSERT|UPDATE|DELETE)\b`)
+
+// addHints returns the statement with the comment in which MySQL takes the overrides. It must follow the first keyword.
+func (s *server) addHints(statement clause) clause {
+	if s.hints != "" {
+		statement.text = firstKeyword.ReplaceAllString(statement.text, "$0 "+s.hints)
+	}
+	return statement
+}
+
+// Advise returns a sentence with the remedy for each setting of the server with which some calls fail. A store without streams
+// refuses these settings, and any other logs them when your program starts.
+func (s *Store) Advise(ctx context.Context) ([]string, error) {
+	found, err := s.mysql.findBadSettings(ctx)
+	return storekit.Texts(found), err
+}
+
+func (m *mysqlStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+	if err := m.beginCall(ctx); err != nil {
+		return nil, err
+	}
+	settings, err := m.readSettings(ctx, m.db)
+	if err != nil {
+		return nil, err
+	}
+	if settings["log_bin"] == "ON" && settings["binlog_format"] == "STATEMENT" {
+		found = append(found, storekit.BadSetting{Text: "binlog_format is STATEMENT: the server refuses some changes; set it to ROW"})
+	}
+	if packet, _ := strconv.Atoi(settings["max_allowed_packet"]); packet < 2<<20 {
+		found = append(found, storekit.BadSetting{
+			Text: "max_allowed_packet is " + settings["max_allowed_packet"] + ": large events cannot be stored; set it to 16M or more",
+		})
+	}
+	return found, nil
+}
+
+func (m *mysqlStore) hasStreams(ctx context.Context) (bool, error) {
+	ids, err := queryRows(ctx, m.pool, scanNumber, "any-stream")
+	if errorCode(err) == codeNoTable {
+		return false, nil
+	}
+	return len(ids) > 0, err
+}

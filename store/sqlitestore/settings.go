@@ -1,0 +1,48 @@
+package sqlitestore
+
+import (
+	"context"
+
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Advise returns a sentence with the remedy for each setting of the database that can break a promise of Rheo. The store logs them
+// when your program starts. If it has no streams yet, it refuses all of them but a missing WAL mode.
+func (s *Store) Advise(ctx context.Context) ([]string, error) {
+	if err := s.sqlite.checkUsable(ctx); err != nil {
+		return nil, err
+	}
+	found, err := s.sqlite.findBadSettings(ctx)
+	return storekit.Texts(found), err
+}
+
+// findBadSettings looks at one connection of your pool.
+func (s *sqliteStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+	var file, journal, encoding string
+	if _, err := s.session.queryRow(ctx, "settings", []any{&file, &journal, &encoding}); err != nil {
+		return nil, err
+	}
+	const remedy = "run PRAGMA journal_mode = WAL, and remove any other mode from the data source name"
+	switch {
+	case journal == "off":
+		found = append(found, storekit.BadSetting{Text: "journal_mode is OFF: a call that fails can leave half of its change; " + remedy})
+	case journal != "wal" && file != "":
+		found = append(found, storekit.BadSetting{
+			Text: "SQLite is not in WAL mode: events can be lost if two processes write; " + remedy, IsTolerated: true,
+		})
+	}
+	if encoding != "UTF-8" {
+		found = append(found, storekit.BadSetting{
+			Text: "the encoding is " + encoding + ": queries compare texts in another order; use a database file with UTF-8",
+		})
+	}
+	return found, nil
+}
+
+func (s *sqliteStore) hasStreams(ctx context.Context) (bool, error) {
+	version, err := s.readVersion(ctx, s.session)
+	if err != nil || version.Latest == 0 {
+		return false, err
+	}
+	return s.session.queryRow(ctx, "any-stream", []any{new(int64)})
+}
