@@ -76,9 +76,13 @@ test-mysql: servers ## run the whole conformance suite with each connection stri
 	@go test -count=1 -timeout 25m ./store/mysqlstore -args -whole
 
 .PHONY: chaos
-chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres, mysql or redis, SEED=1
+chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards, SEED=1
 	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos(Schedule)?$$' . \
-		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED)
+		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED) -failover
+
+.PHONY: trouble
+trouble: servers ## put each store into trouble for 8 seconds at a time, and print how soon it is back to work
+	@cd internal/chaostest && GOWORK=off go test -count=1 -timeout 20m -run '^TestTroublePasses$$' -args -trouble=8s
 
 .PHONY: prove
 prove: servers ## run all of rheo prove on good stores, and let it find planted faults

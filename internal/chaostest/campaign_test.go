@@ -21,9 +21,10 @@ const streamName = "orders"
 // campaign runs the processes, and makes the steps of the plan happen.
 type campaign struct {
 	assignment
-	plan    *plan
-	mu      sync.Mutex
-	running []*exec.Cmd // by the number of the process; nil if it does not run
+	plan        *plan
+	losePrimary func() // happens when half of the events are handled, unless it is nil
+	mu          sync.Mutex
+	running     []*exec.Cmd // by the number of the process; nil if it does not run
 }
 
 // runCampaign returns what is wrong in the end.
@@ -33,15 +34,20 @@ func runCampaign(t *testing.T, kind string, seed uint64, events int, bug string,
 	if kind == fileStore {
 		processes = 1 // the store allows no more
 	}
+	at := newSite(t, kind)
 	c := &campaign{
 		assignment: assignment{
-			Store: kind, Place: newPlace(t, kind), Dir: t.TempDir(), Seed: seed, Events: events, Processes: processes, Bug: bug,
+			Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: seed, Events: events, Processes: processes, Bug: bug,
 			Deadline: time.Now().Add(limit),
 		},
 		plan: newPlan(seed, events), running: make([]*exec.Cmd, processes),
 	}
 	if err := c.createGroups(t.Context()); err != nil {
 		t.Fatal(err)
+	}
+	if at.spread != nil {
+		at.spread()
+		c.losePrimary = at.losePrimary
 	}
 	if err := c.runProcesses(t.Context()); err != nil {
 		return fmt.Errorf("%w\n%s", err, c.readLogs())
@@ -96,6 +102,10 @@ func (c *campaign) runProcesses(ctx context.Context) error {
 		case <-tick.C:
 			for handled := countHandled(c.Dir); len(steps) > 0 && steps[0].after <= handled; steps = steps[1:] {
 				c.takeStep(steps[0])
+			}
+			if c.losePrimary != nil && countHandled(c.Dir) > c.Events/2 {
+				c.losePrimary()
+				c.losePrimary = nil
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -24,9 +25,10 @@ func TestMain(m *testing.M) {
 
 // The defaults are a small campaign that is always the same. Make chaos runs larger ones.
 var (
-	storeFlag  = flag.String("store", fileStore, "file, sqlite, postgres, mysql or redis")
-	eventsFlag = flag.Int("events", 2000, "number of events")
-	seedFlag   = flag.Uint64("seed", 1, "makes the plan; 0 chooses one")
+	storeFlag    = flag.String("store", fileStore, "file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards")
+	failoverFlag = flag.Bool("failover", false, "also fail over to a replica that is behind, if the store has replicas")
+	eventsFlag   = flag.Int("events", 2000, "number of events")
+	seedFlag     = flag.Uint64("seed", 1, "makes the plan; 0 chooses one")
 )
 
 func TestChaos(t *testing.T) {
@@ -39,6 +41,9 @@ func TestChaos(t *testing.T) {
 		t.Errorf("to repeat the plan, run: make chaos STORE=%s SEED=%d EVENTS=%d\n%v", *storeFlag, seed, *eventsFlag, err)
 	}
 	t.Logf("took %v", time.Since(start).Round(time.Second))
+	if *failoverFlag && slices.Contains([]string{postgresStore, mysqlStore, redisStore, mongoStore}, *storeFlag) {
+		t.Run("failover", func(t *testing.T) { playFailover(t, *storeFlag) })
+	}
 }
 
 func TestSamePlan(t *testing.T) {

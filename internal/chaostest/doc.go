@@ -9,6 +9,14 @@
 // The same seed makes the same plan: which events are poison, and after how many events something happens to a process. It cannot
 // repeat what a process is doing at that moment.
 //
+// On a server, a failover to a replica that is behind follows. With STORE=redis-cluster or mongo-shards, a shard loses its primary
+// halfway through the campaign instead.
+//
+// TestTroublePasses puts each store into trouble that passes, such as a read-only server or a silent proxy. To see how many seconds
+// the stores need to get back to work, run
+//
+//	make trouble
+//
 // A second campaign schedules, replaces and cancels events while its processes are killed. None may be early, lost, twice in the log, or both
 // cancelled and appended. It has no plan, and ignores the seed.
 //

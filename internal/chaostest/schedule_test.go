@@ -139,7 +139,8 @@ func scheduleAndChange(ctx context.Context, stream *rheo.Stream, j *journal, id 
 // runScheduleCampaign kills processes until they have scheduled so many events. It returns what is wrong in the end.
 func runScheduleCampaign(t *testing.T, kind string, events int, limit time.Duration) error {
 	t.Helper()
-	a := assignment{Store: kind, Place: newPlace(t, kind), Dir: t.TempDir(), Processes: mostProcesses, Schedules: true, Deadline: time.Now().Add(limit)}
+	at := newSite(t, kind)
+	a := assignment{Store: at.kind, Place: at.place, Dir: t.TempDir(), Processes: mostProcesses, Schedules: true, Deadline: time.Now().Add(limit)}
 	if kind == fileStore {
 		a.Processes = 1
 	}

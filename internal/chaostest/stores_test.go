@@ -55,7 +55,7 @@ func newPlace(tb testing.TB, kind string) string {
 	case redisStore:
 		return testservers.OwnRedis(tb).URL()
 	}
-	tb.Fatalf("STORE is %q, must be file, sqlite, postgres, mysql, redis or mongo", kind)
+	tb.Fatalf("STORE is %q, must be file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards", kind)
 	return ""
 }
 

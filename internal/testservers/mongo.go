@@ -21,10 +21,11 @@ var errNoMongo = errors.New("MongoDB is not installed: run make servers, put mon
 
 // mongoSettings allow fail points, and turn off work that no test needs.
 var mongoSettings = []string{
-	"--bind_ip", "127.0.0.1", "--nounixsocket", "--quiet", "--slowms", "60000", "--wiredTigerCacheSizeGB", "1",
-	"--wiredTigerJournalCompressor", "none", "--wiredTigerCollectionBlockCompressor", "none",
+	"--bind_ip", "127.0.0.1", "--nounixsocket", "--quiet", "--slowms", "60000",
 	"--setParameter", "enableTestCommands=1", "--setParameter", "diagnosticDataCollectionEnabled=false",
 }
+
+var mongoStorage = []string{"--wiredTigerCacheSizeGB", "1", "--wiredTigerJournalCompressor", "none", "--wiredTigerCollectionBlockCompressor", "none"}
 
 var sharedMongo struct {
 	sync.Mutex
@@ -46,7 +47,7 @@ func Mongo(tb testing.TB) string {
 	defer sharedMongo.Unlock()
 	if sharedMongo.url == "" && sharedMongo.err == nil {
 		var set MongoSet
-		if set, sharedMongo.err = startMongoSet(tb.Context(), 1); sharedMongo.err == nil {
+		if set, sharedMongo.err = startMongoSet(tb.Context(), mongoSetName, 1); sharedMongo.err == nil {
 			sharedMongo.url = set[0].URL()
 		}
 	}
@@ -57,7 +58,12 @@ func Mongo(tb testing.TB) string {
 // OwnMongoSet returns a replica set that the test has for itself. The first member is the primary. The arguments are those of mongod.
 func OwnMongoSet(tb testing.TB, members int, args ...string) MongoSet {
 	tb.Helper()
-	set, err := startMongoSet(tb.Context(), members, args...)
+	return ownNamedSet(tb, mongoSetName, members, args...)
+}
+
+func ownNamedSet(tb testing.TB, name string, members int, args ...string) MongoSet {
+	tb.Helper()
+	set, err := startMongoSet(tb.Context(), name, members, args...)
 	checkMongo(tb, err)
 	for _, member := range set {
 		tb.Cleanup(member.Kill)
@@ -91,24 +97,28 @@ const mongoSetName = "rheo"
 
 // URL returns a URL that leads to whichever member is the primary.
 func (s MongoSet) URL() string {
+	return "mongodb://" + strings.Join(s.listAddresses(), ",") + "/?replicaSet=" + mongoSetName
+}
+
+func (s MongoSet) listAddresses() []string {
 	addresses := make([]string, len(s))
 	for i, member := range s {
 		addresses[i] = member.Address()
 	}
-	return "mongodb://" + strings.Join(addresses, ",") + "/?replicaSet=" + mongoSetName
+	return addresses
 }
 
-func startMongoSet(ctx context.Context, size int, args ...string) (MongoSet, error) {
+func startMongoSet(ctx context.Context, name string, size int, args ...string) (MongoSet, error) {
 	set := make(MongoSet, size)
 	members := make([]bsonDocument, size)
 	for i := range set {
 		var err error
-		if set[i], err = startMongo(ctx, append([]string{"--replSet", mongoSetName, "--oplogSize", "256"}, args...)...); err != nil {
+		if set[i], err = startMongo(ctx, append([]string{"--replSet", name, "--oplogSize", "256"}, args...)...); err != nil {
 			return nil, err
 		}
 		members[i] = bsonDocument{}.withInt("_id", i).withString("host", set[i].Address())
 	}
-	config := bsonDocument{}.withString("_id", mongoSetName).withArray("members", members)
+	config := bsonDocument{}.withString("_id", name).withArray("members", members)
 	if _, err := runMongoCommand(ctx, set[0].Address(), bsonDocument{}.withDocument("replSetInitiate", config)); err != nil {
 		return nil, fmt.Errorf("cannot make a replica set: %w", err)
 	}
@@ -131,10 +141,11 @@ func startMongoSet(ctx context.Context, size int, args ...string) (MongoSet, err
 
 // MongoServer is one mongod with its data.
 type MongoServer struct {
-	program string
-	args    []string
-	dir     string // of the data and the log
-	port    int
+	program  string
+	args     []string
+	dir      string // of the data and the log
+	port     int
+	isRouter bool // the program is mongos, which has no data
 
 	mu     sync.Mutex
 	server *exec.Cmd // nil while it is down
@@ -154,7 +165,15 @@ func findMongo() (string, error) {
 	return "", errNoMongo
 }
 
-func startMongo(ctx context.Context, args ...string) (m *MongoServer, err error) {
+func startMongo(ctx context.Context, args ...string) (*MongoServer, error) {
+	m, err := newMongo(args...)
+	if err != nil {
+		return nil, err
+	}
+	return m, m.start(ctx)
+}
+
+func newMongo(args ...string) (m *MongoServer, err error) {
 	m = &MongoServer{args: args}
 	if m.program, err = findMongo(); err != nil {
 		return nil, err
@@ -165,15 +184,15 @@ func startMongo(ctx context.Context, args ...string) (m *MongoServer, err error)
 	if m.dir, err = os.MkdirTemp("", "rheo-mongo-"); err != nil {
 		return nil, err
 	}
-	if err := startCleaner(m.dir); err != nil {
-		return nil, err
-	}
-	return m, m.start(ctx)
+	return m, startCleaner(m.dir)
 }
 
 func (m *MongoServer) start(ctx context.Context) error {
 	place := []string{
-		"--port", strconv.Itoa(m.port), "--dbpath", m.dir, "--logappend", "--logpath", filepath.Join(m.dir, "log"), "--pidfilepath", m.pidFile(),
+		"--port", strconv.Itoa(m.port), "--logappend", "--logpath", filepath.Join(m.dir, "log"), "--pidfilepath", m.pidFile(),
+	}
+	if !m.isRouter {
+		place = slices.Concat(place, mongoStorage, []string{"--dbpath", m.dir})
 	}
 	// MongoDB runs as the user of the tests, also as root, because no other account can read that user's cache.
 	server := account{}.newCommand(context.WithoutCancel(ctx), m.dir, m.program, slices.Concat(mongoSettings, place, m.args)...)

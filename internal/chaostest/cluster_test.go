@@ -1,0 +1,76 @@
+package chaostest_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/rheo-go/rheo/internal/testservers"
+)
+
+// site is where a campaign takes place.
+type site struct {
+	kind, place string // see openStore
+	// Only a cluster has these. Spread distributes the stream over the shards, and losePrimary kills the primary of one.
+	spread, losePrimary func()
+}
+
+func newSite(t *testing.T, name string) site {
+	t.Helper()
+	switch name {
+	case "redis-cluster":
+		return newRedisCluster(t)
+	case "mongo-shards":
+		return newMongoShards(t)
+	}
+	return site{kind: name, place: newPlace(t, name)}
+}
+
+func newRedisCluster(t *testing.T) site {
+	t.Helper()
+	nodes := testservers.OwnRedisCluster(t, 1)
+	master, replica := redisAdmin(t, nodes.Masters[0]), redisAdmin(t, nodes.Replicas[0])
+	return site{
+		kind: redisStore, place: strings.Join(nodes.Addresses(), ","),
+		spread: func() { // the slots do it
+			if keys := master("KEYS *:meta"); keys == "[]" {
+				t.Fatal("the master that will be killed has no partition")
+			}
+		},
+		losePrimary: func() {
+			// A campaign allows no loss, so the replica gets everything first. The failover of a single server has one that is behind.
+			master("CLIENT PAUSE 600000 WRITE")
+			offset := readField(master("INFO replication"), "master_repl_offset")
+			waitUntil(t, "the replica has caught up", func() bool { return readField(replica("INFO replication"), "master_repl_offset") >= offset })
+			nodes.Masters[0].Kill(t)
+			t.Log("a master is killed")
+		},
+	}
+}
+
+// readField returns a number of the reply to INFO.
+func readField(info, name string) (n int64) {
+	_, rest, _ := strings.Cut(info, "\n"+name+":")
+	_, _ = fmt.Sscan(rest, &n) // 0 if it is missing
+	return n
+}
+
+func newMongoShards(t *testing.T) site {
+	t.Helper()
+	router, shards := testservers.OwnMongoShards(t, 3, 1)
+	admin := mongoAdmin(t, router.URL())
+	mongoSteps(t, admin, `{"enableSharding": "rheo", "primaryShard": "shard1"}`)()
+	middle := fmt.Sprintf(`{"stream": %q, "partition": 2}`, streamName)
+	return site{
+		kind: mongoStore, place: router.URL(),
+		spread: mongoSteps(t, admin,
+			`{"shardCollection": "rheo.rheo_log", "key": {"stream": 1, "partition": 1}}`, // the keys of the guide
+			`{"shardCollection": "rheo.rheo_ledgers", "key": {"_id": "hashed"}}`,
+			`{"split": "rheo.rheo_log", "middle": `+middle+`}`,
+			`{"moveChunk": "rheo.rheo_log", "find": `+middle+`, "to": "shard0"}`),
+		losePrimary: func() {
+			shards[0][0].Kill()
+			t.Log("the primary of a shard is killed")
+		},
+	}
+}
