@@ -75,7 +75,7 @@ func (f *fetch) leaseEvents(ctx context.Context) error {
 }
 
 func (f *fetch) newQuery(partitions []int) *Query {
-	due := &Due{Start: f.start, Max: f.request.Max}
+	due := &Due{Start: f.start, Max: f.request.Max, HasFilter: f.hasFilter(f.config.Load())}
 	if f.request.Alone {
 		due.Ahead = ledger.SuspectDelay // a suspect may be hidden for so long
 	}

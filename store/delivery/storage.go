@@ -89,6 +89,8 @@ type Due struct {
 	Max   int // how many events the fetch wants
 	// Ahead is 0, unless the fetch asks for a suspect. Then it wants no new events, but those that are due within so many microseconds.
 	Ahead int64
+	// HasFilter says that the fetch may pass events without reading them.
+	HasFilter bool
 	// Cached has the versions of large ledgers that the engine has. The storage need not send them.
 	Cached []int64
 }

@@ -44,6 +44,15 @@ func newConfig(t *testing.T, o mongostore.Options) storetest.Config {
 			return open(prefixOf(s), clock)
 		},
 		Join: func(_ *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store { return open(prefixOf(s), clock) },
+		BackUp: func(t *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
+			t.Helper()
+			restoreLog, restoreLedgers := backUp(t, database.Collection(prefixOf(s)+"log")), backUp(t, database.Collection(prefixOf(s)+"ledgers"))
+			return func() rheo.Store {
+				restoreLog()
+				restoreLedgers()
+				return s
+			}
+		},
 		RemoveRows: func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()
 			for _, sequence := range sequences {
@@ -60,6 +69,28 @@ func newConfig(t *testing.T, o mongostore.Options) storetest.Config {
 		},
 		OneWriter: true, // in each partition
 		Scale:     0.03,
+	}
+}
+
+// backUp copies the documents of a collection.
+func backUp(t *testing.T, c *mongo.Collection) (restore func()) {
+	t.Helper()
+	var documents []bson.Raw
+	cursor, err := c.Find(t.Context(), bson.D{})
+	if err == nil {
+		err = cursor.All(t.Context(), &documents)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		_, err := c.DeleteMany(t.Context(), bson.D{})
+		if err == nil && len(documents) > 0 {
+			_, err = c.InsertMany(t.Context(), documents)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

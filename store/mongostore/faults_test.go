@@ -41,8 +41,8 @@ func loseEachCommand(t *testing.T, f fate) {
 					t.Errorf("command %d was lost: %v", nth, err)
 				}
 				if !reached() {
-					if nth < 3 {
-						t.Errorf("the operation had only %d commands", nth-1)
+					if nth == 1 {
+						t.Error("the operation had no command")
 					}
 					return
 				}

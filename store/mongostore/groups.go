@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -58,7 +57,7 @@ type group struct {
 	seenAt     time.Time
 	startAfter []int64 // by partition
 	plan       storekit.Group
-	turn       *atomic.Uint64 // see storekit.Fetch.Order
+	storage    *groupStorage
 }
 
 // groupName names a group by stream.log and its own name.
@@ -85,21 +84,24 @@ func (m *mongoStore) cacheGroup(s *stream, d *groupDocument) (*group, error) {
 	g := &group{
 		stream: s, name: d.Group, id: d.ID, identity: storekit.Identity(time.UnixMicro(d.CreatedAt), d.ID.Hex()), config: config, stored: d.Config,
 		createdAt: time.UnixMicro(d.CreatedAt).UTC(), seenAt: time.UnixMicro(d.SeenAt).UTC(),
-		startAfter: make([]int64, len(s.lasts)), plan: storekit.NewGroup(d.Group, len(s.lasts), config), turn: new(atomic.Uint64),
+		startAfter: make([]int64, len(s.lasts)), plan: storekit.NewGroup(d.Group, len(s.lasts), config),
 	}
 	for i, p := range d.Partitions { // a group of an earlier version may have only some; the others begin at 0
 		g.startAfter[p] = d.Starts[i]
 	}
 	name := groupName{s.log, d.Group}
-	if known, ok := m.groups.Load(name); ok {
-		g.turn = known.(*group).turn
+	if known, ok := m.groups.Load(name); ok && known.(*group).id == g.id && known.(*group).stream == s {
+		g.storage = known.(*group).storage
+	} else {
+		g.storage = m.newStorage(g)
 	}
+	encoded := g.encodeConfig()
+	g.storage.config.Store(&encoded)
 	m.groups.Store(name, g)
 	return g, nil
 }
 
-// group returns a group. It asks the database only the first time. If another process has changed the group since, [mongoStore.Groups]
-// notices that. Consumers call it now and then.
+// group returns a group. It asks the database only the first time. Another process may have changed the group since.
 func (m *mongoStore) group(ctx context.Context, streamName, name string) (*group, error) {
 	s, err := m.stream(ctx, streamName)
 	if err != nil {
@@ -181,8 +183,15 @@ func (m *mongoStore) changeGroup(ctx context.Context, g *group, wanted rheo.Grou
 	if err != nil {
 		return false, m.writeError(ctx, err)
 	}
+	if result.MatchedCount == 0 {
+		return false, nil
+	}
 	m.groups.Delete(groupName{g.stream.log, g.name})
-	return result.MatchedCount > 0, nil
+	err = m.updateLedgers(ctx, g, g.allPartitions(), func(u *ledgerUpdate) (bool, error) {
+		u.new.Config = 0
+		return true, nil
+	})
+	return true, addDoubt(err, true)
 }
 
 // createGroup creates a group. It returns false if another process has created it in the meantime.

@@ -41,6 +41,8 @@ type ledgerDocument struct {
 	ErasedAt int64 `bson:"erased_at,omitempty"`
 	// Pause is the pause of the group. It is here for the same reason.
 	Pause storekit.Pause `bson:"pause"`
+	// Config is a hash of the group's configuration. Whoever changes that sets it to 0, so that each process reads the group again.
+	Config int64 `bson:"config,omitempty"`
 }
 
 // maxVersionsBefore is the number of versions in ledgerDocument.Before.
@@ -54,14 +56,7 @@ func (d *ledgerDocument) setLedger(l *ledger.Ledger) {
 }
 
 func (d *ledgerDocument) decodeLedger() (*ledger.Ledger, error) {
-	l := new(ledger.Ledger)
-	switch err := l.UnmarshalBinary(d.Data); {
-	case errors.Is(err, ledger.ErrVersion):
-		return nil, storekit.NewerVersionError(fmt.Errorf("the ledger %s: %w", d.ID, err))
-	case err != nil:
-		return nil, fmt.Errorf("%w: cannot decode the ledger %s: %w", rheo.ErrRefused, d.ID, err)
-	}
-	return l, nil
+	return storekit.DecodeLedger(d.Data, d.Cursor, d.Partition)
 }
 
 // readLedgers returns the ledgers of a group for the partitions, in this order. If a ledger does not exist yet, it creates it.
@@ -88,7 +83,7 @@ func (m *mongoStore) readLedgers(ctx context.Context, g *group, partitions []int
 		if tries > 2 {
 			return nil, fmt.Errorf("%w: somebody deletes the ledgers of the group", rheo.ErrRefused)
 		}
-		if err := m.checkGroupExists(ctx, g); err != nil {
+		if _, err := m.checkGroupExists(ctx, g); err != nil {
 			return nil, err
 		}
 		if err := m.createLedgers(ctx, g, missing); err != nil {
@@ -118,20 +113,20 @@ func (m *mongoStore) findLedgers(ctx context.Context, g *group, partitions []int
 	return documents, nil
 }
 
-// checkGroupExists returns an error if somebody has deleted the group or its stream, so that its ledgers are not created again.
-func (m *mongoStore) checkGroupExists(ctx context.Context, g *group) error {
+// checkGroupExists reads a group again. It returns an error if somebody has deleted the group or its stream, even if the name has a new one.
+func (m *mongoStore) checkGroupExists(ctx context.Context, g *group) (*group, error) {
 	now, err := m.findGroup(ctx, g.stream, g.name)
 	if errors.Is(err, storekit.ErrNoGroup) {
 		s, noStream := m.findStream(ctx, g.stream.name)
 		if noStream == nil && s != g.stream {
 			noStream = storekit.ErrNoStream // there is a new one with the same name
 		}
-		return cmp.Or(noStream, err)
+		return nil, cmp.Or(noStream, err)
 	}
 	if err == nil && now.id != g.id {
-		err = fmt.Errorf("%w: the group was deleted and created again; repeat the call", rheo.ErrUnavailable)
+		return nil, storekit.ErrNoGroup
 	}
-	return err
+	return now, err
 }
 
 func (m *mongoStore) createLedgers(ctx context.Context, g *group, partitions []int) error {
@@ -140,6 +135,7 @@ func (m *mongoStore) createLedgers(ctx context.Context, g *group, partitions []i
 		documents[i] = &ledgerDocument{
 			ID: ledgerID(g, p), Stream: g.stream.name, Group: g.name, Partition: p,
 			Version: newToken(), Before: []int64{}, Dead: []deadRange{}, Pages: []pageInfo{}, ErasedAt: g.stream.erasedAt.Load(),
+			Config: hashConfig(g.encodeConfig()),
 		}
 		documents[i].setLedger(ledger.New(g.startAfter[p]))
 	}
@@ -155,7 +151,6 @@ type ledgerUpdate struct {
 	partition int
 	old, new  *ledgerDocument
 	ledger    *ledger.Ledger
-	claimed   ledger.Claimed // what a fetch has claimed
 	newPages  []*pageDocument
 	oldPages  []pageInfo // pages to delete after new was written
 	written   bool       // false if another process has changed the ledger first

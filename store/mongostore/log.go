@@ -163,10 +163,10 @@ func (l loadedCommits) hasAll(s *stream, ranges []eventRange) bool {
 	return true
 }
 
-// loadCommits returns the commits that have events of the ranges. It takes them from given and from the cache, and reads the
+// loadCommits returns the commits that have events of the ranges. It takes them from the cache, and reads the
 // others with one command. If some are missing, it looks whether another process has removed them from the log meanwhile.
-func (m *mongoStore) loadCommits(ctx context.Context, s *stream, ranges []eventRange, given ...*commit) (loadedCommits, error) {
-	known, unknown := s.splitRanges(ranges, newLoadedCommits(given))
+func (m *mongoStore) loadCommits(ctx context.Context, s *stream, ranges []eventRange) (loadedCommits, error) {
+	known, unknown := s.splitRanges(ranges)
 	if len(unknown) == 0 {
 		return newLoadedCommits(known), nil
 	}
@@ -204,18 +204,15 @@ func (s *stream) cacheCommits(found []*commit, erasedAt int64) {
 	}
 }
 
-// splitRanges returns the commits of the ranges that are given or in the cache, and the parts of the ranges that neither has.
-func (s *stream) splitRanges(ranges []eventRange, given loadedCommits) (known []*commit, unknown []eventRange) {
+// splitRanges returns the commits of the ranges that are in the cache, and the parts of the ranges that it lacks.
+func (s *stream) splitRanges(ranges []eventRange) (known []*commit, unknown []eventRange) {
 	for _, r := range s.splitAtFirst(ranges) {
 		log := s.log
 		if r.to < s.first(r.partition) {
 			log = keptLog(s.log)
 		}
 		for next := r.from; next <= r.to; {
-			c := searchCommits(given[partitionName{log, r.partition}], next)
-			if c == nil {
-				c = s.commits.findCommit(log, r.partition, next)
-			}
+			c := s.commits.findCommit(log, r.partition, next)
 			if c == nil {
 				unknown = append(unknown, eventRange{r.partition, next, r.to})
 				break

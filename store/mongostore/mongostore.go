@@ -33,6 +33,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -99,6 +100,7 @@ type backend interface {
 // monitors of your client apply.
 func New(database *mongo.Database, options *Options) *Store {
 	m := new(mongoStore)
+	m.Engine = delivery.New(m.findDelivery)
 	m.options, m.err = options.withDefaults()
 	if m.err == nil && database == nil {
 		m.err = fmt.Errorf("%w: the database must not be nil", rheo.ErrInvalid)
@@ -124,6 +126,7 @@ func (s *Store) Close() error {
 
 // mongoStore implements [rheo.Store].
 type mongoStore struct {
+	*delivery.Engine
 	err         error // what is wrong with the arguments of New; each call returns it
 	options     Options
 	database    *mongo.Database
@@ -168,8 +171,12 @@ func (m *mongoStore) begin(ctx context.Context) (context.Context, error) {
 	if err := m.life.Begin(ctx); err != nil {
 		return nil, err
 	}
-	if mongo.SessionFromContext(ctx) != nil {
-		ctx = mongo.NewSessionContext(ctx, nil)
+	return withoutSession(ctx), nil
+}
+
+func withoutSession(ctx context.Context) context.Context {
+	if mongo.SessionFromContext(ctx) == nil {
+		return ctx
 	}
-	return ctx, nil
+	return mongo.NewSessionContext(ctx, nil)
 }

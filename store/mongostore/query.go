@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -148,6 +149,7 @@ type query struct {
 	storekit.QueryPlan
 	store    *mongoStore
 	stream   *stream
+	isLocal  bool // it also reads what no majority has yet
 	sawOther bool // see stream.isOther
 }
 
@@ -194,7 +196,11 @@ func (q *query) addMatches(events []rheo.Event, c *commit) []rheo.Event {
 // eachCommit calls visit for each selected commit in the given order, until visit returns true.
 func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func(c *commit) (done bool)) error {
 	const maxBatchSize = 1000
-	cursor, err := q.store.collections.log.Find(ctx, filter, options.Find().SetSort(order).
+	log := q.store.collections.log
+	if q.isLocal {
+		log = log.Clone(options.Collection().SetReadConcern(readconcern.Local()))
+	}
+	cursor, err := log.Find(ctx, filter, options.Find().SetSort(order).
 		SetBatchSize(int32(min(q.Request.Limit, maxBatchSize)+1)).SetProjection(withoutHashes))
 	if err != nil {
 		return q.store.readError(ctx, err)

@@ -148,6 +148,7 @@ func TestOldProcessAfterDeletion(t *testing.T) {
 	s := newProcess(t, mongostore.Options{})
 	s.create(t, "s", 2, "g")
 	s.append(t, "s", eventsFor(0, "a")...)
+	var groupID string
 	calls := map[string]func(s *process) error{
 		"append": func(s *process) error {
 			_, _, err := s.tryAppend(t.Context(), "s", eventsFor(0, "b")...)
@@ -166,14 +167,14 @@ func TestOldProcessAfterDeletion(t *testing.T) {
 			return err
 		},
 		"fetch": func(s *process) error {
-			_, err := s.tryFetch(t.Context(), "s", 10)
+			_, _, err := s.Fetch(t.Context(), store.FetchRequest{Stream: "s", Group: "g", GroupID: groupID, Max: 10, LeaseDuration: leaseDuration})
 			return err
 		},
 	}
 	others := make(map[string]*process)
 	for name := range calls {
 		others[name] = s.newNeighbor(t)
-		others[name].groupInfo(t, "s") // so that it knows the stream and the group
+		groupID = others[name].groupInfo(t, "s").ID // so that it knows the stream and the group
 	}
 	if err := s.client.Stream("s").Delete(t.Context()); err != nil {
 		t.Fatal(err)
@@ -190,7 +191,7 @@ func TestOldProcessAfterDeletion(t *testing.T) {
 		}
 		s.create(t, "s", 1, "g")
 		for name := range calls {
-			others[name].groupInfo(t, "s")
+			groupID = others[name].groupInfo(t, "s").ID
 		}
 		if err := s.client.Stream("s").Delete(t.Context()); err != nil {
 			t.Fatal(err)

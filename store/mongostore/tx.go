@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // SessionTx makes the transaction that runs in your session usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The session must
@@ -93,9 +94,19 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	if err != nil {
 		return nil, err
 	}
-	g, settle, change, err := t.mongo.planSettle(outside, r)
+	g, err := t.mongo.group(outside, r.Stream, r.Group)
 	if err != nil {
 		return nil, err
+	}
+	now, err := t.mongo.now(outside)
+	if err != nil {
+		return nil, err
+	}
+	settle := storekit.NewSettle(r, g.plan, now)
+	change := func(u *ledgerUpdate) (bool, error) {
+		dead, changed := settle.Apply(u.partition, u.ledger, g.config.MaxAttempts)
+		u.addDeadLetters(dead, now)
+		return changed, nil
 	}
 	updates, err := t.mongo.prepareUpdates(inTx, g, settle.Partitions(), change)
 	if err != nil {
