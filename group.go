@@ -1,10 +1,12 @@
 package rheo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
+	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -20,7 +22,7 @@ type Group struct {
 type GroupConfig struct {
 	// Start is the position from which a new group reads. It has no effect on an existing group. Default: [Beginning].
 	Start Position `json:"start"`
-	// Ordering says which events may be handled at the same time. It cannot be changed later. Default: [OrderingNone]. If
+	// Ordering says which events may be handled at the same time. To change it later, call [Group.SetOrdering]. Default: [OrderingNone]. If
 	// events with the same key must be handled in order, set [OrderingKey].
 	Ordering Ordering `json:"ordering"`
 	// MaxPerKey limits how many events with the same key are handled at the same time, in all processes together. So one customer cannot
@@ -76,7 +78,7 @@ type GroupInfo struct {
 	DeadLetters int64 `json:"dead_letters"`
 	// OldestUnfinished is the timestamp of the oldest event that is not finished. It is zero if there is none.
 	OldestUnfinished time.Time `json:"oldest_unfinished,omitzero"`
-	// Missed is the number of events that were removed before the group could read them; see [StreamConfig].AbandonedAfter.
+	// Missed is the number of events that were removed before the group could read them: by [StreamConfig].AbandonedAfter, or by hand.
 	Missed int64 `json:"missed,omitempty"`
 	// Paused is the reason that was given to [Group.Pause]. It is empty if the group is not paused.
 	Paused string `json:"paused,omitempty"`
@@ -149,10 +151,8 @@ func (c *GroupConfig) checkLimits() error {
 	if err := checkRange("GroupConfig.MaxAttempts", int64(c.MaxAttempts), -1, maxAttempts); err != nil {
 		return err
 	}
-	switch c.Ordering {
-	case "", OrderingKey, OrderingNone, OrderingPartition:
-	default:
-		return invalidf("GroupConfig.Ordering", "is %q, must be %q, %q or %q", c.Ordering, OrderingKey, OrderingPartition, OrderingNone)
+	if err := checkOrdering("GroupConfig.Ordering", cmp.Or(c.Ordering, OrderingNone)); err != nil {
+		return err
 	}
 	if err := checkRange("GroupConfig.MaxPerKey", int64(c.MaxPerKey), -1, store.MaxBatch); err != nil {
 		return err
@@ -167,6 +167,39 @@ func (c *GroupConfig) checkLimits() error {
 		return invalidf("GroupConfig.MaxRetryDelay", "is %v, must be 0 to %v", c.MaxRetryDelay, store.MaxDelay)
 	}
 	_, err := c.Filter.parse()
+	return err
+}
+
+func checkOrdering(field string, o Ordering) error {
+	if o != OrderingKey && o != OrderingPartition && o != OrderingNone {
+		return invalidf(field, "is %q, must be %q, %q or %q", o, OrderingKey, OrderingPartition, OrderingNone)
+	}
+	return nil
+}
+
+// SetOrdering changes the ordering of the group, and keeps its progress: no finished event comes again, and none is dropped. Running consumers follow. The new
+// ordering holds for all events that they fetch after SetOrdering has returned. These also wait for events that are still in flight from before.
+//
+// [OrderingKey] and [OrderingPartition] remove [GroupConfig].MaxPerKey. If SetOrdering fails, call it again. It returns [ErrUnsupported] if the store is no [Reorderer].
+func (g *Group) SetOrdering(ctx context.Context, ordering Ordering) error {
+	return g.wrapError("set the ordering of", g.storeOrdering(ctx, ordering))
+}
+
+func (g *Group) storeOrdering(ctx context.Context, ordering Ordering) error {
+	if err := cmp.Or(g.checkCall(ctx), checkOrdering("ordering", ordering)); err != nil {
+		return err
+	}
+	c := g.stream.client
+	reorderer, ok := c.ownStore.(Reorderer)
+	if !ok {
+		return fmt.Errorf("%w: the store %T cannot change the ordering of a group; create a new group", ErrUnsupported, c.ownStore)
+	}
+	call := func(ctx context.Context) error { return reorderer.SetOrdering(ctx, g.stream.name, g.name, ordering) }
+	if c.observer == nil {
+		return call(ctx)
+	}
+	operation := observe.Operation{Name: "store.set_ordering", Stream: g.stream.name, Group: g.name}
+	_, err := observeCall(ctx, &observedStore{observer: c.observer}, operation, noResult(call), nil)
 	return err
 }
 

@@ -87,7 +87,7 @@ type Store interface {
 	//
 	// Fetch may return fewer events than Max although more are due. It returns none only after it has looked at all partitions, or if it
 	// has skipped events. The report says what else the fetch has found; see [store.FetchReport]. It is also valid if Fetch returns an
-	// error. Use storekit.SkipMissing for events that the log no longer has.
+	// error. A fetch finishes an event without a handler only if it is surely gone; package delivery has the rules.
 	Fetch(ctx context.Context, r store.FetchRequest) ([]*Delivery, store.FetchReport, error)
 	// Renew extends leases, also expired ones whose event no other consumer has got. It returns nil or [ErrStaleLease] for each.
 	Renew(ctx context.Context, r store.RenewRequest) ([]error, error)
@@ -141,4 +141,10 @@ type Scheduler interface {
 	// FindIDs returns the events that Append would return for these sorted IDs of each partition, because the log has them. If an event is
 	// committed and has no sequence yet, its sequence is -1.
 	FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]Event, error)
+}
+
+// Reorderer is a [Store] that can change the ordering of a group. Its fetches must set [store.FetchReport].Ordering.
+type Reorderer interface {
+	// SetOrdering changes the ordering; see storekit.WithOrdering. Each fetch that begins afterwards follows the new one, in any process. Leases stay.
+	SetOrdering(ctx context.Context, stream, group string, ordering Ordering) error
 }

@@ -135,7 +135,7 @@ func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 // may do so at the same time. Fields of config that are zero mean the default for a new group, and the present value for an existing one.
 // Running consumers notice a change within a minute or two.
 //
-// It returns [ErrConflict] if the group exists with another Ordering, which cannot be changed.
+// It returns [ErrConflict] if the group exists with another Ordering. Only [Group.SetOrdering] changes that.
 func (s *Stream) EnsureGroup(ctx context.Context, name string, config *GroupConfig) (*Group, error) {
 	g := s.Group(name)
 	if err := g.ensureExists(ctx, config); err != nil {

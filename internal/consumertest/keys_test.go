@@ -202,3 +202,25 @@ func TestSlowKeyStopsNobody(t *testing.T) {
 		t.Errorf("the other keys took %v beside an equal one, but %v beside a slow one", durations[0], durations[1])
 	}
 }
+
+// Consumers that began without an ordering keep the keys in order as soon as the group does.
+func TestConsumersFollowSetOrdering(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 2, rheo.GroupConfig{}, func(b *testbed) {
+		checker := newKeyChecker(b.t)
+		handle := func(_ context.Context, d *rheo.Delivery) error {
+			checker.begin(d)
+			passTime(time.Millisecond)
+			checker.end(d, nil)
+			return nil
+		}
+		first, second := b.startAnother(handle, nil), b.startAnother(handle, nil)
+		b.appendKeys(1, 1)
+		b.waitUntilFinished()
+		b.must(b.direct.SetOrdering(b.t.Context(), rheo.OrderingKey))
+		b.appendKeys(200, 3)
+		b.waitUntilFinished()
+		first.stop()
+		second.stop()
+	})
+}

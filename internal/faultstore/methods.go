@@ -183,3 +183,11 @@ func (s *Store) PauseGroup(ctx context.Context, stream, name, reason string, unt
 		return s.inner.PauseGroup(ctx, stream, name, reason, until)
 	})
 }
+
+// SetOrdering implements [rheo.Reorderer], without faults.
+func (s *Store) SetOrdering(ctx context.Context, stream, group string, ordering rheo.Ordering) error {
+	if inner, ok := s.inner.(rheo.Reorderer); ok {
+		return inner.SetOrdering(ctx, stream, group, ordering)
+	}
+	return rheo.ErrUnsupported
+}

@@ -73,6 +73,20 @@ func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) 
 	})
 }
 
+// RewriteLedgers writes all ledgers of a group as they are. If your store keeps [ledger.Ledger.Held] beside them, call it after a change of the ordering.
+func (e *Engine) RewriteLedgers(ctx context.Context, stream, group string) error {
+	err := e.changeGroup(ctx, stream, group, func(g *Group) error {
+		return g.updateLedgers(ctx, Query{Partitions: g.all, WithConfig: true}, func(_ context.Context, s *step) error {
+			s.write.Wakes = true
+			for _, c := range s.ledgers {
+				c.isChanged = true
+			}
+			return nil
+		})
+	})
+	return addDoubt(err, true)
+}
+
 // Pending implements [rheo.Store].
 func (e *Engine) Pending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error) {
 	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) (page []store.PendingEvent, err error) {

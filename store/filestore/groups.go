@@ -176,6 +176,16 @@ func (b *batch) writeGroup(g *group, stored storedGroup) error {
 
 // PauseGroup implements [rheo.Store].
 func (f *fileStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	return f.editGroup(ctx, stream, name, func(g *storedGroup) { g.Pause = storekit.NewPause(reason, until) })
+}
+
+// SetOrdering implements [rheo.Reorderer].
+func (f *fileStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	return f.editGroup(ctx, stream, name, func(g *storedGroup) { g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering) })
+}
+
+// editGroup changes the configuration or the pause of a group, and wakes its consumers.
+func (f *fileStore) editGroup(ctx context.Context, stream, name string, edit func(*storedGroup)) error {
 	d, err := f.beginCall(ctx)
 	if err != nil {
 		return err
@@ -193,7 +203,7 @@ func (f *fileStore) PauseGroup(ctx context.Context, stream, name, reason string,
 		if err != nil {
 			return err
 		}
-		stored.Pause = storekit.NewPause(reason, until)
+		edit(&stored)
 		b.wakes = append(b.wakes, g.stream.watchers)
 		return b.replaceGroup(g, stored)
 	})

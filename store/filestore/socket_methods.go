@@ -37,6 +37,8 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 		err = f.DeleteGroup(ctx, r.Stream, r.Group)
 	case "PauseGroup":
 		err = f.PauseGroup(ctx, r.Stream, r.Group, r.Reason, r.Until)
+	case "SetOrdering":
+		err = f.SetOrdering(ctx, r.Stream, r.Group, r.GroupConfig.Ordering)
 	case "KeepAlive":
 		err = f.KeepAlive(ctx, r.Groups)
 	case "Groups":
@@ -140,6 +142,11 @@ func (j *joinedStore) DeleteGroup(ctx context.Context, stream, name string) erro
 
 func (j *joinedStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
 	_, err := j.callOwner(ctx, &request{Method: "PauseGroup", Stream: stream, Group: name, Reason: reason, Until: until})
+	return err
+}
+
+func (j *joinedStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	_, err := j.callOwner(ctx, &request{Method: "SetOrdering", Stream: stream, Group: name, GroupConfig: rheo.GroupConfig{Ordering: ordering}})
 	return err
 }
 

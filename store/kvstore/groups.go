@@ -85,6 +85,14 @@ func (k *kvStore) EnsureGroup(ctx context.Context, streamName, name string, want
 	})
 }
 
+// SetOrdering implements [rheo.Reorderer].
+func (k *kvStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	return k.changeGroup(ctx, stream, name, func(g *group) {
+		g.Config = storekit.WithOrdering(g.Config, ordering)
+		g.stream.putGroup(g)
+	})
+}
+
 // PauseGroup implements [rheo.Store].
 func (k *kvStore) PauseGroup(ctx context.Context, streamName, name, reason string, until time.Time) error {
 	return k.changeGroup(ctx, streamName, name, func(g *group) {

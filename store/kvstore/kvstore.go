@@ -66,6 +66,7 @@ type Store struct{ backend }
 // backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
 type backend interface {
 	rheo.Store
+	rheo.Reorderer
 	store.Notifier
 }
 

@@ -81,6 +81,19 @@ func (g *group) changeConfig(wanted rheo.GroupConfig) error {
 	return err
 }
 
+// SetOrdering implements [rheo.Reorderer].
+func (m *memStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	s, g, err := m.findGroup(ctx, stream, name)
+	if err != nil {
+		return err
+	}
+	g.mu.Lock()
+	g.config, g.encoded = storekit.WithOrdering(g.config, ordering), ""
+	g.mu.Unlock()
+	s.watchers.Wake()
+	return nil
+}
+
 // DeleteGroup implements [rheo.Store].
 func (m *memStore) DeleteGroup(ctx context.Context, stream, name string) error {
 	s, g, err := m.findGroup(ctx, stream, name)

@@ -171,15 +171,35 @@ func (m *mongoStore) EnsureGroup(ctx context.Context, stream, name string, wante
 // changeGroup changes the configuration of a group. It returns false if another process has changed it first.
 func (m *mongoStore) changeGroup(ctx context.Context, g *group, wanted rheo.GroupConfig) (done bool, err error) {
 	merged, err := storekit.MergeGroupConfig(&g.config, wanted)
-	config := encodeConfig(merged)
-	if err != nil || config == encodeConfig(g.config) {
+	if err != nil || encodeConfig(merged) == encodeConfig(g.config) {
 		return true, err
 	}
+	return m.replaceConfig(ctx, g, merged)
+}
+
+// SetOrdering implements [rheo.Reorderer].
+func (m *mongoStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	ctx, err := m.begin(ctx)
+	for pause := (retryPause{}); err == nil; err = pause.wait(ctx) {
+		g, err := m.readGroup(ctx, stream, name)
+		if err != nil {
+			return err
+		}
+		if done, err := m.replaceConfig(ctx, g, storekit.WithOrdering(g.config, ordering)); done || err != nil {
+			m.hubs.Stream(stream).Wake()
+			return err
+		}
+	}
+	return err
+}
+
+// replaceConfig is like changeGroup, for a whole configuration.
+func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config rheo.GroupConfig) (done bool, err error) {
 	filter := bson.D{{Key: "_id", Value: joinID(g.stream.log, g.name)}, {Key: "id", Value: g.id}, {Key: "config", Value: g.stored}}
 	if g.stored == "" {
 		filter[2].Value = nil // the group is from a version without configurations
 	}
-	result, err := m.collections.groups.UpdateOne(ctx, filter, setFields(bson.E{Key: "config", Value: config}))
+	result, err := m.collections.groups.UpdateOne(ctx, filter, setFields(bson.E{Key: "config", Value: encodeConfig(config)}))
 	if err != nil {
 		return false, m.writeError(ctx, err)
 	}

@@ -155,8 +155,22 @@ func (s *stream) findCursors(ctx context.Context, q *session, after []int64) ([]
 }
 
 // PauseGroup implements [rheo.Store].
-func (m *mysqlStore) PauseGroup(ctx context.Context, streamName, name, reason string, until time.Time) error {
-	s, err := m.readStream(ctx, streamName)
+func (m *mysqlStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	return m.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.Pause = storekit.NewPause(reason, until) })
+}
+
+// SetOrdering implements [rheo.Reorderer].
+func (m *mysqlStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	err := m.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering) })
+	if err != nil {
+		return err
+	}
+	return m.RewriteLedgers(ctx, stream, name)
+}
+
+// editGroup changes the configuration or the pause of a group, and wakes its consumers.
+func (m *mysqlStore) editGroup(ctx context.Context, stream, name string, edit func(*storekit.StoredGroup)) error {
+	s, err := m.readStream(ctx, stream)
 	if err != nil {
 		return err
 	}
@@ -165,7 +179,7 @@ func (m *mysqlStore) PauseGroup(ctx context.Context, streamName, name, reason st
 		if err != nil {
 			return err
 		}
-		row.config.Pause = storekit.NewPause(reason, until)
+		edit(&row.config)
 		return q.writeGroupRow(ctx, row)
 	})
 }

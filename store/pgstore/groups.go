@@ -121,11 +121,24 @@ func (p *pgStore) explainMissing(ctx context.Context, s *stream, err error) erro
 }
 
 // PauseGroup implements [rheo.Store].
-func (p *pgStore) PauseGroup(ctx context.Context, streamName, name, reason string, until time.Time) error {
+func (p *pgStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	return p.editGroup(ctx, stream, name, p.sql("group_pause"), encodeConfig(storekit.NewPause(reason, until)))
+}
+
+// SetOrdering implements [rheo.Reorderer].
+func (p *pgStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	if err := p.editGroup(ctx, stream, name, p.sql("group_order"), string(ordering)); err != nil {
+		return err
+	}
+	return p.RewriteLedgers(ctx, stream, name)
+}
+
+// editGroup runs a statement that changes the configuration or the pause of a group, and wakes its consumers.
+func (p *pgStore) editGroup(ctx context.Context, streamName, name, statement, argument string) error {
 	return p.withStream(ctx, streamName, func(s *stream) error {
 		var found bool
 		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("group_pause"), s.id, name, encodeConfig(storekit.NewPause(reason, until))).QueryRow(scanRow(&found, nil))
+			batch.Queue(statement, s.id, name, argument).QueryRow(scanRow(&found, nil))
 		})
 		if err != nil {
 			return err

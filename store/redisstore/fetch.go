@@ -171,8 +171,11 @@ func parseFetchNumbers(reply any) *fetchNumbers {
 func (f *fetch) readReply(partition int, reply any, selected *selection) (*fetchNumbers, error) {
 	const parts, fieldsAgain = 6, 4
 	list, _ := reply.([]any)
-	if len(list) != parts {
+	if len(list) < parts {
 		return nil, fetchScript.unexpectedReply()
+	}
+	if ordered, ok := list[len(list)-1].(string); ok {
+		f.report.Ordering = stricterOrdering(f.report.Ordering, ordered)
 	}
 	expires, _ := list[0].(int64)
 	again, _ := list[1].([]any)

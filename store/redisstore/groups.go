@@ -212,6 +212,17 @@ func formatOrder(c *rheo.GroupConfig) string {
 	return formatBool(c.Ordering == rheo.OrderingPartition)
 }
 
+// stricterOrdering returns the ordering of the field "ordered", unless the known one is stricter. The partitions differ while the ordering changes.
+func stricterOrdering(known, field string) string {
+	switch {
+	case field == "1" || known == string(rheo.OrderingPartition):
+		return string(rheo.OrderingPartition)
+	case field == "key" || known == string(rheo.OrderingKey):
+		return string(rheo.OrderingKey)
+	}
+	return string(rheo.OrderingNone)
+}
+
 // formatBool returns a bool as scripts take it.
 func formatBool(b bool) string {
 	if b {
@@ -285,6 +296,28 @@ func (rs *redisStore) changeGroup(ctx context.Context, g *group, wanted rheo.Gro
 	if err != nil || !hasLost && isSameConfig(config, g.record.Config) {
 		return true, err
 	}
+	return rs.replaceConfig(ctx, g, config, encoded)
+}
+
+// SetOrdering implements [rheo.Reorderer].
+func (rs *redisStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	s, err := rs.loadStream(ctx, stream, "")
+	for changed := false; err == nil && !changed; {
+		var record groupRecord
+		var encoded string
+		var g *group
+		if record, encoded, err = rs.readGroup(ctx, s, name); err == nil {
+			g, err = rs.openGroup(ctx, s, name, record, encoded)
+		}
+		if err == nil {
+			changed, err = rs.replaceConfig(ctx, g, storekit.WithOrdering(record.Config, ordering), encoded)
+		}
+	}
+	return err
+}
+
+// replaceConfig is like changeGroup, for a whole configuration.
+func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config rheo.GroupConfig, encoded string) (bool, error) {
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
 		calls[p] = newCall(configureScript, []string{g.keys[p].state}, formatAttempts(&config), formatOrder(&config), digestFilter(&config.Filter))

@@ -200,6 +200,16 @@ func (s *stream) explainNoGroup(ctx context.Context, from *session) error {
 
 // PauseGroup implements [rheo.Store].
 func (s *sqliteStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
+	return s.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.Pause = storekit.NewPause(reason, until) })
+}
+
+// SetOrdering implements [rheo.Reorderer].
+func (s *sqliteStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	return s.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering) })
+}
+
+// editGroup changes the configuration or the pause of a group, and wakes its consumers.
+func (s *sqliteStore) editGroup(ctx context.Context, stream, name string, edit func(*storekit.StoredGroup)) error {
 	st, err := s.readStream(ctx, stream)
 	if err != nil {
 		return err
@@ -212,7 +222,9 @@ func (s *sqliteStore) PauseGroup(ctx context.Context, stream, name, reason strin
 		if g == nil {
 			return storekit.ErrNoGroup
 		}
-		text, err := json.Marshal(storekit.StoredGroup{GroupConfig: g.config, Pause: storekit.NewPause(reason, until)})
+		stored := storekit.StoredGroup{GroupConfig: g.config, Pause: g.pause}
+		edit(&stored)
+		text, err := json.Marshal(stored)
 		if err != nil {
 			return err
 		}

@@ -96,6 +96,7 @@ type Store struct {
 // backend has the methods that only Rheo calls. Because Store embeds it as an interface, they are not in its documentation.
 type backend interface {
 	rheo.Store
+	rheo.Reorderer
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder

@@ -17,10 +17,10 @@ func MergeStreamConfig(existing *rheo.StreamConfig, wanted rheo.StreamConfig) (r
 		merged.Partitions, merged.IndexKeys = cmp.Or(wanted.Partitions, 1), wanted.IndexKeys
 	} else {
 		merged = *existing
-		if err := keepSetting("stream", "Partitions", existing.Partitions, wanted.Partitions); err != nil {
+		if err := keepSetting("Partitions", existing.Partitions, wanted.Partitions); err != nil {
 			return merged, err
 		}
-		if err := keepSetting("stream", "IndexKeys", existing.IndexKeys, wanted.IndexKeys); err != nil {
+		if err := keepSetting("IndexKeys", existing.IndexKeys, wanted.IndexKeys); err != nil {
 			return merged, err
 		}
 	}
@@ -47,13 +47,14 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 	}
 	if existing != nil {
 		merged = *existing
-		if err := keepSetting("group", "Ordering", existing.Ordering, wanted.Ordering); err != nil {
-			return merged, err
+		if wanted.Ordering != "" && wanted.Ordering != existing.Ordering {
+			return merged, fmt.Errorf("%w: the group exists with Ordering %v, not %v; change it with Group.SetOrdering, or leave Ordering out",
+				rheo.ErrConflict, existing.Ordering, wanted.Ordering)
 		}
 	}
 	merged.MaxPerKey = mergeLimit(merged.MaxPerKey, wanted.MaxPerKey)
 	if merged.MaxPerKey > 0 && merged.Ordering != rheo.OrderingNone {
-		return merged, fmt.Errorf("%w: the group exists with Ordering %v, which does not allow MaxPerKey; use another name", rheo.ErrConflict, merged.Ordering)
+		return merged, fmt.Errorf("%w: the group exists with Ordering %v, which does not allow MaxPerKey; leave it out, or call Group.SetOrdering", rheo.ErrConflict, merged.Ordering)
 	}
 	merged.MaxAttempts = cmp.Or(wanted.MaxAttempts, merged.MaxAttempts)
 	merged.MinRetryDelay = cmp.Or(wanted.MinRetryDelay, merged.MinRetryDelay)
@@ -64,11 +65,19 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 	return merged, nil
 }
 
-// keepSetting returns an error if wanted is set and differs from what exists.
-func keepSetting[T comparable](kind, setting string, existing, wanted T) error {
+// WithOrdering returns the configuration of a group after SetOrdering.
+func WithOrdering(c rheo.GroupConfig, ordering rheo.Ordering) rheo.GroupConfig {
+	if c.Ordering = ordering; ordering != rheo.OrderingNone {
+		c.MaxPerKey = 0
+	}
+	return c
+}
+
+// keepSetting returns an error if wanted is set and differs from what the stream has.
+func keepSetting[T comparable](setting string, existing, wanted T) error {
 	var unset T
 	if wanted == unset || wanted == existing {
 		return nil
 	}
-	return fmt.Errorf("%w: the %s exists with %s %v, not %v; this cannot be changed: leave %s out, or use another name", rheo.ErrConflict, kind, setting, existing, wanted, setting)
+	return fmt.Errorf("%w: the stream exists with %s %v, not %v; this cannot be changed: leave %s out, or use another name", rheo.ErrConflict, setting, existing, wanted, setting)
 }

@@ -158,10 +158,7 @@ func orderedFilter(s *subject) {
 func storedFilterCounts(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"placed"}}})
-	old := s.store
-	if s.config.Join != nil {
-		old = s.joinStore()
-	}
+	old, _ := s.otherProcess()
 	appendAndFetch := func(group, round string) (types []string) {
 		for _, name := range []string{"refunded", "other", "placed"} {
 			s.appendTo(0, rheo.Event{ID: round + " " + name, Type: name})

@@ -93,6 +93,7 @@ var (
 	scheduler     = ability{"rheo.Scheduler", func(s *subject) bool { return hasInterface[rheo.Scheduler](s.store) }}
 	removableRows = ability{"data that others can change", func(s *subject) bool { return s.config.RemoveRows != nil }}
 	identities    = ability{"IDs of streams and groups", (*subject).hasIDs}
+	reorderer     = ability{"rheo.Reorderer", func(s *subject) bool { return hasInterface[rheo.Reorderer](s.store) }}
 	restorable    = ability{"data that can be restored", func(s *subject) bool { return s.config.BackUp != nil }}
 	closer        = ability{"io.Closer", func(s *subject) bool { return hasInterface[io.Closer](s.store) }}
 )
@@ -165,6 +166,7 @@ func allGroups() []group {
 		{"frontier", frontierCases()},
 		{"ordering", orderingCases()},
 		{"keys", keyCases()},
+		{"reordering", reorderingCases()},
 		{"fairness", fairnessCases()},
 		{"replay", replayCases()},
 		{"pause", pauseCases()},

@@ -364,4 +364,4 @@ if #changes > 0 then
   write('HSET', state, unpack(changes))
 end
 local numbers = {high, reports_suspects and 1 or 0, skipped, missed, deleted, key_waits and 1 or 0, unpack(comparison)}
-return {expires, redelivered, new, places, rejected, numbers}
+return {expires, redelivered, new, places, rejected, numbers, leased > 0 and saved.ordered or nil}

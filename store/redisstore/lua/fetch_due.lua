@@ -7,8 +7,8 @@
 --       filter; select.go explains it
 -- Returns when the leases expire, in ms; attempt, reason, sequence and event of each event that comes again; the new events; the
 -- sequence of the first new event, or the sequences of all if they are not in a row; sequence and attempts of each event that has
--- become a dead letter; and the numbers that fetchNumbers in fetch.go names. The lists are flat, because a table for each event would cost
--- the server more than everything else that it does for it.
+-- become a dead letter; the numbers that fetchNumbers in fetch.go names; and if it has leased events, the field "ordered". The lists are flat,
+-- because a table for each event would cost the server more than everything else that it does for it.
 --
 -- With a selection, the new events are empty, because Rheo has them already.
 local meta, log, state, reasons, dead, batches, strikes, keys = unpack(KEYS)

@@ -30,7 +30,6 @@ func TestBadInput(t *testing.T) {
 		{[]string{"consume", "quakes", "nope", "--until-empty"}, 1, []string{`no group "nope"`}},
 		{[]string{"lag", "quakes", "a b"}, 1, []string{`no group "a b"`, "group create quakes 'a b'"}},
 		{[]string{"stream", "create", "quakes", "--partitions", "8"}, 1, []string{"conflict", `"quakes"`, "leave out --partitions"}},
-		{[]string{"group", "create", "quakes", "alarms", "--ordering", "partition"}, 1, []string{"conflict", "leave out that flag"}},
 		{[]string{"stream", "create", long}, 1, []string{"stream name has 256 bytes, must have 1 to 255"}},
 		{[]string{"group", "create", "quakes", long}, 1, []string{"group name has 256 bytes"}},
 		{[]string{"stream", "create", "a\x00b"}, 1, []string{"printable"}},

@@ -244,7 +244,12 @@ func TestCreateAgain(t *testing.T) {
 		contains(s.t, s.ok("group", "create", "n", "g"), "group g of stream n exists already: 0 events unfinished")
 		contains(s.t, s.ok("group", "create", "n", "g", "--max-retry-delay", "5m"), "changed group g of stream n")
 		contains(s.t, s.ok("group", "info", "n", "g"), "7 attempts", "retries after 1s to 5m")
-		s.refused(exitFailed, "conflict", "group", "create", "n", "g", "--ordering", "partition")
+		s.refused(exitFailed, "MaxPerKey", "group", "create", "n", "g", "--ordering", "key", "--max-per-key", "2")
+		contains(s.t, s.ok("group", "info", "n", "g"), "ordering none")
+		contains(s.t, s.ok("group", "create", "n", "g", "--ordering", "partition"), "changed group g of stream n")
+		contains(s.t, s.ok("group", "info", "n", "g"), "7 attempts", "ordering partition")
+		s.refused(exitFailed, "add --ordering none", "group", "create", "n", "g", "--max-per-key", "2")
+		contains(s.t, s.ok("group", "create", "n", "g", "--ordering", "none", "--max-per-key", "2"), "changed group g of stream n")
 		s.refused(exitFailed, "conflict", "stream", "create", "n", "--partitions", "4")
 	})
 }

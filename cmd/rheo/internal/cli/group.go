@@ -20,7 +20,9 @@ func (a *app) newGroupCommand() *cobra.Command {
 
 const groupCreateHelp = `Creates a group: a reader of the stream that remembers which events it has
 finished. Groups do not affect each other. If the group exists already, it gets
-the settings that you give, and keeps everything else.
+the settings that you give, and keeps everything else. A new --ordering holds
+for the events that consumers fetch from then on; key and partition remove the
+limit of --max-per-key.
 
 With --type, --key and --where, the group gets only events that meet all of
 them. Others cost it next to nothing. "rheo query --help" explains conditions.
@@ -60,9 +62,14 @@ func (a *app) newGroupCreateCommand() *cobra.Command {
 func (a *app) createGroup(ctx context.Context, stream *rheo.Stream, name string, config *rheo.GroupConfig) error {
 	before, err := stream.Group(name).Info(ctx)
 	existed := err == nil
+	if existed && config.Ordering != "" {
+		if err := changeOrdering(ctx, stream, &before, config); err != nil {
+			return err
+		}
+	}
 	group, err := stream.EnsureGroup(ctx, name, config)
 	if errors.Is(err, rheo.ErrConflict) {
-		return withAdvice(err, "Choose another name, or leave out that flag to use the group as it is.")
+		return withAdvice(err, "Leave out --max-per-key, or add --ordering none.")
 	}
 	if err != nil {
 		return err
@@ -79,6 +86,21 @@ func (a *app) createGroup(ctx context.Context, stream *rheo.Stream, name string,
 		text = "group %s of stream %s exists already: %s unfinished"
 	}
 	return a.printResult(info, text, name, stream.Name(), countOf(info.Unfinished, "event"))
+}
+
+// changeOrdering gives a group that exists the ordering of config. If the other settings are invalid, it changes nothing.
+func changeOrdering(ctx context.Context, stream *rheo.Stream, before *rheo.GroupInfo, config *rheo.GroupConfig) error {
+	if config.MaxPerKey > 0 && config.Ordering != rheo.OrderingNone {
+		return nil // EnsureGroup refuses that
+	}
+	if _, err := config.Filter.Predicates(); err != nil {
+		return err
+	}
+	err := stream.Group(before.Name).SetOrdering(ctx, config.Ordering) // also if it is the same, because an earlier call may have been cut off
+	if errors.Is(err, rheo.ErrUnsupported) && config.Ordering == before.Config.Ordering {
+		return nil // the process that uses the directory has an earlier release
+	}
+	return err
 }
 
 func (a *app) newGroupListCommand() *cobra.Command {

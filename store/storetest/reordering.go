@@ -1,0 +1,97 @@
+package storetest
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+func reorderingCases() []testCase {
+	return addNeed(reorderer, []testCase{
+		{name: "a new ordering keeps the progress and waits for what is in flight", run: reorderingKeepsProgress},
+		{name: "a partition goes on when its ordering is removed", run: reorderingFreesPartition},
+		{name: "an ordering replaces the limit per key and keeps the other settings", run: reorderingKeepsSettings},
+	})
+}
+
+func (s *subject) setOrdering(group string, ordering rheo.Ordering) {
+	s.Helper()
+	s.noError(s.stream.Group(group).SetOrdering(s.Context(), ordering))
+}
+
+// fetchFrom fetches until nothing is due, and checks which sequences come, and by which ordering.
+func (s *subject) fetchFrom(from rheo.Store, group string, ordering rheo.Ordering, sequences ...int64) (all []*rheo.Delivery) {
+	s.Helper()
+	for {
+		deliveries, report, err := s.tryFetchReport(from, group, store.FetchRequest{Max: 100})
+		s.noError(err)
+		if len(deliveries) > 0 {
+			equal(s, "ordering in the report", report.Ordering, string(ordering))
+		} else if report.Skipped == 0 {
+			equalList(s, fmt.Sprint("sequences by the ordering ", ordering), sequencesOf(all), sequences)
+			return all
+		}
+		all = append(all, deliveries...)
+	}
+}
+
+func reorderingKeepsProgress(s *subject) {
+	s.createStream(1, "g")
+	consumer, _ := s.otherProcess()
+	s.appendKeys("abac")
+	first := s.fetchFrom(consumer, "g", rheo.OrderingNone, 1, 2, 3, 4)
+	s.noError(s.trySettle(consumer, store.Settlement{Outcome: store.Retry, Delay: time.Second}, first[0]))
+	s.noError(s.tryAck(consumer, first[2:]...))
+	s.appendKeys("abcd")
+
+	s.setOrdering("g", rheo.OrderingKey)
+	free := s.fetchFrom(consumer, "g", rheo.OrderingKey, 7, 8)
+	s.noError(s.tryAck(consumer, first[1], free[0]))
+	s.noError(s.tryAck(consumer, s.fetchFrom(consumer, "g", rheo.OrderingKey, 6)...))
+	s.appendKeys("e")
+
+	s.setOrdering("g", rheo.OrderingPartition)
+	s.clock.Advance(2 * time.Second)
+	s.fetchFrom(consumer, "g", rheo.OrderingPartition)
+	s.noError(s.tryAck(consumer, free[1]))
+	s.noError(s.tryAck(consumer, s.fetchFrom(consumer, "g", rheo.OrderingPartition, 1, 5, 9)...))
+	s.checkFinished("g")
+}
+
+// The consumer settles after the change, and does not know of it yet.
+func reorderingFreesPartition(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingPartition})
+	consumer, _ := s.otherProcess()
+	s.appendKeys("ab")
+	first := s.fetchFrom(consumer, "g", rheo.OrderingPartition, 1, 2)
+	s.appendKeys("ac")
+	s.setOrdering("g", rheo.OrderingKey)
+	s.noError(s.trySettle(consumer, store.Settlement{Outcome: store.Release, Delay: time.Hour}, first[0]))
+	s.fetchFrom(consumer, "g", rheo.OrderingKey, 4)
+	s.setOrdering("g", rheo.OrderingNone)
+	s.fetchFrom(consumer, "g", rheo.OrderingNone, 3)
+}
+
+func reorderingKeepsSettings(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{MaxPerKey: 3, MaxAttempts: 7, Filter: rheo.Filter{Types: []string{"a"}}})
+	s.noError(s.stream.Group("g").Pause(s.Context(), "a deploy", time.Time{}))
+	want := s.groupInfo("g").Config
+	s.setOrdering("g", rheo.OrderingNone)
+	equalConfig(s, "the same ordering", s.groupInfo("g").Config, want)
+	_, err := s.stream.EnsureGroup(s.Context(), "g", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.checkError("EnsureGroup with another ordering", err, rheo.ErrConflict)
+	equal(s, "the error names the call", strings.Contains(err.Error(), "SetOrdering"), true)
+
+	s.setOrdering("g", rheo.OrderingKey)
+	want.Ordering, want.MaxPerKey = rheo.OrderingKey, 0
+	equalConfig(s, "another ordering", s.groupInfo("g").Config, want)
+	equal(s, "pause", s.groupInfo("g").Paused, "a deploy")
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.checkError("no ordering", s.stream.Group("g").SetOrdering(s.Context(), ""), rheo.ErrInvalid)
+	s.checkError("a missing group", s.stream.Group("missing").SetOrdering(s.Context(), rheo.OrderingKey), rheo.ErrNotFound)
+}
