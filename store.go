@@ -82,7 +82,8 @@ type Store interface {
 	Groups(ctx context.Context, stream string, names ...string) ([]GroupInfo, error)
 
 	// Fetch leases events that are due, and returns at once if there are none. Events that come again go before events that the
-	// group has never had. Within a partition, lower sequences go first. If a partition has always something to deliver, the
+	// group has never had. Within a partition, lower sequences go first. But while more than 64 events of a partition wait for a time, these come in
+	// the order in which they became due, and new events get half of each fetch. If a partition has always something to deliver, the
 	// others get their turn, too.
 	//
 	// Fetch may return fewer events than Max although more are due. It returns none only after it has looked at all partitions, or if it

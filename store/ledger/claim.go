@@ -65,6 +65,10 @@ type Claim struct {
 	// Alone makes Claim return one suspect and nothing else. Without it, Claim returns no suspects.
 	Alone bool
 
+	// TakesTurns changes the order while more than [FewDelayed] events wait for a time. They then come in the order in which they became due,
+	// and new events get half of the claim. It has no effect with Ordered or Alone.
+	TakesTurns bool
+
 	// Keys is for groups that limit how many events with the same key are handled at the same time. Otherwise it is nil.
 	Keys *Keys
 }
@@ -123,7 +127,16 @@ func (c *Claimed) Changed() bool {
 //
 // Events that have used up their attempts or have [MaxStrikes] are rejected, up to [MaxDeadPerClaim].
 func (l *Ledger) Claim(c Claim) Claimed {
-	f := fetch{Claim: c, left: int64(c.Max), deadLeft: MaxDeadPerClaim, horizon: c.Now}
+	if t := l.planTurns(&c); t != nil {
+		if claimed := l.claimEvents(c, t); claimed.Changed() { // otherwise the new events could not use their places
+			return claimed
+		}
+	}
+	return l.claimEvents(c, nil)
+}
+
+func (l *Ledger) claimEvents(c Claim, t *turns) Claimed {
+	f := fetch{Claim: c, left: int64(c.Max), deadLeft: MaxDeadPerClaim, horizon: c.Now, turns: t}
 	if c.Alone {
 		f.left, f.horizon = min(f.left, 1), c.Now+SuspectDelay
 	}
@@ -136,7 +149,12 @@ func (l *Ledger) Claim(c Claim) Claimed {
 			return Claimed{KeyUnknown: true}
 		}
 	}
-	if f.redeliverDue(&l.runs) && f.left > 0 && !c.Alone {
+	if t != nil {
+		f.reserved = t.reserved
+	}
+	f.left -= f.reserved
+	newMayFollow := f.redeliverDue(&l.runs)
+	if f.left += f.reserved; newMayFollow && f.left > 0 && !c.Alone {
 		f.offerNewEvents(l)
 	}
 	f.KeyUnknown = f.keys != nil && f.keys.blind
@@ -149,6 +167,8 @@ type fetch struct {
 	left     int64 // sequences that may still be leased
 	deadLeft int64 // sequences that may still be rejected
 	horizon  int64 // events that are due later are ignored
+	reserved int64 // places that only new events may have
+	turns    *turns
 	keys     *keyCount
 	Claimed
 }
@@ -175,7 +195,7 @@ func (f *fetch) redeliverDue(runs *runList) bool {
 
 func (f *fetch) takeDue(e *editor) {
 	for f.left > 0 && e.nextDue(f.horizon) {
-		if f.takeRun(e, e.cur.To) == untouched {
+		if last, ok := f.turnThrough(&e.cur); !ok || f.takeRun(e, last) == untouched {
 			e.keepRun()
 		}
 	}

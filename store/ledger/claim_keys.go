@@ -117,17 +117,18 @@ func (f *fetch) takeByKey(e *editor) bool {
 		}
 		sequence := e.cur.From
 		key, ok := f.keys.find(sequence)
-		if f.left == 0 || !f.keys.canLookFurther() || !ok {
+		if f.left+f.reserved == 0 || !f.keys.canLookFurther() || !ok {
 			f.endOldLeases(e)
 			return false
 		}
 		done := untouched
-		isDue := e.cur.At <= f.horizon
+		_, hasTurn := f.turnThrough(&e.cur)
+		isDue := e.cur.At <= f.horizon && f.left > 0
 		switch {
-		case isDue && f.keys.isFree(key):
-			done = f.takeRun(e, sequence)
-		case isDue:
+		case isDue && !f.keys.isFree(key):
 			f.KeyWaits = true
+		case isDue && (hasTurn || f.keys.taken[key]): // the later events of a key share the turn of the first
+			done = f.takeRun(e, sequence)
 		}
 		switch done {
 		case leasedAgain:

@@ -101,6 +101,7 @@ func (f *Fetch) Apply(l *ledger.Ledger, log PartitionLog) ledger.Claimed {
 		Ordered:     f.group.Ordered,
 		Alone:       f.request.Alone,
 		Keys:        keys,
+		TakesTurns:  true,
 	})
 	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits // also if the ledger has not changed
 	return claimed

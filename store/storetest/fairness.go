@@ -1,9 +1,11 @@
 package storetest
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -17,6 +19,8 @@ func fairnessCases() []testCase {
 		{name: "suspects do not hide events of other partitions", run: suspectsHideNothing},
 		{name: "fetches of every size find all that is due and make all dead letters", run: fetchesFindEverything},
 		{name: "retries come before new events, the lowest sequence first", run: retriesComeFirst},
+		{name: "many delayed events come in the order in which they became due", run: delayedComeInTheirOrder},
+		{name: "many delayed events leave a share for new events", run: delayedLeaveAShare},
 		{name: "a fetch returns no more events than it asks for", run: fetchIsNotLarger},
 		{name: "a small fetch returns the lowest sequences", run: smallFetchReturnsLowest},
 		{name: "concurrent consumers get each event of a backlog once", run: backlogComesOnce},
@@ -60,6 +64,65 @@ func fetchesReachAllPartitions(s *subject) {
 			}
 		}
 		equal(s, fmt.Sprint("partitions reached in round ", round), len(reached), n)
+	}
+}
+
+// delayMany gives three kinds of groups 100 events with different keys that are due, the last one for the longest time. It returns the groups.
+func (s *subject) delayMany() []string {
+	s.Helper()
+	const n = 100
+	s.createStream(1, "none")
+	s.createGroup("key", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.createGroup("limit", rheo.GroupConfig{MaxPerKey: 2})
+	groups := []string{"none", "key", "limit"}
+	events := make([]rheo.Event, n)
+	for i := range events {
+		events[i].Key = fmt.Sprint("key ", i)
+	}
+	s.appendTo(0, events...)
+	for _, group := range groups {
+		var releases []store.Settlement
+		for _, d := range s.fetchEvents(group, n) {
+			releases = append(releases, store.Settlement{Lease: d.Lease, Outcome: store.Release, Delay: time.Duration(n+1-d.Sequence) * time.Minute})
+		}
+		s.noError(errors.Join(s.settle(group, releases...)...))
+		s.fetchAll(group)
+	}
+	s.clock.Advance(24 * time.Hour)
+	return groups
+}
+
+func delayedComeInTheirOrder(s *subject) {
+	for _, group := range s.delayMany() {
+		for sequence := int64(100); sequence > 90; sequence-- {
+			s.settleAll(store.Settlement{Outcome: store.Release, Delay: time.Microsecond}, s.fetchNext(group, sequence))
+			s.clock.Advance(time.Second)
+		}
+		equal(s, "events of "+group, len(s.finishAll(group)), 100)
+	}
+}
+
+func delayedLeaveAShare(s *subject) {
+	groups := s.delayMany()
+	s.fillPartition(0, 200)
+	for _, group := range groups {
+		for _, size := range []int{10, 1} {
+			kinds := make(map[bool]int) // by whether the event is new
+			for range 40 / size {
+				deliveries := s.fetchOnce(group, store.FetchRequest{Max: size})
+				equal(s, "events of a fetch", len(deliveries), size)
+				for _, d := range deliveries {
+					if kinds[d.Sequence > 100]++; d.Sequence > 100 {
+						s.ack(d)
+					} else {
+						s.settleAll(store.Settlement{Outcome: store.Release, Delay: time.Hour}, []*rheo.Delivery{d})
+					}
+				}
+			}
+			if kinds[true] == 0 || kinds[false] == 0 || size > 1 && kinds[true] != kinds[false] {
+				s.Errorf("group %s: fetches of %d have returned %d new events and %d delayed ones", group, size, kinds[true], kinds[false])
+			}
+		}
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 
 // plantedBugs has, for each bug that the simple store can have, a case that must fail.
 var plantedBugs = map[string]string{
+	"delayed events starve new ones":                     "fairness/many delayed events leave a share for new events",
+	"delayed events come by their sequence":              "fairness/many delayed events come in the order in which they became due",
 	"the filter of the caller counts":                    "filters/only the stored filter passes events",
 	"deleted events are not counted":                     "missing/events that somebody has deleted count as missed",
 	"a sequence is missing":                              "log/a reader that follows concurrent writers sees no gaps",

@@ -116,6 +116,7 @@ func (f *simpleFetch) dueSequences(p int) []int64 {
 			return due
 		}
 	}
+	due = f.takeTurns(p, due)
 	fresh := keys.choose(f.findNew(p, len(due)), f.Max-len(f.deliveries)-len(due))
 	switch {
 	case f.Alone && !f.has("a fetch of suspects returns new events"):
@@ -126,6 +127,26 @@ func (f *simpleFetch) dueSequences(p int) []int64 {
 		slices.Reverse(due)
 	}
 	return append(due, fresh...)
+}
+
+// takeTurns returns the due events for which the fetch has room, if many events wait for a time.
+func (f *simpleFetch) takeTurns(p int, due []int64) []int64 {
+	timeOf := func(sequence int64) time.Time { return f.group.events[place{p, sequence}].at }
+	delayed := slices.DeleteFunc(f.group.openSequences(p), func(sequence int64) bool {
+		return !f.group.events[place{p, sequence}].isDelayed
+	})
+	if len(delayed) <= ledger.FewDelayed || f.Alone || f.group.config.Ordering == rheo.OrderingPartition {
+		return due
+	}
+	room := f.Max - len(f.deliveries)
+	if !f.has("delayed events starve new ones") {
+		room -= min((room+f.group.turn%2)/2, len(f.stream.log[p])-int(f.group.cursor[p]))
+	}
+	chosen := slices.Clone(due)
+	if !f.has("delayed events come by their sequence") {
+		slices.SortStableFunc(chosen, func(a, b int64) int { return timeOf(a).Compare(timeOf(b)) })
+	}
+	return slices.Sorted(slices.Values(chosen[:max(0, min(room, len(chosen)))]))
 }
 
 // finding says how a fetch treats an event.
@@ -208,6 +229,7 @@ func (f *simpleFetch) leaseEvent(at place) *rheo.Delivery {
 	}
 	e.expire(f.countStrikes(e))
 	e.attempt++
+	e.isDelayed = false
 	e.leased, e.at, e.consumer, e.alone = true, f.now().Add(f.LeaseDuration), f.Consumer, f.Alone
 	if f.has("leases never expire") {
 		e.at = e.at.Add(1000 * time.Hour)

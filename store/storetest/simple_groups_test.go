@@ -38,6 +38,7 @@ type simpleEvent struct {
 	consumer     string
 	strikes      int
 	alone        bool
+	isDelayed    bool
 }
 
 func (g *simpleGroup) restart(b *simpleStore) {

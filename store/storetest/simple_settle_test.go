@@ -60,7 +60,7 @@ func (b *simpleStore) applySettlement(g *simpleGroup, at place, e *simpleEvent, 
 	if !e.leased {
 		e.leaseID = ""
 	}
-	e.at = now.Add(s.Delay)
+	e.at, e.isDelayed = now.Add(s.Delay), s.Delay > 0
 	switch s.Outcome {
 	case store.Acknowledge:
 		delete(g.events, at)

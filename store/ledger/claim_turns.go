@@ -1,0 +1,118 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+)
+
+// FewDelayed is how many events of a partition may wait for a time before a claim with [Claim.TakesTurns] changes its order.
+const FewDelayed = 64
+
+// turns keeps many delayed events from starving each other, and new events. A delayed event was retried or released with a delay.
+type turns struct {
+	chosen   []Range // the delayed events that the claim may lease, ascending
+	reserved int64   // places for new events
+}
+
+// planTurns gives half of the claim to new events, if there are so many. For the rest it chooses the delayed events that have been due for the longest time.
+// It returns nil if the claim need not take turns.
+func (l *Ledger) planTurns(c *Claim) *turns {
+	if !c.TakesTurns || c.Ordered || c.Alone || l.runs.due > c.Now || !l.runs.hasManyDelayed(c) {
+		return nil
+	}
+	t := new(turns)
+	if c.MaxRuns < 1 || l.runs.n < c.MaxRuns {
+		t.reserved = min(c.countNew(l.cursor), (int64(c.Max)+int64(c.ID&1))/2) // the ID is random, so an odd place goes to either side
+	}
+	due, places := l.runs.findDelayedDue(c)
+	slices.SortStableFunc(due, func(a, b delayedRange) int { return cmp.Compare(a.at, b.at) })
+	for i, left := 0, int64(c.Max)-t.reserved; i < len(due) && left > 0; i++ {
+		d := &due[i]
+		if d.key != 0 && c.Keys.Limit > 0 {
+			if places[d.key]++; places[d.key] > c.Keys.Limit {
+				continue
+			}
+		}
+		n := min(d.To-d.From+1, left)
+		t.chosen, left = append(t.chosen, Range{d.From, d.From + n - 1}), left-n
+	}
+	slices.SortFunc(t.chosen, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
+	return t
+}
+
+// isDelayed is false for suspects and for events without attempts left, because a claim does not lease them.
+func (c *Claim) isDelayed(r *Run) bool {
+	return r.State == Available && r.At > 0 && r.Strikes < suspectStrikes && (c.MaxAttempts < 1 || r.Attempt < c.MaxAttempts)
+}
+
+func (r *runList) hasManyDelayed(c *Claim) bool {
+	n := int64(0)
+	for run := range r.all() {
+		if c.isDelayed(run) {
+			if n += run.len(); n > FewDelayed {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// countNew returns how many new events the claim could offer.
+func (c *Claim) countNew(cursor int64) (n int64) {
+	cursor = max(cursor, c.First-1)
+	if c.Selection == nil {
+		return max(0, c.High-cursor)
+	}
+	for _, r := range c.Selection.Ranges {
+		n += max(0, r.To-max(r.From-1, cursor))
+	}
+	return n
+}
+
+// delayedRange has delayed events that are due at the same time. If the claim has keys, it is one event.
+type delayedRange struct {
+	Range
+	at  int64
+	key uint64
+}
+
+// findDelayedDue returns the delayed events that are due and do not wait for their key, ascending. Places has the leases of each key.
+func (r *runList) findDelayedDue(c *Claim) (due []delayedRange, places map[uint64]int) {
+	if c.Keys == nil {
+		for i := r.nextDue(0, c.Now); i < len(r.chunks); i = r.nextDue(i+1, c.Now) {
+			for j := range r.chunks[i].runs {
+				if run := &r.chunks[i].runs[j]; run.At <= c.Now && c.isDelayed(run) {
+					due = append(due, delayedRange{Range: Range{run.From, run.To}, at: run.At})
+				}
+			}
+		}
+		return due, nil
+	}
+	keys := newKeyCount(c.Keys)
+	keys.addInFlight(r, c.Now)
+	for run := range r.all() {
+		for sequence := run.From; sequence <= run.To && !run.inFlight(c.Now); sequence++ {
+			key, ok := keys.find(sequence)
+			if !ok || !keys.canLookFurther() {
+				return due, keys.places
+			}
+			if run.At <= c.Now && c.isDelayed(run) && keys.isFree(key) {
+				due = append(due, delayedRange{Range{sequence, sequence}, run.At, key})
+			}
+			keys.addWaiting(key)
+		}
+	}
+	return due, keys.places
+}
+
+// turnThrough returns up to which sequence the claim may take a run that is due. If it is not the turn of its first event, ok is false.
+func (f *fetch) turnThrough(run *Run) (last int64, ok bool) {
+	if f.turns == nil || !f.isDelayed(run) {
+		return run.To, true
+	}
+	i, _ := slices.BinarySearchFunc(f.turns.chosen, run.From, func(r Range, sequence int64) int { return cmp.Compare(r.To, sequence) })
+	if i == len(f.turns.chosen) || f.turns.chosen[i].From > run.From {
+		return 0, false
+	}
+	return min(run.To, f.turns.chosen[i].To), true
+}
