@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	fetchScript    = loadScript("fetch", "lanes", "fetch_due", "fetch_keys", "fetch_lanes")
+	fetchScript    = loadScript("fetch", "lanes", "key_digest", "fetch_due", "fetch_keys", "fetch_lanes")
 	mayFetchScript = loadScript("may_fetch")
 )
 

@@ -24,7 +24,7 @@ var (
 	createGroupScript   = loadScript("create_group")
 	describeGroupScript = loadScript("describe_group")
 	countExpiredScript  = loadScript("count_expired")
-	configureScript     = loadScript("configure_group")
+	configureScript     = loadScript("configure_group", "key_digest")
 	keepAliveScript     = loadScript("keep_alive")
 )
 
@@ -320,7 +320,8 @@ func (rs *redisStore) SetOrdering(ctx context.Context, stream, name string, orde
 func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config rheo.GroupConfig, encoded string) (bool, error) {
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
-		calls[p] = newCall(configureScript, []string{g.keys[p].state}, formatAttempts(&config), formatOrder(&config), digestFilter(&config.Filter))
+		k := &g.keys[p]
+		calls[p] = newCall(configureScript, []string{k.state, k.log, k.keys}, formatAttempts(&config), formatOrder(&config), digestFilter(&config.Filter), g.name)
 	}
 	if n, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		return false, errorAfter(n, rs.explainLoss(ctx, g.stream, g.name, err))

@@ -13,6 +13,7 @@ func reorderingCases() []testCase {
 	return addNeed(reorderer, []testCase{
 		{name: "a new ordering keeps the progress and waits for what is in flight", run: reorderingKeepsProgress},
 		{name: "a partition goes on when its ordering is removed", run: reorderingFreesPartition},
+		{name: "events that wait behind a key follow a new ordering", run: reorderingFreesKeys},
 		{name: "an ordering replaces the limit per key and keeps the other settings", run: reorderingKeepsSettings},
 	})
 }
@@ -74,6 +75,22 @@ func reorderingFreesPartition(s *subject) {
 	s.fetchFrom(consumer, "g", rheo.OrderingKey, 4)
 	s.setOrdering("g", rheo.OrderingNone)
 	s.fetchFrom(consumer, "g", rheo.OrderingNone, 3)
+}
+
+func reorderingFreesKeys(s *subject) {
+	s.createStream(1)
+	for _, n := range []int{3, 100} { // stores may keep many waiting events in another way
+		for _, ordering := range []rheo.Ordering{rheo.OrderingPartition, rheo.OrderingNone} {
+			group := fmt.Sprint(ordering, n)
+			s.createGroup(group, rheo.GroupConfig{Start: rheo.End, Ordering: rheo.OrderingKey})
+			want := s.appendNamed(group+" ", n, rheo.Event{Key: "a"})
+			first := s.fetchEvents(group, 1)
+			s.fetchAll(group)
+			s.setOrdering(group, ordering)
+			s.ack(first...)
+			equalList(s, "events of "+group, s.finishAll(group), want[1:])
+		}
+	}
 }
 
 func reorderingKeepsSettings(s *subject) {

@@ -110,12 +110,6 @@ local missing = {}     -- sequences of events that were due, but are no longer i
 -- Events that the group has passed without a delivery, those among them that it could never read, and of these, those that somebody has deleted.
 local skipped, missed, deleted = 0, 0, 0
 
--- event_of returns the event of an entry, or '' if somebody else has added the entry.
-local function event_of(entry)
-  local fields = entry[2]
-  return fields[1] == 'e' and fields[2] or ''
-end
-
 local last_sequence, last_event
 
 -- event_at returns the event with a sequence, or nil if the log no longer has it.

@@ -15,7 +15,6 @@ local MOST_PASSED = 1000 -- new events with a busy key after which a fetch does 
 local MOST_BUSY_KEYS = 16
 local KEPT_KEYS = 10000  -- fields of the hash that may be out of date
 
-local find, sub, sha1hex = string.find, string.sub, redis.sha1hex -- because a fetch calls them for each event
 local blockers = {}    -- what holds back the events of a key, or false if there is nothing; see find_blockers
 local leased_keys = {} -- the sequence that this fetch has leased, or a text with several, by key
 local hidden_keys = {} -- keys of which this fetch has found a new suspect
@@ -23,16 +22,6 @@ local behind, behind_attempts = {}, {} -- sequences of events that will wait for
 local first_pending = per_key and find_frontier(log, group, position) + 1 -- the group has finished all events before it
 local has_lane = {}    -- keys with parked events, if the events of each key are in order
 local key_waits = false -- an event waits only because of its key
-
--- key_of returns the digest of an event's key, or nil if it has none. A pattern would take four times as long.
-local function key_of(event)
-  local id = find(event, '\0', 1, true)
-  local key = id and find(event, '\0', id + 1, true)
-  local after = key and find(event, '\0', key + 1, true)
-  if after and after > key + 1 then
-    return sub(sha1hex(sub(event, key + 1, after - 1)), 1, 16)
-  end
-end
 
 -- key_at returns the same for a sequence. If the log no longer has the event, it counts as an event without a key.
 local function key_at(sequence)

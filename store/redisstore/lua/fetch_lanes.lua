@@ -93,7 +93,8 @@ do
     end
     local found = find_parked(lanes, sequences)
     for i, sequence in ipairs(sequences) do
-      set_pending(log, group, WAITING, {sequence}, found[sequence] and found[sequence].due or 0, list[i][4], 'JUSTID')
+      local due = found[sequence] and found[sequence].due or 0
+      set_pending(log, group, WAITING, {sequence}, due > now and due or 0, list[i][4], 'JUSTID')
     end
     change_lanes(lanes, sequences)
   end
