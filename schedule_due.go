@@ -47,7 +47,8 @@ func (d *dueEvents) hasAny(at time.Time) bool { return !d.first.IsZero() && !d.f
 // process is faster.
 func (d *dueEvents) appendPages(ctx context.Context) (more bool, err error) {
 	const maxPages = 5
-	r := store.ScheduledRequest{Stream: d.stream.name, Until: d.now, Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
+	// Beginning at the first event keeps a database from reading through rows that it has deleted, but must keep for an old snapshot.
+	r := store.ScheduledRequest{Stream: d.stream.name, AfterTime: d.first, Until: d.now, Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
 	for pages := 0; pages < maxPages; {
 		page, err := d.scheduler.Scheduled(ctx, r)
 		if err != nil || len(page) == 0 {
@@ -182,7 +183,7 @@ func (c *Client) appendDueOnce(ctx context.Context, scheduler Scheduler) (wait t
 			wait = min(wait, max(minDueWait, first.Sub(now)))
 			continue
 		}
-		due, more := dueEvents{stream: c.Stream(name), now: now}, false
+		due, more := dueEvents{stream: c.Stream(name), now: now, first: first}, false
 		limited, cancel := context.WithTimeout(ctx, maxCallTime)
 		if due.scheduler, err = due.stream.findScheduler(ctx, c.ownStore, ""); err == nil {
 			more, err = due.appendPages(limited)

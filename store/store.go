@@ -277,7 +277,7 @@ type ScheduleRequest struct {
 type ScheduledRequest struct {
 	Stream string
 	Until  time.Time
-	// AfterTime and AfterVersion name the last event of the page before. They are zero for the first page.
+	// AfterTime and AfterVersion name the last event of the page before. If the version is empty, the page begins at AfterTime.
 	AfterTime    time.Time
 	AfterVersion string
 	// The page ends with the event that reaches Limit events, or Bytes of payloads and metadata. See storekit.ScheduledPage.

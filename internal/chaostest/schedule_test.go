@@ -83,6 +83,11 @@ func (a *assignment) runScheduling(ctx context.Context, s rheo.Store, j *journal
 		go func() {
 			var err error
 			for n := 0; err == nil || errors.Is(err, rheo.ErrUnavailable) || errors.Is(err, rheo.ErrAmbiguous); n++ {
+				if actor == 0 { // more often than a consumer does, so that more changes meet a move
+					<-time.After(10 * time.Millisecond)
+					_, err = stream.AppendDue(ctx)
+					continue
+				}
 				err = scheduleAndChange(ctx, stream, j, fmt.Sprint(a.Process, "-", a.Lives, "-", actor, "-", n))
 			}
 			ended <- err

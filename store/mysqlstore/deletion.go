@@ -37,7 +37,8 @@ func (m *mysqlStore) DeleteStream(ctx context.Context, name string) error {
 		return err
 	}
 	m.streams.Delete(name)
-	return m.finishDeletion(ctx, ids...)
+	earlier, _ := queryRows(ctx, m.pool, scanNumber, "scheduled-without-stream") // the next deletion looks again
+	return m.finishDeletion(ctx, append(ids, earlier...)...)
 }
 
 // DeleteGroup implements [rheo.Store].

@@ -249,16 +249,15 @@ func (p *pgStore) NextScheduled(ctx context.Context, streams []string) (next map
 	}
 	var name string
 	next = make(map[string]time.Time)
-	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("scheduled_next"), streams, testTime).Query(func(rows pgx.Rows) error {
-			_, err := pgx.ForEachRow(rows, []any{&name, &due}, func() error {
-				if due != nil {
-					next[name] = due.UTC()
-				}
-				return nil
-			})
-			return err
+	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (bool, error) { // one statement, without BEGIN and COMMIT
+		rows, _ := conn.Query(ctx, p.sql("scheduled_next"), streams, testTime) // ForEachRow returns the error
+		_, err := pgx.ForEachRow(rows, []any{&name, &due}, func() error {
+			if due != nil {
+				next[name] = due.UTC()
+			}
+			return nil
 		})
+		return canRetry(err), storeError(ctx, err, reading)
 	})
 	now = next[""]
 	delete(next, "")

@@ -51,10 +51,7 @@ DELETE l FROM {ledgers} l FORCE INDEX (PRIMARY) WHERE group_id = $1;
 INSERT INTO {deleted} (id) VALUES ($1);
 
 -- name: list-deleted
--- A transaction can commit scheduled events after their stream has gone completely.
-SELECT id FROM {deleted}
-UNION
-SELECT w.stream_id FROM (SELECT DISTINCT stream_id FROM {scheduled}) w LEFT JOIN {streams} s ON s.id = w.stream_id WHERE s.id IS NULL;
+SELECT id FROM {deleted};
 
 -- name: remove-deleted-events
 DELETE FROM {events} WHERE stream_id = $1 ORDER BY part, seq LIMIT $2;

@@ -36,3 +36,7 @@ SELECT COUNT(*) FROM {scheduled} WHERE stream_id = $1;
 
 -- name: remove-deleted-scheduled
 DELETE FROM {scheduled} WHERE stream_id = $1 ORDER BY event_key, name LIMIT $2;
+
+-- name: scheduled-without-stream
+-- A transaction can commit scheduled events after their stream has gone. This may read the whole index, so only a deletion looks for them.
+SELECT w.stream_id FROM (SELECT DISTINCT stream_id FROM {scheduled}) w LEFT JOIN {streams} s ON s.id = w.stream_id WHERE s.id IS NULL;

@@ -58,9 +58,13 @@ func (p *eventPrinter) printScheduled(e *rheo.ScheduledEvent) error {
 		return writeJSON(p.w, e)
 	}
 	const format = "%-20s  %-13s  %-16s  %s"
-	wait := "in " + formatDuration(time.Until(e.At))
-	if late := time.Since(e.At); late > 0 {
-		wait = formatDuration(late) + " ago"
+	left := time.Until(e.At)
+	wait := "in " + formatDuration(left)
+	switch {
+	case left < 0:
+		wait = formatDuration(-left) + " ago"
+	case left > 2*day:
+		wait = "in " + formatDuration(left.Round(day))
 	}
 	return p.printLines(
 		fmt.Sprintf(format, "DUE", "", "TYPE", "KEY"), "    NAME  PAYLOAD",

@@ -28,7 +28,7 @@ func withScheduled(t *testing.T, events ...rheo.ScheduledEvent) *shellOf {
 
 func TestScheduledAndCancel(t *testing.T) {
 	t.Parallel()
-	at := time.Now().Add(73 * time.Hour)
+	at := time.Now().Add(72 * time.Hour)
 	s := withScheduled(t,
 		rheo.ScheduledEvent{At: at, Name: "reminder", Event: rheo.Event{Key: "alice", Type: "reminder.due", Payload: []byte(`{"n":1}`)}},
 		rheo.ScheduledEvent{At: at, Event: rheo.Event{ID: "o-1", Key: "bob"}},
