@@ -59,6 +59,9 @@ func commitBatch(ctx context.Context, conn *pgx.Conn, batch *pgx.Batch, i intent
 const transactionSettings = "SELECT set_config('idle_in_transaction_session_timeout', '3s', true), " +
 	"set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)"
 
+// useGenericPlans is for statements that the server would otherwise plan at each call, which takes longer than to run them.
+const useGenericPlans = "SET LOCAL plan_cache_mode = force_generic_plan"
+
 // runTransaction makes a round trip for each step in one transaction, but none for an earlier step that adds no statements. The statements
 // that read adds lock and read; those that the last step adds write. If a step returns an error, nothing changes. It may call all of them
 // several times.

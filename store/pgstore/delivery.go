@@ -40,6 +40,13 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Sn
 	err := g.readLog(store.AllowPending(ctx), g.group.stream, func(batch *pgx.Batch, isPending *bool) {
 		r = reply{}
 		g.queueGroup(batch, &r, isPending)
+		const few = 4
+		if q.Due != nil && len(q.Partitions) <= few {
+			batch.Queue(useGenericPlans)
+			batch.Queue(g.sql("fetch_due_few"), g.group.stream.id, g.group.id, g.clock.NowParameter(), q.Partitions, q.Due.Ahead,
+				q.Due.Start, delivery.MaxDue, q.Due.Cached).Query(r.readRows)
+			return
+		}
 		if q.Due != nil {
 			g.queueDue(batch, "fetch_due", q, q.Due.Start, delivery.MaxDue, q.Due.Cached).Query(r.readRows)
 			return
@@ -72,6 +79,9 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		err = send(ctx, func(batch *pgx.Batch) {
 			batch.Queue(beginStatement)
 			batch.Queue(transactionSettings)
+			if len(q.Notes) > 0 && !q.TakesLeases {
+				batch.Queue(useGenericPlans)
+			}
 			if skips {
 				g.queueDue(batch, "fetch_unlocked", q, maxLocked).Query(r.readRows)
 			} else {
@@ -211,6 +221,9 @@ func flattenRanges(ranges []delivery.Range) (partitions []int, first, last []int
 func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, checks bool) {
 	if w.FlushLater || len(w.Leased.Ranges) > 0 {
 		batch.Queue(g.sql("settings"), w.FlushLater)
+	}
+	if checks {
+		batch.Queue(useGenericPlans)
 	}
 	written := make(map[int]*bool, len(w.Changes))
 	for _, c := range w.Changes {

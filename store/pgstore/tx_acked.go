@@ -16,7 +16,7 @@ import (
 //   - Whoever takes leases away does it first. So if a process ends after its commit, the event does not come again.
 //   - Whoever describes groups does it, too.
 //
-// If a lease is taken away before the commit, the commit fails. ADR 0014 has the whole protocol.
+// If a lease is taken away before the commit, the commit fails. docs/design/transactions.md has the whole protocol.
 
 // queueTake queues a statement for a change that may take leases away. The ledgers must be locked. The statement waits until no transaction is
 // just committing, and keeps others from doing so.

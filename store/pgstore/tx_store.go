@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"database/sql"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -113,30 +114,55 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	if len(request.Events) == 0 {
 		return settle.Results(), nil
 	}
+	rows, err := t.noteOne(ctx, request)
+	if err == nil && rows == nil {
+		rows, err = t.noteAll(ctx, request)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(rows) < len(partitions) {
+		return nil, storekit.ErrNoGroup
+	}
+	for _, row := range rows {
+		c, err := delivery.NewChange(row)
+		if err != nil {
+			return nil, err
+		}
+		settle.Apply(row.Partition, c.Ledger, 0)
+	}
+	return settle.Results(), nil
+}
+
+// noteOne is like noteAll for a single event of a group that this process knows. In any other case it notes nothing, and returns nil.
+func (t *txStore) noteOne(ctx context.Context, request txAck) (rows []delivery.Row, err error) {
+	g, ok := t.groups.Load(groupKey{request.Stream, request.Group})
+	if !ok || len(request.Events) > 1 {
+		return nil, nil
+	}
+	e := request.Events[0]
+	var result []byte
+	err = t.runQuery(ctx, t.sql("tx_ack_one"), func(row row) error { return row.Scan(&result) }, g.(*group).id, e.Partition, e.Sequence, e.Claim)
+	if err != nil || result == nil {
+		return nil, err
+	}
+	return []delivery.Row{{Partition: e.Partition, Cursor: int64(binary.BigEndian.Uint64(result)), Encoded: result[8:]}}, nil
+}
+
+// noteAll notes that the transaction acknowledges the events. It returns their ledgers, with the notes that were there before.
+func (t *txStore) noteAll(ctx context.Context, request txAck) (rows []delivery.Row, err error) {
 	var answer txAcked
-	err := t.runStatement(ctx, "tx_ack", request, func(row row) error {
+	err = t.runStatement(ctx, "tx_ack", request, func(row row) error {
 		var text string
 		if err := row.Scan(&text); err != nil {
 			return err
 		}
 		return json.Unmarshal([]byte(text), &answer)
 	})
-	if err != nil {
-		return nil, err
+	for _, l := range answer.Ledgers {
+		rows = append(rows, delivery.Row{Partition: l.Partition, Cursor: l.Cursor, Encoded: l.Ledger, Notes: notesOf(answer.Repeated, l.Partition)})
 	}
-	if len(answer.Ledgers) < len(partitions) {
-		return nil, storekit.ErrNoGroup
-	}
-	for _, found := range answer.Ledgers {
-		c, err := delivery.NewChange(delivery.Row{
-			Partition: found.Partition, Cursor: found.Cursor, Encoded: found.Ledger, Notes: notesOf(answer.Repeated, found.Partition),
-		})
-		if err != nil {
-			return nil, err
-		}
-		settle.Apply(found.Partition, c.Ledger, 0)
-	}
-	return settle.Results(), nil
+	return rows, err
 }
 
 func notesOf(leases []txLease, partition int) (notes []delivery.Note) {

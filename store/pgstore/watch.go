@@ -49,6 +49,7 @@ func (p *pgStore) receiveNotifications(ctx context.Context) error {
 	if err := startListening(ctx, conn, listen); err != nil {
 		return err
 	}
+	p.notifier.sent.Clear()
 	p.watchers.WakeAll() // there may have been notifications before
 	for {
 		n, err := waitForNotification(ctx, conn)
@@ -63,7 +64,7 @@ func (p *pgStore) receiveNotifications(ctx context.Context) error {
 		}
 		if stream, ok := strings.CutPrefix(n.Payload, pendingHint); ok {
 			p.hintMover(stream)
-		} else {
+		} else if _, isOwn := p.notifier.sent.LoadAndDelete(n.Payload); !isOwn {
 			p.watchers.Stream(strings.TrimPrefix(n.Payload, eventsHint)).Wake()
 		}
 	}
@@ -105,6 +106,9 @@ type notifier struct {
 	mu    sync.Mutex
 	busy  bool
 	hints map[string]int // that have not been sent yet, and how often each was added
+	// sent has the hints that will come back to this process, whose watchers have had them. If the same hint of another process comes first and
+	// is ignored, the own one takes its place.
+	sent sync.Map
 }
 
 // notifyWatchers wakes the watchers of the stream in all processes.
@@ -163,11 +167,15 @@ func (p *pgStore) notifyOthers() {
 func (p *pgStore) notifyChannel(ctx context.Context, hints map[string]int) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	_ = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) { // if it fails, other processes poll
+	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		for hint := range hints {
+			p.notifier.sent.Store(hint, nil)
 			batch.Queue(p.sql("notify"), p.names.notifyChannel(), hint)
 		}
 	})
+	if err != nil { // consumers poll instead
+		p.notifier.sent.Clear()
+	}
 }
 
 func (n *notifier) takeHints() map[string]int {

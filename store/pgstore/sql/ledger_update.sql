@@ -1,4 +1,5 @@
 UPDATE {ledgers} SET version = $4::bigint, cursor = $5::bigint, frontier = $6::bigint, due = $7::bigint, held = $8::bigint,
                      ledger = $9::bytea
-WHERE group_id = $1::bigint AND partition = $2::integer AND version = $3::bigint
+WHERE version = $3::bigint AND ctid = ( -- from the end of the index; see fetch_due_few
+    SELECT l.ctid FROM {ledgers} l WHERE l.group_id = $1::bigint AND l.partition BETWEEN $2::integer AND $2::integer ORDER BY l.partition DESC LIMIT 1)
 RETURNING partition

@@ -1,9 +1,9 @@
 UPDATE {ledgers} SET version = $4::bigint, cursor = $5::bigint, frontier = $6::bigint, due = $7::bigint, held = $8::bigint,
                      ledger = $9::bytea
-WHERE group_id = $1::bigint AND version = $3::bigint AND partition = (
-    SELECT l.partition FROM {ledgers} l
-    WHERE l.group_id = $1::bigint AND l.partition = $2::integer AND l.version = $3::bigint
-    FOR UPDATE SKIP LOCKED)
+WHERE version = $3::bigint AND ctid = ( -- from the end of the index; see fetch_due_few
+    SELECT l.ctid FROM {ledgers} l
+    WHERE l.group_id = $1::bigint AND l.partition BETWEEN $2::integer AND $2::integer AND l.version = $3::bigint
+    ORDER BY l.partition DESC LIMIT 1 FOR UPDATE SKIP LOCKED)
   AND (SELECT g.config::text FROM {groups} g WHERE g.id = $1::bigint) = $10::text
   AND ($11::bigint = 0 OR $11::bigint <= (
     SELECT p.high FROM {groups} g JOIN {partitions} p ON p.stream_id = g.stream_id WHERE g.id = $1::bigint AND p.partition = $2::integer))

@@ -13,7 +13,7 @@ func (p *postgres) snapshotCheck(limit time.Duration) Check {
 		rows, _ := p.admin.Query(ctx, readSQL("postgres_snapshots"), limit.Seconds()/100, limit.Seconds()) // ForEachRow returns the error
 		var holder, remedy string
 		_, err := pgx.ForEachRow(rows, []any{&holder, &remedy}, func() error {
-			found.Addf(Warning, "%s holds an old snapshot. Until that ends, appends and fetches become slower and slower.", holder).
+			found.Addf(Warning, "%s holds an old snapshot. Until that ends, appends and transactions become slower and slower.", holder).
 				Advise("A dump ends by itself. End what is no longer needed.", remedy)
 			return nil
 		})

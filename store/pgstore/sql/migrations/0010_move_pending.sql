@@ -119,7 +119,7 @@ BEGIN
     IF is_cut THEN
         SELECT w.serial INTO newest_serial FROM {pending} w WHERE w.stream_id = of_stream ORDER BY w.serial DESC LIMIT 1;
     END IF;
-    IF last_serial >= coalesce(mark.candidate, 0) + 50 THEN
+    IF last_serial >= coalesce(mark.candidate, 0) + 16 THEN
         PERFORM {raise_moved}(of_stream, mark, last_serial, cardinality(locations));
     END IF;
     -- An append locks the partitions in the same order. The next statement sees all that it has added.
