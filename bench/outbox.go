@@ -48,7 +48,7 @@ var ErrNotInstalled = errors.New("not installed")
 
 const (
 	outboxPoll     = 20 * time.Millisecond
-	outboxPatience = time.Minute // for the last events
+	outboxPatience = 1500 * time.Millisecond // for the next event, after the last order
 	createOrders   = "CREATE TABLE orders (id BIGINT PRIMARY KEY, total INTEGER)"
 )
 
@@ -63,6 +63,7 @@ type Outbox struct {
 
 	opened          time.Time
 	placed, handled atomic.Int64
+	missing         int64 // events for which nobody waits any more
 	mu              sync.Mutex
 	latencies       []time.Duration
 }
@@ -95,6 +96,7 @@ type OutboxWorkload struct {
 // OutboxResult has the figures of one measurement.
 type OutboxResult struct {
 	PerSecond float64       // orders, from the first one until the last event is handled
+	Missing   int64         // events that have not reached the handler
 	P50, P99  time.Duration // from the start of a transaction to the handler; 0 if nobody reads the events
 }
 
@@ -120,11 +122,13 @@ func (o *Outbox) Measure(ctx context.Context, workloads ...OutboxWorkload) (resu
 }
 
 func (o *Outbox) measureWorkload(ctx context.Context, w OutboxWorkload) (result OutboxResult, err error) {
+	missing := o.missing
 	if _, err := o.placeOrders(ctx, w, w.Time/5); err != nil {
 		return result, err
 	}
 	o.takeLatencies()
 	result.PerSecond, err = o.placeOrders(ctx, w, w.Time)
+	result.Missing = o.missing - missing
 	result.P50, result.P99 = findPercentiles(o.takeLatencies())
 	return result, err
 }
@@ -148,13 +152,18 @@ func (o *Outbox) placeOrders(ctx context.Context, w OutboxWorkload, duration tim
 	if err := runWorkers(ctx, slices.Repeat([]worker{write}, w.Writers)); err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, outboxPatience)
-	defer cancel()
-	err = pollWhile(ctx, func(again *bool) error {
-		*again = o.consume != nil && o.handled.Load() < o.placed.Load()
-		return nil
-	})
-	return float64(o.placed.Load()-before) / time.Since(start).Seconds(), err
+	end, handled := time.Now(), o.handled.Load()
+	if o.consume != nil {
+		err = pollWhile(ctx, func(again *bool) error {
+			if n := o.handled.Load(); n > handled {
+				end, handled = time.Now(), n
+			}
+			*again = handled+o.missing < o.placed.Load() && time.Since(end) < outboxPatience
+			return nil
+		})
+		o.missing = max(0, o.placed.Load()-handled)
+	}
+	return float64(o.placed.Load()-before) / end.Sub(start).Seconds(), err
 }
 
 // handleEvent reads the first number of the payload. To decode the JSON would take time from the subjects.

@@ -94,7 +94,7 @@ func printOutboxes(out io.Writer, writers []int, lines []outboxLine) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	for column, n := range writers {
 		fmt.Fprintf(table, "\n%s; median of %d; p50 and p99 from BEGIN to the handler\n", nameWriters(n), len(lines[0].rounds))
-		fmt.Fprintln(table, "database\tsubject\torders/s\tRheo ÷ this\tp50\tp99\t")
+		fmt.Fprintln(table, "database\tsubject\torders/s\tRheo ÷ it\tp50\tp99\tmissing\t")
 		rheo := lines[0]
 		for _, l := range lines {
 			if l.Database != rheo.Database {
@@ -105,7 +105,12 @@ func printOutboxes(out io.Writer, writers []int, lines []outboxLine) error {
 			})
 			p50 := l.median(func(round int) float64 { return l.rounds[round][column].P50.Seconds() })
 			p99 := l.median(func(round int) float64 { return l.rounds[round][column].P99.Seconds() })
-			fmt.Fprintf(table, "%s\t%s\t%.0f\t%.2f\t%s\t%s\t\n", l.Database, l.Name, l.perSecond(column), ratio, formatMillis(p50), formatMillis(p99))
+			var missing int64 // in all rounds
+			for _, results := range l.rounds {
+				missing += results[column].Missing
+			}
+			fmt.Fprintf(table, "%s\t%s\t%.0f\t%.2f\t%s\t%s\t%d\t\n",
+				l.Database, l.Name, l.perSecond(column), ratio, formatMillis(p50), formatMillis(p99), missing)
 		}
 	}
 	return table.Flush()
