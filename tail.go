@@ -113,6 +113,9 @@ func (t *tail) run(ctx context.Context, filter Filter) error {
 // readNew yields all events that the stream has now and the caller has not. It takes a page of each partition in turn. It
 // reports whether the caller has left the loop.
 func (t *tail) readNew(ctx context.Context) (left bool, err error) {
+	if t.after != nil {
+		ctx = store.AllowPending(ctx) // so that a busy stream comes in batches; a hint follows each
+	}
 	info, err := t.stream.readInfo(ctx, t.stream.client.store)
 	if err == nil && t.after == nil {
 		err = t.start(ctx, &info)

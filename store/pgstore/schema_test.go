@@ -191,7 +191,7 @@ func TestUnusableDatabases(t *testing.T) {
 	runSQL(t, url, "CREATE ROLE "+role+" LOGIN; GRANT SELECT ON rheo_streams, rheo_partitions, rheo_pending, rheo_moved TO "+role)
 	weak, weakStore := open(strings.Replace(url, "postgres@", role+"@", 1))
 	_, err = weak.Stream("orders").Append(ctx, rheo.Event{})
-	checkError(t, "no permission to append", err, rheo.ErrRefused, "rheo_partitions", "denied")
+	checkError(t, "no permission to append", err, rheo.ErrRefused, "rheo_events", "denied")
 	_, err = weakStore.Read(ctx, store.ReadRequest{Stream: "orders", Limit: 1})
 	checkError(t, "no permission to read", err, rheo.ErrRefused, "rheo_events", "denied")
 	events, err := s.Read(ctx, store.ReadRequest{Stream: "orders", Limit: 1})
