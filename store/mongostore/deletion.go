@@ -161,7 +161,8 @@ func (m *mongoStore) removeGroup(ctx context.Context, d *deletion) error {
 	for i := range ledgers {
 		m.deletePages(ctx, ledgers[i].Pages)
 	}
-	if _, err := m.collections.ledgers.DeleteMany(ctx, withID(ids)); err != nil {
+	ledgersAndNotes := bson.D{{Key: "_id", Value: bson.Regex{Pattern: "^" + d.GroupID.Hex() + "/"}}}
+	if _, err := m.collections.ledgers.DeleteMany(ctx, ledgersAndNotes); err != nil {
 		return m.writeError(ctx, err)
 	}
 	return m.endDeletion(ctx, d)

@@ -61,8 +61,12 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 	if q.Due != nil {
 		return g.loadDue(ctx, q)
 	}
+	load := g.loadAll
+	if q.Reopens {
+		load = g.loadForRepair
+	}
 	for pause := (retryPause{}); ; {
-		if s, err = g.loadAll(ctx, q); !errors.Is(err, errPageDeleted) {
+		if s, err = load(ctx, q); !errors.Is(err, errPageDeleted) {
 			return s, err
 		}
 		if err := pause.wait(ctx); err != nil {
@@ -73,7 +77,7 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 
 // readDocuments reads the ledgers of the partitions, in this order, and what a snapshot has besides its rows.
 func (g *groupStorage) readDocuments(ctx context.Context, q *delivery.Query, partitions []int) (s delivery.Snapshot, documents []*ledgerDocument, err error) {
-	if documents, err = g.readLedgers(ctx, g.group, partitions); err != nil || !q.WithConfig {
+	if documents, err = g.readLedgers(ctx, g.group, partitions, q.Notes...); err != nil || !q.WithConfig {
 		return s, documents, err
 	}
 	s.Config = *g.config.Load()
@@ -97,6 +101,7 @@ func (g *groupStorage) newRow(d *ledgerDocument) delivery.Row {
 	s.noteErased(d.ErasedAt)
 	return delivery.Row{
 		Partition: d.Partition, Version: d.Version, Cursor: d.Cursor, Encoded: d.Data, First: s.first(d.Partition), Last: s.last(d.Partition), Own: d,
+		Notes: d.usableNotes(),
 	}
 }
 
@@ -219,12 +224,15 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	if err := g.writeLedgers(ctx, updates); err != nil {
 		return err
 	}
+	var written []delivery.Row
 	for i, u := range updates {
 		if u.written {
+			written = append(written, changes[i].Row)
 			changes[i].Written, changes[i].Own = true, u.new
 			g.deletePages(ctx, u.oldPages)
 		}
 	}
+	_ = g.removeNotes(ctx, written) // a note that stays does no harm, and the next step that reads it tries again
 	if w.Wakes {
 		g.hubs.Stream(g.group.stream.name).Wake()
 	}

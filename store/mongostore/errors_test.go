@@ -148,11 +148,9 @@ func TestOnlyDuplicates(t *testing.T) {
 func TestTransactionConflict(t *testing.T) {
 	t.Parallel()
 	tx := &txStore{mongo: newUnreachable(t)}
-	for _, cause := range []error{mongo.CommandError{Code: 11000}, errLedgerChanged} {
-		err := fmt.Errorf("rheo: append to stream: %w", tx.convertError(t.Context(), cause))
-		var labeled mongo.LabeledError
-		if !errors.As(err, &labeled) || !labeled.HasErrorLabel("TransientTransactionError") {
-			t.Errorf("%v has no label", err)
-		}
+	err := fmt.Errorf("rheo: append to stream: %w", tx.convertError(t.Context(), mongo.CommandError{Code: 11000}))
+	var labeled mongo.LabeledError
+	if !errors.As(err, &labeled) || !labeled.HasErrorLabel("TransientTransactionError") {
+		t.Errorf("%v has no label", err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -310,13 +311,14 @@ func (m *mongoStore) Groups(ctx context.Context, stream string, names ...string)
 	var ledgers [][]*ledgerDocument
 	existing := groups[:0]
 	for _, g := range groups {
-		documents, err := m.readLedgers(ctx, g, g.allPartitions())
+		documents, err := m.readLedgers(ctx, g, g.allPartitions(), g.allNotes()...)
 		if errors.Is(err, storekit.ErrNoGroup) {
 			continue // somebody has deleted it
 		}
 		if err != nil {
 			return nil, err
 		}
+		m.finishNotesOf(ctx, g, documents)
 		existing, ledgers = append(existing, g), append(ledgers, documents)
 	}
 	if err := m.updateLasts(ctx, s); err != nil {
@@ -368,11 +370,11 @@ func (m *mongoStore) describeGroup(ctx context.Context, g *group, ledgers []*led
 	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
 	var oldest []eventRange
 	for _, d := range ledgers {
-		l, err := d.decodeLedger()
+		c, err := delivery.NewChange(g.storage.newRow(d))
 		if err != nil {
 			return rheo.GroupInfo{}, err
 		}
-		partition := storekit.PartitionInfo(d.Partition, l, g.stream.first(d.Partition), g.stream.last(d.Partition), g.plan.MaxRuns, now)
+		partition := storekit.PartitionInfo(d.Partition, c.Ledger, g.stream.first(d.Partition), g.stream.last(d.Partition), g.plan.MaxRuns, now)
 		if partition.Lag > 0 {
 			oldest = append(oldest, eventRange{d.Partition, partition.Frontier + 1, partition.Frontier + 1})
 		}

@@ -13,6 +13,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -43,6 +45,8 @@ type ledgerDocument struct {
 	Pause storekit.Pause `bson:"pause"`
 	// Config is a hash of the group's configuration. Whoever changes that sets it to 0, so that each process reads the group again.
 	Config int64 `bson:"config,omitempty"`
+
+	notes []note // that were read together with the ledger
 }
 
 // maxVersionsBefore is the number of versions in ledgerDocument.Before.
@@ -60,14 +64,21 @@ func (d *ledgerDocument) decodeLedger() (*ledger.Ledger, error) {
 }
 
 // readLedgers returns the ledgers of a group for the partitions, in this order. If a ledger does not exist yet, it creates it.
-func (m *mongoStore) readLedgers(ctx context.Context, g *group, partitions []int) ([]*ledgerDocument, error) {
+// It also reads the notes in the ranges.
+func (m *mongoStore) readLedgers(ctx context.Context, g *group, partitions []int, notes ...delivery.Range) ([]*ledgerDocument, error) {
+	return m.readLedgersIn(ctx, m.collections.ledgers, g, partitions, notes)
+}
+
+func (m *mongoStore) readLedgersIn(
+	ctx context.Context, ledgers *mongo.Collection, g *group, partitions []int, notes []delivery.Range,
+) ([]*ledgerDocument, error) {
 	for _, p := range partitions {
 		if err := g.stream.checkPartition(p); err != nil {
 			return nil, err
 		}
 	}
 	for tries := 1; ; tries++ {
-		documents, err := m.findLedgers(ctx, g, partitions)
+		documents, err := m.findLedgers(ctx, ledgers, g, partitions, notes)
 		if err != nil {
 			return nil, err
 		}
@@ -93,22 +104,37 @@ func (m *mongoStore) readLedgers(ctx context.Context, g *group, partitions []int
 }
 
 // findLedgers returns the ledgers for the partitions, in this order. If a ledger does not exist, it returns nil in its place.
-func (m *mongoStore) findLedgers(ctx context.Context, g *group, partitions []int) ([]*ledgerDocument, error) {
+func (m *mongoStore) findLedgers(
+	ctx context.Context, ledgers *mongo.Collection, g *group, partitions []int, notes []delivery.Range,
+) ([]*ledgerDocument, error) {
 	ids, index := make([]string, len(partitions)), make(map[int]int, len(partitions))
 	for i, p := range partitions {
 		ids[i], index[p] = ledgerID(g, p), i
 	}
-	var found []*ledgerDocument
-	cursor, err := m.collections.ledgers.Find(ctx, withID(ids), options.Find().SetBatchSize(int32(len(ids))+1))
+	notes = slices.DeleteFunc(slices.Clone(notes), func(r delivery.Range) bool { return !slices.Contains(partitions, r.Partition) })
+	var found []struct {
+		Ledger ledgerDocument `bson:",inline"`
+		Note   note           `bson:",inline"`
+	}
+	cursor, err := ledgers.Find(ctx, selectLedgers(g, ids, notes), options.Find().SetBatchSize(int32(len(ids))+store.MaxBatch))
 	if err == nil {
 		err = cursor.All(ctx, &found)
 	}
 	if err != nil {
 		return nil, m.readError(ctx, err)
 	}
-	documents := make([]*ledgerDocument, len(partitions))
-	for _, d := range found {
-		documents[index[d.Partition]] = d
+	documents, notesOf := make([]*ledgerDocument, len(partitions)), make(map[int][]note)
+	for i := range found {
+		if d := &found[i].Ledger; found[i].Note.Sequence == 0 {
+			documents[index[d.Partition]] = d
+		} else {
+			notesOf[d.Partition] = append(notesOf[d.Partition], found[i].Note)
+		}
+	}
+	for _, d := range documents {
+		if d != nil {
+			d.notes = notesOf[d.Partition]
+		}
 	}
 	return documents, nil
 }
@@ -158,7 +184,7 @@ type ledgerUpdate struct {
 
 func newLedgerUpdate(old *ledgerDocument, l *ledger.Ledger) *ledgerUpdate {
 	changed := *old
-	changed.Version = newToken()
+	changed.Version, changed.notes = newToken(), nil
 	changed.Before = append([]int64{old.Version}, old.Before[:min(len(old.Before), maxVersionsBefore-1)]...)
 	changed.Dead, changed.Pages = slices.Clone(old.Dead), slices.Clone(old.Pages)
 	return &ledgerUpdate{partition: old.Partition, old: old, new: &changed, ledger: l}

@@ -93,6 +93,7 @@ type backend interface {
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder
+	store.TxFinisher
 }
 
 // New returns a store that uses your database. It does not connect, and it never disconnects your client.

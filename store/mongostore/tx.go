@@ -2,23 +2,21 @@ package mongostore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // SessionTx makes the transaction that runs in your session usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The session must
 // belong to the client of the store's database. A single MongoDB server has no transactions, so there both return
 // [rheo.ErrUnsupported].
 //
-// From AppendTx to the commit, your transaction blocks other appends to the same partition. AckTx blocks the group in the same
-// way. So keep the transaction short, and make these calls its last steps. If two transactions collide, one of them must be
-// repeated: [mongo.Session.WithTransaction] does that.
+// From AppendTx to the commit, your transaction blocks other appends to the same partition. So keep the transaction short, and make that
+// call one of its last steps. AckTx conflicts only with a transaction that acknowledges the same event. If two transactions collide, one of
+// them must be repeated: [mongo.Session.WithTransaction] does that.
 func SessionTx(session *mongo.Session) rheo.Tx { return sessionTx{session} }
 
 type sessionTx struct{ session *mongo.Session }
@@ -88,51 +86,9 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	return call.buildResult(events, nil)
 }
 
-// Settle implements [rheo.Store]. It tries once, like Append.
-func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
-	outside, inTx, err := t.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	g, err := t.mongo.group(outside, r.Stream, r.Group)
-	if err != nil {
-		return nil, err
-	}
-	now, err := t.mongo.now(outside)
-	if err != nil {
-		return nil, err
-	}
-	settle := storekit.NewSettle(r, g.plan, now)
-	change := func(u *ledgerUpdate) (bool, error) {
-		dead, changed := settle.Apply(u.partition, u.ledger, g.config.MaxAttempts)
-		u.addDeadLetters(dead, now)
-		return changed, nil
-	}
-	updates, err := t.mongo.prepareUpdates(inTx, g, settle.Partitions(), change)
-	if err != nil {
-		return nil, err
-	}
-	if len(updates) == 0 {
-		return settle.Results(), nil
-	}
-	if err := t.mongo.insertPages(inTx, updates); err != nil {
-		return nil, err
-	}
-	count, err := t.mongo.replaceLedgers(inTx, updates)
-	if err == nil && count < len(updates) {
-		err = errLedgerChanged
-	}
-	if err != nil {
-		return nil, t.convertError(inTx, err)
-	}
-	return settle.Results(), nil
-}
-
-var errLedgerChanged = errors.New("the ledger has changed since it was read")
-
 // convertError returns the error of a write in the transaction. Nothing was changed, because you will not commit the transaction.
 func (t *txStore) convertError(ctx context.Context, err error) error {
-	if onlyDuplicates(err) || errors.Is(err, errLedgerChanged) {
+	if onlyDuplicates(err) {
 		return fmt.Errorf("%w: another process was faster; repeat the transaction: %w", rheo.ErrUnavailable, transientError{err})
 	}
 	return t.mongo.readError(ctx, err)

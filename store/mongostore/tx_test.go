@@ -155,7 +155,7 @@ func TestTransactionCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expectIDs(t, "commands in the transaction", inTx, []string{"find", "find", "insert", "find", "update", "commitTransaction"})
+	expectIDs(t, "commands in the transaction", inTx, []string{"find", "find", "insert", "update", "commitTransaction"})
 	s.expectLog(t, "s", 0, "a", "b", "c")
 	s.expectLag(t, "s", 2)
 }
@@ -181,7 +181,7 @@ func TestConflictInTransaction(t *testing.T) {
 }
 
 // TestTransactionIsRepeated lets another process append and renew a lease between the reads and the writes of a transaction. The
-// driver must repeat the transaction.
+// driver must repeat the transaction for the append, but not for the renewal.
 func TestTransactionIsRepeated(t *testing.T) {
 	t.Parallel()
 	s := newProcessWithEvents(t)
@@ -211,8 +211,8 @@ func TestTransactionIsRepeated(t *testing.T) {
 		}
 		return nil, rheo.AckTx(ctx, tx, deliveries[0])
 	})
-	if err != nil || tries != 3 {
-		t.Errorf("the transaction ran %d times, want 3: %v", tries, err)
+	if err != nil || tries != 2 || len(once) > 0 {
+		t.Errorf("the transaction ran %d times, want 2: %v", tries, err)
 	}
 	s.expectLog(t, "s", 0, "a", "b", "other", "c")
 	s.expectLag(t, "s", 3)
