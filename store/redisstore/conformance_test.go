@@ -30,6 +30,15 @@ func suiteConfig(client redis.UniversalClient, o redisstore.Options) storetest.C
 	}
 	return storetest.Config{
 		Open: func(_ *testing.T, clock storekit.Clock) rheo.Store { return open(newPrefix(), clock) },
+		BackUp: func(t *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
+			t.Helper()
+			prefix, _ := prefixes.Load(s)
+			restore := backUpKeys(t, client, prefix.(string))
+			return func() rheo.Store {
+				restore()
+				return s
+			}
+		},
 		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			if err := s.(*redisstore.Store).Close(); err != nil {

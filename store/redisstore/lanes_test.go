@@ -244,14 +244,41 @@ func TestLostLanes(t *testing.T) {
 		s.do(t, "del", s.key(key))
 		s.appendKeyed(t, 1, oneKey("a"))
 		clock.advance(2 * time.Hour)
-		var got []int64
-		for deliveries := s.fetchPast(t, 500); len(deliveries) > 0; deliveries = s.fetchPast(t, 500) {
-			got = append(got, sequencesOf(deliveries)...)
-			s.acknowledge(t, deliveries...)
+		s.expectAllInOrder(t, "without "+key, n+1)
+	}
+}
+
+// TestOrderingChangesWhileParked has more parked events of one key than a fetch sorts again. The first one is due last.
+func TestOrderingChangesWhileParked(t *testing.T) {
+	t.Parallel()
+	for _, ordering := range []rheo.Ordering{rheo.OrderingKey, rheo.OrderingPartition} {
+		const n = 1100
+		clock := newTestClock()
+		s := newSubject(t, redisstore.Options{Clock: clock})
+		s.createKeyed(t, rheo.GroupConfig{})
+		s.appendKeyed(t, n, oneKey("a"))
+		s.retry(t, 3*time.Hour, s.fetchPast(t, 1)...)
+		s.failAll(t)
+		if err := s.orders.Group("g").SetOrdering(t.Context(), ordering); err != nil {
+			t.Fatal(err)
 		}
-		if len(got) != n+1 || !slices.IsSorted(got) {
-			t.Errorf("without %s, %d events have come; in order: %t", key, len(got), slices.IsSorted(got))
-		}
+		s.appendKeyed(t, 1, oneKey("a"))
+		clock.advance(2 * time.Hour)
+		expectSequences(t, "before the first is due", s.fetchPast(t, 10))
+		clock.advance(2 * time.Hour)
+		s.expectAllInOrder(t, string(ordering), n+1)
+	}
+}
+
+func (s *subject) expectAllInOrder(t *testing.T, what string, n int) {
+	t.Helper()
+	var got []int64
+	for deliveries := s.fetchPast(t, 500); len(deliveries) > 0; deliveries = s.fetchPast(t, 500) {
+		got = append(got, sequencesOf(deliveries)...)
+		s.acknowledge(t, deliveries...)
+	}
+	if len(got) != n || !slices.IsSorted(got) {
+		t.Errorf("%s: %d of %d events have come; in order: %t", what, len(got), n, slices.IsSorted(got))
 	}
 }
 
@@ -267,9 +294,7 @@ func TestReplayOfManyWaiting(t *testing.T) {
 	if count, err := s.Repair(t.Context(), store.RepairRequest{Stream: "orders", Group: "g", Action: store.Replay, Ranges: all}); err != nil || count != n {
 		t.Fatalf("%d events were replayed, %v", count, err)
 	}
-	if got := sequencesOf(s.fetchPast(t, 2*n)); len(got) != n || !slices.IsSorted(got) {
-		t.Errorf("%d events have come; in order: %t", len(got), slices.IsSorted(got))
-	}
+	s.expectAllInOrder(t, "after the replay", n)
 }
 
 // BenchmarkWaiting appends, fetches and acknowledges healthy events in batches of 100, beside events that wait.
