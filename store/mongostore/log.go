@@ -31,7 +31,7 @@ func (r eventRange) selectCommits(log string) bson.D {
 		{Key: "stream", Value: log},
 		{Key: "partition", Value: r.partition},
 		{Key: "last", Value: bson.D{{Key: "$gte", Value: r.from}, {Key: "$lt", Value: add(r.to, store.MaxBatch)}}},
-		{Key: "first", Value: bson.D{{Key: "$lte", Value: r.to}}},
+		{Key: "first", Value: bson.D{{Key: "$gt", Value: r.from - store.MaxBatch}, {Key: "$lte", Value: r.to}}},
 	}
 }
 
