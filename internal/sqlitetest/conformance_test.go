@@ -89,6 +89,14 @@ func conformance(s setting) storetest.Config {
 				return store
 			}
 		},
+		Empty: func(t *testing.T, store rheo.Store) {
+			t.Helper()
+			for _, table := range []string{"streams", "partitions", "events", "groups", "ledgers"} {
+				if _, err := databaseOf(store).pool.ExecContext(t.Context(), "DELETE FROM rheo_"+table); err != nil {
+					t.Fatal(err)
+				}
+			}
+		},
 		RemoveRows: func(t *testing.T, store rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()
 			removeRows(t, databaseOf(store).pool, stream, partition, sequences)

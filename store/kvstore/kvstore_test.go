@@ -114,6 +114,7 @@ func TestDataChangedByHand(t *testing.T) {
 				return s
 			}
 		},
+		Empty: func(*testing.T, rheo.Store) { clear(db.data) },
 		RemoveRows: func(_ *testing.T, _ rheo.Store, _ string, partition int, sequences []int64) {
 			for _, sequence := range sequences {
 				suffix := fmt.Sprintf("/events/%04d/%019d", partition, sequence)

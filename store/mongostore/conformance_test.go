@@ -53,6 +53,14 @@ func newConfig(t *testing.T, o mongostore.Options) storetest.Config {
 				return s
 			}
 		},
+		Empty: func(t *testing.T, s rheo.Store) {
+			t.Helper()
+			for _, name := range []string{"streams", "log", "groups", "ledgers", "deletions"} {
+				if _, err := database.Collection(prefixOf(s)+name).DeleteMany(t.Context(), struct{}{}); err != nil {
+					t.Fatal(err)
+				}
+			}
+		},
 		RemoveRows: func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()
 			for _, sequence := range sequences {

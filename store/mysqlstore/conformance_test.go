@@ -102,6 +102,13 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 				return s
 			}
 		},
+		Empty: func(t *testing.T, s rheo.Store) {
+			t.Helper()
+			prefix, _ := prefixes.Load(s)
+			for _, table := range []string{"streams", "partitions", "events", "pending", "groups", "ledgers"} {
+				execSQL(t, db, "DELETE FROM "+prefix.(string)+table)
+			}
+		},
 		RemoveRows: func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()
 			prefix, _ := prefixes.Load(s)

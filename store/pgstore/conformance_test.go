@@ -150,6 +150,14 @@ func testConformance(
 				return s
 			}
 		},
+		Empty: func(t *testing.T, s rheo.Store) {
+			t.Helper()
+			prefix, _ := prefixes.Load(s)
+			statement := "TRUNCATE rheo_streams, rheo_partitions, rheo_events, rheo_pending, rheo_groups, rheo_ledgers RESTART IDENTITY CASCADE"
+			if _, err := pool.Exec(t.Context(), strings.ReplaceAll(statement, "rheo_", prefix.(string))); err != nil {
+				t.Fatal(err)
+			}
+		},
 		RemoveRows: func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()
 			prefix, _ := prefixes.Load(s)

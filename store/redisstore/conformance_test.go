@@ -47,6 +47,14 @@ func suiteConfig(client redis.UniversalClient, o redisstore.Options) storetest.C
 			return join(t, s, clock)
 		},
 		Join: join,
+		Empty: func(t *testing.T, s rheo.Store) {
+			t.Helper()
+			prefix, _ := prefixes.Load(s)
+			const script = "for _, key in ipairs(redis.call('KEYS', ARGV[1])) do redis.call('DEL', key) end return 1"
+			if err := client.Eval(t.Context(), script, nil, prefix.(string)+":*").Err(); err != nil {
+				t.Fatal(err)
+			}
+		},
 		RemoveRows: func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
 			t.Helper()
 			prefix, _ := prefixes.Load(s)

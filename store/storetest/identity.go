@@ -1,6 +1,9 @@
 package storetest
 
 import (
+	"errors"
+	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -27,10 +30,21 @@ func (s *subject) otherProcess() (rheo.Store, *rheo.Stream) {
 // createAgain replaces the stream by a new one with the group g.
 func (s *subject) createAgain(partitions int) {
 	s.Helper()
-	s.deleteStream()
+	if s.empties {
+		s.config.Empty(s.T, s.store)
+	} else {
+		s.deleteStream()
+	}
 	s.clock.Advance(time.Millisecond)
 	clear(s.filled)
 	s.createStream(partitions, "g")
+}
+
+func afterEmptying(run func(*subject)) func(*subject) {
+	return func(s *subject) {
+		s.empties = true
+		run(s)
+	}
 }
 
 func (s *subject) createGroupAgain() {
@@ -41,7 +55,7 @@ func (s *subject) createGroupAgain() {
 }
 
 func idsAreNew(s *subject) {
-	seen := map[string]bool{"": true}
+	seen := make(map[string]bool)
 	checkNew := func(what, id string) {
 		if seen[what+id] || id == "" {
 			s.Errorf("the %s has the ID %q, which is not new", what, id)
@@ -68,6 +82,38 @@ func idsAreNew(s *subject) {
 	equalList(s, "IDs", []string{s.streamInfo().ID, s.groupInfo("g").ID}, before)
 }
 
+// The other process does nothing between the deletion and the creation, so it never sees that something is missing.
+func readersEnd(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 2)
+	other, stream := s.otherProcess()
+	old := store.FetchRequest{GroupID: s.groupInfo("g").ID}
+	_, err := s.tryFetch(other, "g", old)
+	s.noError(err)
+	s.createGroupAgain()
+	for range 2 { // the store may know the new group after the first
+		_, err = s.tryFetch(other, "g", old)
+		s.checkError("a fetch for the old group", err, rheo.ErrNotFound)
+	}
+	s.createGroupAgain()
+	fetched, err := s.tryFetch(other, "g", store.FetchRequest{GroupID: s.groupInfo("g").ID, Max: 2})
+	s.noError(err)
+	equal(s, "events of the new group", len(fetched), 2)
+
+	at, ended := rheo.Beginning, error(nil)
+	for event, err := range stream.Tail(s.Context(), rheo.Filter{}, &at) {
+		if ended = err; event.Sequence > 2 {
+			break
+		}
+		if event.Sequence == 2 {
+			s.createAgain(1)
+			s.fillPartition(0, 3)
+		}
+	}
+	s.checkError("Tail", ended, rheo.ErrNotFound)
+	s.checkError("Seek to the saved position", stream.Group("g").Seek(s.Context(), at), rheo.ErrNotFound)
+}
+
 func oldRequestsFail(s *subject) {
 	s.createStream(1, "g")
 	other, _ := s.otherProcess()
@@ -92,6 +138,87 @@ func oldRequestsFail(s *subject) {
 		}
 		equal(s, "events after "+what, len(s.allIDs()), 1)
 	}
+}
+
+// Before each call, the stream gets another number of partitions, and the other process has used only the old one.
+func callsFindNewStream(s *subject) {
+	s.createStream(1, "g")
+	other, stream := s.otherProcess()
+	for i, c := range s.callsOnNewStream(other, stream) {
+		s.createGroup("g", rheo.GroupConfig{})
+		s.noError(errorOf(stream.Append(s.Context(), newEvent("old"))))
+		s.noError(errorOf(s.tryFetch(other, "g", store.FetchRequest{})))
+		partitions := []int{5, 2, 7, 3}[i%4]
+		s.createAgain(partitions)
+		s.appendTo(partitions-1, newEvent("new"))
+		if err := c.call(partitions); err != nil {
+			s.Errorf("%s: %v", c.name, err)
+		}
+		for event, err := range s.stream.Query(s.Context(), rheo.Filter{}, nil) {
+			s.noError(err)
+			if event.Key != "" {
+				want, err := s.stream.PartitionOf(s.Context(), event.Key)
+				s.noError(err)
+				equal(s, c.name+": partition", event.Partition, want)
+			}
+		}
+	}
+}
+
+type namedCall struct {
+	name string
+	call func(partitions int) error
+}
+
+func (s *subject) callsOnNewStream(other rheo.Store, stream *rheo.Stream) []namedCall {
+	ctx, group := s.Context(), stream.Group("g")
+	keyed := make([]rheo.Event, 10)
+	for i := range keyed {
+		keyed[i].Key = strconv.Itoa(i)
+	}
+	hasEvents := func(want int, err error) error {
+		if got := len(s.allIDs()); err == nil && got != want {
+			return fmt.Errorf("the stream has %d events, not %d", got, want)
+		}
+		return err
+	}
+	appendKeyed := func(int) error { return hasEvents(11, errorOf(stream.Append(ctx, keyed...))) }
+	calls := []namedCall{
+		{"Append to more partitions", appendKeyed},
+		{"Append to fewer partitions", appendKeyed},
+		{"AppendTo", func(n int) error { return hasEvents(2, errorOf(stream.AppendTo(ctx, n-1, rheo.Event{}))) }},
+		{"AppendExpecting", func(int) error { return hasEvents(2, errorOf(stream.AppendExpecting(ctx, "k", 0, rheo.Event{}))) }},
+		{"Query", func(int) error {
+			events, err := rheo.Collect(stream.Query(ctx, rheo.Filter{}, nil))
+			equalList(s, "Query", idsOf(events), []string{"new"})
+			return err
+		}},
+		{"Erase", func(int) error { return hasEvents(0, errorOf(stream.Erase(ctx, rheo.Filter{IDs: []string{"new"}}))) }},
+		{"EnsureGroup", func(int) error { return errorOf(stream.EnsureGroup(ctx, "h", nil)) }},
+		{"Info", func(int) error {
+			info, err := group.Info(ctx)
+			equal(s, "unfinished", info.Unfinished, 1)
+			return err
+		}},
+		{"Seek", func(int) error { return group.Seek(ctx, rheo.End) }},
+		{"Pause", func(int) error { return other.PauseGroup(ctx, stream.Name(), "g", "why", time.Time{}) }},
+		{"Pending", func(int) error { return errorOf(rheo.Collect(group.Pending(ctx))) }},
+		{"DeadLetters", func(int) error { return errorOf(rheo.Collect(group.DeadLetters(ctx, rheo.Filter{}))) }},
+		{"Redrive", func(int) error {
+			return errorOf(other.Repair(ctx, store.RepairRequest{Stream: stream.Name(), Group: "g", Action: store.Redrive}))
+		}},
+		{"Delete", func(int) error { return group.Delete(ctx) }},
+	}
+	if s.config.BeginTx == nil {
+		return calls
+	}
+	return append(calls, namedCall{"AppendTx", func(int) error {
+		tx := s.config.BeginTx(s.T, other)
+		if err := stream.AppendTx(ctx, tx.Tx, keyed...); err != nil {
+			return errors.Join(err, tx.Rollback())
+		}
+		return hasEvents(11, tx.Commit())
+	}})
 }
 
 func errorOf[T any](_ T, err error) error { return err }

@@ -12,6 +12,8 @@ func missingCases() []testCase {
 	return addNeed(removableRows, []testCase{
 		{name: "a group skips events that are missing", run: groupSkipsMissing},
 		{name: "events that somebody has deleted count as missed", run: deletedEventsAreMissed},
+		{name: "created again in an emptied database: readers end", needs: []ability{emptiable, identities}, run: afterEmptying(readersEnd)},
+		{name: "created again in an emptied database: each call finds the new stream", needs: []ability{emptiable, identities}, run: afterEmptying(callsFindNewStream)},
 		{name: "a replay delivers what is left", run: replaySkipsMissing},
 		{name: "an event that is missing when it is due again is finished", run: missingRetryIsFinished},
 		{name: "queries, reads and pending events leave out missing events", run: readersSkipMissing},

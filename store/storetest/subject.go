@@ -22,15 +22,16 @@ import (
 // only on the goroutine of the test. Methods whose name begins with "try" return the error, and can be used on any goroutine.
 type subject struct {
 	reporter
-	T      *testing.T // for the functions of config; nil in RunCase
-	config Config
-	store  rheo.Store
-	client *rheo.Client
-	stream *rheo.Stream // of this case; createStream creates it
-	clock  *Clock
-	filled map[int]int64   // how many events fillPartition has appended to each partition
-	keyed  bool            // the events of fillPartition have the keys of keyAt
-	ctx    context.Context //nolint:containedctx // testing.T has one, too, but without a deadline
+	T       *testing.T // for the functions of config; nil in RunCase
+	config  Config
+	store   rheo.Store
+	client  *rheo.Client
+	stream  *rheo.Stream // of this case; createStream creates it
+	clock   *Clock
+	filled  map[int]int64   // how many events fillPartition has appended to each partition
+	empties bool            // createAgain empties the database
+	keyed   bool            // the events of fillPartition have the keys of keyAt
+	ctx     context.Context //nolint:containedctx // testing.T has one, too, but without a deadline
 }
 
 // reporter is the part of [testing.T] that cases use.

@@ -42,6 +42,9 @@ type Config struct {
 	// RemoveRows deletes events from the data of s without the store, as an impatient operator would. Leave it nil if only the store can reach
 	// its data.
 	RemoveRows func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64)
+	// Empty removes all streams without the store, and resets the counters of the database, as the clean-up of a test would. Leave it nil if
+	// RemoveRows is.
+	Empty func(t *testing.T, s rheo.Store)
 	// BackUp copies the data of s. Restore replaces the data by the copy, and returns the store to go on with: s itself if that can be done while s is open, as
 	// by a failover. Leave BackUp nil if the data cannot be copied.
 	BackUp func(t *testing.T, s rheo.Store, clock storekit.Clock) (restore func() rheo.Store)
@@ -92,6 +95,7 @@ var (
 	dueFinder     = ability{"store.DueFinder", func(s *subject) bool { return hasInterface[store.DueFinder](s.store) }}
 	scheduler     = ability{"rheo.Scheduler", func(s *subject) bool { return hasInterface[rheo.Scheduler](s.store) }}
 	removableRows = ability{"data that others can change", func(s *subject) bool { return s.config.RemoveRows != nil }}
+	emptiable     = ability{"data that others can remove", func(s *subject) bool { return s.config.Empty != nil }}
 	identities    = ability{"IDs of streams and groups", (*subject).hasIDs}
 	reorderer     = ability{"rheo.Reorderer", func(s *subject) bool { return hasInterface[rheo.Reorderer](s.store) }}
 	restorable    = ability{"data that can be restored", func(s *subject) bool { return s.config.BackUp != nil }}
