@@ -99,6 +99,11 @@ func readersEnd(s *subject) {
 	fetched, err := s.tryFetch(other, "g", store.FetchRequest{GroupID: s.groupInfo("g").ID, Max: 2})
 	s.noError(err)
 	equal(s, "events of the new group", len(fetched), 2)
+	s.createGroupAgain()
+	s.reject("broken", s.fetchNext("g", 1)...)
+	letters, err := other.DeadLetters(s.Context(), stream.Name(), "g", nil, 10)
+	s.noError(err)
+	equal(s, "dead letters of the new group", len(letters), 1)
 
 	at, ended := rheo.Beginning, error(nil)
 	for event, err := range stream.Tail(s.Context(), rheo.Filter{}, &at) {

@@ -3,7 +3,8 @@ SELECT d.sequence, coalesce(e.ts, k.ts, '0001-01-01 00:00:00+00'), d.partition, 
        coalesce(e.type, k.type, ''), coalesce(e.metadata, k.metadata), coalesce(e.payload, k.payload), d.attempts, d.reason, d.rejected_at
 FROM (
     SELECT r.partition, r.sequence, r.attempts, r.reason, r.rejected_at FROM {rejected} r
-    WHERE r.group_id = $2::bigint AND (r.partition, r.sequence) > ($3::integer, $4::bigint)
+    WHERE r.group_id = (SELECT g.id FROM {groups} g WHERE g.stream_id = $1::bigint AND g.name = $2::text)
+      AND (r.partition, r.sequence) > ($3::integer, $4::bigint)
     ORDER BY r.partition, r.sequence LIMIT $5::bigint
 ) d
 LEFT JOIN LATERAL (
