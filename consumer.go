@@ -48,7 +48,8 @@ type ConsumerOptions struct {
 	MaxInFlight int
 	// Partitions limits this process to some partitions, if you want to assign them yourself. Default: all partitions.
 	Partitions []int
-	// BatchSize is the largest number of events that a [BatchHandler] gets. Default: 100.
+	// BatchSize is the largest number of events that a [BatchHandler] gets. Default: 100, or fewer if the batches of all handlers would
+	// have more than 16 MiB.
 	BatchSize int
 	// BatchWait is the longest time that an event waits for its batch to fill up. If all handlers are busy, it waits until one is
 	// free. Default: 1s.

@@ -13,6 +13,7 @@ import (
 type collector struct {
 	handler BatchHandler
 	size    int
+	bytes   int // with so many, a batch is full, too; 0 if there is no such limit
 	wait    time.Duration
 	ready   chan []*heldLease
 }
@@ -25,10 +26,10 @@ func (c *collector) collectBatches(queue <-chan []*heldLease) {
 	timer := time.NewTimer(c.wait)
 	defer timer.Stop()
 	var batch, next []*heldLease // next did not fit into batch
-	due := false
+	due, bytes := false, 0
 	for queue != nil || len(batch) > 0 {
 		in, out := queue, c.ready
-		full := len(batch) >= c.size || next != nil
+		full := len(batch) >= c.size || next != nil || c.bytes > 0 && bytes >= c.bytes
 		if full {
 			in = nil
 		}
@@ -43,20 +44,27 @@ func (c *collector) collectBatches(queue <-chan []*heldLease) {
 			case len(leases) == 1 && leases[0].mustComeAlone():
 				c.ready <- leases // if that must wait, all handlers are busy, and so the batch would wait, too
 			case len(batch) == 0:
-				batch, due = leases, false
+				batch, due, bytes = leases, false, countBytes(leases)
 				timer.Reset(c.wait)
 			case len(batch)+len(leases) > c.size:
 				next = leases
 			default:
-				batch = append(batch, leases...)
+				batch, bytes = append(batch, leases...), bytes+countBytes(leases)
 			}
 		case <-timer.C:
 			due = true
 		case out <- batch:
-			batch, next, due = next, nil, false
+			batch, next, due, bytes = next, nil, false, countBytes(next)
 			timer.Reset(c.wait)
 		}
 	}
+}
+
+func countBytes(leases []*heldLease) (bytes int) {
+	for _, l := range leases {
+		bytes += l.size
+	}
+	return bytes
 }
 
 // handleBatches calls the batch handler for the events of the batch. Each event that has failed before comes alone, because it may be

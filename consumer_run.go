@@ -40,6 +40,9 @@ func newConsumerRun(r *run, c *Consumer, o *ConsumerOptions) *consumerRun {
 	}
 	if c.batchHandler != nil {
 		cr.collector = &collector{handler: c.batchHandler, size: o.BatchSize, wait: o.BatchWait, ready: make(chan []*heldLease)}
+		if c.options.BatchSize == 0 { // nobody has asked for large batches
+			cr.collector.bytes = maxAheadBytes / o.Concurrency
+		}
 	}
 	return cr
 }
@@ -89,7 +92,11 @@ func (r *consumerRun) handleEvents(ctx, handling context.Context) error {
 func (r *consumerRun) countWanted() int {
 	free := min(r.leases.countFree(), store.MaxBatch)
 	if r.leases.countBytes() >= maxAheadBytes {
-		free = min(free, max(r.demand.countNeeded()-r.leases.len(), 0))
+		needed := r.demand.countNeeded()
+		if r.collector != nil && r.collector.bytes > 0 {
+			needed = r.concurrency
+		}
+		free = min(free, max(needed-r.leases.len(), 0))
 	}
 	if r.collector != nil && (r.isOrdered() || r.isKeyOrdered()) { // events that stay together must not be more than BatchSize
 		free = min(free, r.collector.size)

@@ -192,22 +192,31 @@ func TestReasonOfPanic(t *testing.T) {
 // Quick handlers would begin hundreds of events within 100 ms. But the consumer holds no more than 16 MiB and one fetch.
 func TestLargeEventsStayInTheStore(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
-		const size = 1 << 19
-		_, err := b.direct.Stream().Append(b.t.Context(), slices.Repeat([]rheo.Event{{Payload: rheo.JSON(strings.Repeat("x", size))}}, 150)...)
-		b.must(err)
-		var most atomic.Int64
-		run := b.start(func(context.Context, *rheo.Delivery) error {
-			b.pass(time.Millisecond)
-			most.Store(max(most.Load(), b.info().InFlight))
-			return nil
-		}, &rheo.ConsumerOptions{Concurrency: 1})
-		b.waitUntilFinished()
-		run.stop()
-		if held := most.Load() * size >> 20; held < 8 || held > 25 {
-			b.t.Errorf("the consumer has held up to %d MiB", held)
-		}
-	})
+	for _, batches := range []bool{false, true} {
+		withGroup(t, func(b *testbed) {
+			const size = 1 << 19
+			_, err := b.direct.Stream().Append(b.t.Context(), slices.Repeat([]rheo.Event{{Payload: rheo.JSON(strings.Repeat("x", size))}}, 120)...)
+			b.must(err)
+			var most int64
+			work := func() error {
+				b.pass(time.Millisecond)
+				most = max(most, b.info().InFlight)
+				return nil
+			}
+			options := &rheo.ConsumerOptions{Concurrency: 1}
+			consumer := rheo.NewConsumer(b.group, func(context.Context, *rheo.Delivery) error { return work() }, options)
+			if batches {
+				consumer = rheo.NewBatchConsumer(b.group, func(context.Context, []*rheo.Delivery) error { return work() }, options)
+			}
+			run := b.run(consumer)
+			b.pass(1500 * time.Millisecond) // only the last batch waits to fill up
+			run.stop()
+			b.expectLag(0)
+			if held := most * size >> 20; held < 8 || held > 25 {
+				b.t.Errorf("batches %v: the consumer has held up to %d MiB", batches, held)
+			}
+		})
+	}
 }
 
 func TestLeaseDuration(t *testing.T) {
