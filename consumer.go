@@ -100,7 +100,7 @@ func (c *Consumer) run(ctx context.Context) error {
 	defer r.stop()
 	r.isConsumer, r.partitions = true, options.Partitions
 	if !options.IgnoreOutages {
-		r.pause = newPause(options.Concurrency)
+		r.pause = newPause(r, options.Concurrency)
 	}
 	if err := c.group.stream.client.addRun(ctx, r); err != nil {
 		return err

@@ -249,7 +249,7 @@ func (r *run) leaseUnheld(ctx context.Context, wanted int) ([][]*heldLease, stor
 	asked, limit := time.Now(), max(wanted, min(wanted+2*r.pause.heldInFetch, r.leases.countFree(), store.MaxBatch))
 	batches, report, err := r.leaseEvents(ctx, limit, false)
 	r.pause.delayed.recordFetched(batches)
-	if len(batches) == 0 || r.isOrdered() || r.isKeyOrdered() {
+	if len(batches) == 0 || r.hasOrdering() {
 		return batches, report, err
 	}
 	spacing := time.Second / returnRate
@@ -282,7 +282,7 @@ type search struct {
 
 // holdFailing ends the pause, and holds the keys or the type of its failures, if the group has other events.
 func (r *run) holdFailing(ctx context.Context, s *search) (ok bool) {
-	if len(s.scopes) == 0 || r.isOrdered() || r.isKeyOrdered() || !r.hasOtherEvents(ctx, s) {
+	if len(s.scopes) == 0 || r.hasOrdering() || !r.hasOtherEvents(ctx, s) {
 		return false
 	}
 	h := r.pause.holds

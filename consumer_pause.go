@@ -37,13 +37,11 @@ const (
 
 // pause notices when everything fails.
 type pause struct {
-	ordered      bool
-	isKeyOrdered bool
-	limit        int64
-	failures     atomic.Int64           // in a row
-	reason       atomic.Pointer[string] // of the last one
-	holds        *holds
-	delayed      delayedEvents
+	run      *run
+	failures atomic.Int64           // in a row
+	reason   atomic.Pointer[string] // of the last one
+	holds    *holds
+	delayed  delayedEvents
 
 	mu     sync.Mutex
 	streak []traits // of these failures
@@ -53,23 +51,20 @@ type pause struct {
 	heldInFetch int                 // how many events of the last fetch were held
 }
 
-func newPause(handlers int) *pause {
-	return &pause{holds: newHolds(handlers), retriedAll: make(map[scope]time.Time)}
+func newPause(r *run, handlers int) *pause {
+	return &pause{run: r, holds: newHolds(handlers), retriedAll: make(map[scope]time.Time)}
 }
 
-// setThreshold sets how many failures are needed. In an ordered group a partition stands still behind the first event that fails, so retries
+// threshold returns how many failures are needed. In an ordered group a partition stands still behind the first event that fails, so retries
 // count, too, and five for each partition are enough.
-func (p *pause) setThreshold(ordering Ordering, partitions int) {
-	if p == nil {
-		return
+func (p *pause) threshold() int64 {
+	if p.run.isOrdered() {
+		return min(5*int64(p.run.partitionCount), pauseAfter)
 	}
-	p.ordered, p.isKeyOrdered, p.limit = ordering == OrderingPartition, ordering == OrderingKey, pauseAfter
-	if p.ordered {
-		p.limit = min(5*int64(partitions), pauseAfter)
-	}
+	return pauseAfter
 }
 
-func (p *pause) isOn() bool { return p != nil && p.failures.Load() >= p.limit }
+func (p *pause) isOn() bool { return p != nil && p.failures.Load() >= p.threshold() }
 
 // recordResults counts what one call of the handler has decided. It returns true if the consumer must pause now, or if a hold begins or ends.
 func (p *pause) recordResults(batch []pendingSettle) (isNews bool) {
@@ -86,7 +81,7 @@ func (p *pause) recordResults(batch []pendingSettle) (isNews bool) {
 			isNews = p.holds.recordSuccess(l.traits) || isNews
 		case store.Retry:
 			isHeld, reason := p.holds.has(l.traits), d.reason
-			if !isHeld && (p.ordered || l.event.Attempt == 1) { // retries do not count, because a few bad events come again and again
+			if !isHeld && (p.run.isOrdered() || l.event.Attempt == 1) { // retries do not count, because a few bad events come again and again
 				failed = append(failed, l.traits)
 			}
 			p.reason.Store(&reason)
@@ -115,11 +110,11 @@ func (p *pause) recordFailures(failed []traits, areAll bool) (isNews bool) {
 		if !p.isOn() {
 			p.streak = append(p.streak, slices.Compact(slices.Clone(failed))...)
 		}
-		isNews = p.failures.Add(1) == p.limit
+		isNews = p.failures.Add(1) == p.threshold()
 		p.mu.Unlock()
 	}
 	for i, t := range failed {
-		if t.key != "" && (i == 0 || t.key != failed[i-1].key) && !p.isOn() && !p.isKeyOrdered && !p.ordered {
+		if t.key != "" && (i == 0 || t.key != failed[i-1].key) && !p.isOn() && !p.run.hasOrdering() {
 			isNews = p.holds.recordFailure(t.key, *p.reason.Load()) || isNews
 		}
 	}

@@ -98,7 +98,7 @@ func (r *consumerRun) countWanted() int {
 		}
 		free = min(free, max(needed-r.leases.len(), 0))
 	}
-	if r.collector != nil && (r.isOrdered() || r.isKeyOrdered()) { // events that stay together must not be more than BatchSize
+	if r.collector != nil && r.hasOrdering() { // events that stay together must not be more than BatchSize
 		free = min(free, r.collector.size)
 	}
 	if !r.isOrdered() {

@@ -146,7 +146,7 @@ func (r *receiverRun) countWanted() int {
 	wanted := 0
 	for _, q := range r.requests {
 		wanted += q.limit
-		if r.config.Load() != nil && (r.isOrdered() || r.isKeyOrdered()) {
+		if r.config.Load() != nil && r.hasOrdering() {
 			break
 		}
 	}
@@ -171,7 +171,7 @@ func (r *receiverRun) passToCallers(leases []*heldLease) (left []*heldLease) {
 		n := min(q.limit, len(leases))
 		q.reply <- reply{leases: leases[:n:n]}
 		leases = leases[n:]
-		if r.isOrdered() || r.isKeyOrdered() {
+		if r.hasOrdering() {
 			break
 		}
 	}

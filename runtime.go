@@ -120,7 +120,6 @@ func (r *run) readConfig(ctx context.Context) error {
 			r.descriptions.recordSuccess(ctx)
 			r.groupID = info.ID
 			r.config.Store(&info.Config)
-			r.pause.setThreshold(info.Config.Ordering, len(info.Partitions))
 			r.partitionCount = cmp.Or(len(r.partitions), len(info.Partitions))
 			r.recordBlocked(ctx, info.Partitions)
 			if info.Paused != "" {
@@ -145,6 +144,8 @@ func (r *run) describeGroup(ctx context.Context) (GroupInfo, error) {
 // isOrdered reports whether the events of a partition are handled one after the other, and isKeyOrdered whether those of a key are.
 func (r *run) isOrdered() bool    { return r.config.Load().Ordering == OrderingPartition }
 func (r *run) isKeyOrdered() bool { return r.config.Load().Ordering == OrderingKey }
+
+func (r *run) hasOrdering() bool { return r.isOrdered() || r.isKeyOrdered() }
 
 // retryDelays returns the delays of the group between two attempts.
 func (r *run) retryDelays() backoff {
