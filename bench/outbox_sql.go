@@ -31,7 +31,7 @@ func inSQLite(open openSQLOutbox) func(context.Context, *Outbox) error {
 		if err != nil {
 			return err
 		}
-		db.SetMaxOpenConns(1) // SQLite has one writer. In the pool the others take turns, and in the file they would sleep.
+		db.SetMaxOpenConns(2) // Rheo watches with one. Writers take turns on the other, because in the file they would sleep.
 		o.closers = append(o.closers, db)
 		return o.useSQL(ctx, db, open)
 	}
