@@ -61,13 +61,17 @@ func newMongoShards(t *testing.T) site {
 	admin := mongoAdmin(t, router.URL())
 	mongoSteps(t, admin, `{"enableSharding": "rheo", "primaryShard": "shard1"}`)()
 	middle := fmt.Sprintf(`{"stream": %q, "partition": 2}`, streamName)
+	addIndex := mongoSteps(t, mongoShell(t, router.URL(), "rheo"),
+		`{"createIndexes": "rheo_ledgers", "indexes": [{"name": "hashed", "key": {"_id": "hashed"}}]}`)
+	shard := mongoSteps(t, admin,
+		`{"shardCollection": "rheo.rheo_log", "key": {"stream": 1, "partition": 1}}`, // the keys of the guide
+		`{"shardCollection": "rheo.rheo_ledgers", "key": {"_id": "hashed"}}`,
+		`{"split": "rheo.rheo_log", "middle": `+middle+`}`,
+		`{"moveChunk": "rheo.rheo_log", "find": `+middle+`, "to": "shard0"}`,
+		`{"split": "rheo.rheo_ledgers", "middle": {"_id": {"$numberLong": "0"}}}`,
+		`{"moveChunk": "rheo.rheo_ledgers", "bounds": [{"_id": {"$numberLong": "0"}}, {"_id": {"$maxKey": 1}}], "to": "shard0"}`)
 	return site{
-		kind: mongoStore, place: router.URL(),
-		spread: mongoSteps(t, admin,
-			`{"shardCollection": "rheo.rheo_log", "key": {"stream": 1, "partition": 1}}`, // the keys of the guide
-			`{"shardCollection": "rheo.rheo_ledgers", "key": {"_id": "hashed"}}`,
-			`{"split": "rheo.rheo_log", "middle": `+middle+`}`,
-			`{"moveChunk": "rheo.rheo_log", "find": `+middle+`, "to": "shard0"}`),
+		kind: mongoStore, place: router.URL(), spread: func() { addIndex(); shard() },
 		losePrimary: func() {
 			shards[0][0].Kill()
 			t.Log("the primary of a shard is killed")

@@ -111,8 +111,11 @@ func playFailover(t *testing.T, kind string) {
 		stream = own
 	}
 	waitForEvents := func(more int) {
-		want := h.countConfirmed() + more
-		waitUntil(t, "more events are confirmed", func() bool { return h.countConfirmed() >= want })
+		t.Helper()
+		for want := h.countConfirmed() + more; h.countConfirmed() < want; {
+			before := h.countConfirmed()
+			waitUntil(t, "another event is confirmed", func() bool { return h.countConfirmed() > before })
+		}
 	}
 	waitForEvents(200)
 	safe := h.countConfirmed()

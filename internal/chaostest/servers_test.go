@@ -172,13 +172,18 @@ func startRedis(t *testing.T) *primary {
 // mongoAdmin returns a function that runs a command, given as JSON, on the database admin.
 func mongoAdmin(t *testing.T, url string) func(command string) (bson.Raw, error) {
 	t.Helper()
+	return mongoShell(t, url, "admin")
+}
+
+func mongoShell(t *testing.T, url, database string) func(command string) (bson.Raw, error) {
+	t.Helper()
 	client, err := mongo.Connect(mongooptions.Client().ApplyURI(url))
 	noError(t, err)
 	t.Cleanup(func() { _ = client.Disconnect(context.WithoutCancel(t.Context())) })
 	return func(command string) (bson.Raw, error) {
 		var document bson.D
 		noError(t, bson.UnmarshalExtJSON([]byte(command), false, &document))
-		return client.Database("admin").RunCommand(t.Context(), document).Raw()
+		return client.Database(database).RunCommand(t.Context(), document).Raw()
 	}
 }
 
