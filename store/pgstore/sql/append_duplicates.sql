@@ -1,4 +1,4 @@
--- One lookup for each event. BETWEEN and ORDER BY leave only the index of IDs, whatever the statistics say.
+-- One lookup for each event. BETWEEN and ORDER BY leave only the index of IDs, even with old statistics.
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload
 FROM unnest($2::integer[], $3::text[]) AS wanted(partition, id)
 CROSS JOIN LATERAL (

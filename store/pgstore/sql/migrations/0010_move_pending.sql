@@ -40,7 +40,7 @@ BEGIN
 END $$;
 
 -- has_conflict reports whether the partition has the ID with another content: in the log, or pending, or in the present transaction. Nobody
--- knows what the content of an erased event was. BETWEEN and ORDER BY leave only the index of IDs, whatever the statistics say.
+-- knows what the content of an erased event was. BETWEEN and ORDER BY leave only the index of IDs, even with old statistics.
 CREATE FUNCTION {has_conflict}(of_stream bigint, in_partition integer, with_id text, with_key text, with_type text, with_payload jsonb)
 RETURNS boolean LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
@@ -191,7 +191,7 @@ CROSS JOIN LATERAL (
     ) ranges
 ) r;
 
--- set_search_path makes functions find Rheo's tables and each other, whatever search_path the caller has. A migration must call it for each
+-- set_search_path makes functions find Rheo's tables and each other, even if the caller has another search_path. A migration must call it for each
 -- such function that it creates or replaces.
 CREATE PROCEDURE {set_search_path}(VARIADIC functions regproc[]) LANGUAGE plpgsql AS $$
 DECLARE
