@@ -119,7 +119,7 @@ func (f *fetch) finishBatch(ctx context.Context) ([]*rheo.Delivery, error) {
 // chooseDeliveries returns the deliveries that handlers may have now, and how to settle the others.
 func (f *fetch) chooseDeliveries() (deliveries []*rheo.Delivery, others []store.Settlement) {
 	b, bytes := f.batch, 0
-	deliveries = make([]*rheo.Delivery, 0, b.events)
+	deliveries = b.deliveriesOf(b.claims[0])[:0] // it never overtakes the loop
 	for _, c := range b.claims {
 		isCut := !f.confirmKeys(c) // once an event goes back, the later ones of the partition do, too
 		for _, d := range b.deliveriesOf(c) {

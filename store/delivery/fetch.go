@@ -261,7 +261,7 @@ func (f *fetch) claimFromStore(ctx context.Context, partitions []int, takes bool
 		f.takeResult(s, &a)
 		var done []int
 		for _, c := range s.ledgers {
-			if f.checkEnd(&c.Row, began); c.Written == c.isChanged {
+			if f.checkEnd(&c.Row, began); c.Written == c.isChanged && !f.hasResult() {
 				done = append(done, c.Partition)
 			}
 		}

@@ -56,6 +56,9 @@ func (g *Group) newStep(q *Query, snapshot *Snapshot) (s *step, err error) {
 
 // sortRows sorts rows as [Query.InTurn] does.
 func sortRows(q *Query, rows []Row) {
+	if len(rows) < 2 {
+		return
+	}
 	rank := func(partition int) int {
 		if q.Due != nil && partition < q.Due.Start {
 			return partition + math.MaxInt32/2

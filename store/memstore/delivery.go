@@ -70,10 +70,14 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		slices.Sort(partitions)
 		s.Rows = s.Rows[:0]
 	}
+	defer func() {
+		for _, p := range partitions {
+			g.group.progress[p].mu.Unlock()
+		}
+	}()
 	for _, p := range partitions {
 		pr := g.group.progress[p]
 		pr.mu.Lock()
-		defer pr.mu.Unlock()
 		row := g.newRow(p)
 		row.Dead = pr.deadIn(delivery.RangesIn(q.Dead, p))
 		s.Rows = append(s.Rows, row)

@@ -2,6 +2,7 @@ package storekit
 
 import (
 	"math"
+	"strconv"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -172,9 +173,10 @@ func (f *Fetch) leaseIDs(partition int, spans []ledger.Span, n int) (ids string,
 	const typicalLength = claimDigits + 12
 	buf := make([]byte, 0, n*typicalLength)
 	ends = make([]int, 0, n)
+	prefix := leasePrefix(make([]byte, 0, typicalLength), f.claim, partition)
 	for _, span := range spans {
 		for sequence := span.From; sequence <= span.To; sequence++ {
-			buf = appendLeaseID(buf, f.claim, partition, sequence)
+			buf = strconv.AppendInt(append(buf, prefix...), sequence, 10)
 			ends = append(ends, len(buf))
 		}
 	}

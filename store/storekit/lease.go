@@ -25,34 +25,44 @@ func newClaim() uint64 {
 	}
 }
 
-func appendLeaseID(b []byte, claim uint64, partition int, sequence int64) []byte {
+// leasePrefix returns what the IDs of a claim's leases in a partition have before their sequence.
+func leasePrefix(b []byte, claim uint64, partition int) []byte {
 	const hex = "0123456789abcdef"
 	for shift := 60; shift >= 0; shift -= 4 {
 		b = append(b, hex[claim>>shift&0xf])
 	}
-	b = append(b, '-')
-	b = strconv.AppendInt(b, int64(partition), 10)
-	b = append(b, '-')
-	return strconv.AppendInt(b, sequence, 10)
+	return append(strconv.AppendInt(append(b, '-'), int64(partition), 10), '-')
+}
+
+// leaseParser reads the leases of one request. Most have the same claim as the one before. The zero value is ready.
+type leaseParser struct {
+	digits string
+	claim  uint64
 }
 
 // parseLease returns the partition of a lease, and what the ledger needs to find it.
-func parseLease(l *store.Lease, partitions int) (partition int, ref ledger.Ref, err error) {
+func (lp *leaseParser) parseLease(l *store.Lease, partitions int) (partition int, ref ledger.Ref, err error) {
 	if len(l.ID) < claimDigits+4 || l.ID[claimDigits] != '-' {
 		return 0, ledger.Ref{}, ErrLeaseLost
 	}
+	if digits := l.ID[:claimDigits]; digits != lp.digits {
+		claim, err := strconv.ParseUint(digits, 16, 64)
+		if err != nil {
+			return 0, ledger.Ref{}, ErrLeaseLost
+		}
+		lp.digits, lp.claim = digits, claim
+	}
 	place := l.ID[claimDigits+1:]
 	p, s, _ := strings.Cut(place, "-")
-	claim, errClaim := strconv.ParseUint(l.ID[:claimDigits], 16, 64)
 	partition, errPartition := strconv.Atoi(p)
 	sequence, errSequence := strconv.ParseInt(s, 10, 64)
-	if errClaim != nil || errPartition != nil || errSequence != nil || partition < 0 || partition >= partitions {
+	if errPartition != nil || errSequence != nil || partition < 0 || partition >= partitions {
 		return 0, ledger.Ref{}, ErrLeaseLost
 	}
 	if l.Receipt != place {
 		return 0, ledger.Ref{}, fmt.Errorf("%w: %w", rheo.ErrStaleLease, store.ErrReceiptMismatch)
 	}
-	return partition, ledger.Ref{Sequence: sequence, Claim: claim, Alone: l.Alone}, nil
+	return partition, ledger.Ref{Sequence: sequence, Claim: lp.claim, Alone: l.Alone}, nil
 }
 
 // ErrLeaseLost is the result of a renew or settle for a lease that is no longer valid.

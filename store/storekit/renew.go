@@ -28,8 +28,9 @@ func NewRenew(r store.RenewRequest, g Group, now time.Time) *Renew {
 		expires: now.Add(r.LeaseDuration).UTC().Truncate(time.Microsecond),
 		results: make([]error, len(r.Leases)),
 	}
+	var parser leaseParser
 	for item := range r.Leases {
-		partition, ref, err := parseLease(&r.Leases[item], g.Partitions)
+		partition, ref, err := parser.parseLease(&r.Leases[item], g.Partitions)
 		if err != nil {
 			n.results[item] = err
 			continue

@@ -24,9 +24,10 @@ type settlePart struct {
 // NewSettle plans a settle.
 func NewSettle(r store.SettleRequest, g Group, now time.Time) *Settle {
 	s := &Settle{results: make([]error, len(r.Settlements))}
+	var parser leaseParser
 	for item := range r.Settlements {
 		settlement := &r.Settlements[item]
-		partition, ref, err := parseLease(&settlement.Lease, g.Partitions)
+		partition, ref, err := parser.parseLease(&settlement.Lease, g.Partitions)
 		if err != nil {
 			s.results[item] = err
 			continue

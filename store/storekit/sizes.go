@@ -11,6 +11,9 @@ import (
 // EventBytes returns the size of an event as [store.FetchRequest].MaxBytes counts it.
 func EventBytes(e *rheo.Event) int {
 	n := len(e.Payload) + len(e.Key)
+	if len(e.Metadata) == 0 { // the usual case, and much faster than the loop
+		return n
+	}
 	for name, value := range e.Metadata {
 		n += len(name) + len(value)
 	}
