@@ -229,7 +229,7 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, checks bo
 	for _, c := range w.Changes {
 		written[c.Partition] = &c.Written
 		if checks {
-			g.queueChange(batch, "ledger_update_unlocked", g.group.id, w.Ordered, c, w.Config, c.Passed)
+			g.queueChange(batch, "ledger_update_unlocked", g.group.id, w.Ordered, c, w.Config, c.Passed, g.group.stream.id)
 		} else {
 			g.queueChange(batch, "ledger_update", g.group.id, w.Ordered, c)
 		}

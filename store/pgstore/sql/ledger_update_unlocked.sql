@@ -5,6 +5,6 @@ WHERE version = $3::bigint AND ctid = ( -- from the end of the index; see fetch_
     WHERE l.group_id = $1::bigint AND l.partition BETWEEN $2::integer AND $2::integer AND l.version = $3::bigint
     ORDER BY l.partition DESC LIMIT 1 FOR UPDATE SKIP LOCKED)
   AND (SELECT g.config::text FROM {groups} g WHERE g.id = $1::bigint) = $10::text
-  AND ($11::bigint = 0 OR $11::bigint <= (
-    SELECT p.high FROM {groups} g JOIN {partitions} p ON p.stream_id = g.stream_id WHERE g.id = $1::bigint AND p.partition = $2::integer))
+  -- Without the first SELECT, a plan for one value would look cheaper, and PostgreSQL would plan each call.
+  AND ((SELECT $11::bigint) = 0 OR $11::bigint <= (SELECT p.high FROM {partitions} p WHERE p.stream_id = $12::bigint AND p.partition = $2::integer))
 RETURNING partition
