@@ -235,7 +235,7 @@ func (s *Stream) CancelTx(ctx context.Context, tx Tx, key, name string) (cancell
 
 func (s *Stream) cancelIn(ctx context.Context, in Store, suffix, key, name string) (bool, error) {
 	scheduler, err := s.findScheduler(ctx, in, suffix)
-	if err = cmp.Or(err, checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
+	if err := cmp.Or(err, checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
 		return false, err
 	}
 	named := []ScheduledEvent{{Name: name, Event: Event{Key: key}}}

@@ -112,7 +112,7 @@ func TestIdleProcessLooksForDueEventsOnceASecond(t *testing.T) {
 		for i := range 20 {
 			group := b.ensureGroup(client, fmt.Sprint("stream-", i))
 			b.schedule(group.Stream(), time.Hour, "later")
-			defer b.run(rheo.NewConsumer(group, succeed, nil)).stop()
+			b.t.Cleanup(b.run(rheo.NewConsumer(group, succeed, nil)).stop)
 		}
 		passTime(time.Minute - time.Millisecond)
 		if n := b.scheduler.looks.Load(); n != 60 {
@@ -199,7 +199,7 @@ func TestRepeatAppendsEachTimeOnce(t *testing.T) {
 			withScheduler(t, func(b *scheduleBed) {
 				for range 3 {
 					passTime(25 * time.Minute)
-					defer b.repeat(times)()
+					b.t.Cleanup(b.repeat(times))
 				}
 				passTime(105 * time.Minute)
 				expectEqual(t, "log", b.loggedIDs(), []string{"tick 01:00:00Z", "tick 02:00:00Z", "tick 03:00:00Z"})

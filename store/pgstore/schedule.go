@@ -66,6 +66,9 @@ func callWithRows[T any](
 }
 
 func (c functionCalls) schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
+	if err := c.store.pool.checkEncoding(storekit.EventsOf(events)...); err != nil {
+		return err
+	}
 	rows := make([]scheduledRow, len(events))
 	for i := range events {
 		e := &events[i]

@@ -61,7 +61,7 @@ func TestOpenCancelHoldsUpNoOtherEvent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer tx.Rollback(ctx)
+	defer func() { _ = tx.Rollback(ctx) }()
 	if _, err := tx.Exec(ctx, "DELETE FROM rheo_scheduled WHERE name <> $1", events[1000].Name); err != nil { // a whole page
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestDeletedStreamLeavesNoScheduledRows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer tx.Rollback(ctx)
+	defer func() { _ = tx.Rollback(ctx) }()
 	rowsAfter := func(err error) int {
 		t.Helper()
 		if err != nil {
