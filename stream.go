@@ -19,7 +19,8 @@ type Stream struct {
 type StreamConfig struct {
 	// Partitions is the number of parts that the stream is split into. Events with the same key are in the same partition. With more
 	// partitions, the processes of a group wait less for each other. In a group with [OrderingPartition], it is also the number of
-	// events that can be handled at the same time. Begin with 16 if you may need that. It cannot be changed later. Default: 1. The largest is 1024.
+	// events that can be handled at the same time. Begin with 16 if you may need that. It cannot be changed later, but package rheocopy
+	// can copy the stream to a new one. Default: 1. The largest is 1024.
 	Partitions int `json:"partitions"`
 	// MaxAge removes events whose timestamp is older. An event from the future is removed with the old events that follow it. Default:
 	// events are kept forever.

@@ -19,7 +19,7 @@ type line struct {
 	Erased    *erasedID            `json:"erased,omitempty"`
 }
 
-// erasedID is what is left of an erased event.
+// erasedID has the fields that an erased event keeps.
 type erasedID struct {
 	ID        string    `json:"id"`
 	Type      string    `json:"type"`

@@ -13,7 +13,7 @@ import (
 )
 
 // groupCopier gives a group of the target the state of a group of the source. It needs only what every store can do: it creates the group
-// at a position, replays the unfinished events before it, and fails those that are dead letters or must wait.
+// at a position, replays the unfinished events before it, and fails the dead letters and the waiting events.
 type groupCopier struct {
 	*copier
 	group *rheo.GroupInfo

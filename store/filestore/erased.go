@@ -2,7 +2,6 @@ package filestore
 
 import (
 	"context"
-	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -23,17 +22,25 @@ func (f *fileStore) ReadErased(ctx context.Context, r store.ReadRequest) ([]rheo
 	if err != nil {
 		return nil, err
 	}
-	const step = 64 // the other events may be large
 	var erased []rheo.Event
-	last := min(r.After+int64(r.Limit), p.last.Load())
-	for first := max(r.After+1, p.first.Load()); first <= last; first += step {
-		events, err := p.readEvents(d.db, first, min(first+step-1, last))
-		if err != nil {
-			return nil, err
-		}
-		erased = append(erased, slices.DeleteFunc(events, func(e rheo.Event) bool { return e.Payload != nil })...)
+	add := func(int64) *rheo.Event {
+		erased = append(erased, rheo.Event{})
+		return &erased[len(erased)-1]
 	}
-	return erased, nil
+	err = p.readBlocks(d.db, r.After+1, min(r.After+int64(r.Limit), p.last.Load()), false, func(b *block, from, to int64) (bool, error) {
+		heads := fields{b: b.heads}
+		for sequence := b.first; sequence <= to; sequence++ {
+			headLength, payloadLength := heads.readUint(), heads.readUint()
+			if heads.readBytes(headLength); payloadLength > 0 || sequence < from {
+				continue
+			}
+			if err := b.decodeEvents(sequence, sequence, s.name, p.number, add); err != nil {
+				return false, err
+			}
+		}
+		return true, nil
+	})
+	return erased, err
 }
 
 // ReadErased implements [rheo.ErasedReader].

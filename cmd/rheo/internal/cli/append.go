@@ -239,7 +239,7 @@ func (ap *appender) checkLines(ctx context.Context, in *input) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if err := search.check(); err != nil {
+	if err := search.checkFound(); err != nil {
 		return fmt.Errorf("%s: %w; nothing was appended", in.name, err)
 	}
 	ap.checked = true

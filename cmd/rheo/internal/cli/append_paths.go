@@ -46,8 +46,8 @@ func (s *pathSearch) add(r records.Record) bool {
 	return ok
 }
 
-// check returns an error if there were records, and none had one of the paths.
-func (s *pathSearch) check() error {
+// checkFound returns an error if there were records, and none had one of the paths.
+func (s *pathSearch) checkFound() error {
 	if len(s.missing) == 0 || s.first == nil {
 		return nil
 	}
@@ -80,20 +80,20 @@ func (a *app) holdRecords(source func() (records.Record, error), search *pathSea
 func (h *heldRecords) next() (r records.Record, err error) {
 	for len(h.search.missing) > 0 {
 		if r, err = h.source(); errors.Is(err, io.EOF) && h.count > 0 {
-			return records.Record{Place: records.Place{Line: 1}}, h.search.check()
+			return records.Record{Place: records.Place{Line: 1}}, h.search.checkFound()
 		}
 		if err != nil || !h.search.add(r) {
 			return r, err // the caller refuses it, and stops
 		}
 		if len(h.search.missing) == 0 {
 			h.found = new(r)
-		} else if err := h.hold(r); err != nil {
+		} else if err := h.holdRecord(r); err != nil {
 			return r, fmt.Errorf("cannot hold back lines until one has %s: %w", h.search.missing[0].flag, err)
 		}
 	}
 	switch {
 	case h.count > 0:
-		return h.release()
+		return h.releaseRecord()
 	case h.found != nil:
 		r, h.found = *h.found, nil
 		return r, nil
@@ -101,7 +101,7 @@ func (h *heldRecords) next() (r records.Record, err error) {
 	return h.source()
 }
 
-func (h *heldRecords) hold(r records.Record) (err error) {
+func (h *heldRecords) holdRecord(r records.Record) (err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.isClosed {
@@ -122,7 +122,7 @@ func (h *heldRecords) hold(r records.Record) (err error) {
 	return h.writer.Encode(r)
 }
 
-func (h *heldRecords) release() (r records.Record, err error) {
+func (h *heldRecords) releaseRecord() (r records.Record, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.reader == nil {

@@ -85,7 +85,7 @@ func parsePostgresURL(r request) (*pgxpool.Config, *pgstore.Options, error) {
 // quotedAddress matches the start of an error of pgx.
 var quotedAddress = regexp.MustCompile("(?s)^cannot parse `.*`: ")
 
-// hasUnescapedPassword reports whether a character of the password would end the host of a URL.
+// hasUnescapedPassword reports whether a character of the password would end the part of a URL that names the server.
 func hasUnescapedPassword(address string) bool {
 	from, to := findUserPassword(address)
 	return strings.ContainsAny(address[from:to], "/?#") || strings.Contains(address, "#")

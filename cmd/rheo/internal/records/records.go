@@ -88,7 +88,7 @@ func NewReader(source io.Reader, options Options) *Reader {
 // From a pipe, it returns JSON as it comes. For a table, it first waits for a few rows.
 func (r *Reader) Next() (Record, error) {
 	if r.next == nil {
-		if err := r.begin(); err != nil {
+		if err := r.openFile(); err != nil {
 			return Record{Place: Place{Line: 1}}, err
 		}
 	}
@@ -114,7 +114,7 @@ func (r *Reader) addNote(format string, args ...any) {
 
 var exportedEvent = regexp.MustCompile(`^\{"id":".*,"payload":.*,"stream":".*","partition":\d+,"sequence":\d+\}$`)
 
-func (r *Reader) begin() error {
+func (r *Reader) openFile() error {
 	text, isCompressed, err := unpack(r.source)
 	if err == nil {
 		text, err = openText(text, r.options.Encoding)
@@ -204,7 +204,7 @@ const maxHeadBytes = 4 << 20
 // head is the beginning of a file.
 type head struct {
 	text  []byte
-	lines [][]byte // those that are not empty, without spaces at their ends; the last one may be cut at the limit
+	lines [][]byte // without empty lines, and without spaces at their ends; the last one may be cut at the limit
 	limit int
 	rest  *bufio.Reader
 	err   error
