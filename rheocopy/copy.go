@@ -95,7 +95,7 @@ func Follow(ctx context.Context, from, to rheo.Store, stream string, options *Op
 		}
 	}
 	if ctx.Err() != nil {
-		return c.result, nil
+		err = nil // this is how it ends
 	}
 	return c.result, c.wrapError("copy", err)
 }

@@ -121,7 +121,8 @@ func (s *dyingStore) count() error {
 	if s.onCall != nil {
 		s.onCall()
 	}
-	if s.left--; s.left < 0 {
+	s.left--
+	if s.left < 0 {
 		return errKilled
 	}
 	return nil

@@ -93,7 +93,8 @@ func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 		err := g.from.readPages(ctx, p, cursors[p], g.marks[at].After[p], func(page []rheo.Event) error {
 			places, err := g.findCopies(ctx, g.marks, page)
 			for i := range page {
-				if fresh.add(places[page[i].Sequence]); isSelected(&page[i]) {
+				fresh.add(places[page[i].Sequence])
+				if isSelected(&page[i]) {
 					selected.add(places[page[i].Sequence])
 				}
 			}

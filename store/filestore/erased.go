@@ -31,7 +31,8 @@ func (f *fileStore) ReadErased(ctx context.Context, r store.ReadRequest) ([]rheo
 		heads := fields{b: b.heads}
 		for sequence := b.first; sequence <= to; sequence++ {
 			headLength, payloadLength := heads.readUint(), heads.readUint()
-			if heads.readBytes(headLength); payloadLength > 0 || sequence < from {
+			heads.readBytes(headLength)
+			if payloadLength > 0 || sequence < from {
 				continue
 			}
 			if err := b.decodeEvents(sequence, sequence, s.name, p.number, add); err != nil {

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/bbolt"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -39,6 +41,7 @@ type joinedStore struct {
 	timeout    time.Duration
 	hasService atomic.Bool // a store from New has answered, so local must stay closed
 	life       storekit.Lifetime
+	releasedAt atomic.Int64 // when releasePages last did its work, in Unix nanoseconds
 }
 
 // Capabilities implements [rheo.Store].
@@ -56,6 +59,7 @@ func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) 
 		return reply{}, err
 	}
 	if conn == nil {
+		defer j.releasePages(ctx)
 		return j.local.callMethod(ctx, r)
 	}
 	defer closeOnDone(ctx, conn)()
@@ -74,6 +78,27 @@ func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) 
 		return reply{}, cmp.Or(ctx.Err(), j.noAnswerError(rheo.ErrUnavailable, err))
 	}
 	return reply{}, j.noAnswerError(rheo.ErrAmbiguous, cmp.Or(ctx.Err(), err))
+}
+
+// releasePages removes the pages of a large database from the memory of a tool that reads or writes all of it. They stay in the cache of
+// the operating system.
+func (j *joinedStore) releasePages(ctx context.Context) {
+	const interval, large = 50 * time.Millisecond, 32 << 20
+	now, before := time.Now().UnixNano(), j.releasedAt.Load()
+	if now-before < int64(interval) || !j.releasedAt.CompareAndSwap(before, now) {
+		return
+	}
+	d, err := j.local.beginCall(ctx)
+	if err != nil {
+		return
+	}
+	defer j.local.endCall()
+	_ = d.db.view(func(tx *bbolt.Tx) error { // while it is open, the mapping stays where it is
+		if tx.Size() > large {
+			unmapPages(tx.DB().Info().Data, tx.Size())
+		}
+		return nil
+	})
 }
 
 // findOwner returns a connection to the owner of the directory, or nil if this process is the owner.
