@@ -56,6 +56,9 @@ func parsePostgresURL(r request) (*pgxpool.Config, *pgstore.Options, error) {
 	own := url.Values{}
 	for name, value := range config.ConnConfig.RuntimeParams {
 		if strings.HasPrefix(name, "rheo_") {
+			if u, err := url.Parse(r.url); err == nil && !r.isConnectionString() {
+				value = u.Query().Get(name) // as for all stores, + is a space
+			}
 			own.Set(name, value)
 			delete(config.ConnConfig.RuntimeParams, name)
 		}
