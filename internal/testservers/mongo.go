@@ -95,7 +95,7 @@ type MongoSet []*MongoServer
 
 const mongoSetName = "rheo"
 
-// URL returns a URL that leads to whichever member is the primary.
+// URL returns a URL that leads to the primary, also after a failover.
 func (s MongoSet) URL() string {
 	return "mongodb://" + strings.Join(s.listAddresses(), ",") + "/?replicaSet=" + mongoSetName
 }
@@ -170,7 +170,8 @@ func startMongo(ctx context.Context, args ...string) (*MongoServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m, m.start(ctx)
+	err = m.start(ctx)
+	return m, err
 }
 
 func newMongo(args ...string) (m *MongoServer, err error) {
@@ -234,7 +235,7 @@ func (m *MongoServer) waitUntil(ctx context.Context, field string) error {
 	return nil
 }
 
-// Address returns the host and port of the server.
+// Address returns the TCP address of the server.
 func (m *MongoServer) Address() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(m.port)) }
 
 // URL returns a URL that leads to this server only.

@@ -332,7 +332,7 @@ func TestLargeBatchWithPayloadIndex(t *testing.T) {
 		for field := range 190 {
 			payload = fmt.Appendf(payload, `,"f%d":%d`, field, i)
 		}
-		batch[i].Payload = append(payload, '}')
+		batch[i].Payload = slices.Concat(payload, []byte("}"))
 	}
 	s.append(t, "s", batch...)
 	expectIDs(t, "found", s.query(t, "s", rheo.Filter{Where: []rheo.Condition{{Field: "payload.f7", Op: "=", Value: 5}}}), []string{"5"})

@@ -14,7 +14,7 @@ import (
 // HandleSessionTx returns a handler that runs handle in a transaction, and acknowledges the event in it. So what handle changes in your
 // database happens exactly once, although an event can be delivered twice. Like [rheo.HandleJSON], it decodes the payload first. The ctx
 // of handle has the session: pass it to the calls of the driver. The transaction runs on the primary and commits on a majority of the
-// servers, whatever the options of your client are.
+// servers, even if your client has other options.
 //
 // To publish events that depend on the same commit, pass SessionTx(mongo.SessionFromContext(ctx)) to [rheo.Stream.AppendTx]. If handle
 // returns an error, or if another consumer has got the event meanwhile, everything rolls back. If transactions collide, the driver

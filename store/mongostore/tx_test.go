@@ -66,7 +66,8 @@ func TestSingleServer(t *testing.T) {
 		journaled = journaled || j && containsAll(body.String(), s.collection("log").Name())
 	})
 	s.append(t, "s", eventsFor(0, "a")...)
-	if s.proxy.watchRequests(nil); !journaled {
+	s.proxy.watchRequests(nil)
+	if !journaled {
 		t.Error("a repeated append has not waited for the journal")
 	}
 }
