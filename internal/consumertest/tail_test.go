@@ -167,6 +167,7 @@ type rewindingStore struct {
 	behind atomic.Pointer[rheo.Store] // answers Read, if it is set
 }
 
+//nolint:gocritic // atomic.Pointer needs a pointer to the interface
 func storeWith(t *testing.T, partitions int, ids ...string) *rheo.Store {
 	t.Helper()
 	var s rheo.Store = memstore.New(nil)
