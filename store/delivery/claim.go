@@ -47,7 +47,8 @@ func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
 			claims[i].log.Selection = f.findSelection(s.config, c)
 		}
 	}
-	if slices.Sort(a.expired); len(a.expired) > 0 {
+	slices.Sort(a.expired)
+	if len(a.expired) > 0 {
 		return nil
 	}
 	if plan.NeedsKeys() {

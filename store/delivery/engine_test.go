@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -44,6 +45,7 @@ func mustSettle(t *testing.T, p process, outcome store.Outcome, deliveries []*rh
 
 func TestShorterLogIsReportedOnce(t *testing.T) {
 	forEachKind(t, rheo.GroupConfig{}, func(t *testing.T, d *database, p, _ process) {
+		t.Helper()
 		d.appendEvents(1, "aaaaa")
 		mustFetch(t, p, 1, 1)
 		d.goBack(2)
@@ -62,6 +64,7 @@ func TestShorterLogIsReportedOnce(t *testing.T) {
 // The second read must not mistake its own limit in bytes for the end of the events.
 func TestDeletedEventsBetweenLargeOnes(t *testing.T) {
 	forEachKind(t, rheo.GroupConfig{}, func(t *testing.T, d *database, p, _ process) {
+		t.Helper()
 		d.appendEvents(0, "abcde")
 		d.log[0][0].ID, d.log[0][2].ID, d.isStale = "", "", true
 		var ids []string
@@ -83,10 +86,12 @@ func TestDeletedEventsBetweenLargeOnes(t *testing.T) {
 
 func TestSettleFollowsMaxAttempts(t *testing.T) {
 	forEachKind(t, rheo.GroupConfig{MaxAttempts: 1}, func(t *testing.T, d *database, p, _ process) {
+		t.Helper()
 		d.appendEvents(0, "a")
 		deliveries, _ := mustFetch(t, p, 1, 1)
 		d.config = delivery.EncodeConfig(rheo.GroupConfig{MaxAttempts: 2}, storekit.Pause{})
-		if mustSettle(t, p, store.Retry, deliveries); d.dead > 0 {
+		mustSettle(t, p, store.Retry, deliveries)
+		if d.dead > 0 {
 			t.Error("the event is a dead letter")
 		}
 		mustFetch(t, p, 1, 1)
@@ -96,6 +101,7 @@ func TestSettleFollowsMaxAttempts(t *testing.T) {
 func TestManyKeysAreReadOnce(t *testing.T) {
 	const waiting = 1000
 	forEachKind(t, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(t *testing.T, d *database, p, other process) {
+		t.Helper()
 		d.appendEvents(0, strings.Repeat("a", waiting))
 		held, _ := mustFetch(t, other, 1, 1)
 		mustFetch(t, p, waiting, 0)
@@ -104,7 +110,8 @@ func TestManyKeysAreReadOnce(t *testing.T) {
 		}
 		d.appendEvents(0, "b")
 		d.keysRead = 0
-		if mustFetch(t, p, 1, 1); d.keysRead > 2 {
+		mustFetch(t, p, 1, 1)
+		if d.keysRead > 2 {
 			t.Errorf("the fetch has read %d keys", d.keysRead)
 		}
 	})
@@ -127,8 +134,27 @@ func TestKeysChangeDuringAFetch(t *testing.T) {
 	}
 }
 
+// A claim stops after so many waiting events. That is no reason to read more keys and try again.
+func TestFetchEndsBehindTooManyEvents(t *testing.T) {
+	const n = ledger.MaxBehind + 10
+	forEachKind(t, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(t *testing.T, d *database, p, _ process) {
+		t.Helper()
+		d.appendEvents(0, strings.Repeat("a", n))
+		if err := p.Seek(t.Context(), "", "", []int64{n, 0}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := p.Repair(t.Context(), store.RepairRequest{Action: store.Replay}); err != nil {
+			t.Fatal(err)
+		}
+		mustFetch(t, p, 1, 1)
+		d.faultAt, d.fault = d.calls+10, faults["fails"]
+		mustFetch(t, p, 1, 0)
+	})
+}
+
 func TestSeekRepairsADamagedLedger(t *testing.T) {
 	forEachKind(t, rheo.GroupConfig{}, func(t *testing.T, d *database, p, _ process) {
+		t.Helper()
 		d.appendEvents(0, "abc")
 		d.rows[0].Encoded = []byte{1, 2, 3}
 		if _, _, err := p.fetch(t.Context(), 1); !errors.Is(err, rheo.ErrRefused) {

@@ -82,7 +82,8 @@ func take(flag *bool) (was bool) {
 }
 
 func (d *database) beginCall() error {
-	if d.calls++; d.calls == d.faultAt {
+	d.calls++
+	if d.calls == d.faultAt {
 		d.fault(d)
 	}
 	if take(&d.failsBefore) {
@@ -123,7 +124,8 @@ func (d *database) readEvents(r delivery.ReadRequest) {
 			if r.KeysOnly {
 				d.keysRead++
 			}
-			if rows++; !r.Receive(e) || rows == d.maxRows {
+			rows++
+			if !r.Receive(e) || rows == d.maxRows {
 				return
 			}
 		}

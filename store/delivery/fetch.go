@@ -63,7 +63,9 @@ func (f *fetch) leaseEvents(ctx context.Context) error {
 	f.start = partitions[f.turn.Add(1)%uint64(len(partitions))]
 	err := f.claimCached(ctx, partitions)
 	for f.isOutdated = true; err == nil && f.isOutdated && !f.hasResult(); {
-		f.isOutdated = false
+		if f.isOutdated = false; ctx.Err() != nil {
+			return ctx.Err()
+		}
 		if f.swapper != nil || f.isIdle.Load() || f.hasFilter(f.config.Load()) {
 			err = f.claimDue(ctx, partitions)
 		} else {
@@ -261,7 +263,8 @@ func (f *fetch) claimFromStore(ctx context.Context, partitions []int, takes bool
 		f.takeResult(s, &a)
 		var done []int
 		for _, c := range s.ledgers {
-			if f.checkEnd(&c.Row, began); c.Written == c.isChanged && !f.hasResult() {
+			f.checkEnd(&c.Row, began)
+			if c.Written == c.isChanged && !f.hasResult() {
 				done = append(done, c.Partition)
 			}
 		}

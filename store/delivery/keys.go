@@ -30,14 +30,14 @@ type eventMark struct {
 func markOf(e *rheo.Event) eventMark { return eventMark{e.Sequence, e.ID, e.Timestamp.UTC()} }
 
 // followVersion notes that this process replaces a ledger. If the write fails, no ledger will have the new version.
-func (k *keyMemory) followVersion(old, new int64) {
+func (k *keyMemory) followVersion(before, after int64) {
 	if k == nil {
 		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.version == old {
-		k.version = new
+	if k.version == before {
+		k.version = after
 	}
 }
 

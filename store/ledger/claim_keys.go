@@ -115,9 +115,11 @@ func (f *fetch) takeByKey(e *editor) bool {
 			e.keepRun()
 			continue
 		}
-		sequence := e.cur.From
-		key, ok := f.keys.find(sequence)
-		if f.left+f.reserved == 0 || !f.keys.canLookFurther() || !ok {
+		sequence, key, ok := e.cur.From, uint64(0), f.left+f.reserved > 0 && f.keys.canLookFurther()
+		if ok { // otherwise the caller need not know the key
+			key, ok = f.keys.find(sequence)
+		}
+		if !ok {
 			f.endOldLeases(e)
 			return false
 		}

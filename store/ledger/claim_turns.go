@@ -29,7 +29,8 @@ func (l *Ledger) planTurns(c *Claim) *turns {
 	for i, left := 0, int64(c.Max)-t.reserved; i < len(due) && left > 0; i++ {
 		d := &due[i]
 		if d.key != 0 && c.Keys.Limit > 0 {
-			if places[d.key]++; places[d.key] > c.Keys.Limit {
+			places[d.key]++
+			if places[d.key] > c.Keys.Limit {
 				continue
 			}
 		}

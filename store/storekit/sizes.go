@@ -54,7 +54,8 @@ func (s *EventSizes) CutAtLimit(
 	for ; n < len(deliveries) && bytes < r.MaxBytes; n++ {
 		bytes += EventBytes(&deliveries[n].Event)
 	}
-	if s.Note(n, bytes); n == len(deliveries) {
+	s.Note(n, bytes)
+	if n == len(deliveries) {
 		return deliveries
 	}
 	releases := store.SettleRequest{Stream: r.Stream, Group: r.Group}

@@ -112,7 +112,8 @@ func delayedLeaveAShare(s *subject) {
 				deliveries := s.fetchOnce(group, store.FetchRequest{Max: size})
 				equal(s, "events of a fetch", len(deliveries), size)
 				for _, d := range deliveries {
-					if kinds[d.Sequence > 100]++; d.Sequence > 100 {
+					kinds[d.Sequence > 100]++
+					if d.Sequence > 100 {
 						s.ack(d)
 					} else {
 						s.settleAll(store.Settlement{Outcome: store.Release, Delay: time.Hour}, []*rheo.Delivery{d})
