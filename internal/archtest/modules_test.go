@@ -126,13 +126,13 @@ func moduleFaults(modules []module, work workspace) []string {
 // isCommand says of a module that nobody imports it: it is installed.
 func isCommand(dir string) bool { return firstElement(dir) == "cmd" }
 
-// mayAskForGo says whether a module's Go version is right. The libraries ask for what the root does. The CLI may ask for
-// a later one, if a driver needs it; what the project's own modules require sets what they need.
+// mayAskForGo says whether a module's Go version is right. The libraries ask for what the root does. The CLI and mongostore may
+// ask for a later one, because their drivers need it; what the project's own modules require sets what they need.
 func mayAskForGo(m, root module) bool {
 	switch {
 	case servesProject(m.Dir):
 		return true
-	case isCommand(m.Dir):
+	case isCommand(m.Dir) || m.Dir == "store/mongostore":
 		return compareGo(m.Go, root.Go) >= 0
 	}
 	return m.Go == root.Go

@@ -1,6 +1,6 @@
 module github.com/rheo-go/rheo/store/mongostore
 
-go 1.25.0
+go 1.26.0
 
 require (
 	github.com/rheo-go/rheo v0.0.0
@@ -13,9 +13,9 @@ require (
 	github.com/xdg-go/scram v1.4.0 // indirect
 	github.com/xdg-go/stringprep v1.0.4 // indirect
 	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78 // indirect
-	golang.org/x/crypto v0.54.0 // indirect
-	golang.org/x/sync v0.22.0 // indirect
-	golang.org/x/text v0.41.0 // indirect
+	golang.org/x/crypto v0.62.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )
 
 replace github.com/rheo-go/rheo => ../..
