@@ -16,7 +16,6 @@ import (
 	"github.com/rheo-go/rheo/store/sqlitestore"
 
 	_ "github.com/mattn/go-sqlite3"
-	_ "modernc.org/sqlite"
 )
 
 // setting is a way to open a database.
