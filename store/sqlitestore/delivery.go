@@ -115,7 +115,7 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 
 // readSnapshot reads the ledgers of a query, with the changes that other calls have made in the transaction.
 func (g *groupStorage) readSnapshot(ctx context.Context, tx *transaction, q *delivery.Query) (s delivery.Snapshot, err error) {
-	if q.Due != nil && len(q.Partitions) > 1 {
+	if q.Due != nil && g.stream.config.Partitions > 1 {
 		if s, err = g.findDue(ctx, tx.session, q); err != nil {
 			return s, err
 		}
