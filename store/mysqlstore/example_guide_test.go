@@ -14,9 +14,9 @@ import (
 
 // TestGuide has the code of docs/guides/mysql.md, and runs its SQL.
 func TestGuide(t *testing.T) {
-	ctx, dsn := t.Context(), newDatabase(t)+"?wait_timeout=30&timeout=5s"
+	ctx, dsn := t.Context(), newDatabase(t)+"?wait_timeout=30&timeout=5s&readTimeout=10s"
 
-	db, err := sql.Open("mysql", dsn) // "app:secret@tcp(localhost)/shop?wait_timeout=30&timeout=5s"
+	db, err := sql.Open("mysql", dsn) // "app:secret@tcp(localhost)/shop?wait_timeout=30&timeout=5s&readTimeout=10s"
 	if err != nil {
 		log.Fatal(err)
 	}

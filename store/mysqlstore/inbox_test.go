@@ -13,7 +13,6 @@ import (
 	"github.com/rheo-go/rheo/inbox"
 	"github.com/rheo-go/rheo/internal/testservers"
 	"github.com/rheo-go/rheo/observe"
-	"github.com/rheo-go/rheo/store/memstore"
 )
 
 // findRepeated notes events as rheo.AckTx does, and returns those that were noted before.
@@ -89,7 +88,7 @@ func TestInboxWithLimitedUser(t *testing.T) {
 	execSQL(t, admin, statement)
 	noError(t, inbox.EnsureTable(ctx, db))
 
-	stream, err := rheo.New(memstore.New(nil), nil).EnsureStream(ctx, "orders", nil)
+	stream, err := newProcess(t, newDatabase(t), nil).client.EnsureStream(ctx, "orders", nil) // in another database
 	noError(t, err)
 	group, err := stream.EnsureGroup(ctx, "billing", nil)
 	noError(t, err)

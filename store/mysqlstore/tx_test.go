@@ -124,7 +124,7 @@ func TestLibrariesGetFewTexts(t *testing.T) {
 	p.db.SetMaxOpenConns(1) // calls in a transaction need no other connection
 	p.appendTo(0)
 	texts := make(map[string]bool)
-	for _, e := range []rheo.Event{{}, {Key: "k", Metadata: map[string]string{"a": "b"}}, {Payload: rheo.JSON(1)}} {
+	for _, e := range []rheo.Event{{}, {ID: "own", Key: "k", Metadata: map[string]string{"a": "b"}}, {Payload: rheo.JSON(1)}} {
 		leases := p.fetchLeases(1)
 		tx := recordingTx{beginTx(t, p.db), texts}
 		noError(t, p.stream.AppendTx(t.Context(), mysqlstore.SQLTx(tx), e))
