@@ -216,10 +216,14 @@ func (rs *redisStore) leaveReplica() {
 	rs.listener.restart()
 	switch client := rs.client.(type) {
 	case *redis.Client:
-		rs.life.Go(func() { sendOnIdleConnections(rs.life.Context(), client, "hdel", rs.streamsKey(), "") }) // no stream has this name
+		rs.closeReplicaConnections(client)
 	case *redis.ClusterClient:
 		client.ReloadState(rs.life.Context())
 	}
+}
+
+func (rs *redisStore) closeReplicaConnections(client *redis.Client) {
+	rs.life.Go(func() { sendOnIdleConnections(rs.life.Context(), client, "hdel", rs.streamsKey(), "") }) // no stream has this name
 }
 
 func pingIdleConnections(ctx context.Context, client *redis.Client) error {

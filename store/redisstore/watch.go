@@ -19,6 +19,8 @@ type listener struct {
 	mu      sync.Mutex
 	streams map[string]*watchedStream
 	added   chan struct{} // receives a value if there is another stream; nil until the first one
+
+	metReplica bool // the last connection has led to a replica; only the listener's goroutine uses it
 }
 
 type watchedStream struct {
@@ -121,6 +123,9 @@ func (rs *redisStore) listenOnce(ctx context.Context) error {
 	}
 	reads := rs.newBlockingReads(parts, last)
 	client := rs.newBlockingClient(len(reads))
+	if err := rs.checkMaster(begin, client); err != nil {
+		return errors.Join(err, client.Close())
+	}
 	ended := make(chan error, len(reads))
 	var running sync.WaitGroup
 	for _, read := range reads {
@@ -138,6 +143,24 @@ func (rs *redisStore) listenOnce(ctx context.Context) error {
 	err = errors.Join(err, client.Close()) // this ends the other reads
 	running.Wait()
 	return err
+}
+
+// checkMaster fails if the listener's new connection leads to a former master, where a blocking read would wait forever. When the name
+// leads to a master again, it closes the connections that your client has opened to the former one meanwhile.
+func (rs *redisStore) checkMaster(ctx context.Context, blocking redis.UniversalClient) error {
+	own, isSingle := rs.client.(*redis.Client)
+	if !isSingle {
+		return nil
+	}
+	if err := blocking.HDel(ctx, rs.streamsKey(), "").Err(); err != nil && isReadOnly(err) {
+		rs.listener.metReplica = true
+		return err
+	}
+	if rs.listener.metReplica {
+		rs.listener.metReplica = false
+		rs.closeReplicaConnections(own)
+	}
+	return nil // the reads meet any other error, too
 }
 
 // blockingRead waits for new events in some partitions, on one connection.
