@@ -102,6 +102,6 @@ func ExampleClient_Stream() {
 
 func ExampleJSON() {
 	placed := rheo.Event{Type: "order.placed", Payload: rheo.JSON(Order{Total: 12})}
-	fmt.Println(string(placed.Payload))
-	// Output: {"Total":12}
+	fmt.Println(placed.Type, string(placed.Payload))
+	// Output: order.placed {"Total":12}
 }

@@ -206,7 +206,7 @@ func TestBoundedCardinality(t *testing.T) {
 			"rheo.operation=store.groups,shop=a":                                             50,
 			"rheo.operation=store.seek,rheo.reason=not_found,shop=a":                         50,
 			"rheo.operation=store.ensure_stream,rheo.stream=orders,shop=a":                   1,
-			"rheo.operation=store.streams,rheo.stream=orders,shop=a":                         1,
+			"rheo.operation=store.streams,rheo.stream=orders,shop=a":                         51, // each Seek looks for the end of the stream
 			"rheo.group=billing,rheo.operation=store.ensure_group,rheo.stream=orders,shop=a": 1,
 			"rheo.operation=store.append,rheo.stream=orders,shop=a":                          1,
 		},

@@ -27,7 +27,7 @@ func (d *docs) checkWords(t *testing.T) {
 			if name == nil {
 				name = flagName.FindStringSubmatch(span)
 			}
-			if name != nil && !words[name[1]] && !isForeign || d.isMissingFile(span, files) {
+			if len(name) > 1 && !words[name[1]] && !isForeign || d.isMissingFile(span, files) {
 				t.Errorf("%s names %s, which does not exist; if it belongs to another library, begin it with its package", page.Path, span)
 			}
 		}

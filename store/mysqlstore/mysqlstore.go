@@ -98,7 +98,7 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// mysqlStore implements [rheo.Store]. ADR 0022 explains its design.
+// mysqlStore implements [rheo.Store]. docs/design/stores.md explains its design.
 //
 // Transactions lock rows in this order: the stream, ledgers by group and partition, partitions.
 type mysqlStore struct {

@@ -45,7 +45,7 @@ func TestScatteredEventsAreLookedUp(t *testing.T) {
 	}
 	const countRows = "SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables WHERE relname IN ('rheo_events', 'rheo_rejected')"
 	stream := readNumber("SELECT id FROM rheo_streams")
-	group := readNumber(`WITH added AS (
+	readNumber(`WITH added AS (
 		INSERT INTO rheo_rejected (group_id, partition, sequence, attempts, reason, rejected_at)
 		SELECT id, 0, n, 1, '', now() FROM rheo_groups, generate_series(1, 5000) n) SELECT id FROM rheo_groups`)
 	tables := strings.NewReplacer("{", "rheo_", "}", "")
@@ -61,5 +61,5 @@ func TestScatteredEventsAreLookedUp(t *testing.T) {
 	}
 	expectRows(100, readEachStatement, stream, 0, sequences)
 	expectRows(0, deadLettersSettings)
-	expectRows(200, deadLettersStatement, stream, group, 0, 2000, 100)
+	expectRows(200, deadLettersStatement, stream, "billing", 0, 2000, 100)
 }

@@ -23,7 +23,7 @@ func waitForHint(t *testing.T, after string, hints <-chan struct{}) {
 // listeners returns the process IDs of the connections that listen.
 func (d *database) listeners(t *testing.T) (pids []int32) {
 	t.Helper()
-	rows, err := d.pool.Query(t.Context(), "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND query ILIKE 'LISTEN%'")
+	rows, err := d.pool.Query(t.Context(), "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND query LIKE $1", `%LISTEN "%`)
 	if err != nil {
 		t.Fatal(err)
 	}

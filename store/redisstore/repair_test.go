@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
@@ -50,7 +51,11 @@ func TestLargeReplay(t *testing.T) {
 			if err != nil || n != int64(len(want)) {
 				t.Fatalf("%d events, %v; want %d", n, err, len(want))
 			}
-			deliveries := s.fetchEvents(t, "g", store.MaxBatch)
+			var deliveries []*rheo.Delivery
+			for more := true; more; { // one script takes only a page of the events that wait
+				page := s.fetchEvents(t, "g", store.MaxBatch)
+				deliveries, more = append(deliveries, page...), len(page) > 0
+			}
 			if got := sequencesOf(deliveries); !slices.Equal(got, want) {
 				t.Fatalf("got %d events, want %d", len(got), len(want))
 			}

@@ -1,4 +1,4 @@
--- What all scripts share. Rheo puts this text before each script. docs/adr/0009-redis-native.md explains how the pending list
+-- What all scripts share. Rheo puts this text before each script. docs/design/stores.md explains how the pending list
 -- of a Redis consumer group holds the leases.
 --
 -- The metadata of a partition is a hash with these fields:

@@ -52,7 +52,7 @@ func TestReleasedData(t *testing.T) {
 	}
 }
 
-// savedByProgram is what a program keeps outside of the store.
+// savedByProgram has the values that a program keeps outside of the store.
 type savedByProgram struct {
 	Lease    store.Lease
 	Position rheo.Position
