@@ -4,7 +4,6 @@
 version: "2"
 
 run:
-  timeout: 10m
   allow-parallel-runners: true
 
 linters:
@@ -17,7 +16,7 @@ linters:
     - staticcheck
     - unused
     - errorlint # wrapped errors: errors.Is and errors.As, never == or a type assertion
-    - errname # sentinels are ErrX, error types XError, as design §4 lists them
+    - errname # sentinels are ErrX, error types XError
     - nilerr # a swallowed error is a lost event
     - durationcheck # duration times duration
     - makezero # append to a slice made with a length
