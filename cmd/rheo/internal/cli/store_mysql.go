@@ -57,6 +57,9 @@ func openMySQLPool(r request) (*sql.DB, *mysqlstore.Options, error) {
 func splitMySQLAddress(r request) (place *mysql.Config, query url.Values, ok bool) {
 	if source := strings.TrimPrefix(r.location, "//"); r.isConnectionString() || strings.Contains(source, "(") && mysqlDataSource.MatchString(source) {
 		slash := strings.LastIndexByte(source, '/')
+		if slash < 0 {
+			return nil, nil, false
+		}
 		database, parameters, _ := strings.Cut(source[slash:], "?")
 		place, err := mysql.ParseDSN(source[:slash] + database)
 		query, invalid := url.ParseQuery(parameters)
