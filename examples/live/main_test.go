@@ -43,6 +43,7 @@ func TestLiveContinuesWhereItWas(t *testing.T) {
 	defer stop()
 	out.Await(t, "open http", 1)
 	url := regexp.MustCompile(`http://\S+`).FindString(out.String())
+	readPositions(t, url, "0", 3) // a position must not be after the end
 	if ids := readPositions(t, url, "2", 4); strings.Join(ids, " ") != "2 3 4 5" {
 		t.Errorf("after position 2 came %q", ids)
 	}

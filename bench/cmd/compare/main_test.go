@@ -94,11 +94,9 @@ func TestServerOfTests(t *testing.T) {
 }
 
 func TestServerThatFails(t *testing.T) {
-	t.Setenv("RHEO_TEST_POSTGRES_URL", "postgres://%zz")
-	if testing.Short() { // else the process has its server already
-		if _, err := postgres()(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot start PostgreSQL") {
-			t.Errorf("got %v", err)
-		}
+	t.Setenv("RHEO_TEST_REDIS_URL", "redis://%zz") // no other test of this package starts Redis
+	if _, err := redis()(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot start Redis") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -62,7 +62,7 @@ func addUnits(text string) (sum time.Duration, ok bool) {
 	total := new(big.Rat)
 	for ok = text != ""; text != ""; {
 		m := amountOfUnit.FindStringSubmatch(text)
-		if m == nil || m[2] == "M" { // minutes for some, months for others
+		if len(m) < 3 || m[2] == "M" { // minutes for some, months for others
 			return 0, false
 		}
 		amount, isNumber := new(big.Rat).SetString(strings.TrimSpace(strings.ReplaceAll(m[1], ",", "")))

@@ -15,7 +15,7 @@ func TestPrintAfterAVersion(t *testing.T) {
 		t.Errorf("--after 3 prints:\n%.300s", rest)
 	}
 	// Goose ends a statement at each line that ends with a semicolon, except between these two comments.
-	for _, part := range strings.Split(all, "-- +goose StatementEnd") {
+	for part := range strings.SplitSeq(all, "-- +goose StatementEnd") {
 		if outside, _, _ := strings.Cut(part, "-- +goose StatementBegin"); strings.Contains(outside, "$$") {
 			t.Errorf("goose would split a function in:\n%s", outside)
 		}

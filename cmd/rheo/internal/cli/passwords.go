@@ -116,5 +116,5 @@ func findUserPassword(address string) (from, to int) {
 // hasPortsOnly reports whether each colon in the hosts of a URL stands before a port.
 func hasPortsOnly(hosts string) bool {
 	m := portOrPassword.FindStringSubmatch(hosts)
-	return m == nil || ports.MatchString(m[1])
+	return len(m) < 2 || ports.MatchString(m[1])
 }

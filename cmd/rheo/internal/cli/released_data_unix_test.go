@@ -28,7 +28,7 @@ func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	releases, _ := filepath.Glob("testdata/released/*")
 	if *recordData != "" {
-		releases = []string{filepath.Join("testdata/released", *recordData)}
+		releases = []string{filepath.Join("testdata", "released", *recordData)}
 	}
 	if len(releases) == 0 {
 		t.Fatal("there is no released data")
@@ -186,7 +186,8 @@ func (s releasedStore) writeVisits(client *rheo.Client) (at rheo.Position) {
 	read := 0
 	for _, err := range s.visits.Tail(ctx, rheo.Filter{}, &at) {
 		must(t, err)
-		if read++; read == 3 {
+		read++
+		if read == 3 {
 			break
 		}
 	}

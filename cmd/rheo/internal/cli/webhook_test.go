@@ -16,9 +16,10 @@ func TestWebhook(t *testing.T) {
 		if json.NewDecoder(r.Body).Decode(&event) != nil || r.Header.Get("Webhook-Signature") == "" {
 			t.Errorf("request %v", r)
 		}
-		if event.Attempt == 1 {
-			http.Error(w, "no street", event.Data.Status)
+		if event.Attempt > 1 {
+			return
 		}
+		http.Error(w, "no street", event.Data.Status)
 	}))
 	defer service.Close()
 	s := newShell(t)

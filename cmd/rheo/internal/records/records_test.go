@@ -154,15 +154,16 @@ func FuzzAnyFile(f *testing.F) {
 		if !utf8.ValidString(got) {
 			t.Errorf("not UTF-8: %q", got)
 		}
-		var want string
+		var lines strings.Builder
 		for line := range strings.Lines(file) {
 			if line = strings.TrimSpace(line); line != "" {
 				if !json.Valid([]byte(line)) {
 					return
 				}
-				want += line + "\n"
+				lines.WriteString(line + "\n")
 			}
 		}
+		want := lines.String()
 		if len(file) < 1000 && utf8.ValidString(file) && !strings.Contains(strings.ReplaceAll(file, "\r\n", ""), "\r") && got != want {
 			t.Errorf("got %q, %s; want %q", got, said, want)
 		}

@@ -96,7 +96,8 @@ func (r *rowReader) readQuoted() (cell string, end byte, err error) {
 
 func (r *rowReader) readByte() (byte, error) {
 	c, err := r.text.readByte()
-	if r.left--; c == r.separator {
+	r.left--
+	if c == r.separator {
 		r.left -= 4 // what a cell needs at least as JSON; this also limits the number of cells
 	}
 	if r.left < 0 {
@@ -116,7 +117,8 @@ func findSeparator(sample []byte) (separator byte, rows int) {
 		reader := rowReader{text: newText(bytes.NewReader(sample)), separator: candidate, limit: maxHeadBytes}
 		counts := make(map[int]int)
 		for row, err := reader.next(); err == nil; row, err = reader.next() {
-			if counts[len(row.cells)]++; len(row.cells) > 1 && counts[len(row.cells)] > rows {
+			counts[len(row.cells)]++
+			if len(row.cells) > 1 && counts[len(row.cells)] > rows {
 				separator, rows = candidate, counts[len(row.cells)]
 			}
 		}
@@ -125,4 +127,4 @@ func findSeparator(sample []byte) (separator byte, rows int) {
 }
 
 // IsSeparator reports whether the text can separate the cells of a table.
-func IsSeparator(text string) bool { return len(text) == 1 && strings.Contains(",;\t|", text) }
+func IsSeparator(text string) bool { return len(text) == 1 && strings.ContainsAny(text, ",;\t|") }

@@ -86,7 +86,8 @@ func (t *table) next() (Record, error) {
 }
 
 func (t *table) nextRow() (row, error) {
-	if t.readAhead(1); len(t.sample) == 0 {
+	t.readAhead(1)
+	if len(t.sample) == 0 {
 		return row{line: t.endLine}, t.end
 	}
 	r := t.sample[0]
