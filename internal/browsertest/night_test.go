@@ -49,7 +49,7 @@ func TestLongNight(t *testing.T) {
 		case s.isFixed.Load():
 			return nil
 		case d.Sequence%997 == 0 || d.ID == panics:
-			discounts[d.Key]++ //nolint:staticcheck // it is meant to panic
+			discounts[d.Key]++ //nolint:staticcheck,govet // it is meant to panic
 		}
 		return rheo.Reject(fmt.Errorf("charge %s: status %d", d.ID, []int{401, 404, 429, 500}[d.Sequence/500%4]))
 	})

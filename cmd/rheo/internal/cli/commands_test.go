@@ -112,9 +112,9 @@ func checkJSON(s *shellOf) {
 		s.json(&value, args...)
 		return strings.Join(keysOf(value), " ")
 	}
-	const streamFields = "config config.partitions created_at events first last name"
+	const streamFields = "config config.partitions created_at events first id last name"
 	const groupFields = "config config.max_attempts config.max_retry_delay config.min_retry_delay config.ordering config.start created_at " +
-		"dead_letters idle in_flight lag name oldest_unfinished partitions partitions.frontier partitions.in_flight partitions.lag partitions.last " +
+		"dead_letters id idle in_flight lag name oldest_unfinished partitions partitions.frontier partitions.in_flight partitions.lag partitions.last " +
 		"partitions.partition partitions.retrying partitions.unfinished retrying stream unfinished"
 	for _, test := range []struct {
 		args []string
