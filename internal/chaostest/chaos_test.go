@@ -42,7 +42,7 @@ func TestChaos(t *testing.T) {
 	}
 	t.Logf("took %v", time.Since(start).Round(time.Second))
 	if *failoverFlag && slices.Contains([]string{postgresStore, mysqlStore, redisStore, mongoStore}, *storeFlag) {
-		t.Run("failover", func(t *testing.T) { playFailover(t, *storeFlag) })
+		playFailover(t, *storeFlag)
 	}
 }
 

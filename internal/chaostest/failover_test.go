@@ -59,7 +59,8 @@ type history struct {
 func (h *history) note(times map[string]int, id string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.clock++; times[id] == 0 {
+	h.clock++
+	if times[id] == 0 {
 		times[id] = h.clock
 	}
 }
@@ -90,7 +91,8 @@ func (h *history) publish(ctx context.Context, stream *rheo.Stream, service int,
 		h.mu.Lock()
 		h.confirmed = append(h.confirmed, id)
 		h.mu.Unlock()
-		if n++; rand.N(3) == 0 {
+		n++
+		if rand.N(3) == 0 {
 			key = rand.N(20)
 		}
 	}
@@ -98,6 +100,7 @@ func (h *history) publish(ctx context.Context, stream *rheo.Stream, service int,
 
 // playFailover lets two services publish and consume while the database fails over to a replica that is behind.
 func playFailover(t *testing.T, kind string) {
+	t.Helper()
 	database := startReplicated(t, kind)
 	h := &history{began: make(map[string]int), finished: make(map[string]int)}
 	var log lockedText

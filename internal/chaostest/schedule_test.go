@@ -165,7 +165,7 @@ func runScheduleCampaign(t *testing.T, kind string, events int, limit time.Durat
 		running.Go(func() { kills[number], failures[number] = a.killRepeatedly(ctx, number, events/a.Processes) })
 	}
 	running.Wait()
-	if err := errors.Join(append(failures, err)...); err != nil {
+	if err := errors.Join(errors.Join(failures...), err); err != nil {
 		return fmt.Errorf("%w\n%s", err, c.readLogs())
 	}
 	notes, err := a.collectNotes(ctx)

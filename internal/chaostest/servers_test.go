@@ -189,6 +189,7 @@ func mongoShell(t *testing.T, url, database string) func(command string) (bson.R
 
 // mongoSteps returns a function that runs the commands.
 func mongoSteps(t *testing.T, admin func(string) (bson.Raw, error), commands ...string) func() {
+	t.Helper()
 	return func() {
 		for _, command := range commands {
 			_, err := admin(command)

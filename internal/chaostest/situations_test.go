@@ -50,6 +50,7 @@ const (
 )
 
 func postgresTroubles(t *testing.T, server *testservers.Cluster) map[*situation]trouble {
+	t.Helper()
 	steps := func(database string, statements ...string) func() {
 		return func() { runPsql(t, server, database, statements...) }
 	}
@@ -73,6 +74,7 @@ func postgresTroubles(t *testing.T, server *testservers.Cluster) map[*situation]
 }
 
 func mariaDBTroubles(t *testing.T, server *testservers.MySQLServer) map[*situation]trouble {
+	t.Helper()
 	steps := func(statements string) func() { return func() { runMySQL(t, server, statements) } }
 	alterUser := func(begin, end, reason string) trouble {
 		return trouble{steps("ALTER USER app " + begin), steps("ALTER USER app " + end), reason, true}
@@ -96,6 +98,7 @@ func mariaDBTroubles(t *testing.T, server *testservers.MySQLServer) map[*situati
 
 // Redis has no commits that could be slow while it answers other commands.
 func redisTroubles(t *testing.T, server *testservers.RedisServer, admin func(string) string) map[*situation]trouble {
+	t.Helper()
 	step := func(command string) func() { return func() { admin(command) } }
 	return map[*situation]trouble{
 		readOnly:      {begin: step(demoteRedis(t)), end: step("REPLICAOF NO ONE"), reason: "replica"},
@@ -108,6 +111,7 @@ func redisTroubles(t *testing.T, server *testservers.RedisServer, admin func(str
 }
 
 func mongoTroubles(t *testing.T, admin func(string) (bson.Raw, error)) map[*situation]trouble {
+	t.Helper()
 	step := func(command string) func() { return mongoSteps(t, admin, command) }
 	failing := func(commands, how, reason string) trouble {
 		const failPoint = `{"configureFailPoint": "failCommand", "mode": `

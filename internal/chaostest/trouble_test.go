@@ -80,6 +80,7 @@ func printSeconds(seconds *sync.Map) {
 
 // playSituation returns the time from the end of the trouble until the service has appended a new event, and has handled it.
 func playSituation(t *testing.T, kind string, server *primary, s *situation) time.Duration {
+	t.Helper()
 	var name *testservers.Proxy
 	place := server.place("")
 	if server.address != "" {

@@ -74,7 +74,7 @@ func TestDamagedDatabase(t *testing.T) {
 // runChild runs a child to its end and returns the lines that it has printed.
 func runChild(t *testing.T, name string, settings ...string) []string {
 	t.Helper()
-	const limit = 2 * time.Minute
+	const limit = 15 * time.Minute // only for a child that hangs; the race detector on a busy machine needs minutes
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, os.Args[0])

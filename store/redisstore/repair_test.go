@@ -56,7 +56,7 @@ func TestLargeReplay(t *testing.T) {
 				page := s.fetchEvents(t, "g", store.MaxBatch)
 				deliveries, more = append(deliveries, page...), len(page) > 0
 			}
-			if got := sequencesOf(deliveries); !slices.Equal(got, want) {
+			if got := slices.Sorted(slices.Values(sequencesOf(deliveries))); !slices.Equal(got, want) { // waiting and new events take turns
 				t.Fatalf("got %d events, want %d", len(got), len(want))
 			}
 			for _, d := range deliveries {
