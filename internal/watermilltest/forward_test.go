@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	wnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
+	adapter "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -74,10 +74,10 @@ func TestForwardToNATS(t *testing.T) {
 	check(t, err)
 	_, err = jetStream.AddStream(&nats.StreamConfig{Name: "orders"})
 	check(t, err)
-	config := wnats.PublisherConfig{
-		Marshaler: &wnats.NATSMarshaler{}, SubjectCalculator: wnats.DefaultSubjectCalculator, JetStream: wnats.JetStreamConfig{TrackMsgId: true},
+	config := adapter.PublisherConfig{
+		Marshaler: &adapter.NATSMarshaler{}, SubjectCalculator: adapter.DefaultSubjectCalculator, JetStream: adapter.JetStreamConfig{TrackMsgId: true},
 	}
-	publisher, err := wnats.NewPublisherWithNatsConn(conn, config.GetPublisherPublishConfig(), nil)
+	publisher, err := adapter.NewPublisherWithNatsConn(conn, config.GetPublisherPublishConfig(), nil)
 	check(t, err)
 	client := rheo.New(memstore.New(nil), &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
 	orders, err := client.EnsureStream(t.Context(), "orders", &rheo.StreamConfig{Partitions: 2})
@@ -98,7 +98,7 @@ func TestForwardToNATS(t *testing.T) {
 		m, err := subscription.NextMsgWithContext(ctx)
 		check(t, err)
 		key := m.Header.Get("key")
-		got := fmt.Sprintf("%s %s %s", m.Header.Get(wnats.WatermillUUIDHdr), m.Header.Get("type"), m.Data)
+		got := fmt.Sprintf("%s %s %s", m.Header.Get(adapter.WatermillUUIDHdr), m.Header.Get("type"), m.Data)
 		if want := fmt.Sprintf("o-%d placed %[1]d", next[key]); got != want {
 			t.Fatalf("key %q: got %s, want %s", key, got, want)
 		}

@@ -117,9 +117,9 @@ func (r *reply) listPayloads() []*json.RawMessage {
 }
 
 func payloadsOf(events []rheo.Event, scheduled []rheo.ScheduledEvent) []*json.RawMessage {
-	payloads := make([]*json.RawMessage, len(events))
+	payloads := make([]*json.RawMessage, 0, len(events)+len(scheduled))
 	for i := range events {
-		payloads[i] = &events[i].Payload
+		payloads = append(payloads, &events[i].Payload)
 	}
 	for i := range scheduled {
 		payloads = append(payloads, &scheduled[i].Payload)

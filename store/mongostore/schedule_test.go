@@ -24,21 +24,26 @@ func TestMarkedEventIsAppendedOnce(t *testing.T) {
 	}{
 		"another process appends": {true, func(*testing.T, *process) error { return nil }, []string{"first"}},
 		"a cancel is too late": {false, func(t *testing.T, s *process) error {
+			t.Helper()
 			cancelled, err := s.client.Stream("orders").Cancel(t.Context(), "", "name")
-			if s.expectLog(t, "orders", 0, "first"); cancelled {
+			s.expectLog(t, "orders", 0, "first")
+			if cancelled {
 				t.Error("it was cancelled, too")
 			}
 			return err
 		}, []string{"first"}},
 		"the name is scheduled again": {false, func(t *testing.T, s *process) error {
+			t.Helper()
 			_, err := s.client.Stream("orders").Schedule(t.Context(), due("second"))
 			return err
 		}, []string{"first", "second"}},
 		"it is erased": {false, func(t *testing.T, s *process) error {
+			t.Helper()
 			_, err := s.client.Stream("orders").Erase(t.Context(), rheo.Filter{IDs: []string{"first"}})
 			return err
 		}, nil},
 		"the log forgets its ID": {true, func(t *testing.T, s *process) error {
+			t.Helper()
 			_, err := s.Trim(t.Context(), store.TrimRequest{Stream: "orders", Through: []int64{1}, Limit: 1})
 			return err
 		}, nil},
@@ -92,7 +97,8 @@ func TestLookForDueEventsReadsOneKeyOfEachStream(t *testing.T) {
 	pipelines := make(chan bson.RawValue, 10)
 	s.proxy.watchRequests(func(_ string, body bson.Raw) { pipelines <- body.Lookup("pipeline") })
 	_, _, err := s.NextScheduled(ctx, names)
-	if s.proxy.watchRequests(nil); err != nil || len(pipelines) != 1 {
+	s.proxy.watchRequests(nil)
+	if err != nil || len(pipelines) != 1 {
 		t.Fatalf("%d commands, %v; want 1", len(pipelines), err)
 	}
 	plan, err := s.database.RunCommand(ctx, bson.D{{Key: "explain", Value: bson.D{

@@ -102,7 +102,8 @@ func storeError(ctx context.Context, err error, does intent) error {
 
 // serverError is for errors that the server has sent. [storekit.UnknownError] has the rule.
 func serverError(err error, does intent) error {
-	server, _ := errors.AsType[*mysql.MySQLError](err)
+	var server *mysql.MySQLError
+	errors.As(err, &server)
 	switch server.Number {
 	case codeNoDatabase, codeNoDatabaseSelected:
 		return fmt.Errorf("%w: the database does not exist; create it, or correct the connection string: %w", rheo.ErrRefused, err)

@@ -262,14 +262,6 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 	return infos, pending, nil
 }
 
-func (s *stream) allPartitions() []int {
-	all := make([]int, s.partitions)
-	for partition := range all {
-		all[partition] = partition
-	}
-	return all
-}
-
 // partitionRow has the sequences of the first and the last event of a partition.
 type partitionRow struct {
 	partition   int

@@ -103,8 +103,8 @@ func serverErrorAfter(i intent, err error, server *pgconn.PgError) error {
 
 // isReadOnly reports whether the connection can only read. A new one may do better, because it reaches the new primary.
 func isReadOnly(err error) bool {
-	server, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && server.Code == codeReadOnly
+	var server *pgconn.PgError
+	return errors.As(err, &server) && server.Code == codeReadOnly
 }
 
 // refusesLogin reports whether the server refuses new connections for a reason that waiting does not fix. It has other codes while it

@@ -25,10 +25,10 @@ func (s sqlPool) withConn(ctx context.Context, run func(*pgx.Conn) error) (err e
 		return storeError(ctx, err, reading)
 	}
 	defer func() { _ = borrowed.Close() }()  // it fails only if the connection is closed already
-	_ = borrowed.Raw(func(inner any) error { // it returns only the error below, because nobody else has the connection
+	_ = borrowed.Raw(func(inner any) error { // it returns only the errors below, because nobody else has the connection
 		var conn *pgx.Conn
 		if conn, err = unwrapConn(inner); err != nil {
-			return nil
+			return err
 		}
 		if err = run(conn); isReadOnly(err) || conn.IsClosed() {
 			return driver.ErrBadConn // makes the pool close it

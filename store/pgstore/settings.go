@@ -81,4 +81,4 @@ func (c *poolConn) checkEncoding(events ...rheo.Event) error {
 	return nil
 }
 
-var jsonEscape = regexp.MustCompile(`\\(u....|.)`)
+var jsonEscape = regexp.MustCompile(`\\(u.{4}|.)`)

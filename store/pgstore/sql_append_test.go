@@ -82,13 +82,28 @@ func TestSQLHasTheLimitsOfGo(t *testing.T) {
 	nested := func(n int) []byte { return []byte(strings.Repeat("[", n) + strings.Repeat("]", n)) }
 	d.commitEvents(t, d.createStream(t, "orders", 1), rheo.Event{ID: "used"})
 	for _, e := range []rheo.Event{
-		{Stream: "nowhere"}, {ID: "used"}, {ID: "used", Type: "other"},
-		{ID: long(255), Type: "größe 😀", Key: long(1023) + "\n"}, {ID: long(256)}, {Type: long(256)}, {Key: long(1025)},
-		{ID: "a\tb"}, {Type: "a\u00a0b"}, {Type: "\u200b"}, {Type: "\U000e0001"},
-		{Metadata: map[string]string{"": "a"}}, {Metadata: map[string]string{"a": long(65535)}}, {Metadata: map[string]string{"a": long(65536)}},
+		{Stream: "nowhere"},
+		{ID: "used"},
+		{ID: "used", Type: "other"},
+		{ID: long(255), Type: "größe 😀", Key: long(1023) + "\n"},
+		{ID: long(256)},
+		{Type: long(256)},
+		{Key: long(1025)},
+		{ID: "a\tb"},
+		{Type: "a\u00a0b"},
+		{Type: "\u200b"},
+		{Type: "\U000e0001"},
+		{Metadata: map[string]string{"": "a"}},
+		{Metadata: map[string]string{"a": long(65535)}},
+		{Metadata: map[string]string{"a": long(65536)}},
 		{Metadata: map[string]string{"a": long(65537)}},
-		{Payload: rheo.JSON(long(1<<20 - 2))}, {Payload: rheo.JSON(long(1<<20 - 1))}, {Payload: nested(64)}, {Payload: nested(65)},
-		{Payload: []byte(`[0, 1.7976931348623157e308, -5e-324]`)}, {Payload: []byte(`{"a": [-2e308]}`)}, {Payload: []byte(`1e-400`)},
+		{Payload: rheo.JSON(long(1<<20 - 2))},
+		{Payload: rheo.JSON(long(1<<20 - 1))},
+		{Payload: nested(64)},
+		{Payload: nested(65)},
+		{Payload: []byte(`[0, 1.7976931348623157e308, -5e-324]`)},
+		{Payload: []byte(`{"a": [-2e308]}`)},
+		{Payload: []byte(`1e-400`)},
 	} {
 		stream := cmp.Or(e.Stream, "orders")
 		tx := begin(t, d.pool)
@@ -133,7 +148,8 @@ func TestMigrationPassesRightsOn(t *testing.T) {
 	t.Parallel()
 	url, role := testservers.Postgres(t).Database(t), "service_"+newPrefix()
 	for name, sql := range pgstore.Migrations(nil) {
-		if runSQL(t, url, sql); strings.HasPrefix(name, "0009") {
+		runSQL(t, url, sql)
+		if strings.HasPrefix(name, "0009") {
 			runSQL(t, url, "CREATE ROLE "+role+" LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO "+role)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,10 +31,11 @@ func (s *cutScene) describeState() string {
 	var tables int
 	err := s.other.pool.QueryRow(ctx, "SELECT count(*) FROM pg_class WHERE relkind = 'r'").Scan(&tables)
 	streams, err2 := from.Streams(ctx)
-	state := fmt.Sprint(tables, " tables, ", len(streams), " streams")
+	var state strings.Builder
+	fmt.Fprint(&state, tables, " tables, ", len(streams), " streams")
 	for i := range streams {
 		if streams[i].Name == s.stream {
-			state += fmt.Sprintf(", %+v", streams[i])
+			fmt.Fprintf(&state, ", %+v", streams[i])
 		}
 	}
 	for partition := range 2 {
@@ -42,21 +44,21 @@ func (s *cutScene) describeState() string {
 			s.t.Fatal(err)
 		}
 		for i := range events {
-			state += fmt.Sprint(", event ", partition, "-", events[i].Sequence, " ", events[i].ID)
+			fmt.Fprint(&state, ", event ", partition, "-", events[i].Sequence, " ", events[i].ID)
 		}
 	}
 	groups, err3 := from.Groups(ctx, s.stream)
 	for i := range groups {
 		groups[i].Idle = 0 // it changes all the time
 	}
-	state += fmt.Sprintf(", groups %+v", groups)
+	fmt.Fprintf(&state, ", groups %+v", groups)
 	pending, err4 := from.Pending(ctx, store.PendingRequest{Stream: s.stream, Group: "g", Limit: 100})
 	letters, err5 := from.DeadLetters(ctx, s.stream, "g", nil, 100)
-	state += fmt.Sprintf(", pending %+v, dead %+v", pending, letters)
+	fmt.Fprintf(&state, ", pending %+v, dead %+v", pending, letters)
 	if err := errors.Join(err, err2, err3, err4, err5); err != nil {
 		s.t.Fatal(err)
 	}
-	return state
+	return state.String()
 }
 
 func (s *cutScene) appendTo(partition, n int) {

@@ -77,7 +77,8 @@ func TestMovingAnEventCostsTheSame(t *testing.T) {
 		d.addPending(t, stream, backlog)
 		d.measureStep(t, stream) // the connection reads the catalog and makes its plans
 		got := d.measureStep(t, stream)
-		if t.Logf("%s: %+v", what, got); usual == (cost{}) {
+		t.Logf("%s: %+v", what, got)
+		if usual == (cost{}) {
 			usual = got
 		}
 		if got.pages > 1.5*usual.pages || got.rows > 1.5*usual.rows || got.rows > 5 {
@@ -210,7 +211,7 @@ type notifyCounter struct {
 }
 
 func (c *notifyCounter) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	if strings.Contains(fmt.Sprint(args), "rheo_wake") {
+	if strings.Contains(fmt.Sprint(args...), "rheo_wake") {
 		c.notifying++
 	}
 	return c.Tx.Query(ctx, sql, args...)
