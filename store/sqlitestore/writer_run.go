@@ -93,12 +93,12 @@ func disableBusyTimeout(ctx context.Context, s *session) (restore func() bool, e
 }
 
 // waitForCalls reports whether a call waits. If there is none, it waits a moment for one: a caller that writes again and again
-// then finds its statements prepared. It does not wait if the pool has only this connection.
+// then finds its statements prepared. It does not wait if the pool has no other connection to give.
 func (w *writer) waitForCalls(ctx context.Context) bool {
 	if w.hasWaiting() {
 		return ctx.Err() == nil
 	}
-	if w.db.Stats().MaxOpenConnections == 1 {
+	if pool := w.db.Stats(); pool.MaxOpenConnections > 0 && pool.InUse >= pool.MaxOpenConnections {
 		return false
 	}
 	const patience = 10 * time.Millisecond
