@@ -94,6 +94,7 @@ func heapMiB() float64 {
 // BenchmarkScheduledForLater appends and handles events in two streams in turns. One of them also has a million events for later.
 func BenchmarkScheduledForLater(b *testing.B) {
 	onSchedulers(b, func(b *testing.B, subject Subject) {
+		b.Helper()
 		const events, batch = 30_000, 100
 		var handled sync.WaitGroup
 		without, closeWithout := openStream(b, subject)
@@ -131,6 +132,7 @@ func BenchmarkScheduledForLater(b *testing.B) {
 // BenchmarkScheduledLatency measures from the due time to the handler, while 100 events are due each second. A round takes 6 seconds.
 func BenchmarkScheduledLatency(b *testing.B) {
 	onSchedulers(b, func(b *testing.B, subject Subject) {
+		b.Helper()
 		const events, apart = 500, 10 * time.Millisecond
 		type arrival struct {
 			key string
