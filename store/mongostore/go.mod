@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/mongostore
 go 1.26.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261225225125-1eac6b303e8f
+	github.com/rheo-go/rheo v0.0.0-20261225225125-4f1a8be25f76
 	go.mongodb.org/mongo-driver/v2 v2.10.0
 	go.uber.org/goleak v1.3.0
 )
