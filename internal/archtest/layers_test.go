@@ -31,6 +31,7 @@ var layers = map[string]layer{
 	"store/ledger":      ledger,
 	"store/storekit":    kit,
 	"store/delivery":    kit,
+	"store/waiting":     kit,
 	"store/storetest":   suite,
 	"store/memstore":    store,
 	"store/kvstore":     store,

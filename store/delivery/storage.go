@@ -10,6 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Storage reads the ledgers of one group, and the log of its stream. It must also be a [Locker], a [Swapper], or both. The rules of
@@ -30,6 +31,18 @@ type Reader interface {
 	// Read passes on the events of the ranges, also those that are erased, and those that Trim has kept for a group. It may leave out
 	// some, as long as it passes on one if there is one.
 	Read(ctx context.Context, r ReadRequest) error
+}
+
+// WaitingReader is a [Storage] that keeps waiting events in rows, so that any number of them can wait; see package waiting. Without it, a partition
+// offers no new events while 10,000 wait. The [Snapshot].Reader of such a storage must be a WaitingReader, too. The store must also:
+//
+//   - store [Change].Waiting together with the ledger of the change, or neither;
+//   - remove the rows of sets that no ledger names;
+//   - in Trim, ask [waiting.OpenIn] in place of the ledger, and in Erase, call [waiting.Finish] in place of the ledger;
+//   - call [Engine.RewriteLedgers] after a change of the ordering.
+type WaitingReader interface {
+	// Waiting returns the rows of the group in a partition. It needs no round trip.
+	Waiting(partition int) waiting.Source
 }
 
 // Locker is a [Storage] that can lock ledgers.
@@ -189,6 +202,8 @@ type Change struct {
 	// Revived has the sequences whose dead letters to remove, and Rejected those to add afterwards.
 	Revived  []store.Range
 	Rejected []ledger.Dead
+	// Waiting changes the rows of the ledger. It is nil if they stay as they are.
+	Waiting *waiting.Write
 	// If Passed is not 0, a filter has passed events up to this sequence. Swap must write nothing if the partition is shorter.
 	Passed  int64
 	Written bool

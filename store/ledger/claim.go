@@ -109,6 +109,11 @@ type Claimed struct {
 	Missed, Unselected int64
 	// Behind has the new events that now wait behind others with the same key.
 	Behind []Range
+	// Blocked has the open events that are due and wait behind others with the same key, as far as the claim has looked.
+	Blocked []Range
+	// ChangedRows is true if package waiting has changed the rows. If Moved is not 0, it has moved so many events and has more to do.
+	ChangedRows bool
+	Moved       int64
 	// KeyWaits is true if an event could be leased if no other with its key were in the way.
 	KeyWaits bool
 	// KeyUnknown is true if Claim has stopped early because it did not know a key.
@@ -119,7 +124,7 @@ type Claimed struct {
 
 // Changed reports whether the ledger has changed and must be written.
 func (c *Claimed) Changed() bool {
-	return len(c.Spans) > 0 || len(c.Dead) > 0 || c.Suspect || c.Missed > 0 || c.Unselected > 0 || len(c.Behind) > 0
+	return len(c.Spans) > 0 || len(c.Dead) > 0 || c.Suspect || c.Missed > 0 || c.Unselected > 0 || len(c.Behind) > 0 || c.ChangedRows
 }
 
 // Claim leases at most c.Max events: first open events that are due, in order, and then new events. An event is due if its
@@ -136,7 +141,7 @@ func (l *Ledger) Claim(c Claim) Claimed {
 }
 
 func (l *Ledger) claimEvents(c Claim, t *turns) Claimed {
-	f := fetch{Claim: c, left: int64(c.Max), deadLeft: MaxDeadPerClaim, horizon: c.Now, turns: t}
+	f := fetch{Claim: c, left: int64(c.Max), deadLeft: MaxDeadPerClaim, horizon: c.Now, turns: t, floor: l.rowFloor()}
 	if c.Alone {
 		f.left, f.horizon = min(f.left, 1), c.Now+SuspectDelay
 	}
@@ -154,6 +159,7 @@ func (l *Ledger) claimEvents(c Claim, t *turns) Claimed {
 	}
 	f.left -= f.reserved
 	newMayFollow := f.redeliverDue(&l.runs)
+	newMayFollow = newMayFollow && (!c.Ordered || l.rows.Count == 0)
 	if f.left += f.reserved; newMayFollow && f.left > 0 && !c.Alone {
 		f.offerNewEvents(l)
 	}
@@ -168,6 +174,7 @@ type fetch struct {
 	deadLeft int64 // sequences that may still be rejected
 	horizon  int64 // events that are due later are ignored
 	reserved int64 // places that only new events may have
+	floor    int64 // an ordered claim stops here, because the event is in a row
 	turns    *turns
 	keys     *keyCount
 	Claimed
@@ -204,7 +211,7 @@ func (f *fetch) takeDue(e *editor) {
 // takeInOrder reports whether it got to the end of the open runs.
 func (f *fetch) takeInOrder(e *editor) bool {
 	for e.next() {
-		if f.left == 0 || e.cur.At > f.horizon || f.takeRun(e, e.cur.To) == untouched || f.Suspect {
+		if f.left == 0 || e.cur.At > f.horizon || e.cur.From > f.floor || f.takeRun(e, e.cur.To) == untouched || f.Suspect {
 			return false
 		}
 	}

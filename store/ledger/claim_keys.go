@@ -16,6 +16,8 @@ type Keys struct {
 	// Late is true if the caller learns the keys of new events only after the claim, for example because it reads them together with the
 	// events. The claim then leases new events of any key, and Of is not asked for them. See [LateKeys].
 	Late bool
+	// Waits reports whether an event waits behind one that is not in the ledger. It may be nil.
+	Waits func(sequence int64, key uint64) bool
 }
 
 // LateKeys finds the new events that a claim with [Keys].Late should not have leased.
@@ -30,7 +32,7 @@ func (k *LateKeys) MayKeep(sequence int64, key uint64) bool {
 	if sequence <= k.after {
 		return true
 	}
-	if !k.count.isFree(key) {
+	if !k.count.isFree(sequence, key) {
 		k.count.addWaiting(key)
 		return false
 	}
@@ -61,7 +63,9 @@ func (c *keyCount) find(sequence int64) (key uint64, ok bool) {
 	return key, ok
 }
 
-func (c *keyCount) isFree(key uint64) bool { return key == 0 || c.places[key] < c.limit }
+func (c *keyCount) isFree(sequence int64, key uint64) bool {
+	return key == 0 || c.places[key] < c.limit && (c.Waits == nil || !c.Waits(sequence, key))
+}
 
 func (c *keyCount) canLookFurther() bool { return !c.blind && c.waiting < MaxBehind }
 
@@ -127,8 +131,8 @@ func (f *fetch) takeByKey(e *editor) bool {
 		_, hasTurn := f.turnThrough(&e.cur)
 		isDue := e.cur.At <= f.horizon && f.left > 0
 		switch {
-		case isDue && !f.keys.isFree(key):
-			f.KeyWaits = true
+		case isDue && !f.keys.isFree(sequence, key):
+			f.KeyWaits, f.Blocked = true, ExtendRanges(f.Blocked, sequence)
 		case isDue && (hasTurn || f.keys.taken[key]): // the later events of a key share the turn of the first
 			done = f.takeRun(e, sequence)
 		}
@@ -178,7 +182,7 @@ func (f *fetch) offerByKey(l *Ledger, r Range) {
 		if !ok {
 			return
 		}
-		if f.keys.isFree(key) {
+		if f.keys.isFree(sequence, key) {
 			f.offerAll(l, Range{sequence, sequence})
 			f.keys.addLeased(key)
 			continue

@@ -97,7 +97,7 @@ func (r *runList) findDelayedDue(c *Claim) (due []delayedRange, places map[uint6
 			if !ok || !keys.canLookFurther() {
 				return due, keys.places
 			}
-			if run.At <= c.Now && c.isDelayed(run) && keys.isFree(key) {
+			if run.At <= c.Now && c.isDelayed(run) && keys.isFree(sequence, key) {
 				due = append(due, delayedRange{Range{sequence, sequence}, run.At, key})
 			}
 			keys.addWaiting(key)

@@ -44,8 +44,8 @@ func open(data []byte) ([]byte, error) {
 	if len(data) == 0 {
 		return nil, fmt.Errorf("%w: no data", ErrCorrupt)
 	}
-	if data[0] < versionPlain || data[0] > versionMissed {
-		return nil, fmt.Errorf("%w: %d, and this release knows versions up to %d", ErrVersion, data[0], versionMissed)
+	if data[0] < versionPlain || data[0] > versionRows {
+		return nil, fmt.Errorf("%w: %d, and this release knows versions up to %d", ErrVersion, data[0], versionRows)
 	}
 	end := len(data) - checksumSize
 	if end < 1 {
@@ -78,12 +78,14 @@ func (d *decoder) fail(what string) {
 
 func (d *decoder) readLedger(version byte) Ledger {
 	d.cursor = int64(d.readUint(math.MaxInt64))
-	var missed int64
-	if version == versionMissed {
-		missed = int64(d.readUint(uint64(d.cursor)))
+	l := Ledger{cursor: d.cursor}
+	if version >= versionMissed {
+		l.missed = int64(d.readUint(uint64(d.cursor)))
+	}
+	if version == versionRows {
+		l.rows = d.readRows()
 	}
 	count := d.readUint(uint64(len(d.b))) // each run takes a byte at least
-	l := Ledger{cursor: d.cursor, missed: missed}
 	if count > 0 {
 		l.runs.spare = make([]Run, 0, min(count, chunkRuns))
 	}

@@ -9,6 +9,9 @@ import (
 // If a store keeps it beside the ledger, it can skip a partition without decoding the ledger.
 func (l *Ledger) Due() int64 {
 	due := int64(math.MaxInt64)
+	if l.rows.Count > 0 {
+		due = l.rows.Due
+	}
 	for i := range l.runs.chunks {
 		due = min(due, l.runs.chunks[i].due)
 	}
@@ -23,6 +26,9 @@ func (l *Ledger) Held() int64 {
 		return math.MinInt64
 	}
 	held := first.At
+	if first.From > l.rowFloor() {
+		held = math.MinInt64
+	}
 	for i := range l.runs.chunks {
 		held = max(held, l.runs.chunks[i].leasedUntil)
 	}

@@ -10,7 +10,8 @@ import (
 //
 //	version     1 byte
 //	cursor
-//	missed      only in version 3; not 0
+//	missed      from version 3 on; not 0 in version 3
+//	rows        only in version 4: set, stamp, count, failed, put off, floor, due, and unranked<<1 with 1 more if in order
 //	runs        how many
 //	each run:   head      attempt<<5 | flags; from version 2 on, attempt<<6 | flags
 //	            gap-1     if flagGap:  sequences between the run before, or 0, and this
@@ -30,11 +31,12 @@ import (
 // its first use its length and bytes follow.
 //
 // There is one encoding of a state. Decoding accepts no other: it refuses data that
-// could be shorter. So a ledger has version 3 if its group has missed events, and otherwise version 2 if it has strikes.
+// could be shorter. So a ledger has version 4 if it has rows, else 3 if its group has missed events, else 2 if it has strikes.
 const (
 	versionPlain   = 1
 	versionStrikes = 2
 	versionMissed  = 3
+	versionRows    = 4
 )
 
 const (
@@ -82,8 +84,11 @@ func (l *Ledger) AppendBinary(b []byte) ([]byte, error) {
 	version := l.encodingVersion()
 	e := encoder{b: append(b, version), shift: attemptShift(version)}
 	e.writeUint(uint64(l.cursor))
-	if version == versionMissed {
+	if version >= versionMissed {
 		e.writeUint(uint64(l.missed))
+	}
+	if version == versionRows {
+		e.writeRows(&l.rows)
 	}
 	e.writeUint(uint64(l.runs.n))
 	for run := range l.runs.all() {
@@ -93,6 +98,9 @@ func (l *Ledger) AppendBinary(b []byte) ([]byte, error) {
 }
 
 func (l *Ledger) encodingVersion() byte {
+	if l.rows.Count > 0 {
+		return versionRows
+	}
 	if l.missed > 0 {
 		return versionMissed
 	}

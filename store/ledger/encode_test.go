@@ -183,7 +183,7 @@ func refused(t *testing.T, name string, data []byte) {
 func TestDecodingRefusesOtherVersions(t *testing.T) {
 	t.Parallel()
 	data := encode(holes(3))
-	data[0] = 4
+	data[0] = 5
 	if err := new(ledger.Ledger).UnmarshalBinary(data); !errors.Is(err, ledger.ErrVersion) {
 		t.Errorf("got %v", err)
 	}

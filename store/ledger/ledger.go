@@ -67,6 +67,7 @@ type Ledger struct {
 	cursor int64
 	missed int64
 	runs   runList
+	rows   Rows
 }
 
 // New returns a ledger that takes everything up to cursor as finished: its
@@ -86,7 +87,10 @@ func (l *Ledger) Missed() int64 { return l.missed }
 // finished.
 func (l *Ledger) Frontier() int64 {
 	if first := l.runs.firstRun(); first != nil {
-		return first.From - 1
+		return min(first.From, l.rowFloor()) - 1
+	}
+	if l.rows.Count > 0 {
+		return l.rows.Floor - 1
 	}
 	return l.cursor
 }
@@ -133,7 +137,7 @@ func (l *Ledger) OpenIn(first, last int64) iter.Seq[int64] {
 
 // Count counts the open deliveries as they stand at now. It looks at every run.
 func (l *Ledger) Count(now int64) Counts {
-	var counts Counts
+	counts := Counts{Waiting: l.rows.Count}
 	for run := range l.runs.all() {
 		if run.inFlight(now) {
 			counts.InFlight += run.len()
@@ -146,5 +150,5 @@ func (l *Ledger) Count(now int64) Counts {
 
 // Clone returns a copy that shares nothing that changes.
 func (l *Ledger) Clone() *Ledger {
-	return &Ledger{cursor: l.cursor, missed: l.missed, runs: l.runs.clone()}
+	return &Ledger{cursor: l.cursor, missed: l.missed, runs: l.runs.clone(), rows: l.rows}
 }

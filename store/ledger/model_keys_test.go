@@ -53,7 +53,9 @@ func (k *keyClaim) takeOpen() bool {
 			return false
 		}
 		isFree := key == 0 || k.held[key] < max(k.Keys.Limit, 1)
-		k.got.KeyWaits = k.got.KeyWaits || e.At <= due && !isFree
+		if e.At <= due && !isFree {
+			k.got.KeyWaits, k.got.Blocked = true, ledger.ExtendRanges(k.got.Blocked, s)
+		}
 		if e.At > due || !isFree {
 			k.pass(s, key, e)
 			continue

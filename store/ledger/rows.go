@@ -1,0 +1,72 @@
+package ledger
+
+import "math"
+
+// Rows sums up the open events that wait in rows beside a ledger; see package waiting. It is zero if there are none.
+type Rows struct {
+	Set   int64 // names the rows
+	Stamp int64 // changes with each change of the rows
+	// Count is the number of events. Failed of them have had a failed attempt, and PutOff others were released with a delay. The rest waits
+	// behind its key, or for its turn.
+	Count, Failed, PutOff int64
+	Floor                 int64 // the lowest sequence
+	Due                   int64 // no lane has its turn before
+	// InOrder says that the rows of a key are ranked by sequence, and not by time. If Unranked is not 0, the rows from this sequence on may
+	// still be ranked the other way.
+	InOrder  bool
+	Unranked int64
+}
+
+// Rows returns what the ledger knows of its rows. [Ledger.Frontier], [Ledger.Count], [Ledger.Due] and [Ledger.Held] include them. All other
+// methods know only the runs.
+func (l *Ledger) Rows() Rows { return l.rows }
+
+// SetRows is for package waiting.
+func (l *Ledger) SetRows(r Rows) {
+	if l.rows = r; r.Count == 0 {
+		l.rows = Rows{}
+	}
+}
+
+// WakeRows makes the next fetch look at the rows. Call it after a change of the ordering, which may free events.
+func (l *Ledger) WakeRows() { l.rows.Due = 0 }
+
+// Load adds events that have waited in a row. The runs are available, ascending, and not above the cursor.
+func (l *Ledger) Load(runs []Run) {
+	e := l.runs.newEditor()
+	for _, run := range runs {
+		e.overwriteRange(run)
+	}
+	e.close()
+}
+
+// rowFloor returns the lowest sequence in a row, or [math.MaxInt64].
+func (l *Ledger) rowFloor() int64 {
+	if l.rows.Count == 0 {
+		return math.MaxInt64
+	}
+	return l.rows.Floor
+}
+
+func (e *encoder) writeRows(r *Rows) {
+	order := uint64(r.Unranked) << 1
+	if r.InOrder {
+		order++
+	}
+	for _, v := range [...]int64{r.Set, r.Stamp, r.Count, r.Failed, r.PutOff, r.Floor, r.Due} {
+		e.writeUint(uint64(v))
+	}
+	e.writeUint(order)
+}
+
+func (d *decoder) readRows() (r Rows) {
+	for _, v := range [...]*int64{&r.Set, &r.Stamp, &r.Count, &r.Failed, &r.PutOff, &r.Floor, &r.Due} {
+		*v = int64(d.readUint(math.MaxInt64))
+	}
+	order := d.readUint(math.MaxUint64)
+	r.InOrder, r.Unranked = order&1 != 0, int64(order>>1)
+	if r.Set == 0 || r.Floor == 0 || r.Count > d.cursor-r.Floor+1 || r.Failed > r.Count-r.PutOff {
+		d.fail("rows that cannot be")
+	}
+	return r
+}
