@@ -67,7 +67,12 @@ type modelPartition struct {
 	events map[int64]*modelEvent
 	// Erased events that a replay had made new again, ascending. A store may count them as unfinished until a fetch passes them.
 	ahead []int64
+	// So many events have waited that a store may have parked some. Then keys and new events take turns.
+	takesTurns bool
 }
+
+// mostInOrder is how many events can wait in a partition before a store may park them.
+const mostInOrder = 64
 
 // openSequences returns the sequences of the events that are not finished, ascending.
 func (p *modelPartition) openSequences() []int64 {

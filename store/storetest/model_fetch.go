@@ -20,6 +20,7 @@ type findable struct {
 func (m *model) findDue(g *modelGroup, p int) (f findable) {
 	now, part := m.clock.Now(), g.partitions[p]
 	open := part.openSequences()
+	part.takesTurns = !g.ordered && (len(open) > mostInOrder || part.takesTurns && len(open) > 0)
 	if g.ordered && slices.ContainsFunc(open, func(sequence int64) bool { return part.events[sequence].isInFlight(now) }) {
 		return f
 	}
@@ -169,10 +170,11 @@ func (m *model) recordFetch(g *modelGroup, deliveries []*rheo.Delivery, due map[
 	m.Helper()
 	for _, d := range deliveries {
 		sequences := due[d.Partition]
-		if len(sequences) == 0 || sequences[0] != d.Sequence {
+		i := slices.Index(sequences, d.Sequence)
+		if i < 0 || !g.mayOvertake(d, sequences[:i]) {
 			m.Fatalf("group %s: a fetch returned %v of partition %d, but these are due: %v", g.name, sequencesOf(deliveries), d.Partition, sequences)
 		}
-		due[d.Partition] = sequences[1:]
+		due[d.Partition] = slices.Delete(sequences, i, i+1)
 		equal(m.subject, "lease of an event for which nobody has asked alone", d.Lease.Alone, false)
 		m.recordDelivery(g, d, duration)
 	}
@@ -182,6 +184,20 @@ func (m *model) recordFetch(g *modelGroup, deliveries []*rheo.Delivery, due map[
 		}
 	}
 	g.fetches = append(g.fetches, deliveries)
+}
+
+// mayOvertake reports whether a delivery may come before earlier events that are due.
+func (g *modelGroup) mayOvertake(d *rheo.Delivery, earlier []int64) bool {
+	part := g.partitions[d.Partition]
+	return !slices.ContainsFunc(earlier, func(sequence int64) bool {
+		switch {
+		case !part.takesTurns:
+			return true
+		case g.keyed && d.Key != "" && keyAt(sequence) == d.Key:
+			return true
+		}
+		return !g.keyed && sequence > part.cursor // new events come in the order of the log
+	})
 }
 
 // recordDelivery compares a delivery with the model, and adds it.
