@@ -44,21 +44,18 @@ func TestWrongPassword(t *testing.T) {
 	calls.Wait()
 }
 
-// TestMissingPermission checks that a consumer ends if its user loses the permission while it runs.
+// TestMissingPermission checks that a consumer does not wait if its user lacks a permission from the start.
 func TestMissingPermission(t *testing.T) {
 	t.Parallel()
-	s := newProcess(t, mongostore.Options{PollInterval: time.Millisecond})
+	s := newProcess(t, mongostore.Options{})
 	s.create(t, "s", 1, "g")
-	ended := make(chan error)
-	go func() { ended <- s.runConsumer(t) }()
-	s.append(t, "s", eventsFor(0, "a")...)
 	s.proxy.editReplies(func(body bson.D) bson.D {
 		if slices.ContainsFunc(body, func(e bson.E) bool { return e.Key == "maxWireVersion" }) {
 			return body
 		}
 		return bson.D{{Key: "ok", Value: 0.0}, {Key: "code", Value: int32(13)}, {Key: "errmsg", Value: "not authorized on rheo_test"}}
 	})
-	expectError(t, <-ended, rheo.ErrRefused, "role readWrite")
+	expectError(t, s.runConsumer(t), rheo.ErrRefused, "role readWrite")
 }
 
 // TestWrongDatabase checks that a consumer ends if there is nothing in its database. MongoDB creates a database with its first

@@ -170,7 +170,10 @@ func TestDoctorAndProveWithoutServer(t *testing.T) {
 func TestEachKindOfStoreHasADatabase(t *testing.T) {
 	t.Parallel()
 	for scheme := range storeKinds {
-		if _, err := openDatabase(t.Context(), request{scheme: scheme}, nil); strings.Contains(fmt.Sprint(err), "cannot be checked") {
+		db, err := openDatabase(t.Context(), request{scheme: scheme}, nil)
+		if err == nil {
+			must(t, db.Close(t.Context()))
+		} else if strings.Contains(err.Error(), "cannot be checked") {
 			t.Error(err)
 		}
 	}
