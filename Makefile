@@ -17,6 +17,9 @@ export RHEO_TEST_REQUIRE := 1
 # The compiler, the linter and the tests spend less time on garbage if they may use more memory. Benchmarks keep the default.
 test lint api: export GOGC ?= 300
 
+# The suite's random calls are the same in each run of `make test`. Plain `go test` tries new ones.
+test: export RHEO_TEST_SEED ?= 1
+
 # How many modules are tested at a time. Many tests wait for a lease or a server, so this is more than two cores suggest.
 JOBS      ?= 4
 FUZZTIME  ?= 10s
@@ -45,7 +48,7 @@ test-newest: testgate servers ## run the conformance suite on the newest servers
 
 .PHONY: lint
 lint: ## run golangci-lint, with go vet and a check of the format, on every module
-	@$(EACH) bash -c 'echo "## golangci-lint in $$MODULE"; bash $$ROOT/.ci/linter run ./...'
+	@bash .ci/lint
 
 .PHONY: fmt
 fmt: ## format every Go file
