@@ -72,8 +72,14 @@ type GroupInfo struct {
 	Unfinished int64 `json:"unfinished"`
 	// InFlight is the number of events that a consumer works on now.
 	InFlight int64 `json:"in_flight"`
-	// Retrying is the number of events that wait for their next attempt, or for an earlier event with the same key.
+	// Retrying is the number of events that wait for their next attempt, or for an earlier event with the same key. It includes Behind and
+	// PutOff. The others have failed.
 	Retrying int64 `json:"retrying"`
+	// Behind is the number of events that have not failed and wait for their turn: behind events with the same key, or for a consumer
+	// after another one has given them back.
+	Behind int64 `json:"behind,omitempty"`
+	// PutOff is the number of events that have not failed, and were given back with a delay, as by [Release].
+	PutOff int64 `json:"put_off,omitempty"`
 	// DeadLetters is the number of events that the group has given up on.
 	DeadLetters int64 `json:"dead_letters"`
 	// OldestUnfinished is the timestamp of the oldest event that is not finished. It is zero if there is none.
@@ -104,6 +110,8 @@ type PartitionInfo struct {
 	Unfinished int64 `json:"unfinished"`
 	InFlight   int64 `json:"in_flight"`
 	Retrying   int64 `json:"retrying"`
+	Behind     int64 `json:"behind,omitempty"`
+	PutOff     int64 `json:"put_off,omitempty"`
 	// Missed is the number of events that were removed before the group could read them.
 	Missed int64 `json:"missed,omitempty"`
 	// OldestUnfinished is the timestamp of the event that follows Frontier. It is zero if there is none.

@@ -59,6 +59,8 @@ func (r *Run) canMergeWith(next *Run) bool {
 type Counts struct {
 	InFlight int64 // leased and unexpired
 	Waiting  int64 // open but not in flight: available, or leased and expired
+	Behind   int64 // of Waiting: available without a failed attempt and without a delay
+	PutOff   int64 // of Waiting: available without a failed attempt, after a delay that may be over
 }
 
 // A Ledger is the state of the deliveries of one group in one partition. The
@@ -141,8 +143,15 @@ func (l *Ledger) Count(now int64) Counts {
 	for run := range l.runs.all() {
 		if run.inFlight(now) {
 			counts.InFlight += run.len()
-		} else {
-			counts.Waiting += run.len()
+			continue
+		}
+		counts.Waiting += run.len()
+		switch {
+		case run.Attempt > 0: // also if its lease has expired
+		case run.At == 0:
+			counts.Behind += run.len()
+		default:
+			counts.PutOff += run.len()
 		}
 	}
 	return counts

@@ -36,9 +36,9 @@ func TestCountSplitsOpenDeliveriesByInFlight(t *testing.T) {
 	held(t, l, nack(100, "later", 1, 2)) // waits, due or not
 	held(t, l, ack(2, 7), release(1, 3)) // one less, one waiting
 	for now, counts := range map[int64]ledger.Counts{
-		9:  {InFlight: 5, Waiting: 2}, // 1 4 5 6 8
-		10: {InFlight: 2, Waiting: 5}, // 6 8
-		15: {InFlight: 0, Waiting: 7},
+		9:  {InFlight: 5, Waiting: 2, Behind: 1}, // 1 4 5 6 8
+		10: {InFlight: 2, Waiting: 5, Behind: 1}, // 6 8
+		15: {InFlight: 0, Waiting: 7, Behind: 1},
 	} {
 		same(t, l.Count(now), counts)
 	}

@@ -71,6 +71,11 @@ func (m *model) count(now int64) (c ledger.Counts) {
 		} else {
 			c.Waiting++
 		}
+		if e.Attempt == 0 && e.At == 0 {
+			c.Behind++
+		} else if e.Attempt == 0 {
+			c.PutOff++
+		}
 	}
 	return c
 }

@@ -54,6 +54,8 @@ func PartitionInfo(partition int, l *ledger.Ledger, first, last int64, maxRuns i
 		Unfinished: max(0, last-l.Cursor()-missed) + counts.InFlight + counts.Waiting,
 		InFlight:   counts.InFlight,
 		Retrying:   counts.Waiting,
+		Behind:     counts.Behind,
+		PutOff:     counts.PutOff,
 		Missed:     l.Missed() + missed,
 	}
 	if l.Len() >= maxRuns {
@@ -74,6 +76,8 @@ func SumPartitions(info *rheo.GroupInfo) {
 		info.Unfinished += p.Unfinished
 		info.InFlight += p.InFlight
 		info.Retrying += p.Retrying
+		info.Behind += p.Behind
+		info.PutOff += p.PutOff
 		info.Missed += p.Missed
 		if oldest := p.OldestUnfinished; !oldest.IsZero() && (info.OldestUnfinished.IsZero() || oldest.Before(info.OldestUnfinished)) {
 			info.OldestUnfinished = oldest

@@ -16,6 +16,7 @@ func frontierCases() []testCase {
 		{name: "an event that waits for a retry holds the frontier", run: waitingHoldsFrontier},
 		{name: "a group describes each partition and the sums", run: groupDescribesPartitions},
 		{name: "a group counts events in flight, retries and dead letters", run: groupCountsEvents},
+		{name: "a group that counts events behind and put off counts them right", run: groupCountsWaits},
 		{name: "unfinished events include those that were never delivered", run: unfinishedIncludesNew},
 		{name: "a group names the timestamp of its oldest unfinished event", run: oldestUnfinished},
 		{name: "a group loses nothing if thousands of separate events are unfinished", run: manySeparateEvents},
@@ -112,6 +113,20 @@ func groupDescribesPartitions(s *subject) {
 	equal(s, "unfinished", info.Unfinished, 4)
 	equal(s, "in flight", info.InFlight, 1)
 	equal(s, "oldest unfinished", info.OldestUnfinished, oldest)
+}
+
+func groupCountsWaits(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 7)
+	d := s.fetchEvents("g", 7)
+	s.retry("boom", time.Hour, d[0])
+	s.settleAll(store.Settlement{Outcome: store.Release, Delay: time.Hour}, d[1:3])
+	s.release(d[3:]...)
+	info := s.groupInfo("g")
+	equal(s, "events that wait", info.Retrying, 7)
+	if info.Behind != 0 && info.Behind != 4 || info.PutOff != 0 && info.PutOff != 2 {
+		s.Errorf("%d events are behind and %d put off, want 4 and 2; a store that cannot count them leaves 0", info.Behind, info.PutOff)
+	}
 }
 
 // checkCounts compares what a group counts. The stream must have one partition.

@@ -22,7 +22,7 @@ func (m *model) checkGroup(g *modelGroup) {
 			}
 		}
 		got := info.Partitions[p]
-		got.OldestUnfinished = time.Time{}
+		got.OldestUnfinished, got.Behind, got.PutOff = time.Time{}, 0, 0
 		part.learnPassed(&m.logs[p], got.Last-(got.Unfinished-got.InFlight-got.Retrying), g.keyed)
 		want := part.expectInfo(p, &m.logs[p], got.Retrying, now)
 		if g.keyed && got != want {
