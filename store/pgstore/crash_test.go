@@ -90,7 +90,7 @@ func (w *workload) consume(t *testing.T) {
 	t.Helper()
 	for {
 		last := w.stopped()
-		deliveries, err := w.fetch(t.Context(), "orders", "counted", 50, workloadLease)
+		deliveries, err := w.fetchOrSuspect(t.Context(), "counted", 50, workloadLease)
 		if err != nil {
 			checkOutage(t, "fetch", err)
 			continue

@@ -26,7 +26,7 @@ func TestWorkerProcess(t *testing.T) {
 	}
 	d := openDatabase(t, url, pgstore.Options{}, nil)
 	for {
-		deliveries, err := d.fetch(t.Context(), "orders", "g", 10, time.Second)
+		deliveries, err := d.fetchOrSuspect(t.Context(), "g", 10, time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
