@@ -3,12 +3,14 @@ package delivery
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // batch has the events that one step of a fetch leases. A delivery has no sequence until its event is read.
@@ -160,7 +162,13 @@ func (f *fetch) explainUnread(ctx context.Context, unread []Range) error {
 		for _, c := range s.ledgers {
 			losses[c.Partition] = loss{}
 			if !b.isFull(b.bytes) { // otherwise the read has stopped early
+				c.Ledger = c.Ledger.Clone()
 				losses[c.Partition] = b.endLost(c, unread)
+			}
+			if losses[c.Partition].isShorter {
+				if err := s.rewindLedger(ctx, c); err != nil {
+					return err
+				}
 			}
 		}
 		return nil
@@ -178,6 +186,16 @@ func (f *fetch) explainUnread(ctx context.Context, unread []Range) error {
 		}
 	}
 	return nil
+}
+
+// rewindLedger forgets the events beyond the end of the log, because later events will get their sequences.
+func (s *step) rewindLedger(ctx context.Context, c *Change) error {
+	rows, err := s.rowsOf(c)
+	if err == nil {
+		c.Waiting, _, err = waiting.Finish(ctx, c.Ledger, rows, []ledger.Range{{From: c.Last + 1, To: math.MaxInt64}})
+	}
+	c.Ledger.Rewind(c.Last)
+	return err
 }
 
 // loss says what has become of the leased events of a partition that the log does not have.
@@ -217,9 +235,6 @@ func (b *batch) endLost(row *Change, ranges []Range) (lost loss) {
 		}
 	}
 	row.Ledger.AddMissed(lost.missed)
-	if lost.isShorter {
-		row.Ledger.Rewind(row.Last) // later events will get these sequences
-	}
 	row.isChanged = row.isChanged || lost.finished > 0 || lost.isShorter
 	return lost
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // partition has what a process remembers of a group in one partition.
@@ -17,6 +18,7 @@ type partition struct {
 	cached   atomic.Pointer[cachedRow]
 	isQueued atomic.Bool // in the cacheLimit
 	keys     atomic.Pointer[keyMemory]
+	rows     waiting.Memory
 
 	mu       sync.Mutex
 	end      int64  // the highest last sequence that a fetch has seen

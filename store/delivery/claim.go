@@ -7,6 +7,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // attempt is what a step of a fetch has planned. It counts only for the ledgers that are written.
@@ -22,8 +23,9 @@ type claim struct {
 	*Change
 	ledger.Claimed
 	log        storekit.PartitionLog
-	before     int64      // the cursor before the claim
-	keys       *keyMemory // if the group needs keys
+	before     int64          // the cursor before the claim
+	keys       *keyMemory     // if the group needs keys
+	rows       waiting.Source // if the claim needs them
 	deliveries []*rheo.Delivery
 	next       int // the index of the delivery whose event probably comes next
 }
@@ -51,6 +53,9 @@ func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
 	if len(a.expired) > 0 {
 		return nil
 	}
+	if err := f.prepareRows(s, plan, claims); err != nil {
+		return err
+	}
 	if plan.NeedsKeys() {
 		if err := f.learnKeys(ctx, s.reader, plan, claims); err != nil {
 			return err
@@ -59,8 +64,10 @@ func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
 	a.batch = &batch{plan: plan, limit: r.MaxBytes}
 	for i := 0; i < len(claims) && !plan.Done(); i++ {
 		c := &claims[i]
-		c.applyPlan(plan)
-		f.isOutdated = f.isOutdated || c.KeyUnknown && !c.Changed()
+		if err := f.applyPlan(ctx, s.reader, plan, c); err != nil {
+			return err
+		}
+		f.isOutdated = f.isOutdated || c.KeyUnknown && (!c.Changed() || c.ChangedRows)
 		if c.Changed() {
 			a.batch.claims = append(a.batch.claims, c)
 		}
@@ -69,18 +76,24 @@ func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
 	return nil
 }
 
-func (c *claim) applyPlan(plan *storekit.Fetch) {
-	if c.keys != nil {
+func (f *fetch) applyPlan(ctx context.Context, reader Reader, plan *storekit.Fetch, c *claim) (err error) {
+	switch {
+	case c.rows != nil:
+		err = f.claimWithRows(ctx, reader, plan, c)
+	case c.keys != nil:
 		c.keys.mu.Lock()
-		defer c.keys.mu.Unlock()
 		c.log.Keys = &c.keys.known
+		c.Claimed = plan.Apply(c.Ledger, c.log)
+		c.keys.mu.Unlock()
+	default:
+		c.Claimed = plan.Apply(c.Ledger, c.log)
 	}
-	c.Claimed = plan.Apply(c.Ledger, c.log)
 	plan.Took(c.Partition, c.Claimed)
 	c.Rejected, c.isChanged = c.Claimed.Dead, c.isChanged || c.Changed()
 	if c.Unselected > 0 {
 		c.Passed = c.Ledger.Cursor()
 	}
+	return err
 }
 
 // takeResult adds to the fetch what a step has written.

@@ -9,7 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Repair implements [rheo.Store]. If it is refused in one partition, it changes none.
+// Repair implements [rheo.Store]. If it is refused in one partition, it changes none. But many waiting rows take several steps, and each of them counts.
 func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
 	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) (total int64, err error) {
 		q := newRepairQuery(storekit.RepairPartitions(r, len(g.partitions)))
@@ -20,12 +20,17 @@ func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, erro
 				}
 			}
 		}
-		counts := make([]int64, len(g.partitions))
-		if err := g.updateLedgers(ctx, q, func(_ context.Context, s *step) error { return s.repairLedgers(r, counts) }); err != nil {
-			return 0, err
-		}
-		for _, count := range counts {
-			total += count
+		for hasWritten := false; len(q.Partitions) > 0; hasWritten = true {
+			results := make([]storekit.Repaired, len(g.partitions))
+			if err := g.updateLedgers(ctx, q, func(ctx context.Context, s *step) error { return s.repairLedgers(ctx, r, results) }); err != nil {
+				return 0, addDoubt(err, hasWritten)
+			}
+			q.Partitions, r.Ranges = nil, make(map[int][]store.Range)
+			for p := range results {
+				if total += results[p].Count; len(results[p].Rest) > 0 {
+					q.Partitions, r.Ranges[p] = append(q.Partitions, p), results[p].Rest
+				}
+			}
 		}
 		return total, nil
 	})
@@ -35,21 +40,25 @@ func newRepairQuery(partitions []int) Query {
 	return Query{Partitions: partitions, WithConfig: true, WithBounds: true, TakesLeases: true, Reopens: true}
 }
 
-// repairLedgers changes copies of the ledgers, and sets counts to the number of changed events in each partition.
-func (s *step) repairLedgers(r store.RepairRequest, counts []int64) error {
+// repairLedgers changes copies of the ledgers, and sets the result of each partition.
+func (s *step) repairLedgers(ctx context.Context, r store.RepairRequest, results []storekit.Repaired) error {
 	s.write.Wakes = true
 	for _, c := range s.ledgers {
 		ranges := storekit.RepairRanges(r, c.Partition)
 		if storekit.ConcernsDeadLetters(r.Action) {
 			ranges = c.Dead
 		}
-		c.Ledger = c.Ledger.Clone()
-		repaired, err := storekit.Repair(c.Ledger, r.Action, ranges, c.Last)
+		rows, err := s.rowsOf(c)
 		if err != nil {
 			return err
 		}
-		c.Rejected, c.Revived, counts[c.Partition] = repaired.Dead, repaired.Removed, repaired.Count
-		c.isChanged = c.isChanged || repaired.Count > 0
+		c.Ledger = c.Ledger.Clone()
+		repaired, err := storekit.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
+		if err != nil {
+			return err
+		}
+		c.Rejected, c.Revived, c.Waiting, results[c.Partition] = repaired.Dead, repaired.Removed, repaired.Waiting, repaired
+		c.isChanged = c.isChanged || repaired.Count > 0 || repaired.Waiting != nil
 	}
 	return nil
 }
@@ -73,12 +82,13 @@ func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) 
 	})
 }
 
-// RewriteLedgers writes all ledgers of a group as they are. If your store keeps [ledger.Ledger.Held] beside them, call it after a change of the ordering.
+// RewriteLedgers writes all ledgers of a group as they are. If your store keeps [ledger.Ledger.Held] beside them, or has waiting rows, call it after a change of the ordering.
 func (e *Engine) RewriteLedgers(ctx context.Context, stream, group string) error {
 	err := e.changeGroup(ctx, stream, group, func(g *Group) error {
 		return g.updateLedgers(ctx, Query{Partitions: g.all, WithConfig: true}, func(_ context.Context, s *step) error {
 			s.write.Wakes = true
 			for _, c := range s.ledgers {
+				c.Ledger.WakeRows()
 				c.isChanged = true
 			}
 			return nil
@@ -89,20 +99,39 @@ func (e *Engine) RewriteLedgers(ctx context.Context, stream, group string) error
 
 // Pending implements [rheo.Store].
 func (e *Engine) Pending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error) {
-	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) (page []store.PendingEvent, err error) {
+	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) ([]store.PendingEvent, error) {
 		partitions := g.all[min(r.AfterPartition, len(g.all)-1):]
 		q := &Query{Partitions: partitions, WithConfig: true, Notes: allOf(partitions)}
-		snapshot, err := g.storage.Load(ctx, q)
-		if err != nil {
-			return nil, err
+		page, hasRows, err := g.readPending(ctx, q, r, true)
+		if err != nil || !hasRows {
+			return page, err
 		}
-		s, err := g.newStep(q, &snapshot)
-		if err != nil {
-			return nil, err
-		}
-		for _, c := range s.ledgers {
-			page = storekit.PendingEvents(page, r, c.Partition, c.Ledger, s.now)
-		}
-		return page, nil
+		loaded, _, err := g.readPending(ctx, q, r, false) // a fetch may have moved events from the rows into a ledger meanwhile
+		return storekit.MergePending(loaded, page, r.Limit), err
 	})
+}
+
+func (g *Group) readPending(ctx context.Context, q *Query, r store.PendingRequest, withRows bool) (page []store.PendingEvent, hasRows bool, err error) {
+	snapshot, err := g.storage.Load(ctx, q)
+	if err != nil {
+		return nil, false, err
+	}
+	s, err := g.newStep(q, &snapshot)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, c := range s.ledgers {
+		if !withRows || c.Ledger.Rows().Count == 0 {
+			page = storekit.PendingEvents(page, r, c.Partition, c.Ledger, s.now)
+			continue
+		}
+		rows, err := s.rowsOf(c)
+		if err == nil {
+			page, err = storekit.PendingWithRows(ctx, page, r, c.Partition, c.Ledger, rows, s.now)
+		}
+		if hasRows = true; err != nil {
+			return nil, false, err
+		}
+	}
+	return page, hasRows, nil
 }

@@ -20,10 +20,7 @@ func (l *Ledger) planTurns(c *Claim) *turns {
 	if !c.TakesTurns || c.Ordered || c.Alone || l.runs.due > c.Now || !l.runs.hasManyDelayed(c) {
 		return nil
 	}
-	t := new(turns)
-	if c.MaxRuns < 1 || l.runs.n < c.MaxRuns {
-		t.reserved = min(c.countNew(l.cursor), (int64(c.Max)+int64(c.ID&1))/2) // the ID is random, so an odd place goes to either side
-	}
+	t := &turns{reserved: l.NewShare(c)}
 	due, places := l.runs.findDelayedDue(c)
 	slices.SortStableFunc(due, func(a, b delayedRange) int { return cmp.Compare(a.at, b.at) })
 	for i, left := 0, int64(c.Max)-t.reserved; i < len(due) && left > 0; i++ {
@@ -39,6 +36,14 @@ func (l *Ledger) planTurns(c *Claim) *turns {
 	}
 	slices.SortFunc(t.chosen, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
 	return t
+}
+
+// NewShare returns how many places of a claim new events get while many others wait: half, if there are so many.
+func (l *Ledger) NewShare(c *Claim) int64 {
+	if c.MaxRuns > 0 && l.runs.n >= c.MaxRuns {
+		return 0
+	}
+	return min(c.countNew(l.cursor), (int64(c.Max)+int64(c.ID&1))/2) // the ID is random, so an odd place goes to either side
 }
 
 // isDelayed is false for suspects and for events without attempts left, because a claim does not lease them.

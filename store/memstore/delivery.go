@@ -11,9 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// groupStorage is a [delivery.Locker].
+// groupStorage is a [delivery.Locker] and a [delivery.WaitingReader].
 type groupStorage struct {
 	store  *memStore
 	stream *stream
@@ -89,7 +90,11 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	}
 	for _, c := range w.Changes {
 		pr := g.group.progress[c.Partition]
+		if c.Ledger.Rows().Count == 0 && pr.ledger.Rows().Count > 0 {
+			c.Waiting = new(waiting.Write) // also after a seek, no row is left
+		}
 		pr.ledger, pr.version = c.Ledger, c.NewVersion
+		pr.rows.Apply(c.Waiting)
 		pr.removeDeadLetters(c.Revived)
 		pr.addDeadLetters(c.Rejected, s.Now)
 	}
@@ -97,6 +102,11 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		g.stream.watchers.Wake()
 	}
 	return nil
+}
+
+// Waiting implements [delivery.WaitingReader].
+func (g *groupStorage) Waiting(partition int) waiting.Source {
+	return &g.group.progress[partition].rows
 }
 
 // Read implements [delivery.Reader].

@@ -13,6 +13,7 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 type group struct {
@@ -42,6 +43,7 @@ func (g *group) encodedConfig() string {
 type progress struct {
 	mu      sync.Mutex
 	ledger  *ledger.Ledger
+	rows    waiting.Index
 	dead    []deadLetter // by sequence
 	version int64        // see delivery.Row
 }
@@ -83,15 +85,14 @@ func (g *group) changeConfig(wanted rheo.GroupConfig) error {
 
 // SetOrdering implements [rheo.Reorderer].
 func (m *memStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
-	s, g, err := m.findGroup(ctx, stream, name)
+	_, g, err := m.findGroup(ctx, stream, name)
 	if err != nil {
 		return err
 	}
 	g.mu.Lock()
 	g.config, g.encoded = storekit.WithOrdering(g.config, ordering), ""
 	g.mu.Unlock()
-	s.watchers.Wake()
-	return nil
+	return m.RewriteLedgers(ctx, stream, name)
 }
 
 // DeleteGroup implements [rheo.Store].

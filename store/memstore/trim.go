@@ -8,6 +8,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Trim implements [rheo.Store].
@@ -19,14 +20,14 @@ func (m *memStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error)
 	info := s.info()
 	through, count := storekit.PlanTrim(r, info.First, info.Last)
 	for p := range through {
-		s.partitions[p].trimThrough(through[p], s.findNeeded(p, through[p]))
-		s.dropKept(s.partitions[p])
+		s.partitions[p].trimThrough(through[p], s.findNeeded(ctx, p, info.First[p], through[p]))
+		s.dropKept(ctx, s.partitions[p])
 	}
 	return count, nil
 }
 
-// findNeeded returns the events up to a sequence that are dead letters of a group, or that a group has begun and not finished.
-func (s *stream) findNeeded(partition int, through int64) map[int64]bool {
+// findNeeded returns the events in a range that are dead letters of a group, or that a group has begun and not finished.
+func (s *stream) findNeeded(ctx context.Context, partition int, first, through int64) map[int64]bool {
 	needed := make(map[int64]bool)
 	s.groups.Range(func(_, g any) bool {
 		pr := g.(*group).progress[partition]
@@ -35,7 +36,8 @@ func (s *stream) findNeeded(partition int, through int64) map[int64]bool {
 		for i := 0; i < len(pr.dead) && pr.dead[i].sequence <= through; i++ {
 			needed[pr.dead[i].sequence] = true
 		}
-		for sequence := range pr.ledger.OpenIn(1, through) {
+		open, _ := waiting.OpenIn(ctx, pr.ledger, &pr.rows, first, through) // an index never fails
+		for _, sequence := range open {
 			needed[sequence] = true
 		}
 		return true
@@ -63,9 +65,9 @@ func (p *partition) trimThrough(through int64, needed map[int64]bool) {
 }
 
 // dropKept removes the copies of events that are finished: neither dead nor open in any group.
-func (s *stream) dropKept(p *partition) {
+func (s *stream) dropKept(ctx context.Context, p *partition) {
 	for _, sequence := range p.keptSequences() {
-		if !s.isNeeded(p.number, sequence) {
+		if !s.isNeeded(ctx, p.number, sequence) {
 			p.mu.Lock()
 			delete(p.kept, sequence)
 			p.mu.Unlock()
@@ -79,13 +81,14 @@ func (p *partition) keptSequences() []int64 {
 	return slices.Collect(maps.Keys(p.kept))
 }
 
-func (s *stream) isNeeded(partition int, sequence int64) (needed bool) {
+func (s *stream) isNeeded(ctx context.Context, partition int, sequence int64) (needed bool) {
 	s.groups.Range(func(_, g any) bool {
 		pr := g.(*group).progress[partition]
 		pr.mu.Lock()
 		defer pr.mu.Unlock()
 		_, isDead := slices.BinarySearchFunc(pr.dead, sequence, compareSequence)
-		needed = isDead || pr.ledger.IsOpen(sequence)
+		isOpen, _ := waiting.IsOpen(ctx, pr.ledger, &pr.rows, sequence)
+		needed = isDead || isOpen
 		return !needed
 	})
 	return needed
@@ -100,7 +103,7 @@ func (m *memStore) Erase(ctx context.Context, r store.EraseRequest) (erased int6
 	for p, ranges := range r.Ranges {
 		erased += s.partitions[p].eraseRanges(ranges)
 		s.groups.Range(func(_, g any) bool {
-			g.(*group).progress[p].finishRanges(ranges)
+			g.(*group).progress[p].finishRanges(ctx, ranges)
 			return true
 		})
 	}
@@ -136,9 +139,10 @@ func (p *partition) eraseRanges(ranges []store.Range) (erased int64) {
 }
 
 // finishRanges ends the events in the ranges, and removes their dead letters.
-func (pr *progress) finishRanges(ranges []store.Range) {
+func (pr *progress) finishRanges(ctx context.Context, ranges []store.Range) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
-	pr.ledger.Finish(storekit.LedgerRanges(ranges))
+	w, _, _ := waiting.Finish(ctx, pr.ledger, &pr.rows, storekit.LedgerRanges(ranges))
+	pr.rows.Apply(w)
 	pr.removeDeadLetters(ranges)
 }

@@ -77,10 +77,18 @@ type PartitionLog struct {
 	// LateKeys is true if the store learns the keys of new events only after the claim, when it reads the events. It must then call
 	// [ReleaseBlocked].
 	LateKeys bool
+	// Skim is how many more keys of new events to read than the fetch wants events; see [waiting.Memory.Skim].
+	Skim int64
 }
 
 // Apply claims events on the ledger of a partition. If the ledger has changed, write it together with the dead letters, and then call Took.
 func (f *Fetch) Apply(l *ledger.Ledger, log PartitionLog) ledger.Claimed {
+	claimed := l.Claim(f.newClaim(log))
+	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits // also if the ledger has not changed
+	return claimed
+}
+
+func (f *Fetch) newClaim(log PartitionLog) ledger.Claim {
 	if f.HasFilter() && log.Selection == nil {
 		log.Selection = &ledger.Selection{After: math.MaxInt64}
 	}
@@ -88,7 +96,7 @@ func (f *Fetch) Apply(l *ledger.Ledger, log PartitionLog) ledger.Claimed {
 	if f.group.NeedsKeys() {
 		keys = &ledger.Keys{Of: log.Keys.find, Limit: f.group.MaxPerKey, Late: log.LateKeys}
 	}
-	claimed := l.Claim(ledger.Claim{
+	return ledger.Claim{
 		ID:          f.claim,
 		Consumer:    f.request.Consumer,
 		Now:         f.now.UnixMicro(),
@@ -103,9 +111,7 @@ func (f *Fetch) Apply(l *ledger.Ledger, log PartitionLog) ledger.Claimed {
 		Alone:       f.request.Alone,
 		Keys:        keys,
 		TakesTurns:  true,
-	})
-	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits // also if the ledger has not changed
-	return claimed
+	}
 }
 
 // Took counts what Apply has claimed in a partition, after the ledger was written.
@@ -125,7 +131,7 @@ func AddClaimed(report *store.FetchReport, partition int, claimed ledger.Claimed
 		})
 	}
 	report.SuspectDue = report.SuspectDue || claimed.Suspect
-	report.Skipped += claimed.Missed + claimed.Unselected
+	report.Skipped += claimed.Missed + claimed.Unselected + claimed.Moved
 	report.Missed += claimed.Missed
 	report.KeyWaits = report.KeyWaits || claimed.KeyWaits
 	for _, r := range claimed.Behind {

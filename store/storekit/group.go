@@ -43,7 +43,7 @@ func PartitionInfo(partition int, l *ledger.Ledger, first, last int64, maxRuns i
 	counts := l.Count(now.UnixMicro())
 	missed := max(0, first-1-l.Cursor()) // the next fetch will skip them
 	frontier := l.Frontier()
-	if l.Len() == 0 {
+	if l.Len() == 0 && l.Rows().Count == 0 {
 		frontier += missed
 	}
 	info := rheo.PartitionInfo{

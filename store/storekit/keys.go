@@ -2,9 +2,9 @@ package storekit
 
 import (
 	"context"
-	"hash/maphash"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -20,20 +20,22 @@ type KeyMemory struct {
 	last int64            // the highest sequence in keys
 }
 
-var keySeed = maphash.MakeSeed()
-
 // find implements the field Of of [ledger.Keys]. If two keys have the same hash, their events wait for each other without need.
 func (m *KeyMemory) find(sequence int64) (key uint64, known bool) {
 	key, known = m.keys[sequence]
 	return key, known
 }
 
-// HashKey returns the number that stands for a key in [ledger.Keys]. It differs between processes.
+// HashKey returns the number that stands for a key in [ledger.Keys]. Waiting rows store it, so it must never change: it is 63 bits of FNV-1a.
 func HashKey(key string) uint64 {
 	if key == "" {
 		return 0
 	}
-	return maphash.String(keySeed, key) | 1
+	hash := uint64(14695981039346656037)
+	for i := range len(key) {
+		hash = (hash ^ uint64(key[i])) * 1099511628211
+	}
+	return max(hash&math.MaxInt64, 1)
 }
 
 // LearnKeys reads the keys that a claim on the ledger needs and the memory lacks, if the group needs any. Call it before [Fetch.Apply]. Walk
@@ -89,7 +91,7 @@ func (f *Fetch) Missing(m *KeyMemory, l *ledger.Ledger, log PartitionLog) []stor
 			look(max(r.From, first), r.To)
 		}
 	case !f.HasFilter():
-		look(first, min(log.Last, first+int64(f.missing)-1))
+		look(first, min(log.Last, first+int64(f.missing)+log.Skim-1))
 	}
 	if len(m.keys) > open+maxForgotten {
 		m.forgetFinished(l)
@@ -109,11 +111,13 @@ func (m *KeyMemory) forgetNew(cursor int64) {
 }
 
 func (m *KeyMemory) forgetFinished(l *ledger.Ledger) {
-	for sequence := range m.keys {
-		if sequence <= l.Cursor() && !l.IsOpen(sequence) {
-			delete(m.keys, sequence)
+	kept := make(map[int64]uint64) // a map never shrinks
+	for sequence, key := range m.keys {
+		if sequence > l.Cursor() || l.IsOpen(sequence) {
+			kept[sequence] = key
 		}
 	}
+	m.keys = kept
 }
 
 // Learn remembers the keys of events in a row. The key is empty if an event has none, or if the log no longer has the event.
@@ -135,6 +139,9 @@ func (m *KeyMemory) Confirm(sequence int64, key string) bool {
 	m.Learn(sequence, []string{key})
 	return true
 }
+
+// Clone returns a copy.
+func (m *KeyMemory) Clone() *KeyMemory { return &KeyMemory{keys: maps.Clone(m.keys), last: m.last} }
 
 // Len returns the number of events whose key the memory has.
 func (m *KeyMemory) Len() int { return len(m.keys) }

@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Repaired says what a repair changes in one partition, besides the ledger.
@@ -18,6 +19,9 @@ type Repaired struct {
 	Count   int64         // of the events that it has changed
 	Removed []store.Range // their dead letters must go
 	Dead    []ledger.Dead // for these, dead letters must be written
+	// Only [RepairWithRows] sets these. Store Waiting, unless it is nil, together with the ledger. Then repair Rest in another step.
+	Waiting *waiting.Write
+	Rest    []store.Range
 }
 
 // Repair applies a request to the ledger of one partition whose last event has the sequence last. If [ConcernsDeadLetters] returns

@@ -1,0 +1,68 @@
+package delivery
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
+)
+
+var errNoRows = fmt.Errorf("%w: events of the group wait in rows that this store cannot read; upgrade it", rheo.ErrRefused)
+
+// rowsOf returns the waiting rows of a ledger, or nil if the storage has none.
+func (s *step) rowsOf(c *Change) (waiting.Source, error) {
+	if reader, ok := s.reader.(WaitingReader); ok {
+		return reader.Waiting(c.Partition), nil
+	}
+	if c.Ledger.Rows().Count > 0 {
+		return nil, errNoRows
+	}
+	return nil, nil //nolint:nilnil // a ledger without rows needs none
+}
+
+// prepareRows finds the claims that need rows. They may fail halfway, so then all claims change copies of their ledgers.
+func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err error) {
+	needsRows := false
+	for i := range claims {
+		c := &claims[i]
+		if !plan.NeedsRows(c.Ledger) {
+			continue
+		}
+		if c.rows, err = s.rowsOf(c.Change); err != nil {
+			return err
+		}
+		memory := &f.partitions[c.Partition].rows
+		c.log.Skim, c.log.LateKeys = memory.Skim(c.Ledger), c.log.LateKeys && memory.AllowsLateKeys(c.Ledger)
+		needsRows = needsRows || c.rows != nil
+	}
+	for i := 0; i < len(claims) && needsRows; i++ {
+		claims[i].Ledger = claims[i].Ledger.Clone()
+	}
+	return nil
+}
+
+// claimWithRows works on a copy of the keys, because it must not hold their lock while it waits for the store.
+func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit.Fetch, c *claim) (err error) {
+	if c.keys != nil {
+		c.keys.mu.Lock()
+		c.log.Keys = c.keys.known.Clone()
+		c.keys.mu.Unlock()
+	}
+	readKeys := func(ctx context.Context, wanted []ledger.Range, receive func(int64, uint64)) error {
+		ranges := make([]Range, len(wanted))
+		for i, r := range wanted {
+			ranges[i] = Range{c.Partition, r.From, r.To}
+		}
+		return readAll(ctx, reader, ranges, true, func(_ int, e *rheo.Event) bool {
+			receive(e.Sequence, storekit.HashKey(e.Key))
+			return true
+		})
+	}
+	c.Claimed, c.Waiting, err = plan.ApplyWithRows(ctx, c.Ledger, c.log, waiting.Storage{
+		Source: c.rows, Memory: &f.partitions[c.Partition].rows, ReadKeys: readKeys,
+	})
+	return err
+}

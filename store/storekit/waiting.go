@@ -1,0 +1,87 @@
+package storekit
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/waiting"
+)
+
+// NeedsRows reports whether a store with waiting rows must call [Fetch.ApplyWithRows] in place of [Fetch.Apply].
+func (f *Fetch) NeedsRows(l *ledger.Ledger) bool {
+	return waiting.IsNeeded(l, f.group.Ordered, f.group.NeedsKeys())
+}
+
+// ApplyWithRows is [Fetch.Apply] for a ledger that may have rows. Store the write, unless it is nil, together with the ledger. After an error, the
+// ledger is of no use.
+func (f *Fetch) ApplyWithRows(ctx context.Context, l *ledger.Ledger, log PartitionLog, s waiting.Storage) (ledger.Claimed, *waiting.Write, error) {
+	claimed, w, err := waiting.Claim(ctx, l, f.newClaim(log), s)
+	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits
+	return claimed, w, err
+}
+
+// RepairWithRows is [Repair] for a ledger that may have rows. After an error, the ledger is of no use.
+func RepairWithRows(
+	ctx context.Context, l *ledger.Ledger, source waiting.Source, action store.RepairAction, ranges []store.Range, last int64,
+) (repaired Repaired, err error) {
+	if l.Rows().Count == 0 || ConcernsDeadLetters(action) {
+		return Repair(l, action, ranges, last)
+	}
+	var done []store.Range
+	w, rest, readErr := waiting.Edit(ctx, l, source, LedgerRanges(ranges), func(part []ledger.Range) {
+		if done = storeRanges(part); action == store.Replay {
+			l.Finish(part) // reopened, they are few runs, and stay in the ledger
+		} else {
+			repaired, err = Repair(l, action, done, last)
+		}
+	})
+	if readErr == nil && action == store.Replay {
+		repaired, err = Repair(l, action, done, last)
+	}
+	repaired.Waiting, repaired.Rest = w, storeRanges(rest)
+	return repaired, cmp.Or(readErr, err)
+}
+
+func storeRanges(ranges []ledger.Range) (converted []store.Range) {
+	for _, r := range ranges {
+		converted = append(converted, store.Range(r))
+	}
+	return converted
+}
+
+// PendingWithRows is [PendingEvents] for a ledger that may have rows.
+func PendingWithRows(
+	ctx context.Context, page []store.PendingEvent, r store.PendingRequest, partition int, l *ledger.Ledger, source waiting.Source, now time.Time,
+) ([]store.PendingEvent, error) {
+	sum, room := l.Rows(), r.Limit-len(page)
+	if page = PendingEvents(page, r, partition, l, now); sum.Count == 0 || room == 0 || partition < r.AfterPartition {
+		return page, nil
+	}
+	from := sum.Floor
+	if partition == r.AfterPartition {
+		from = max(from, r.AfterSequence+1)
+	}
+	rows, err := source.Rows(ctx, sum.Set, from, room)
+	runs := make([]ledger.Run, len(rows))
+	for i := range rows {
+		runs[i] = rows[i].Run()
+	}
+	parked := ledger.New(l.Cursor())
+	parked.Load(runs)
+	return MergePending(page, PendingEvents(nil, r, partition, parked, now), r.Limit), err
+}
+
+// MergePending returns the first events of two pages. If both have an event, a counts.
+func MergePending(a, b []store.PendingEvent, limit int) []store.PendingEvent {
+	compare := func(x, y store.PendingEvent) int {
+		return cmp.Or(x.Partition-y.Partition, cmp.Compare(x.Sequence, y.Sequence))
+	}
+	a = append(a, b...)
+	slices.SortStableFunc(a, compare)
+	a = slices.CompactFunc(a, func(x, y store.PendingEvent) bool { return compare(x, y) == 0 })
+	return a[:min(len(a), limit)]
+}

@@ -1,0 +1,332 @@
+package waiting
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+// change moves events between a ledger and its rows. It works on the few rows that it has read, and finds the write at its end.
+type change struct {
+	ledger *ledger.Ledger
+	source Source
+	sum    ledger.Rows // as it is stored, until commit
+	now    int64       // 0 if the time does not matter
+	stored map[int64]Row
+	lanes  map[int64]*lane
+	heads  *heads // or nil
+	loaded []Row  // what is in the ledger now
+}
+
+// lane has what a change knows of a lane.
+type lane struct {
+	rows     []Row // sorted by sortRows
+	oldHead  Row
+	depth    int // how many of the first rows were read
+	lastRead Row // the last of them
+	isWhole  bool
+
+	isChanged, isServed bool
+}
+
+func newChange(l *ledger.Ledger, source Source, now int64) *change {
+	return &change{ledger: l, source: source, sum: l.Rows(), now: now, stored: make(map[int64]Row), lanes: make(map[int64]*lane)}
+}
+
+func (l *lane) sortRows() { slices.SortFunc(l.rows, compareInLane) }
+
+// knowsHead reports whether no unread row comes before the first one.
+func (l *lane) knowsHead() bool {
+	return l.isWhole || l.depth > 0 && len(l.rows) > 0 && compareInLane(l.rows[0], l.lastRead) <= 0
+}
+
+// turn returns the turn of a lane that has rows. A lane that was served goes to the end of the queue, and others keep their place.
+func (l *lane) turn(now int64) int64 {
+	due, old := l.rows[0].Due, &l.oldHead
+	switch {
+	case l.isServed:
+		return max(due, now, 1)
+	case old.Turn != 0 && (old.Turn <= now || old.Turn > old.Due):
+		return max(due, old.Turn)
+	case due > 0:
+		return due
+	}
+	return max(now, 1)
+}
+
+// lane returns a lane. It needs no read if the heads say enough.
+func (c *change) lane(id int64) *lane {
+	l := c.lanes[id]
+	if l == nil {
+		l = &lane{isWhole: c.sum.Count == 0}
+		c.lanes[id] = l
+	}
+	if l.depth == 0 && c.heads != nil {
+		if head, ok := c.heads.byLane[id]; ok {
+			l.depth, l.lastRead = 1, head
+			c.addStored(l, head)
+			l.sortRows()
+		} else if c.heads.areAll() {
+			l.isWhole = true
+		}
+	}
+	return l
+}
+
+// addStored adds a row that was read, unless the change has had it.
+func (c *change) addStored(l *lane, r Row) {
+	if _, ok := c.stored[r.To]; ok {
+		return
+	}
+	c.stored[r.To], l.rows = r, append(l.rows, r)
+	if r.Turn != 0 {
+		l.oldHead = r
+	}
+}
+
+// readLanes reads so many more rows of the lanes at least.
+func (c *change) readLanes(ctx context.Context, ids []int64, more int) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	slices.Sort(ids)
+	depth := 0
+	for _, id := range ids {
+		depth = max(depth, c.lanes[id].depth+more)
+	}
+	rows, err := c.source.Lanes(ctx, c.sum.Set, ids, depth)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(rows, compareInLane)
+	counts := make(map[int64]int, len(ids))
+	for _, r := range rows {
+		l := c.lanes[r.Lane]
+		c.addStored(l, r)
+		l.lastRead = r
+		counts[r.Lane]++
+	}
+	for _, id := range ids {
+		l := c.lanes[id]
+		l.depth, l.isWhole = depth, counts[id] < depth
+		l.sortRows()
+	}
+	return nil
+}
+
+// findHeads reads until it knows the first row of each lane that the change has met.
+func (c *change) findHeads(ctx context.Context) error {
+	for more := 1; ; more *= 8 {
+		var ids []int64
+		for id := range c.lanes {
+			l := c.lane(id)
+			if l.sortRows(); !l.knowsHead() {
+				ids = append(ids, id)
+			}
+		}
+		if err := c.readLanes(ctx, ids, more); err != nil || len(ids) == 0 {
+			return err
+		}
+	}
+}
+
+// rank returns the place of a row in its lane. Events that are due at once queue up behind those that are due already.
+func (c *change) rank(r *Row) int64 {
+	switch {
+	case c.sum.InOrder && r.Lane != 0:
+		return 0
+	case r.Due > 0:
+		return r.Due
+	}
+	return c.now
+}
+
+// load moves events into the ledger that the caller has taken out of their lanes.
+func (c *change) load(rows []Row) {
+	c.loaded = append(c.loaded, rows...)
+	slices.SortFunc(c.loaded, compareSequences)
+	runs := make([]ledger.Run, len(rows))
+	for i, r := range slices.SortedFunc(slices.Values(rows), compareSequences) {
+		runs[i] = r.Run()
+		c.lanes[r.Lane].isChanged = true
+	}
+	c.ledger.Load(runs)
+}
+
+// loadStored loads whole rows that were read by sequence.
+func (c *change) loadStored(rows []Row) {
+	taken, lanes := make(map[int64]bool, len(rows)), make(map[*lane]bool)
+	for _, r := range rows {
+		l := c.lane(r.Lane)
+		c.addStored(l, r)
+		taken[r.To], lanes[l] = true, true
+	}
+	for l := range lanes {
+		l.rows = slices.DeleteFunc(l.rows, func(r Row) bool { return taken[r.To] })
+	}
+	c.load(rows)
+}
+
+// park moves events from the ledger into their lanes. The rows are ascending.
+func (c *change) park(rows []Row) {
+	for _, r := range rows {
+		l := c.lane(r.Lane)
+		l.rows, l.isChanged = append(l.rows, r), true
+	}
+	c.ledger.Finish(rangesOf(rows))
+}
+
+// putBack parks the loaded events that still wait.
+func (c *change) putBack() {
+	var rows []Row
+	for i, run := range waitingIn(c.ledger, rangesOf(c.loaded)) {
+		r := c.loaded[i]
+		r.From, r.To, r.Attempt, r.Reason = run.From, run.To, run.Attempt, run.Reason
+		if r.Due != run.At {
+			r.Due = run.At
+			r.Rank = c.rank(&r)
+		}
+		rows = append(rows, r)
+	}
+	c.park(rows)
+}
+
+// commit sums up the rows in the ledger. It returns nil if no row has changed.
+func (c *change) commit(ctx context.Context) (*Write, error) {
+	if err := c.findHeads(ctx); err != nil {
+		return nil, err
+	}
+	w, sum := c.findWrite(), c.sum
+	if due := c.findDue(); w != nil || due > c.now && sum.Due <= c.now {
+		sum.Due = due
+	}
+	if w != nil {
+		floor, err := c.findFloor(ctx, w)
+		if err != nil {
+			return nil, err
+		}
+		if sum.Set == 0 {
+			sum.Set = randomID()
+		}
+		w.Set, sum.Stamp, sum.Floor = sum.Set, randomID(), floor
+		addCounts(&sum, w.Remove, -1)
+		addCounts(&sum, w.Add, 1)
+	}
+	if sum.Unranked != 0 {
+		sum.Due = 0
+	}
+	c.ledger.SetRows(sum)
+	return w, nil
+}
+
+// findWrite gives the changed lanes their final rows, and compares them with the stored ones.
+func (c *change) findWrite() *Write {
+	var w Write
+	kept := make(map[int64]bool)
+	for _, l := range c.lanes {
+		if !l.isChanged {
+			continue
+		}
+		l.rows = joinRows(l.rows)
+		for i, r := range l.rows {
+			if r.Turn = 0; i == 0 {
+				r.Turn = l.turn(c.now)
+			}
+			if r.ID = c.stored[r.To].ID; r == c.stored[r.To] {
+				kept[r.To] = true
+			} else {
+				r.ID = randomID()
+				w.Add = append(w.Add, r)
+			}
+		}
+	}
+	for _, r := range c.stored {
+		if c.isChanged(r.Lane) && !kept[r.To] {
+			w.Remove = append(w.Remove, r)
+		}
+	}
+	if len(w.Add)+len(w.Remove) == 0 {
+		return nil
+	}
+	slices.SortFunc(w.Add, compareSequences)
+	slices.SortFunc(w.Remove, compareSequences)
+	return &w
+}
+
+func (c *change) isChanged(lane int64) bool { return c.lanes[lane] != nil && c.lanes[lane].isChanged }
+
+// joinRows makes one row of neighbours in the same state.
+func joinRows(rows []Row) []Row {
+	joined := rows[:0]
+	for _, r := range rows {
+		if n := len(joined); n > 0 {
+			if last := &joined[n-1]; last.To+1 == r.From && last.Rank == r.Rank && last.Due == r.Due && last.Attempt == r.Attempt && last.Reason == r.Reason {
+				last.To = r.To
+				continue
+			}
+		}
+		joined = append(joined, r)
+	}
+	return joined
+}
+
+// findDue returns a time before which no lane has its turn.
+func (c *change) findDue() int64 {
+	due := int64(math.MaxInt64)
+	if c.heads != nil {
+		rows := c.heads.rows
+		if i := slices.IndexFunc(rows, func(r Row) bool { return !c.isChanged(r.Lane) }); i >= 0 {
+			due = rows[i].Turn
+		} else if !c.heads.areAll() {
+			due = rows[len(rows)-1].Turn
+		}
+	} else if c.sum.Count > 0 {
+		due = c.sum.Due
+	}
+	for _, l := range c.lanes {
+		if l.isChanged && len(l.rows) > 0 {
+			due = min(due, l.turn(c.now))
+		}
+	}
+	return due
+}
+
+// findFloor returns the lowest sequence that is in a row after the write.
+func (c *change) findFloor(ctx context.Context, w *Write) (int64, error) {
+	floor, left := int64(math.MaxInt64), c.sum
+	if len(w.Add) > 0 {
+		floor = w.Add[0].From
+	}
+	switch addCounts(&left, w.Remove, -1); {
+	case left.Count == 0:
+		return floor, nil
+	case len(w.Remove) == 0 || w.Remove[0].From != left.Floor:
+		return min(floor, left.Floor), nil
+	case floor <= w.Remove[0].To+1:
+		return floor, nil
+	}
+	rows, err := c.source.Rows(ctx, left.Set, left.Floor, len(w.Remove)+1)
+	for _, r := range rows {
+		if _, isRemoved := slices.BinarySearchFunc(w.Remove, r, compareSequences); !isRemoved {
+			return min(floor, r.From), err
+		}
+	}
+	return left.Floor, err // somebody else has changed the rows, so the write will fail
+}
+
+func addCounts(sum *ledger.Rows, rows []Row, sign int64) {
+	for i := range rows {
+		r := &rows[i]
+		sum.Count += sign * r.len()
+		if r.Attempt > 0 {
+			sum.Failed += sign * r.len()
+		} else if r.Due != 0 {
+			sum.PutOff += sign * r.len()
+		}
+	}
+}
+
+func randomID() int64 { return 1 + rand.Int64N(math.MaxInt64) }

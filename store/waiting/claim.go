@@ -1,0 +1,279 @@
+package waiting
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+const (
+	// fewBlocked events may wait behind their keys in a ledger, and fewBlockedWithRows if it has rows. A busy group always has some, for a moment.
+	fewBlocked, fewBlockedWithRows = 1000, 16
+	// maxParked is how many delayed events a claim parks, and maxSkimmed how many more new events it looks at to get past a flood.
+	maxParked, maxSkimmed = ledger.MaxBehind, 5000
+	// pageRows is how many rows a step reads by sequence.
+	pageRows = 1000
+)
+
+// Storage has what a claim needs besides the ledger.
+type Storage struct {
+	Source Source
+	Memory *Memory
+	// ReadKeys passes on the keys of the events in the ranges, as [ledger.Keys] has them. It leaves out events that the log does not have.
+	ReadKeys func(ctx context.Context, ranges []ledger.Range, receive func(sequence int64, key uint64)) error
+}
+
+// IsNeeded reports whether [Claim] may do more than [ledger.Ledger.Claim].
+func IsNeeded(l *ledger.Ledger, isOrdered, hasKeys bool) bool {
+	if l.Rows().Count > 0 || isOrdered || l.Len() == 0 {
+		return l.Rows().Count > 0
+	}
+	delayed, others := countWaiting(l)
+	return delayed > ledger.FewDelayed || hasKeys && others > fewBlocked
+}
+
+func countWaiting(l *ledger.Ledger) (delayed, others int64) {
+	for run := range l.All() {
+		if mayPark(&run) && run.At != 0 {
+			delayed += run.To - run.From + 1
+		} else if mayPark(&run) {
+			others += run.To - run.From + 1
+		}
+	}
+	return delayed, others
+}
+
+// Claim is [ledger.Ledger.Claim] for a ledger that may have rows. The write is nil if no row has changed. After an error, the ledger is of no use.
+func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage) (claimed ledger.Claimed, w *Write, err error) {
+	f := &fetch{change: newChange(l, s.Source, claim.Now), claim: claim, storage: s}
+	before, inOrder := f.sum, claim.Keys != nil && claim.Keys.Limit == 0
+	if !claim.Ordered && f.sum.InOrder != inOrder {
+		f.sum.InOrder, f.sum.Unranked = inOrder, f.sum.Floor
+	}
+	switch {
+	case claim.Ordered:
+		w, err = f.claimInOrder(ctx)
+	case f.sum.Unranked != 0:
+		w, err = f.rankPage(ctx)
+	default:
+		w, err = f.claimInTurns(ctx)
+	}
+	f.claimed.ChangedRows = w != nil || l.Rows() != before
+	return f.claimed, w, err
+}
+
+// fetch is a claim under way.
+type fetch struct {
+	*change
+	claim   ledger.Claim
+	storage Storage
+	claimed ledger.Claimed
+	moved   int64 // how many events it has parked
+	// keyWaits says that a lane waits for an event in the ledger, and isBehindRow that an event in the ledger waits for a lane.
+	keyWaits, isBehindRow bool
+}
+
+// claimInOrder is for a group that has had another ordering before. It loads the rows by sequence, and parks nothing.
+func (f *fetch) claimInOrder(ctx context.Context) (w *Write, err error) {
+	if f.sum.Count > 0 && f.ledger.Count(f.now).InFlight == 0 && f.ledger.Held() <= f.now {
+		below := int64(0)
+		for _, run := range waitingIn(f.ledger, []ledger.Range{{From: 1, To: f.sum.Floor}}) {
+			below += run.To - run.From + 1
+		}
+		if wanted := int64(f.claim.Max) - below; wanted > 0 {
+			rows, err := f.source.Rows(ctx, f.sum.Set, f.sum.Floor, int(wanted))
+			if err != nil {
+				return nil, err
+			}
+			f.loadStored(rows)
+		}
+	}
+	if w, err = f.commit(ctx); err == nil {
+		f.claimed = f.ledger.Claim(f.claim)
+	}
+	return w, err
+}
+
+// rankPage ranks some rows by a new ordering. Until all are, no event is leased.
+func (f *fetch) rankPage(ctx context.Context) (*Write, error) {
+	rows, err := f.source.Rows(ctx, f.sum.Set, f.sum.Unranked, pageRows)
+	if err != nil {
+		return nil, err
+	}
+	f.loadStored(rows)
+	for i := range rows {
+		rows[i].Rank = f.rank(&rows[i])
+	}
+	f.park(rows)
+	f.sum.Due, f.sum.Unranked, f.claimed.Moved = 0, 0, max(int64(len(rows)), 1)
+	if len(rows) == pageRows {
+		f.sum.Unranked = rows[pageRows-1].To + 1
+	}
+	return f.commit(ctx)
+}
+
+// claimInTurns parks the delayed events first, so that they queue up with the others.
+func (f *fetch) claimInTurns(ctx context.Context) (*Write, error) {
+	if !f.claim.Alone {
+		if err := f.parkDelayed(ctx); err != nil {
+			return nil, err
+		}
+		if err := f.loadDue(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := f.completeKeys(ctx); err != nil {
+		return nil, err
+	}
+	cursor := f.ledger.Cursor()
+	f.claim.TakesTurns = false
+	f.claimed = f.ledger.Claim(f.claim)
+	f.claimed.KeyWaits = f.claimed.KeyWaits || f.keyWaits
+	f.markServed()
+	f.putBack()
+	if blocked := slices.Concat(f.claimed.Blocked, f.claimed.Behind); !f.claim.Alone && (len(blocked) > 0 || f.ledger.Cursor() > cursor) {
+		if err := f.parkBlocked(ctx, blocked); err != nil {
+			return nil, err
+		}
+	}
+	if f.moved >= maxParked || f.moved > 0 && f.claimed.KeyUnknown { // they were in the way of others
+		f.claimed.Moved = f.moved
+	}
+	return f.commit(ctx)
+}
+
+func (f *fetch) parkDelayed(ctx context.Context) error {
+	if delayed, _ := countWaiting(f.ledger); f.sum.Count == 0 && delayed <= ledger.FewDelayed {
+		return nil
+	}
+	var runs []ledger.Run
+	left := int64(maxParked)
+	for run := range f.ledger.All() {
+		if mayPark(&run) && run.At != 0 && left > 0 {
+			run.To = min(run.To, run.From+left-1)
+			runs, left = append(runs, run), left-(run.To-run.From+1)
+		}
+	}
+	return f.parkRuns(ctx, runs)
+}
+
+func (f *fetch) parkBlocked(ctx context.Context, blocked []ledger.Range) error {
+	var runs []ledger.Run
+	n := int64(0)
+	for _, run := range waitingIn(f.ledger, blocked) {
+		runs, n = append(runs, run), n+run.To-run.From+1
+	}
+	f.storage.Memory.skim.Store(min(4*n, maxSkimmed))
+	if hasRows := f.sum.Count+f.moved > 0; n > fewBlocked || hasRows && n > fewBlockedWithRows || f.isBehindRow {
+		return f.parkRuns(ctx, runs)
+	}
+	return nil
+}
+
+// parkRuns finds the lanes of events, and parks them.
+func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run) error {
+	keys := make(map[int64]uint64)
+	var unknown []ledger.Range
+	for _, run := range runs {
+		for sequence := run.From; sequence <= run.To; sequence++ {
+			isKnown := false
+			if f.claim.Keys != nil {
+				keys[sequence], isKnown = f.claim.Keys.Of(sequence)
+			}
+			if !isKnown {
+				unknown = ledger.ExtendRanges(unknown, sequence)
+			}
+		}
+	}
+	if len(unknown) > 0 {
+		if err := f.storage.ReadKeys(ctx, unknown, func(sequence int64, key uint64) { keys[sequence] = key }); err != nil {
+			return err
+		}
+	}
+	var rows []Row
+	for _, run := range runs {
+		for sequence := run.From; sequence <= run.To; sequence++ {
+			r := Row{From: sequence, To: sequence, Lane: laneOf(keys[sequence]), Due: run.At, Attempt: run.Attempt, Reason: run.Reason}
+			if r.Rank = f.rank(&r); sequence > run.From && rows[len(rows)-1].Lane == r.Lane {
+				rows[len(rows)-1].To = sequence
+			} else {
+				rows = append(rows, r)
+			}
+			f.moved++
+		}
+	}
+	f.park(rows)
+	return nil
+}
+
+// laneOf relies on keys of 63 bits.
+func laneOf(key uint64) int64 { return int64(key) }
+
+// markServed notes the lanes of which the claim has leased an event.
+func (f *fetch) markServed() {
+	for _, r := range f.loaded {
+		i, _ := slices.BinarySearchFunc(f.claimed.Spans, r.From, func(s ledger.Span, sequence int64) int { return cmp.Compare(s.To, sequence) })
+		if i < len(f.claimed.Spans) && f.claimed.Spans[i].From <= r.To {
+			f.lanes[r.Lane].isServed = true
+		}
+	}
+}
+
+// completeKeys tells the claim the keys of the loaded events, and which events wait behind a row.
+func (f *fetch) completeKeys(ctx context.Context) error {
+	if f.claim.Keys == nil {
+		return nil
+	}
+	keys, known, loaded := *f.claim.Keys, f.claim.Keys.Of, rangesOf(f.loaded)
+	f.claim.Keys = &keys
+	keys.Of = func(sequence int64) (uint64, bool) {
+		if rest := rangesFrom(loaded, sequence); len(rest) > 0 && rest[0].From <= sequence {
+			return uint64(f.loaded[len(loaded)-len(rest)].Lane), true
+		}
+		return known(sequence)
+	}
+	if !f.sum.InOrder {
+		return nil
+	}
+	keys.Waits = func(sequence int64, key uint64) bool {
+		l := f.lane(laneOf(key))
+		waits := !l.knowsHead() || len(l.rows) > 0 && l.rows[0].From < sequence
+		f.isBehindRow = f.isBehindRow || waits
+		return waits
+	}
+	if f.sum.Count > 0 && (f.heads == nil || !f.heads.areAll()) {
+		keys.Late = false
+		f.meetKeys(known)
+	}
+	return f.findHeads(ctx)
+}
+
+// meetKeys adds the lanes of the events that the claim may lease.
+func (f *fetch) meetKeys(keyOf func(int64) (uint64, bool)) {
+	meet := func(from, to int64) {
+		for sequence := from; sequence <= to; sequence++ {
+			key, ok := keyOf(sequence)
+			if !ok {
+				return
+			}
+			if key != 0 {
+				f.lane(laneOf(key))
+			}
+		}
+	}
+	for run := range f.ledger.All() {
+		if run.State == ledger.Available || run.At <= f.now {
+			meet(run.From, run.To)
+		}
+	}
+	first := max(f.ledger.Cursor()+1, f.claim.First)
+	if f.claim.Selection == nil {
+		meet(first, f.claim.High)
+		return
+	}
+	for _, r := range f.claim.Selection.Ranges {
+		meet(max(r.From, first), r.To)
+	}
+}

@@ -1,0 +1,115 @@
+package waiting
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+// Edit applies a change of the ledger to its rows, too. If the ranges have many rows, edit gets only their first part: store the result, and go on
+// with the rest. The ranges are ascending and do not overlap. After an error, the ledger is of no use.
+func Edit(
+	ctx context.Context, l *ledger.Ledger, source Source, ranges []ledger.Range, edit func(part []ledger.Range),
+) (w *Write, rest []ledger.Range, err error) {
+	c := newChange(l, source, 0)
+	part, rest, err := c.loadPage(ctx, ranges)
+	if err != nil {
+		return nil, nil, err
+	}
+	edit(part)
+	c.putBack()
+	w, err = c.commit(ctx)
+	return w, rest, err
+}
+
+// Finish is [ledger.Ledger.Finish] for a ledger that may have rows. It reads all rows of the ranges. After an error, the ledger is of no use.
+func Finish(ctx context.Context, l *ledger.Ledger, source Source, ranges []ledger.Range) (w *Write, changed bool, err error) {
+	if l.Rows().Count == 0 {
+		return nil, l.Finish(ranges), nil
+	}
+	c := newChange(l, source, 0)
+	for rest := ranges; len(rest) > 0; {
+		if _, rest, err = c.loadPage(ctx, rest); err != nil {
+			return nil, false, err
+		}
+	}
+	changed = l.Finish(ranges)
+	c.putBack()
+	w, err = c.commit(ctx)
+	return w, changed, err
+}
+
+// loadPage loads the rows of the first part of the ranges.
+func (c *change) loadPage(ctx context.Context, ranges []ledger.Range) (part, rest []ledger.Range, err error) {
+	ahead := rangesFrom(ranges, c.sum.Floor)
+	if c.sum.Count == 0 || len(ahead) == 0 {
+		return ranges, nil, nil
+	}
+	limit := int64(0)
+	for _, r := range ahead {
+		limit = min(limit+min(r.To-r.From, pageRows)+1, pageRows)
+	}
+	if len(ahead) > 1 { // other rows may lie between them
+		limit = min(16*limit, pageRows)
+	}
+	rows, err := c.source.Rows(ctx, c.sum.Set, max(ahead[0].From, c.sum.Floor), int(limit))
+	if err != nil {
+		return nil, nil, err
+	}
+	if part = ranges; len(rows) == int(limit) {
+		part, rest = splitRanges(ranges, rows[limit-1].To)
+	}
+	c.loadStored(slices.DeleteFunc(rows, func(r Row) bool {
+		next := rangesFrom(part, r.From)
+		return len(next) == 0 || next[0].From > r.To
+	}))
+	return part, rest, nil
+}
+
+// splitRanges returns the sequences up to last, and the others.
+func splitRanges(ranges []ledger.Range, last int64) (part, rest []ledger.Range) {
+	for _, r := range ranges {
+		if r.From <= last {
+			part = append(part, ledger.Range{From: r.From, To: min(r.To, last)})
+		}
+		if r.To > last {
+			rest = append(rest, ledger.Range{From: max(r.From, last+1), To: r.To})
+		}
+	}
+	return part, rest
+}
+
+// OpenIn is [ledger.Ledger.OpenIn] for a ledger that may have rows. Nobody may change the rows meanwhile, or else the caller checks
+// afterwards that the ledger has the same [ledger.Rows].Stamp.
+func OpenIn(ctx context.Context, l *ledger.Ledger, source Source, first, last int64) ([]int64, error) {
+	open, sum := slices.Collect(l.OpenIn(first, last)), l.Rows()
+	for from := max(first, sum.Floor); sum.Count > 0 && from <= last; {
+		limit := int(min(last-from, pageRows-1) + 1)
+		rows, err := source.Rows(ctx, sum.Set, from, limit)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range rows {
+			for sequence := max(r.From, from); sequence <= min(r.To, last); sequence++ {
+				open = append(open, sequence)
+			}
+		}
+		if len(rows) < limit || rows[limit-1].To == math.MaxInt64 {
+			break
+		}
+		from = rows[limit-1].To + 1
+	}
+	slices.Sort(open)
+	return open, nil
+}
+
+// IsOpen is [OpenIn] for one event.
+func IsOpen(ctx context.Context, l *ledger.Ledger, source Source, sequence int64) (bool, error) {
+	if isOpen := l.IsOpen(sequence); isOpen || l.Rows().Count == 0 {
+		return isOpen, nil
+	}
+	open, err := OpenIn(ctx, l, source, sequence, sequence)
+	return len(open) > 0, err
+}

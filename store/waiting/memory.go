@@ -1,0 +1,56 @@
+package waiting
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+// Memory has what a process remembers of the rows of one ledger. The zero value is empty. It is safe for concurrent use.
+type Memory struct {
+	heads atomic.Pointer[heads]
+	skim  atomic.Int64
+}
+
+// heads has the first heads by their turn, as long as the rows have the stamp. It never changes.
+type heads struct {
+	stamp  int64
+	limit  int
+	rows   []Row
+	byLane map[int64]Row
+}
+
+func (h *heads) areAll() bool { return len(h.rows) < h.limit }
+
+// Skim returns how many more keys of new events a fetch should know than it wants events, because the last fetch has parked many.
+func (m *Memory) Skim(l *ledger.Ledger) int64 {
+	if l.Rows().Count == 0 {
+		return 0
+	}
+	return m.skim.Load()
+}
+
+// AllowsLateKeys reports whether a fetch may lease new events before it knows their keys; see [ledger.Keys].
+func (m *Memory) AllowsLateKeys(l *ledger.Ledger) bool {
+	h, sum := m.heads.Load(), l.Rows()
+	return m.Skim(l) == 0 && (!sum.InOrder || h != nil && h.areAll())
+}
+
+// readHeads returns at least so many heads, if there are so many.
+func (m *Memory) readHeads(ctx context.Context, source Source, sum ledger.Rows, n int) (*heads, error) {
+	const spare = 32 // so that the next fetch may want a few more
+	if h := m.heads.Load(); h != nil && h.stamp == sum.Stamp && (h.limit >= n || h.areAll()) {
+		return h, nil
+	}
+	rows, err := source.Heads(ctx, sum.Set, max(sum.Due, 1), n+spare)
+	if err != nil {
+		return nil, err
+	}
+	h := &heads{stamp: sum.Stamp, limit: n + spare, rows: rows, byLane: make(map[int64]Row, len(rows))}
+	for _, r := range rows {
+		h.byLane[r.Lane] = r
+	}
+	m.heads.Store(h)
+	return h, nil
+}

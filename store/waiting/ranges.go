@@ -1,0 +1,48 @@
+package waiting
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+// Run returns the events of the row as a ledger would have them.
+func (r *Row) Run() ledger.Run {
+	return ledger.Run{From: r.From, To: r.To, State: ledger.Available, Attempt: r.Attempt, At: r.Due, Reason: r.Reason}
+}
+
+func compareSequences(a, b Row) int { return cmp.Compare(a.To, b.To) }
+
+func rangesOf(rows []Row) []ledger.Range {
+	ranges := make([]ledger.Range, len(rows))
+	for i := range rows {
+		ranges[i] = ledger.Range{From: rows[i].From, To: rows[i].To}
+	}
+	return ranges
+}
+
+// rangesFrom returns the ranges that end at the sequence or after it.
+func rangesFrom(ranges []ledger.Range, sequence int64) []ledger.Range {
+	i, _ := slices.BinarySearchFunc(ranges, sequence, func(r ledger.Range, sequence int64) int { return cmp.Compare(r.To, sequence) })
+	return ranges[i:]
+}
+
+// mayPark reports whether a row can have the events of a run.
+func mayPark(run *ledger.Run) bool { return run.State == ledger.Available && run.Strikes == 0 }
+
+// waitingIn yields the events of the ranges that a row can have, with the index of their range.
+func waitingIn(l *ledger.Ledger, ranges []ledger.Range) iter.Seq2[int, ledger.Run] {
+	return func(yield func(int, ledger.Run) bool) {
+		for run := range l.All() {
+			for i := len(ranges) - len(rangesFrom(ranges, run.From)); mayPark(&run) && i < len(ranges) && ranges[i].From <= run.To; i++ {
+				part := run
+				part.From, part.To = max(run.From, ranges[i].From), min(run.To, ranges[i].To)
+				if !yield(i, part) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package waiting
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+// busyKey has what the ledger has of a key.
+type busyKey struct {
+	inFlight int64
+	first    int64 // its first event that is not in flight, or 0
+}
+
+// share is a lane that has its turn, and how many more events it may give.
+type share struct {
+	id, room int64
+	*lane
+}
+
+// loadDue loads events of the lanes that have their turn. New events keep half of the claim, if there are so many.
+func (f *fetch) loadDue(ctx context.Context) (err error) {
+	places := int64(f.claim.Max) - f.ledger.NewShare(&f.claim)
+	isDue := f.sum.Count > 0 && f.sum.Due <= f.now
+	var busy map[int64]busyKey
+	if isDue || len(f.lanes) > 0 {
+		busy = f.findBusyKeys()
+	}
+	if isDue || f.sum.Count > 0 && f.sum.InOrder { // if these are all heads, the order needs no other read
+		if f.heads, err = f.storage.Memory.readHeads(ctx, f.source, f.sum, int(places)+len(busy)+len(f.lanes)+1); err != nil {
+			return err
+		}
+	}
+	if err := f.findHeads(ctx); err != nil {
+		return err
+	}
+	var shares []share
+	for _, head := range f.dueHeads() {
+		if room := f.findRoom(&head, busy[head.Lane]); room == 0 {
+			f.keyWaits = true
+		} else if int64(len(shares)) < places {
+			shares = append(shares, share{head.Lane, room, f.lane(head.Lane)})
+		}
+	}
+	return f.loadShares(ctx, shares, places)
+}
+
+func (f *fetch) findBusyKeys() map[int64]busyKey {
+	if f.claim.Keys == nil {
+		return nil
+	}
+	busy := make(map[int64]busyKey)
+	for run := range f.ledger.All() {
+		isInFlight := run.State == ledger.Leased && run.At > f.now
+		for sequence := run.From; sequence <= run.To && (isInFlight || f.sum.InOrder); sequence++ {
+			key, ok := f.claim.Keys.Of(sequence)
+			if !ok {
+				break // the claim stops here, too
+			}
+			b := busy[laneOf(key)]
+			if isInFlight {
+				b.inFlight++
+			} else if b.first == 0 {
+				b.first = sequence
+			}
+			busy[laneOf(key)] = b
+		}
+	}
+	return busy
+}
+
+// dueHeads returns the heads whose turn has come, in that order.
+func (f *fetch) dueHeads() (due []Row) {
+	for _, l := range f.lanes {
+		if len(l.rows) > 0 && l.turn(f.now) <= f.now {
+			due = append(due, l.rows[0])
+			due[len(due)-1].Turn = l.turn(f.now)
+		}
+	}
+	for i := 0; f.heads != nil && i < len(f.heads.rows) && f.heads.rows[i].Turn <= f.now; i++ {
+		if head := f.heads.rows[i]; f.lanes[head.Lane] == nil {
+			due = append(due, head)
+		}
+	}
+	slices.SortFunc(due, compareTurns)
+	return due
+}
+
+// findRoom returns how many events of a lane the claim could lease.
+func (f *fetch) findRoom(head *Row, b busyKey) int64 {
+	switch {
+	case f.claim.Keys == nil || head.Lane == 0:
+	case !f.sum.InOrder:
+		return max(int64(f.claim.Keys.Limit)-b.inFlight, 0)
+	case b.inFlight > 0 || b.first != 0 && b.first < head.From:
+		return 0
+	}
+	return math.MaxInt64
+}
+
+// loadShares gives each lane the same number of places. What one cannot use goes to the others.
+func (f *fetch) loadShares(ctx context.Context, shares []share, places int64) error {
+	var rows []Row
+	for len(shares) > 0 && places > 0 {
+		each := max(places/int64(len(shares)), 1)
+		shares = shares[:min(int64(len(shares)), places)]
+		var short []int64
+		for _, s := range shares {
+			if !s.isWhole && (!s.knowsHead() || s.rows[0].len() <= min(each, s.room)) {
+				short = append(short, s.id)
+			}
+		}
+		if err := f.readLanes(ctx, short, int(each)+1); err != nil {
+			return err
+		}
+		for i := range shares {
+			s := &shares[i]
+			left := min(each, s.room)
+			for left > 0 && s.knowsHead() && s.isDue(f.now) {
+				r := s.takeFirst(left)
+				rows, left, s.room, places = append(rows, r), left-r.len(), s.room-r.len(), places-r.len()
+			}
+		}
+		shares = slices.DeleteFunc(shares, func(s share) bool { return s.room == 0 || s.knowsHead() && !s.isDue(f.now) })
+	}
+	f.load(rows)
+	return nil
+}
+
+func (l *lane) isDue(now int64) bool { return len(l.rows) > 0 && l.rows[0].Due <= now }
+
+// takeFirst removes up to n events from the first row.
+func (l *lane) takeFirst(n int64) Row {
+	r := l.rows[0]
+	if r.len() <= n {
+		l.rows = l.rows[1:]
+		return r
+	}
+	r.To = r.From + n - 1
+	l.rows[0].From += n
+	return r
+}
