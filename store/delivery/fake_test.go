@@ -19,10 +19,11 @@ const partitions = 2
 
 // state is all that the fake database has at one moment. An event without an ID was deleted by hand.
 type state struct {
-	log    [partitions][]rheo.Event
-	rows   [partitions]delivery.Row
-	dead   int
-	config string
+	log     [partitions][]rheo.Event
+	rows    [partitions]delivery.Row
+	waiting [partitions]rowSet
+	dead    int
+	config  string
 }
 
 // database keeps its past, so that it can go back in time. Only one goroutine uses it.
@@ -36,9 +37,9 @@ type database struct {
 	faultAt int
 	fault   func(*database)
 	// A fault sets these, for the next call to which they apply.
-	failsBefore, failsAfter, isStale bool
-	maxRows                          int // of each read; 0 means any number
-	keysRead                         int
+	failsBefore, failsAfter, failsRows, isStale bool
+	maxRows                                     int // of each read; 0 means any number
+	keysRead, rowReads, rowsRead                int
 }
 
 var (
@@ -157,6 +158,7 @@ func (d *database) commit(w *delivery.Write) error {
 		if c.Written = r.Version == c.Version && (w.Config == "" || w.Config == d.config) && c.Passed <= int64(len(d.log[c.Partition])); c.Written {
 			r.Version, r.Cursor = c.NewVersion, c.Ledger.Cursor()
 			r.Encoded, _ = c.Ledger.MarshalBinary()
+			d.waiting[c.Partition] = d.waiting[c.Partition].with(c.Waiting)
 			d.dead += len(c.Rejected)
 		}
 	}
