@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// groupStorage is a [delivery.Locker]. Each call is one transaction.
+// groupStorage is a [delivery.Locker] and a [delivery.WaitingReader]. Each call is one transaction.
 type groupStorage struct {
 	store  *kvStore
 	name   store.GroupName
@@ -80,7 +80,7 @@ func (g *group) readSnapshot(q *delivery.Query) delivery.Snapshot {
 func (s *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
 	wakes, err := runOnGroup(ctx, s, s.store.db.Update, func(g *group) (bool, error) {
 		snapshot := g.readSnapshot(q)
-		if snapshot.Reader = g.stream; g.tx.err != nil {
+		if snapshot.Reader = (lockedReader{g.stream, g}); g.tx.err != nil {
 			return false, g.tx.err
 		}
 		w, err := plan(ctx, snapshot)
@@ -88,6 +88,10 @@ func (s *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 			return false, err
 		}
 		for _, c := range w.Changes {
+			if q.Resets {
+				g.abandonRows(c.Partition)
+			}
+			g.putRows(c.Partition, c.Waiting)
 			g.removeDeadLetters(c.Partition, c.Revived...)
 			g.putLedger(c.Partition, c.Ledger, c.Rejected...)
 		}

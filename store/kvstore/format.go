@@ -21,6 +21,7 @@ import (
 //	STREAM/groups/NAME           a group, with its prefix GROUP, which begins with STREAM
 //	GROUP/ledgers/P              a ledger
 //	GROUP/dead/P/N               a dead letter, without its event
+//	GROUP/waiting/P/SET/...      the rows of waiting events, sorted in three ways
 //	deleted/PREFIX               a prefix whose keys are still to be removed
 //
 // Prefixes are random, so that a new stream or group never sees the keys of a deleted one with the same name.

@@ -90,6 +90,12 @@ func (k *kvStore) SetOrdering(ctx context.Context, stream, name string, ordering
 	return k.changeGroup(ctx, stream, name, func(g *group) {
 		g.Config = storekit.WithOrdering(g.Config, ordering)
 		g.stream.putGroup(g)
+		for p := range g.stream.Config.Partitions {
+			if l := g.getLedger(p); l.Rows().Count > 0 {
+				l.WakeRows()
+				g.putLedger(p, l)
+			}
+		}
 	})
 }
 

@@ -100,7 +100,7 @@ func TestDataChangedByHand(t *testing.T) {
 	t.Parallel()
 	var db *faultyDB
 	storetest.Run(t, storetest.Config{
-		Groups: []string{"missing", "restore"},
+		Groups: []string{"missing", "restore", "waiting"},
 		Serial: true,
 		Open: func(_ *testing.T, clock storekit.Clock) rheo.Store {
 			db = newDB(clock)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Trim implements [rheo.Store].
@@ -17,18 +18,20 @@ func (k *kvStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) 
 		info, groups := s.readInfo(), s.listGroups()
 		through, count := storekit.PlanTrim(r, info.First, info.Last)
 		for p := range through {
-			s.trimPartition(p, through[p], findNeeded(groups, p, through[p]))
+			s.trimPartition(p, through[p], findNeeded(ctx, groups, p, through[p]))
 		}
 		return count, nil
 	})
 }
 
 // findNeeded returns the events up to a sequence that are dead letters of a group, or that a group has begun and not finished.
-func findNeeded(groups []*group, p int, through int64) map[int64]bool {
+func findNeeded(ctx context.Context, groups []*group, p int, through int64) map[int64]bool {
 	needed := make(map[int64]bool)
 	for _, g := range groups {
 		dead := g.findDeadLetters(p, store.Range{From: 1, To: through})
-		for _, sequence := range slices.AppendSeq(dead, g.getLedger(p).OpenIn(1, through)) {
+		open, err := waiting.OpenIn(ctx, g.getLedger(p), g.rowsIn(p), 1, through)
+		g.tx.noteError(err)
+		for _, sequence := range slices.Concat(dead, open) {
 			needed[sequence] = true
 		}
 	}
@@ -64,7 +67,10 @@ func (k *kvStore) Erase(ctx context.Context, r store.EraseRequest) (int64, error
 				}
 			}
 			for _, g := range groups {
-				if l := g.getLedger(p); l.Finish(storekit.LedgerRanges(ranges)) {
+				l := g.getLedger(p)
+				w, changed, err := waiting.Finish(ctx, l, g.rowsIn(p), storekit.LedgerRanges(ranges))
+				if g.tx.noteError(err); changed {
+					g.putRows(p, w)
 					g.putLedger(p, l)
 				}
 				g.removeDeadLetters(p, ranges...)

@@ -121,16 +121,20 @@ func (t *transaction) putJSON(key string, source any) {
 
 // scanRange yields the entries with from <= key < to. You may delete an entry that it has yielded.
 func (t *transaction) scanRange(from, to string) iter.Seq[Entry] {
+	return t.scanPages(from, to, pageSize)
+}
+
+func (t *transaction) scanPages(from, to string, size int) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for next := from; t.err == nil && next < to; {
 			var page []Entry
-			page, t.err = t.raw.Scan(next, to, pageSize)
+			page, t.err = t.raw.Scan(next, to, size)
 			for _, entry := range page {
 				if t.err != nil || !yield(entry) {
 					return
 				}
 			}
-			if len(page) < pageSize {
+			if len(page) < size {
 				return
 			}
 			next = page[len(page)-1].Key + "\x00"

@@ -14,7 +14,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func config() storetest.Config {
-	return storetest.Config{Open: func(_ *testing.T, clock storekit.Clock) rheo.Store {
+	return storetest.Config{UnlimitedWaiting: true, Open: func(_ *testing.T, clock storekit.Clock) rheo.Store {
 		return memstore.New(&memstore.Options{Clock: clock})
 	}}
 }

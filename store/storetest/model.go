@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -20,7 +21,7 @@ func RunModel(t *testing.T, c Config) {
 	for _, m := range []struct {
 		name string
 		run  func(*subject)
-	}{{"one at a time", runModel}, {"concurrent", runWorkload}} {
+	}{{"one at a time", runModel}, {"many waiting", runWaitingModel}, {"concurrent", runWorkload}} {
 		t.Run(m.name, func(t *testing.T) {
 			if !c.Serial {
 				t.Parallel()
@@ -128,7 +129,29 @@ type model struct {
 
 const modelPartitions = 3
 
-func runModel(s *subject) {
+func runModel(s *subject) { newModel(s).run(s.scaleCount(1200)) }
+
+// runWaitingModel begins with so many delayed events that a store may park them.
+func runWaitingModel(s *subject) {
+	const n = mostInOrder + 16
+	m := newModel(s)
+	m.fillPartition(0, n)
+	m.logs[0].last += n
+	for _, g := range m.groups[:2] {
+		m.fetchSome(g, n, []int{0})
+		releases := make([]store.Settlement, len(g.deliveries))
+		for i, d := range g.deliveries {
+			delay := time.Duration(m.rng.IntN(120))*time.Second + time.Second/4
+			releases[i] = store.Settlement{Lease: d.Lease, Outcome: store.Release, Delay: delay}
+			g.validFor(d).applySettlement(releases[i], m.clock.Now(), g.maxAttempts)
+		}
+		m.noError(errors.Join(m.settle(g.name, releases...)...))
+	}
+	m.groups = m.groups[:2]
+	m.run(s.scaleCount(250))
+}
+
+func newModel(s *subject) *model {
 	m := &model{subject: s, rng: s.newRandom(), logs: newModelLogs(), leaseIDs: make(map[string]bool)}
 	s.keyed = true
 	s.createStream(modelPartitions)
@@ -137,7 +160,11 @@ func runModel(s *subject) {
 	m.addGroup("keyed", rheo.GroupConfig{MaxAttempts: 3, Ordering: rheo.OrderingKey})
 	m.addGroup("ordered", rheo.GroupConfig{MaxAttempts: 4, Ordering: rheo.OrderingPartition})
 	m.addGroup("once", rheo.GroupConfig{MaxAttempts: 1, Ordering: rheo.OrderingNone, Start: rheo.End})
-	for range s.scaleCount(1200) {
+	return m
+}
+
+func (m *model) run(steps int) {
+	for range steps {
 		m.doStep()
 	}
 	for _, g := range m.groups {

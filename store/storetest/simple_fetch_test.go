@@ -131,7 +131,14 @@ func (f *simpleFetch) dueSequences(p int) []int64 {
 
 // takeTurns returns the due events for which the fetch has room, if many events wait for a time.
 func (f *simpleFetch) takeTurns(p int, due []int64) []int64 {
-	timeOf := func(sequence int64) time.Time { return f.group.events[place{p, sequence}].at }
+	turns, latest := make(map[int64]time.Time), make(map[string]time.Time)
+	for _, sequence := range due {
+		at, key := f.group.events[place{p, sequence}].at, f.findEvent(f.stream, place{p, sequence}).Key
+		if _, inOrder := f.keyLimit(); inOrder && key != "" && at.Before(latest[key]) {
+			at = latest[key]
+		}
+		turns[sequence], latest[key] = at, at
+	}
 	delayed := slices.DeleteFunc(f.group.openSequences(p), func(sequence int64) bool {
 		return !f.group.events[place{p, sequence}].isDelayed
 	})
@@ -144,7 +151,7 @@ func (f *simpleFetch) takeTurns(p int, due []int64) []int64 {
 	}
 	chosen := slices.Clone(due)
 	if !f.has("delayed events come by their sequence") {
-		slices.SortStableFunc(chosen, func(a, b int64) int { return timeOf(a).Compare(timeOf(b)) })
+		slices.SortStableFunc(chosen, func(a, b int64) int { return turns[a].Compare(turns[b]) })
 	}
 	return slices.Sorted(slices.Values(chosen[:max(0, min(room, len(chosen)))]))
 }

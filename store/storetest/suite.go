@@ -50,6 +50,8 @@ type Config struct {
 	BackUp func(t *testing.T, s rheo.Store, clock storekit.Clock) (restore func() rheo.Store)
 	// OneWriter says that an open transaction holds up all other writers, as in SQLite.
 	OneWriter bool
+	// UnlimitedWaiting says that a partition goes on while more than 10,000 of its events wait; see package waiting.
+	UnlimitedWaiting bool
 	// Groups are the names of the groups of cases that [Run] runs. Use it for a second run that differs only in the server or in the
 	// connection. Default: all groups.
 	Groups []string
@@ -172,6 +174,7 @@ func allGroups() []group {
 		{"keys", keyCases()},
 		{"reordering", reorderingCases()},
 		{"fairness", fairnessCases()},
+		{"waiting", waitingCases()},
 		{"replay", replayCases()},
 		{"pause", pauseCases()},
 		{"seek", seekCases()},
@@ -188,7 +191,7 @@ func allGroups() []group {
 		{"context", contextCases()},
 		{"notify", notifyCases()},
 		{"due", dueCases()},
-		{"durability", append(durabilityCases(), durableScheduleCase())},
+		{"durability", append(durabilityCases(), durableScheduleCase(), durableWaitingCase())},
 		{"sharing", append(sharingCases(), sharedScheduleCase())},
 		{"transactions", append(transactionCases(), scheduleTxCases()...)},
 	}

@@ -1,0 +1,191 @@
+package storetest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+// In these cases so many events wait that a store may keep them apart from the others.
+func waitingCases() []testCase {
+	return []testCase{
+		{name: "retries do not stop the partition", run: retriesStopNothing},
+		{name: "a flood of one key does not stop the partition", run: floodStopsNothing},
+		{name: "new and replayed events wait behind an earlier one of their key", run: waitingKeepOrder},
+		{name: "waiting events follow a change of the ordering", needs: []ability{reorderer}, run: waitingFollowOrdering},
+		{name: "a repair reaches all waiting events", run: waitingAreRepaired},
+		{name: "waiting events outlast a trim, but not an erasure or a seek", run: waitingAndRetention},
+	}
+}
+
+// manyWaiting returns how many events must be able to wait.
+func (s *subject) manyWaiting() int {
+	if s.config.UnlimitedWaiting {
+		return ledger.MaxBehind + 200
+	}
+	return 1200
+}
+
+// appendCycle appends n events to partition 0. They have the letters of keys in turn.
+func (s *subject) appendCycle(n int, keys string) {
+	s.Helper()
+	events := make([]rheo.Event, n)
+	for i := range events {
+		events[i].Key = string(keys[i%len(keys)])
+	}
+	for batch := range slices.Chunk(events, 2000) {
+		s.appendTo(0, batch...)
+	}
+}
+
+// failAll lets the next n events of group g fail. Each waits for an hour and a moment, the later ones shorter.
+func (s *subject) failAll(n int) {
+	s.Helper()
+	for n > 0 {
+		var retries []store.Settlement
+		for _, d := range s.fetchEvents("g", min(n, 2000)) {
+			delay := time.Hour + time.Duration(n-len(retries))*time.Millisecond
+			retries = append(retries, store.Settlement{Lease: d.Lease, Outcome: store.Retry, Delay: delay, Reason: "down"})
+		}
+		equal(s, "events fetched while others wait", len(retries), min(n, 2000))
+		s.noError(errors.Join(s.settle("g", retries...)...))
+		n -= len(retries)
+	}
+}
+
+// createWaiting creates the group g with n failed events, and one of the key z that is finished.
+func (s *subject) createWaiting(c rheo.GroupConfig, n int, keys string) {
+	s.Helper()
+	s.createStream(1)
+	s.createGroup("g", c)
+	s.appendCycle(n, keys)
+	s.failAll(n)
+	s.appendCycle(1, "z")
+	s.ack(s.fetchAll("g", int64(n+1))...)
+}
+
+func (s *subject) checkWaiting(frontier, n int64) {
+	s.Helper()
+	p := s.groupInfo("g").Partitions[0]
+	equal(s, "frontier, waiting and in flight", fmt.Sprint(p.Frontier, p.Retrying, p.InFlight), fmt.Sprint(frontier, n, 0))
+}
+
+// checkKeyOrder finishes n events of group g, and fails the test unless those of each key come in order.
+func (s *subject) checkKeyOrder(n int) {
+	s.Helper()
+	last := make(map[string]int64)
+	for deliveries := s.fetchEvents("g", n/4); len(deliveries) > 0; deliveries = s.fetchEvents("g", n/4+1) {
+		for _, d := range deliveries {
+			if d.Sequence <= last[d.Key] {
+				s.Fatalf("event %d of key %s came after event %d", d.Sequence, d.Key, last[d.Key])
+			}
+			last[d.Key] = d.Sequence
+		}
+		s.ack(deliveries...)
+		n -= len(deliveries)
+	}
+	equal(s, "events that have not come", n, 0)
+}
+
+func retriesStopNothing(s *subject) {
+	n := s.manyWaiting()
+	s.createWaiting(rheo.GroupConfig{Ordering: rheo.OrderingNone}, n, "abc")
+	s.checkWaiting(0, int64(n))
+	equal(s, "blocked", s.groupInfo("g").Partitions[0].Blocked, "")
+	s.clock.Advance(2 * time.Hour)
+	d := s.fetchEvents("g", 1)
+	equal(s, "events that are due", len(d), 1)
+	equal(s, "attempt and last error", fmt.Sprint(d[0].Attempt, d[0].LastError), "2down")
+}
+
+func floodStopsNothing(s *subject) {
+	n := s.manyWaiting()
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxPerKey: 2})
+	s.appendCycle(n, "a")
+	s.appendCycle(2, "bc")
+	deliveries := s.fetchEvents("g", 500)
+	equalList(s, "events fetched", sequencesOf(deliveries), []int64{1, 2, int64(n + 1), int64(n + 2)})
+	s.ack(deliveries...)
+	s.checkWaiting(2, int64(n-2))
+	s.fetchAll("g", 3, 4)
+}
+
+func waitingKeepOrder(s *subject) {
+	s.createWaiting(rheo.GroupConfig{Ordering: rheo.OrderingKey}, 100, "abcd")
+	s.appendCycle(3, "aby")
+	s.ack(s.fetchAll("g", 104)...)
+	equal(s, "events replayed", s.replay("g", where("sequence", "in", []int{2, 7})), 2)
+	s.ack(s.fetchAll("g", 2)...) // event 7 waits behind event 3
+	s.checkWaiting(0, 101)
+	s.clock.Advance(2 * time.Hour)
+	s.checkKeyOrder(101)
+}
+
+func waitingFollowOrdering(s *subject) {
+	const n = 1100
+	s.createWaiting(rheo.GroupConfig{Ordering: rheo.OrderingNone}, n, "ab")
+	s.setOrdering("g", rheo.OrderingKey)
+	s.clock.Advance(time.Hour + 2500*time.Microsecond) // the last two are due
+	s.fetchAll("g")
+	s.setOrdering("g", rheo.OrderingNone)
+	equalList(s, "events that are due", slices.Sorted(slices.Values(sequencesOf(s.fetchEvents("g", 9)))), []int64{n - 1, n})
+	s.clock.Advance(time.Hour)
+	s.setOrdering("g", rheo.OrderingPartition)
+	s.ack(s.fetchNext("g", 1, 2, 3)...)
+	s.setOrdering("g", rheo.OrderingKey)
+	s.checkKeyOrder(n - 3)
+}
+
+func waitingAreRepaired(s *subject) {
+	const n = 1200
+	s.createWaiting(rheo.GroupConfig{Ordering: rheo.OrderingNone}, n, "abc")
+	pending := s.readPendingPages("g", 500)
+	equal(s, "pending events", len(pending), n)
+	for i, e := range pending {
+		equal(s, "pending event", fmt.Sprint(e.Sequence, e.Attempts, e.LastError, e.Until.IsZero()), fmt.Sprint(i+1, 1, "down", false))
+	}
+	equal(s, "given up", s.repair("g", store.GiveUp, map[int][]store.Range{0: {{From: 1, To: 2}, {From: n, To: n + 1}}}), 3)
+	s.checkDeadLetters("g", 1, 2, n)
+	s.checkWaiting(2, n-3)
+	equal(s, "retried", s.repair("g", store.RetryNow, nil), n-3)
+	equal(s, "events that came", len(s.finishAll("g")), n-3)
+	s.checkWaiting(n+1, 0)
+}
+
+func waitingAndRetention(s *subject) {
+	s.createWaiting(rheo.GroupConfig{Ordering: rheo.OrderingNone}, 120, "abc")
+	equal(s, "events erased", s.erase("a"), 40)
+	s.checkWaiting(1, 80)
+	equal(s, "events trimmed", s.trim(1000, 60), 60)
+	equal(s, "events trimmed later", s.trim(1000, 121), 61)
+	s.clock.Advance(2 * time.Hour)
+	deliveries := s.fetchEvents("g", 200)
+	equal(s, "events that came", len(deliveries), 80)
+	s.retry("still down", time.Hour, deliveries...)
+	s.appendCycle(1, "z")
+	s.ack(s.fetchAll("g", 122)...)
+	s.seek("g", rheo.End)
+	s.clock.Advance(2 * time.Hour)
+	s.fetchAll("g")
+	s.checkWaiting(122, 0)
+}
+
+func durableWaitingCase() testCase {
+	return testCase{name: "waiting events outlast a restart", needs: []ability{durable}, run: waitingOutlastRestart}
+}
+
+func waitingOutlastRestart(s *subject) {
+	s.createWaiting(rheo.GroupConfig{Ordering: rheo.OrderingKey}, 100, "abcd")
+	s.reopenStore()
+	s.appendCycle(2, "ay")
+	s.ack(s.fetchAll("g", 103)...)
+	s.checkWaiting(0, 101)
+	s.clock.Advance(2 * time.Hour)
+	s.checkKeyOrder(101)
+}
