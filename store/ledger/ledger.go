@@ -139,7 +139,7 @@ func (l *Ledger) OpenIn(first, last int64) iter.Seq[int64] {
 
 // Count counts the open deliveries as they stand at now. It looks at every run.
 func (l *Ledger) Count(now int64) Counts {
-	counts := Counts{Waiting: l.rows.Count}
+	counts := Counts{Waiting: l.rows.Count, Behind: l.rows.Count - l.rows.Failed - l.rows.PutOff, PutOff: l.rows.PutOff}
 	for run := range l.runs.all() {
 		if run.inFlight(now) {
 			counts.InFlight += run.len()
