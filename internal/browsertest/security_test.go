@@ -90,7 +90,8 @@ func TestHostileText(t *testing.T) {
 	for _, fault := range b.takeFaults() {
 		t.Error(fault)
 	}
-	evaluate[string](b, `document.querySelector("main").innerHTML += "<img src=//evil.example onerror='window.hasRun = true'>"`)
+	// It goes outside of main, where no update of the page removes it.
+	evaluate[bool](b, `document.body.insertAdjacentHTML("beforeend", "<img src=//evil.example onerror='window.hasRun = true'>"); true`)
 	waitUntil(t, "the refusal of the script", func() bool { return strings.Contains(fmt.Sprint(b.takeFaults()), "script-src") })
 	if findings := fmt.Sprint(b.runAxe()); !strings.Contains(findings, "image-alt") || b.isTrue("window.hasRun") {
 		t.Errorf("the script has run, or axe-core has missed an image without a text: %s", findings)
