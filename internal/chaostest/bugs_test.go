@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,13 +14,19 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// bug is something that a store does wrong in the group billing. It has one of the three functions.
+// bug is something that a store does wrong. Its campaign has one group and no steps, so that the bug does not depend on what a kill happens
+// to hit.
 type bug struct {
 	found  string // what a campaign says about it
 	store  string // default: the file store
-	events int    // default: 1000
-	// configure changes the groups.
-	configure func(*rheo.GroupConfig)
+	group  string // default: billing
+	events int    // default: 400, of which none ends its process
+	// configure changes the plan.
+	configure func(*plan)
+	// keepsOrdering makes SetOrdering do nothing.
+	keepsOrdering bool
+	// retriesLast lets a first retry wait until a fetch finds nothing else, however long that takes.
+	retriesLast bool
 	// fetch changes what was fetched.
 	fetch func(ctx context.Context, s *buggyStore, deliveries []*rheo.Delivery) ([]*rheo.Delivery, error)
 	// settle changes how an event is settled. If it returns false, the lease stays, although the store says otherwise.
@@ -29,22 +36,31 @@ type bug struct {
 var bugs = map[string]bug{
 	// The order of keys:
 	"ignores keys": {
-		found: "was finished before", events: 400, configure: limitPerKey(0),
+		found: "was finished before", configure: limitPerKey(0),
 	},
 	"passes an event that waits for its retry": {
-		found: "was finished before", events: 400, configure: limitPerKey(1),
+		found: "was finished before", configure: limitPerKey(1), retriesLast: true,
 	},
 	"gives a key to two processes": {
-		found: "two processes had", events: 400, store: sqliteStore, configure: limitPerKey(0),
+		found: "two processes had", store: sqliteStore, configure: func(p *plan) { // five processes meet, and there are four keys
+			limitPerKey(0)(p)
+			p.meet, p.poison, p.limits.lease, p.limits.handlerTimeout = true, nil, time.Hour, time.Hour
+		},
 	},
 	"leaves out the first event of a key": {
-		found: "was handled before", events: 400, fetch: leaveOutFirst,
+		found: "was handled before", fetch: leaveOutFirst,
 	},
 	"handles the events of a key side by side": {
-		found: "was handled before", events: 400, fetch: changeKeys(func(d *rheo.Delivery) string { return d.ID }),
+		found: "was handled before", fetch: changeKeys(func(d *rheo.Delivery) string { return d.ID }),
 	},
 	"goes on after an event has failed": {
-		found: "was finished before", events: 400, fetch: changeKeys(func(d *rheo.Delivery) string { return d.Key + d.Type }),
+		found: "was finished before", fetch: changeKeys(func(d *rheo.Delivery) string { return d.Key + d.Type }),
+	},
+	"ignores a change of ordering": {
+		found: "was handled before", group: search, keepsOrdering: true,
+	},
+	"lets a key flood the handlers": {
+		found: "in flight at once", group: search, configure: func(p *plan) { p.limits.search.MaxPerKey, p.limits.lease = 0, time.Hour },
 	},
 
 	// Leases and attempts:
@@ -52,29 +68,24 @@ var bugs = map[string]bug{
 	"delivers events twice": {found: "it was delivered again", fetch: func(
 		_ context.Context, s *buggyStore, deliveries []*rheo.Delivery,
 	) ([]*rheo.Delivery, error) {
-		second := s.latest
-		s.latest = nil
-		for _, d := range deliveries {
-			if again := *d; d.Sequence%20 == 0 {
-				s.latest = append(s.latest, &again)
-			}
+		if again := *deliveries[0]; s.fetches.Add(1) == 1 {
+			deliveries = append(deliveries, &again)
 		}
-		return append(deliveries, second...), nil
+		return deliveries, nil
 	}},
-	"ends leases too early": {found: "it was delivered again before its lease was over", fetch: func(
-		ctx context.Context, s *buggyStore, deliveries []*rheo.Delivery,
-	) ([]*rheo.Delivery, error) {
-		return deliveries, s.renew(ctx, deliveries, time.Millisecond)
-	}},
-	"forgets who was alone": {found: "it has ended its process", fetch: func(
-		ctx context.Context, s *buggyStore, deliveries []*rheo.Delivery,
-	) ([]*rheo.Delivery, error) {
-		return deliveries, s.renew(ctx, deliveries, time.Minute)
-	}},
+	"ends leases too early": {
+		found: "it was delivered again before its lease was over", fetch: endFirstLeases, configure: func(p *plan) { p.limits.lease = time.Hour },
+	},
+	"forgets who was alone": {
+		found: "it has ended its process", events: 1, configure: func(p *plan) { p.poison = map[int]string{0: exits} },
+		fetch: func(ctx context.Context, s *buggyStore, deliveries []*rheo.Delivery) ([]*rheo.Delivery, error) {
+			return deliveries, s.renew(ctx, deliveries, time.Minute)
+		},
+	},
 	"loses acknowledgements": {found: "it was delivered again after it was acknowledged", settle: func(
 		s *buggyStore, settlement *store.Settlement,
 	) bool {
-		return settlement.Outcome != store.Acknowledge || settlement.Lease.Sequence%50 != 0 || !s.isFirst(settlement)
+		return settlement.Outcome != store.Acknowledge || settlement.Lease.Sequence != 50 || !s.isFirst(settlement)
 	}},
 	"forgets attempts": {found: "it was delivered with attempt", settle: func(s *buggyStore, settlement *store.Settlement) bool {
 		if settlement.Outcome == store.Retry && s.isFirst(settlement) {
@@ -87,9 +98,9 @@ var bugs = map[string]bug{
 	"finishes events that have failed": {found: "is no dead letter", settle: confuse(store.Retry, store.Acknowledge)},
 }
 
-// limitPerKey makes the groups count the leases of a key, and keep no order.
-func limitPerKey(n int) func(*rheo.GroupConfig) {
-	return func(c *rheo.GroupConfig) { c.Ordering, c.MaxPerKey = rheo.OrderingNone, n }
+// limitPerKey makes billing count the leases of a key, and keep no order.
+func limitPerKey(n int) func(*plan) {
+	return func(p *plan) { p.limits.group.Ordering, p.limits.group.MaxPerKey = rheo.OrderingNone, n }
 }
 
 // changeKeys hides from the consumer which events of a fetch belong together.
@@ -109,13 +120,28 @@ func leaveOutFirst(ctx context.Context, s *buggyStore, deliveries []*rheo.Delive
 	if !slices.ContainsFunc(others, func(d *rheo.Delivery) bool { return d.Key == first.Key }) || !s.isFirst(&release) {
 		return deliveries, nil
 	}
-	_, err := s.Store.Settle(ctx, store.SettleRequest{Stream: streamName, Group: groups[0], Settlements: []store.Settlement{release}})
+	_, err := s.Store.Settle(ctx, store.SettleRequest{Stream: streamName, Group: billing, Settlements: []store.Settlement{release}})
 	return others, err
+}
+
+// endFirstLeases lets the leases of the first fetch end at once, and leases their events again.
+func endFirstLeases(ctx context.Context, s *buggyStore, deliveries []*rheo.Delivery) ([]*rheo.Delivery, error) {
+	if s.fetches.Add(1) > 1 {
+		return deliveries, nil
+	}
+	if err := s.renew(ctx, deliveries, time.Millisecond); err != nil {
+		return nil, err
+	}
+	<-time.After(2 * time.Millisecond)
+	again, _, err := s.Store.Fetch(ctx, store.FetchRequest{
+		Stream: streamName, Group: billing, Partitions: []int{deliveries[0].Partition}, Max: 1, LeaseDuration: time.Hour,
+	})
+	return append(deliveries, again...), err
 }
 
 // skipEvents acknowledges some events that nobody has handled.
 func skipEvents(ctx context.Context, s *buggyStore, deliveries []*rheo.Delivery) ([]*rheo.Delivery, error) {
-	skipped := store.SettleRequest{Stream: streamName, Group: groups[0]}
+	skipped := store.SettleRequest{Stream: streamName, Group: billing}
 	deliveries = slices.DeleteFunc(deliveries, func(d *rheo.Delivery) bool {
 		isSkipped := d.Type == healthy && d.Sequence%100 == 0
 		if isSkipped {
@@ -142,9 +168,9 @@ func confuse(asked, done store.Outcome) func(*buggyStore, *store.Settlement) boo
 
 type buggyStore struct {
 	rheo.Store
-	bug    bug
-	latest []*rheo.Delivery // of the latest fetch
-	seen   sync.Map         // see isFirst
+	bug     bug
+	fetches atomic.Int64 // that have found events
+	seen    sync.Map     // see isFirst
 }
 
 func (s *buggyStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
@@ -153,22 +179,32 @@ func (s *buggyStore) Notify(stream string) (hints <-chan struct{}, stop func()) 
 
 func (s *buggyStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	deliveries, report, err := s.Store.Fetch(ctx, r)
-	if len(deliveries) > 0 && r.Group == groups[0] && s.bug.fetch != nil {
+	switch {
+	case len(deliveries) > 0 && s.bug.fetch != nil:
 		deliveries, err = s.bug.fetch(ctx, s, deliveries)
+	case len(deliveries) == 0 && err == nil && s.bug.retriesLast:
+		_, err = s.Repair(ctx, store.RepairRequest{Stream: r.Stream, Group: r.Group, Action: store.RetryNow})
 	}
 	return deliveries, report, err
 }
 
-func (s *buggyStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
-	if r.Group != groups[0] || s.bug.settle == nil {
-		return s.Store.Settle(ctx, r)
+func (s *buggyStore) SetOrdering(ctx context.Context, stream, group string, ordering rheo.Ordering) error {
+	if s.bug.keepsOrdering {
+		return nil
 	}
+	return s.Store.(rheo.Reorderer).SetOrdering(ctx, stream, group, ordering)
+}
+
+func (s *buggyStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	results := make([]error, len(r.Settlements))
 	var indexes []int
 	changed := r
 	changed.Settlements = nil
 	for i, settlement := range r.Settlements {
-		if s.bug.settle(s, &settlement) {
+		if s.bug.retriesLast && settlement.Outcome == store.Retry && s.isFirst(&settlement) {
+			settlement.Delay = time.Hour
+		}
+		if s.bug.settle == nil || s.bug.settle(s, &settlement) {
 			changed.Settlements, indexes = append(changed.Settlements, settlement), append(indexes, i)
 		}
 	}
@@ -176,15 +212,18 @@ func (s *buggyStore) Settle(ctx context.Context, r store.SettleRequest) ([]error
 		return results, nil
 	}
 	changedResults, err := s.Store.Settle(ctx, changed)
+	if err != nil {
+		return nil, err // results would say that all are settled
+	}
 	for i, result := range changedResults {
 		results[indexes[i]] = result
 	}
-	return results, err
+	return results, nil
 }
 
 // renew makes the leases end after d, and no longer alone.
 func (s *buggyStore) renew(ctx context.Context, deliveries []*rheo.Delivery, d time.Duration) error {
-	r := store.RenewRequest{Stream: streamName, Group: groups[0], LeaseDuration: d}
+	r := store.RenewRequest{Stream: streamName, Group: billing, LeaseDuration: d}
 	for _, delivery := range deliveries {
 		lease := delivery.Lease
 		lease.Alone = false
@@ -206,9 +245,9 @@ func TestPlantedBugs(t *testing.T) {
 	for name, b := range bugs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := runCampaign(t, cmp.Or(b.store, fileStore), 1, cmp.Or(b.events, 1000), name, 5*time.Minute)
+			err := runCampaign(t, cmp.Or(b.store, fileStore), 1, cmp.Or(b.events, 400), name, 5*time.Minute)
 			if err == nil || !strings.Contains(err.Error(), b.found) {
-				t.Errorf("the campaign has found %v, want %q", err, b.found)
+				t.Errorf("the campaign has found %s, want %q", shorten(err), b.found)
 			}
 		})
 	}

@@ -25,6 +25,8 @@ type campaign struct {
 	losePrimary func() // happens when half of the events are handled, unless it is nil
 	mu          sync.Mutex
 	running     []*exec.Cmd // by the number of the process; nil if it does not run
+	// Between these times, in microseconds, the ordering of search has changed. The journals have them.
+	reorderingAt, reorderedAt int64
 }
 
 // runCampaign returns what is wrong in the end.
@@ -40,8 +42,9 @@ func runCampaign(t *testing.T, kind string, seed uint64, events int, bug string,
 			Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: seed, Events: events, Processes: processes, Bug: bug,
 			Deadline: time.Now().Add(limit),
 		},
-		plan: newPlan(seed, events), running: make([]*exec.Cmd, processes),
+		running: make([]*exec.Cmd, processes),
 	}
+	c.plan = c.makePlan()
 	if err := c.createGroups(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -67,13 +70,10 @@ func (c *campaign) createGroups(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if configure := bugs[c.Bug].configure; configure != nil {
-		configure(&c.plan.limits.group)
-	}
 	stream, err := rheo.New(s, nil).EnsureStream(ctx, streamName, &rheo.StreamConfig{Partitions: 4})
-	for _, name := range groups {
+	for _, name := range c.plan.groups {
 		if err == nil {
-			_, err = stream.EnsureGroup(ctx, name, &c.plan.limits.group)
+			_, err = stream.EnsureGroup(ctx, name, c.plan.configOf(name))
 		}
 	}
 	return err

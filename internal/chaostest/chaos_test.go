@@ -38,7 +38,7 @@ func TestChaos(t *testing.T) {
 	t.Logf("STORE=%s %v", *storeFlag, newPlan(seed, *eventsFlag))
 	start := time.Now()
 	if err := runCampaign(t, *storeFlag, seed, *eventsFlag, "", limit); err != nil {
-		t.Errorf("to repeat the plan, run: make chaos STORE=%s SEED=%d EVENTS=%d\n%v", *storeFlag, seed, *eventsFlag, err)
+		t.Errorf("to repeat the plan, run: make chaos STORE=%s SEED=%d EVENTS=%d\n%s", *storeFlag, seed, *eventsFlag, shorten(err))
 	}
 	t.Logf("took %v", time.Since(start).Round(time.Second))
 	if *failoverFlag && slices.Contains([]string{postgresStore, mysqlStore, redisStore, mongoStore}, *storeFlag) {

@@ -2,6 +2,9 @@
 // Some events are poison: their handlers fail, hang or end the process. In the end, these must be the dead letters, and all other events
 // must be finished.
 //
+// A second group has a customer who floods it, and one who fails until the last event of the others is handled. It must have no dead
+// letter. It begins with MaxPerKey, and changes to the order of keys in the middle.
+//
 // Run it with
 //
 //	make chaos STORE=postgres EVENTS=100000 SEED=1

@@ -145,7 +145,7 @@ func playFailover(t *testing.T, kind string) {
 	lost, err := h.judge(events, safe, doubtful)
 	t.Logf("%d events confirmed, %d of them lost with the primary; the services have logged:\n%s", h.countConfirmed(), lost, log.String())
 	if err != nil || lost == 0 && !database.isSynchronous {
-		t.Errorf("want some lost events and no fault, got:\n%v", err)
+		t.Errorf("want some lost events and no fault, got:\n%s", shorten(err))
 	}
 }
 
@@ -190,5 +190,5 @@ func (h *history) judge(events []rheo.Event, safe, doubtful int) (lost int, err 
 			faults = append(faults, errors.New(id+" was confirmed by a server that has not lost it, but is missing"))
 		}
 	}
-	return lost, shorten(faults)
+	return lost, errors.Join(faults...)
 }

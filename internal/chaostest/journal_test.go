@@ -11,8 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The groups that handle the events. Only billing has poison.
-var groups = []string{"billing", "search"}
+// The groups that handle the events. Only billing has poison. Search has a customer that fails, and changes its ordering.
+const billing, search = "billing", "search"
+
+var groups = []string{billing, search}
 
 // journal is a file in which a process writes what happens, so that it is known after the process was killed.
 type journal struct{ file *os.File }
@@ -31,11 +33,13 @@ type entry struct {
 
 // What an entry says.
 const (
-	leased    uint8 = iota // the store has delivered the event
-	succeeded              // the handler is about to return nil
-	exiting                // the handler is about to end the process
-	settling               // the store is asked to settle the lease
-	settled                // the store has done it
+	leased     uint8 = iota // the store has delivered the event
+	succeeded               // the handler is about to return nil
+	exiting                 // the handler is about to end the process
+	settling                // the store is asked to settle the lease
+	settled                 // the store has done it
+	reordering              // the store is asked to change the ordering of search
+	reordered               // the store has done it
 )
 
 var outcomes = []store.Outcome{store.Acknowledge, store.Retry, store.Reject, store.Release}
@@ -80,6 +84,15 @@ func readJournal(path string) ([]entry, error) {
 func findJournals(dir string) []string {
 	files, _ := filepath.Glob(filepath.Join(dir, "*.journal")) // it fails only if the pattern is wrong
 	return files
+}
+
+// countWorking returns how many processes have had an event.
+func countWorking(dir string) (n int) {
+	for _, file := range findJournals(dir) {
+		info, err := os.Stat(file)
+		n += count(err == nil && info.Size() > 0)
+	}
+	return n
 }
 
 // countHandled returns about how many events both groups have handled. Each has four entries in each group.

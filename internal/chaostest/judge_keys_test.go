@@ -25,17 +25,19 @@ func (c *campaign) checkKeys(group string, events []rheo.Event, historyOf func(*
 			byKey[events[i].Key] = append(byKey[events[i].Key], keyedDelivery{d, &events[i]})
 		}
 	}
-	var all []error
-	for _, check := range []func([]keyedDelivery) error{checkHandlerOrder, checkLeaseOrder, c.checkOneProcess} {
-		var faults []error
-		for key, deliveries := range byKey {
-			if err := check(slices.Clone(deliveries)); err != nil {
-				faults = append(faults, fmt.Errorf("%s, %s: %w", group, key, err))
-			}
+	var faults []error
+	for key, deliveries := range byKey {
+		var flood error
+		if group == search {
+			flood = c.checkMaxPerKey(deliveries)
+			deliveries = slices.DeleteFunc(deliveries, func(d keyedDelivery) bool { return d.from <= c.reorderedAt })
 		}
-		all = append(all, shorten(faults))
+		err := errors.Join(flood, checkHandlerOrder(slices.Clone(deliveries)), checkLeaseOrder(slices.Clone(deliveries)), c.checkOneProcess(deliveries))
+		if err != nil {
+			faults = append(faults, fmt.Errorf("%s, %s: %w", group, key, err))
+		}
 	}
-	return errors.Join(all...)
+	return errors.Join(faults...)
 }
 
 // checkHandlerOrder returns an error if the store has accepted the results of handlers that have ended in another order than that of the log.

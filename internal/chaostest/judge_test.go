@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -60,7 +61,8 @@ func (c *campaign) judge(t *testing.T) (err error) {
 		return err
 	}
 	var faults []error
-	for number, name := range groups {
+	for _, name := range c.plan.groups {
+		number := slices.Index(groups, name)
 		dead, err := c.checkGroup(ctx, stream.Group(name))
 		faults = append(faults, err)
 		faults = append(faults, c.checkKeys(name, events, func(e *rheo.Event) []*delivery {
@@ -82,17 +84,17 @@ func (c *campaign) judge(t *testing.T) (err error) {
 	}
 	t.Logf("%d processes, %d deliveries, %d events, %d of them poison", len(journals), deliveries, c.Events, len(c.plan.poison))
 	t.Logf("%d handlers have ended after their event was delivered again", late)
-	return shorten(faults)
+	return errors.Join(faults...)
 }
 
-// shorten joins the first errors that are not nil.
-func shorten(faults []error) error {
-	const most = 10
-	faults = slices.DeleteFunc(faults, func(err error) bool { return err == nil })
-	if len(faults) > most {
-		faults = append(faults[:most:most], fmt.Errorf("and %d more", len(faults)-most))
+// shorten returns the first lines of what a campaign has found.
+func shorten(err error) string {
+	const most = 80
+	lines := strings.Split(fmt.Sprint(err), "\n")
+	if len(lines) > most {
+		lines = append(lines[:most], fmt.Sprintf("and %d more lines", len(lines)-most))
 	}
-	return errors.Join(faults...)
+	return strings.Join(lines, "\n")
 }
 
 // readHistories returns the deliveries of each event, in the order of their leases.
@@ -110,13 +112,18 @@ func (c *campaign) readHistories(journals []string) (map[place][]*delivery, erro
 		deliveries := make(map[lease]*delivery)
 		for _, e := range entries {
 			at := lease{place{e.Group, e.Partition, e.Sequence}, e.Until}
-			if e.What == leased {
+			switch e.What {
+			case reordering:
+				c.reorderingAt = min(cmp.Or(c.reorderingAt, e.At), e.At)
+			case reordered:
+				c.reorderedAt = min(cmp.Or(c.reorderedAt, e.At), e.At)
+			case leased:
 				from := e.Until - c.plan.limits.lease.Microseconds()
 				deliveries[at] = &delivery{journal: number, from: from, until: e.Until, heldFrom: e.At, heldUntil: e.Until, attempt: int(e.Attempt)}
 				histories[at.place] = append(histories[at.place], deliveries[at])
-				continue
+			default:
+				deliveries[at].add(&e)
 			}
-			deliveries[at].add(&e)
 		}
 	}
 	for _, history := range histories {
@@ -179,21 +186,21 @@ func (c *campaign) checkGroup(ctx context.Context, g *rheo.Group) (map[string]bo
 				g.Name(), letter.ID, letter.Type, letter.Attempts, letter.Reason, err))
 		}
 	}
-	if g.Name() == groups[0] {
+	if g.Name() == billing {
 		for event, kind := range c.plan.poison {
 			if !dead[strconv.Itoa(event)] {
 				faults = append(faults, fmt.Errorf("%s: event %d, which %s, is no dead letter", g.Name(), event, kind))
 			}
 		}
 	}
-	return dead, shorten(faults)
+	return dead, errors.Join(faults...)
 }
 
 // checkLetter returns what is wrong with a dead letter.
 func (c *campaign) checkLetter(g *rheo.Group, letter *rheo.DeadLetter) error {
 	attempts := c.plan.limits.group.MaxAttempts
 	switch {
-	case letter.Type == healthy || g.Name() != groups[0]:
+	case letter.Type == healthy || g.Name() != billing:
 		return errors.New("it is not poison")
 	case letter.Reason == ledger.ReasonProcessEnded && letter.Type != exits && letter.Type != hangs && letter.Type != deaf:
 		return errors.New("it has not ended its process")
@@ -238,7 +245,7 @@ func (c *campaign) checkHistory(history []*delivery, isDead bool) error {
 // of a process end with it.
 func (c *campaign) overlaps(before, d *delivery) bool {
 	const rounding = int64(2 * time.Millisecond / time.Microsecond)
-	hasGivenBack := slices.Contains(before.asked[:], true)
+	hasGivenBack := slices.Contains(before.asked[:], true) && before.heldUntil <= d.heldFrom
 	isOver := d.from+rounding >= before.until || c.Store == fileStore && before.journal != d.journal
 	return !hasGivenBack && !isOver
 }

@@ -29,6 +29,8 @@ type plan struct {
 	poison map[int]string // the types of the events that are not healthy, by their number
 	steps  []step         // ascending
 	limits limits
+	groups []string
+	meet   bool // no handler returns before each process has an event
 }
 
 // mostProcesses is how many processes a campaign has. The file store allows only one.
@@ -52,7 +54,7 @@ const (
 
 // limits are shorter than the defaults, so that a campaign takes minutes and not hours.
 type limits struct {
-	group          rheo.GroupConfig
+	group, search  rheo.GroupConfig // of billing, and of search at the start
 	handlerTimeout time.Duration
 	lease          time.Duration
 }
@@ -60,7 +62,9 @@ type limits struct {
 func newLimits(events int) limits {
 	const small = 5000
 	l := limits{
-		group:          rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: 25, MinRetryDelay: 10 * time.Millisecond, MaxRetryDelay: time.Second},
+		group: rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: 25, MinRetryDelay: 10 * time.Millisecond, MaxRetryDelay: time.Second},
+		// Its attempts last for hours, so the failing customer has no dead letter unless a delay is cut short.
+		search:         rheo.GroupConfig{MaxPerKey: maxPerKey, MinRetryDelay: 10 * time.Millisecond},
 		handlerTimeout: 300 * time.Millisecond,
 		lease:          2 * time.Second,
 	}
@@ -83,7 +87,7 @@ func (l *limits) countRetryTime() (sum time.Duration) {
 // newPlan returns the plan of a seed. It is always the same for the same number of events.
 func newPlan(seed uint64, events int) *plan {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	p := &plan{seed: seed, events: events, poison: make(map[int]string), limits: newLimits(events)}
+	p := &plan{seed: seed, events: events, poison: make(map[int]string), limits: newLimits(events), groups: groups}
 	for _, planted := range []struct {
 		kind  string
 		count int
@@ -95,7 +99,7 @@ func newPlan(seed uint64, events int) *plan {
 		{exits, min(events/1000, 1+events/12_500)}, // the smallest campaigns do not wait for suspects
 		{deaf, events / 10_000},
 	} {
-		for n := planted.count; n > 0; {
+		for n := planted.count; n > 0 && len(p.poison) < events; {
 			if event := rng.IntN(events); p.poison[event] == "" {
 				p.poison[event] = planted.kind
 				n--
@@ -104,7 +108,7 @@ func newPlan(seed uint64, events int) *plan {
 	}
 	add := func(kind string, count int, lasts time.Duration) {
 		for range count {
-			after := events/20 + rng.IntN(events*8/10)
+			after := events/20 + rng.IntN(max(1, events*8/10))
 			p.steps = append(p.steps, step{after: after, kind: kind, process: rng.IntN(mostProcesses), lasts: lasts})
 		}
 	}
@@ -117,10 +121,36 @@ func newPlan(seed uint64, events int) *plan {
 	return p
 }
 
+// makePlan returns the plan of the campaign, as its bug needs it.
+func (a *assignment) makePlan() *plan {
+	p := newPlan(a.Seed, a.Events)
+	if b, ok := bugs[a.Bug]; ok {
+		p.steps, p.groups = nil, []string{cmp.Or(b.group, billing)}
+		if b.configure != nil {
+			b.configure(p)
+		}
+	}
+	return p
+}
+
+func (p *plan) configOf(group string) *rheo.GroupConfig {
+	if group == search {
+		return &p.limits.search
+	}
+	return &p.limits.group
+}
+
 func (p *plan) typeOf(event int) string { return cmp.Or(p.poison[event], healthy) }
 
-// keyOf returns the key of an event. Each key has a hundred.
+// keyOf returns the key of an event. Two customers send many in a row, and each other one has up to a hundred.
 func (p *plan) keyOf(event int) string {
+	switch tenth := event * 10 / p.events; {
+	case !slices.Contains(p.groups, search):
+	case tenth == 1:
+		return failingCustomer
+	case tenth == 3 || tenth == 4:
+		return floodingCustomer
+	}
 	return fmt.Sprint("customer-", event*7919%max(1, p.events/100))
 }
 

@@ -105,7 +105,7 @@ func (a *assignment) run(ctx context.Context) (isFinished bool, err error) {
 	if a.Schedules {
 		return false, a.runScheduling(ctx, s, j)
 	}
-	p := &process{assignment: *a, plan: newPlan(a.Seed, a.Events), journal: j}
+	p := &process{assignment: *a, plan: a.makePlan(), journal: j}
 	if a.Bug != "" {
 		s = &buggyStore{Store: s, bug: bugs[a.Bug]}
 	}
@@ -122,7 +122,7 @@ func (a *assignment) run(ctx context.Context) (isFinished bool, err error) {
 // work runs a consumer for each group. The first process also appends the events.
 func (p *process) work(ctx context.Context) (isFinished bool, err error) {
 	ctx, stop := context.WithCancel(ctx)
-	ended := make(chan error, 1+len(groups))
+	ended := make(chan error, 1+len(p.plan.groups))
 	start := func(task func(context.Context) error) {
 		go func() {
 			err := task(ctx)
@@ -132,7 +132,7 @@ func (p *process) work(ctx context.Context) (isFinished bool, err error) {
 			ended <- err
 		}()
 	}
-	for _, name := range groups {
+	for _, name := range p.plan.groups {
 		start(rheo.NewConsumer(p.stream.Group(name), p.handle, &rheo.ConsumerOptions{
 			HandlerTimeout: p.plan.limits.handlerTimeout, StopTimeout: time.Second,
 		}).Run)
@@ -187,36 +187,53 @@ func (p *process) appendMissing(ctx context.Context) error {
 	return err
 }
 
-// handle does what the type of the event says. The group search has no trouble with any.
 func (p *process) handle(ctx context.Context, d *rheo.Delivery) error {
-	if d.Group == "billing" {
-		switch d.Type {
-		case fails:
-			return errors.New(fails)
-		case panics:
-			panic(panics)
-		case rejects:
-			return rheo.Reject(errors.New(rejects))
-		case hangs:
-			<-ctx.Done()
-			return errors.New(hangs)
-		case deaf:
-			if d.Attempt == 1 {
-				select {}
-			}
-			return errors.New(deaf)
-		case exits:
-			if err := p.journal.write(newEntry(exiting, d.Group, &d.Lease)); err != nil {
-				return err
-			}
-			os.Exit(exitPoison)
-		}
-		<-time.After(rand.N(2 * time.Millisecond))
-		if _, err := os.Stat(outageFile(p.Dir)); err == nil {
-			return errors.New("the card service is down")
-		}
+	for p.plan.meet && ctx.Err() == nil && countWorking(p.Dir) < p.Processes {
+		<-time.After(10 * time.Millisecond)
+	}
+	handle := p.bill
+	if d.Group == search {
+		handle = p.index
+	}
+	if err := handle(ctx, d); err != nil {
+		return err
 	}
 	return p.journal.write(newEntry(succeeded, d.Group, &d.Lease))
+}
+
+// bill does what the type of the event says.
+func (p *process) bill(ctx context.Context, d *rheo.Delivery) error {
+	switch d.Type {
+	case fails:
+		return errors.New(fails)
+	case panics:
+		panic(panics)
+	case rejects:
+		return rheo.Reject(errors.New(rejects))
+	case hangs:
+		<-ctx.Done()
+		return errors.New(hangs)
+	case deaf:
+		if d.Attempt == 1 {
+			select {}
+		}
+		return errors.New(deaf)
+	case exits:
+		if err := p.journal.write(newEntry(exiting, d.Group, &d.Lease)); err != nil {
+			return err
+		}
+		os.Exit(exitPoison)
+	}
+	<-time.After(rand.N(2 * time.Millisecond))
+	if exists(outageFile(p.Dir)) {
+		return errors.New("the card service is down")
+	}
+	return nil
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
 }
 
 // outageFile exists while the service is down that billing needs.

@@ -134,6 +134,16 @@ func (s *journaledStore) Notify(stream string) (hints <-chan struct{}, stop func
 	return s.Store.(store.Notifier).Notify(stream)
 }
 
+func (s *journaledStore) SetOrdering(ctx context.Context, stream, group string, ordering rheo.Ordering) error {
+	if err := s.journal.write(newEntry(reordering, group, &store.Lease{})); err != nil {
+		return err
+	}
+	if err := s.Store.(rheo.Reorderer).SetOrdering(ctx, stream, group, ordering); err != nil {
+		return err
+	}
+	return s.journal.write(newEntry(reordered, group, &store.Lease{}))
+}
+
 func (s *journaledStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	deliveries, report, err := s.Store.Fetch(ctx, r)
 	entries := make([]entry, len(deliveries))
