@@ -121,6 +121,7 @@ func TestReplayCount(t *testing.T) {
 		must(group.Stream().Append(b.Context(), rheo.Event{Key: "alice"}))
 		b.pass(time.Minute)
 		b.see("replay?stream=orders&group=billing", "Replay 2 events")
+		b.see("replay?stream=orders&group=billing&since=7d", "Replay 2 events", "--since 7d")
 		next := b.send(http.MethodPost, "replay?stream=orders&group=billing&since=1h", "User", "nadia").Header().Get("Location")
 		b.see(next, "2 events will be delivered again")
 	})

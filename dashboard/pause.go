@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/times"
 )
 
 // offerPause returns the button that pauses a group, or the one that resumes it.
@@ -48,7 +49,7 @@ func (v *view) runPause(ctx context.Context, a action, id groupID, form url.Valu
 	}
 	var until time.Time
 	if text := form.Get("for"); text != "" {
-		length, err := time.ParseDuration(text)
+		length, err := times.ParseDuration(text)
 		if err != nil || length <= 0 {
 			return 0, fmt.Errorf("%w: cannot pause for %q; write a duration such as 1h", rheo.ErrInvalid, text)
 		}

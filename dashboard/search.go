@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/times"
 )
 
 // search has the fields of the search form, as a person has filled them in.
@@ -165,15 +166,11 @@ func parseTime(text string) (time.Time, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return time.Time{}, nil
 	}
-	if d, err := time.ParseDuration(text); err == nil {
-		return time.Now().Add(-d.Abs()), nil
+	t, err := times.Reader{Zone: time.Local}.ParseNear(text, time.Now(), false) // the pages show local times
+	if err != nil {
+		return time.Time{}, fmt.Errorf("%w: %w", rheo.ErrInvalid, err)
 	}
-	for _, layout := range []string{time.RFC3339Nano, "2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02"} {
-		if t, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, fmt.Errorf("%w: %q is not a time; write 2026-01-31 18:00, or 24h for a day ago", rheo.ErrInvalid, text)
+	return t, nil
 }
 
 // flags returns the flags of the command line that select the same events.
@@ -187,7 +184,7 @@ func (s *search) flags() []string {
 	for _, f := range [][2]string{{"--since", s.Since}, {"--before", s.Before}} {
 		if t, err := parseTime(f[1]); err == nil && !t.IsZero() {
 			text := f[1]
-			if _, err := time.ParseDuration(text); err != nil {
+			if _, err := times.ParseDuration(text); err != nil {
 				text = t.UTC().Format(time.RFC3339Nano)
 			}
 			flags = append(flags, f[0], text)

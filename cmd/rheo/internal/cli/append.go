@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
+	"github.com/rheo-go/rheo/dashboard/times"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -80,7 +81,7 @@ type appendResult struct {
 }
 
 func (a *app) newAppendCommand() *cobra.Command {
-	o := appendOptions{paths: fieldPaths{times: timeReader{hasFlags: true}}}
+	o := appendOptions{paths: fieldPaths{times: times.Reader{HasFlags: true}}}
 	cmd := a.newCommand("append STREAM [FILE|-] [flags]", "Append events from JSON or CSV", cobra.RangeArgs(1, 2),
 		func(ctx context.Context, args []string) error {
 			switch {
@@ -107,10 +108,10 @@ func (a *app) newAppendCommand() *cobra.Command {
 	flags.Var(&o.paths.key, "key", "where the key is; it decides about the partition")
 	flags.Var(&o.paths.eventType, "type", "where the type is")
 	flags.Var(&o.paths.time, "time", "where the time is (default: now)")
-	addChoice(cmd, &o.paths.times.unit, "time-unit", []string{"s", "ms", "us", "ns"}, "of a number at --time (default: s from 1e9 on, ms from 1e11 on)")
-	addChoice(cmd, &o.paths.times.order, "date-order", []string{"dmy", "mdy"}, "of a date such as 01/02/2026")
+	addChoice(cmd, &o.paths.times.Unit, "time-unit", []string{"s", "ms", "us", "ns"}, "of a number at --time (default: s from 1e9 on, ms from 1e11 on)")
+	addChoice(cmd, &o.paths.times.Order, "date-order", []string{"dmy", "mdy"}, "of a date such as 01/02/2026")
 	flags.Var(textFlag{"TIME", func(s string) (err error) {
-		o.at, err = parseTimeNear(s, time.Now(), true)
+		o.at, err = times.Reader{}.ParseNear(s, time.Now(), true)
 		return err
 	}}, "at", "schedule the events for this time")
 	flags.Var(durationFlag{&o.delay, time.Millisecond, store.MaxScheduleYears * 365 * day}, "delay", "schedule the events for this much later")

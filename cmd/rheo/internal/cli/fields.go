@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/times"
 )
 
 // fieldPaths says where a line of input has the fields of its event. An empty path means nowhere.
 type fieldPaths struct {
 	id, key, eventType, time, name path
-	times                          timeReader
+	times                          times.Reader
 }
 
 // path leads to a value in a JSON document, as in "properties.net". A backslash before a dot makes it part of a name.
@@ -120,7 +121,7 @@ func findText(document any, p path, flag string) (string, error) {
 }
 
 // findTime returns the time at the path.
-func findTime(document any, p path, times timeReader) (time.Time, error) {
+func findTime(document any, p path, reader times.Reader) (time.Time, error) {
 	if p == nil {
 		return time.Time{}, nil
 	}
@@ -128,7 +129,7 @@ func findTime(document any, p path, times timeReader) (time.Time, error) {
 	if value == nil {
 		return time.Time{}, fmt.Errorf("there is nothing at --time %s%s", p.String(), suggestPath(document, p, "this line"))
 	}
-	t, err := times.parseTime(fmt.Sprint(value))
+	t, err := reader.Parse(fmt.Sprint(value))
 	if err != nil {
 		return time.Time{}, fmt.Errorf("--time %s: %s %w", p.String(), formatJSON(value), err)
 	}

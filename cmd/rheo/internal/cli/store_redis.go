@@ -10,6 +10,7 @@ import (
 	driver "github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/times"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 
@@ -93,7 +94,7 @@ func parseRedisParameters(query url.Values) (*redisstore.Options, error) {
 	query.Del(prefixParameter)
 	if window := query.Get("rheo_window"); window != "" {
 		var err error
-		if options.IdempotencyWindow, err = parseDuration(window); err != nil {
+		if options.IdempotencyWindow, err = times.ParseDuration(window); err != nil {
 			return nil, usagef("rheo_window is %q, must be a duration such as 24h", window)
 		}
 	}

@@ -1,15 +1,58 @@
 package cli
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"math/big"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rheo-go/rheo/dashboard/times"
 )
+
+// day is the unit in which people think about keeping events.
+const day = 24 * time.Hour
+
+// formatLimit returns a duration as people would type it.
+func formatLimit(d time.Duration) string {
+	switch {
+	case d > day && d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	case d > 0 && d%time.Hour == 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d > 0 && d%time.Minute == 0:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	}
+	return d.String()
+}
+
+// durationFlag is a duration within limits.
+type durationFlag struct {
+	to        *time.Duration
+	low, high time.Duration
+}
+
+func (f durationFlag) String() string {
+	if f.to == nil || *f.to == 0 {
+		return ""
+	}
+	return f.to.String()
+}
+
+func (durationFlag) Type() string { return "DURATION" }
+
+func (f durationFlag) Set(s string) error {
+	d, err := times.ParseDuration(s)
+	if err == nil && d >= f.low && d <= f.high {
+		*f.to = d
+		return nil
+	}
+	var examples []string
+	for _, example := range []time.Duration{500 * time.Millisecond, 30 * time.Second, 15 * time.Minute, 12 * time.Hour, 30 * day} {
+		if example >= f.low && example <= f.high {
+			examples = append(examples, formatLimit(example))
+		}
+	}
+	return fmt.Errorf("must be a duration from %s to %s, such as %s", formatLimit(f.low), formatLimit(f.high), strings.Join(examples, ", "))
+}
 
 // timeFlag is a point in time. A duration means that long ago.
 type timeFlag struct{ to *time.Time }
@@ -23,182 +66,4 @@ func (f timeFlag) Set(s string) (err error) {
 }
 
 // parseTime reads the time in a flag. A duration means that long ago.
-func parseTime(s string) (time.Time, error) { return parseTimeNear(s, time.Now(), false) }
-
-// parseTimeNear reads what [timeReader] reads, and times that depend on now: "now", "5m ago", "in 5m", a duration, and the time of
-// a day as the log has it. The last two lie ahead if isAhead is true, and otherwise in the past.
-func parseTimeNear(s string, now time.Time, isAhead bool) (time.Time, error) {
-	text, now := strings.TrimSpace(s), now.UTC()
-	if text == "now" {
-		return now, nil
-	}
-	if clock, err := time.Parse(time.TimeOnly+"Z", text); err == nil {
-		t := now.Truncate(day).Add(clock.Sub(clock.Truncate(day)))
-		if t.After(now) {
-			t = t.Add(-day)
-		}
-		if isAhead {
-			t = t.Add(day)
-		}
-		return t, nil
-	}
-	length, isAgo := strings.CutSuffix(text, " ago")
-	length, isIn := strings.CutPrefix(length, "in ")
-	d, err := parseDuration(length)
-	isClock := clockDuration.FindString(text) == text // 09:30:00 may be a time or a duration
-	switch {
-	case err != nil || isAgo && isIn || isClock || decimal.MatchString(text):
-		t, err := timeReader{}.parseTime(text)
-		if errors.Is(err, errNoTime) {
-			err = fmt.Errorf("%q is not a time; write 2018-02-01T12:00:00Z, 2018-02-01, or a duration such as 24h or 7d", s)
-		} else if err != nil {
-			err = fmt.Errorf("%q %w", s, err)
-		}
-		return t, err
-	case isIn || isAhead && !isAgo:
-		return now.Add(d), nil
-	}
-	return now.Add(-d.Abs()), nil
-}
-
-// timeReader is the reader for all points in time. It reads RFC 3339, what Rheo, Go, PostgreSQL, MySQL and spreadsheets print, and
-// numbers. A time without a zone is in UTC. It refuses what has two meanings, unless its fields decide.
-type timeReader struct {
-	unit     string // of numbers: s, ms, us or ns
-	order    string // of dates such as 01/02/2026: dmy or mdy
-	hasFlags bool   // the command has flags for these fields
-}
-
-// Errors of a timeReader continue a sentence that names the text.
-var (
-	errNoTime = errors.New("is not a time such as 2018-02-01T12:00:00Z, 2018-02-01 or 1517486400")
-	errYear   = errors.New("is not in the years 1 to 9999")
-)
-
-var (
-	decimal = regexp.MustCompile(`^-?\d+(\.\d+)?([eE][+-]?\d{1,3})?$`)
-	// dateAndClock splits a text into the date, the time of the day, AM or PM, the zone, and a year that follows them.
-	dateAndClock = regexp.MustCompile(`(?i)^(.*?\d)(?:T|,? )(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)(?: ?([AP]M)\b)?( \d{4}\b)? ?(.*?)( \d{4})?$`)
-	// zoneOffset matches +02, +0200 and +02:00. Go adds the name of the zone, and a reading of its monotonic clock.
-	zoneOffset = regexp.MustCompile(`^(?:UTC|GMT)?([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?::?([0-5]\d))?(?: [\w+-]+| \(.*\))?(?: m=[+-][\d.]+)?$`)
-	slashDate  = regexp.MustCompile(`^\d\d?[/-]\d\d?[/-]\d{4}$`)
-)
-
-var dateLayouts = []string{
-	"2006-1-2", "2006/1/2", "2.1.2006", "2 Jan 2006", "2 January 2006", "2-Jan-2006", "Jan 2, 2006", "January 2, 2006",
-	"Mon, 2 Jan 2006", "Mon 2 Jan 2006", "Mon Jan 2 2006",
-}
-
-func (r timeReader) parseTime(text string) (time.Time, error) {
-	t, err := time.Parse(time.RFC3339Nano, text)
-	if err != nil {
-		if text = strings.Join(strings.Fields(text), " "); decimal.MatchString(text) {
-			t, err = r.parseNumber(text)
-		} else {
-			t, err = r.parseText(text)
-		}
-	}
-	if t = t.UTC(); err == nil && (t.Year() < 1 || t.Year() > 9999) {
-		return time.Time{}, errYear
-	}
-	return t, err
-}
-
-// parseNumber reads a time since 1970. Without a unit it is seconds from 10⁹ on, and milliseconds from 10¹¹ on.
-func (r timeReader) parseNumber(text string) (time.Time, error) {
-	n, _ := new(big.Rat).SetString(text)
-	unit := time.Second
-	if r.unit != "" {
-		unit = durationUnits[r.unit]
-	} else if n.Cmp(big.NewRat(1e11, 1)) >= 0 {
-		unit = time.Millisecond
-	}
-	isSmall := n.Cmp(big.NewRat(1e9, 1)) < 0
-	n.Mul(n, big.NewRat(int64(unit), 1))
-	seconds, nanoseconds := new(big.Int).DivMod(new(big.Int).Quo(n.Num(), n.Denom()), big.NewInt(1e9), new(big.Int))
-	advice := "; write a date such as 2018-02-01, or a duration such as 24h"
-	if r.hasFlags {
-		advice = "; to say what the number counts since 1970, add --time-unit s, ms, us or ns"
-	}
-	if !seconds.IsInt64() || seconds.Int64() < -62135596800 || seconds.Int64() > 253402300799 {
-		return time.Time{}, fmt.Errorf("%w%s", errYear, advice)
-	}
-	t := time.Unix(seconds.Int64(), nanoseconds.Int64())
-	if isSmall && r.unit == "" {
-		return time.Time{}, fmt.Errorf("is too small for a time: as seconds it would be %s%s", formatTime(t), advice)
-	}
-	return t, nil
-}
-
-func (r timeReader) parseText(text string) (time.Time, error) {
-	m := dateAndClock.FindStringSubmatch(text)
-	if m == nil {
-		return r.parseDate(text)
-	}
-	date, err := r.parseDate(m[1] + m[4] + m[6])
-	if err != nil {
-		return time.Time{}, err
-	}
-	layout := "15:04"
-	if m[3] != "" {
-		layout = "3:04"
-	}
-	if strings.Count(m[2], ":") == 2 {
-		layout += ":05"
-	}
-	if m[3] != "" {
-		layout += "PM"
-	}
-	clock, err := time.Parse(layout, m[2]+strings.ToUpper(m[3]))
-	if err != nil {
-		return time.Time{}, errNoTime
-	}
-	return applyZone(date.Add(clock.Sub(clock.Truncate(day))), m[5])
-}
-
-func (r timeReader) parseDate(text string) (time.Time, error) {
-	layouts := dateLayouts
-	if slashDate.MatchString(text) {
-		if r.order == "" && r.hasFlags {
-			return time.Time{}, errors.New("may begin with the day or with the month; add --date-order dmy or --date-order mdy")
-		} else if r.order == "" {
-			return time.Time{}, errors.New("may begin with the day or with the month; write the year first, as in 2018-02-01")
-		}
-		text, layouts = strings.ReplaceAll(text, "-", "/"), []string{map[string]string{"dmy": "2/1/2006", "mdy": "1/2/2006"}[r.order]}
-	}
-	for _, layout := range layouts {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, errNoTime
-}
-
-// applyZone returns the time at which clocks in the zone show what t shows in UTC.
-func applyZone(t time.Time, zone string) (time.Time, error) {
-	switch strings.ToUpper(zone) {
-	case "", "Z", "UTC", "GMT":
-		return t, nil
-	}
-	if m := zoneOffset.FindStringSubmatch(zone); m != nil {
-		var offset time.Duration
-		for _, part := range m[2:] {
-			n, _ := strconv.Atoi(cmp.Or(part, "0"))
-			offset = offset*60 + time.Duration(n)*time.Second
-		}
-		if m[1] == "+" {
-			offset = -offset
-		}
-		return t.Add(offset), nil
-	}
-	// A name such as CST means different zones in different countries, so only the names of this machine's zone are known.
-	const layout = "2006-01-02 15:04:05.999999999"
-	local, err := time.ParseInLocation(layout+" MST", t.Format(layout)+" "+zone, time.Local)
-	switch {
-	case err != nil:
-		return time.Time{}, errNoTime
-	case local.Location() != time.Local:
-		return time.Time{}, fmt.Errorf("has the zone %s, which is not this machine's; write an offset such as +02:00, or set TZ", zone)
-	}
-	return local, nil
-}
+func parseTime(s string) (time.Time, error) { return times.Reader{}.ParseNear(s, time.Now(), false) }

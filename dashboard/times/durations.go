@@ -1,4 +1,4 @@
-package cli
+package times
 
 import (
 	"fmt"
@@ -8,7 +8,6 @@ import (
 	"time"
 )
 
-// day is the unit in which people think about keeping events.
 const day = 24 * time.Hour
 
 // durationUnits has the length of each unit. A month has 30 days, and a year 365.
@@ -34,8 +33,8 @@ var (
 	isoDuration   = regexp.MustCompile(`^P((?:\d+Y)?(?:\d+M)?(?:\d+W)?(?:\d+D)?)(?:T((?:\d+H)?(?:\d+M)?(?:[\d.]+S)?))?$`)
 )
 
-// parseDuration is the reader for all durations. It reads 90s, 1d12h, 4w, "3 days", "1 day 02:30:00" and P7D.
-func parseDuration(s string) (time.Duration, error) {
+// ParseDuration is the reader for all durations. It reads 90s, 1d12h, 4w, "3 days", "1 day 02:30:00" and P7D.
+func ParseDuration(s string) (time.Duration, error) {
 	text := strings.TrimSpace(s)
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
@@ -75,47 +74,4 @@ func addUnits(text string) (sum time.Duration, ok bool) {
 	}
 	whole := new(big.Int).Quo(total.Num(), total.Denom())
 	return time.Duration(whole.Int64()), ok && whole.IsInt64()
-}
-
-// formatLimit returns a duration as people would type it.
-func formatLimit(d time.Duration) string {
-	switch {
-	case d > day && d%day == 0:
-		return fmt.Sprintf("%dd", d/day)
-	case d > 0 && d%time.Hour == 0:
-		return fmt.Sprintf("%dh", d/time.Hour)
-	case d > 0 && d%time.Minute == 0:
-		return fmt.Sprintf("%dm", d/time.Minute)
-	}
-	return d.String()
-}
-
-// durationFlag is a duration within limits.
-type durationFlag struct {
-	to        *time.Duration
-	low, high time.Duration
-}
-
-func (f durationFlag) String() string {
-	if f.to == nil || *f.to == 0 {
-		return ""
-	}
-	return f.to.String()
-}
-
-func (durationFlag) Type() string { return "DURATION" }
-
-func (f durationFlag) Set(s string) error {
-	d, err := parseDuration(s)
-	if err == nil && d >= f.low && d <= f.high {
-		*f.to = d
-		return nil
-	}
-	var examples []string
-	for _, example := range []time.Duration{500 * time.Millisecond, 30 * time.Second, 15 * time.Minute, 12 * time.Hour, 30 * day} {
-		if example >= f.low && example <= f.high {
-			examples = append(examples, formatLimit(example))
-		}
-	}
-	return fmt.Errorf("must be a duration from %s to %s, such as %s", formatLimit(f.low), formatLimit(f.high), strings.Join(examples, ", "))
 }

@@ -1,0 +1,203 @@
+// Package times reads times and durations as people and other programs write them. The dashboard and the command line use it.
+package times
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/big"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// ParseNear reads what [Reader.Parse] reads, and times that depend on now: "now", "5m ago", "in 5m", a duration, and the time of
+// a day as the log has it. The last two lie ahead if isAhead is true, and otherwise in the past.
+func (r Reader) ParseNear(s string, now time.Time, isAhead bool) (time.Time, error) {
+	text, now := strings.TrimSpace(s), now.UTC()
+	if text == "now" {
+		return now, nil
+	}
+	if clock, err := time.Parse(time.TimeOnly+"Z", text); err == nil {
+		t := now.Truncate(day).Add(clock.Sub(clock.Truncate(day)))
+		if t.After(now) {
+			t = t.Add(-day)
+		}
+		if isAhead {
+			t = t.Add(day)
+		}
+		return t, nil
+	}
+	length, isAgo := strings.CutSuffix(text, " ago")
+	length, isIn := strings.CutPrefix(length, "in ")
+	d, err := ParseDuration(length)
+	isClock := clockDuration.FindString(text) == text // 09:30:00 may be a time or a duration
+	switch {
+	case err != nil || isAgo && isIn || isClock || decimal.MatchString(text):
+		t, err := r.Parse(text)
+		if errors.Is(err, errNoTime) {
+			err = fmt.Errorf("%q is not a time; write 2018-02-01T12:00:00Z, 2018-02-01, or a duration such as 24h or 7d", s)
+		} else if err != nil {
+			err = fmt.Errorf("%q %w", s, err)
+		}
+		return t, err
+	case isIn || isAhead && !isAgo:
+		return now.Add(d), nil
+	}
+	return now.Add(-d.Abs()), nil
+}
+
+// Reader is the reader for all points in time. It reads RFC 3339, what Rheo, Go, PostgreSQL, MySQL and spreadsheets print, and
+// numbers. It refuses what has two meanings, unless its fields decide.
+type Reader struct {
+	Unit     string         // of numbers: s, ms, us or ns
+	Order    string         // of dates such as 01/02/2026: dmy or mdy
+	HasFlags bool           // the command has flags for these fields
+	Zone     *time.Location // of a time that names none; default: UTC
+}
+
+// Errors of a Reader continue a sentence that names the text.
+var (
+	errNoTime = errors.New("is not a time such as 2018-02-01T12:00:00Z, 2018-02-01 or 1517486400")
+	errYear   = errors.New("is not in the years 1 to 9999")
+)
+
+var (
+	decimal = regexp.MustCompile(`^-?\d+(\.\d+)?([eE][+-]?\d{1,3})?$`)
+	// dateAndClock splits a text into the date, the time of the day, AM or PM, the zone, and a year that follows them.
+	dateAndClock = regexp.MustCompile(`(?i)^(.*?\d)(?:T|,? )(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)(?: ?([AP]M)\b)?( \d{4}\b)? ?(.*?)( \d{4})?$`)
+	// zoneOffset matches +02, +0200 and +02:00. Go adds the name of the zone, and a reading of its monotonic clock.
+	zoneOffset = regexp.MustCompile(`^(?:UTC|GMT)?([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?(?::?([0-5]\d))?(?: [\w+-]+| \(.*\))?(?: m=[+-][\d.]+)?$`)
+	slashDate  = regexp.MustCompile(`^\d\d?[/-]\d\d?[/-]\d{4}$`)
+)
+
+var dateLayouts = []string{
+	"2006-1-2", "2006/1/2", "2.1.2006", "2 Jan 2006", "2 January 2006", "2-Jan-2006", "Jan 2, 2006", "January 2, 2006",
+	"Mon, 2 Jan 2006", "Mon 2 Jan 2006", "Mon Jan 2 2006",
+}
+
+// Parse reads a point in time, and returns it in UTC. An error continues a sentence that names the text.
+func (r Reader) Parse(text string) (time.Time, error) {
+	t, err := time.Parse(time.RFC3339Nano, text)
+	if err != nil {
+		if text = strings.Join(strings.Fields(text), " "); decimal.MatchString(text) {
+			t, err = r.parseNumber(text)
+		} else {
+			t, err = r.parseText(text)
+		}
+	}
+	if t = t.UTC(); err == nil && (t.Year() < 1 || t.Year() > 9999) {
+		return time.Time{}, errYear
+	}
+	return t, err
+}
+
+// parseNumber reads a time since 1970. Without a unit it is seconds from 10⁹ on, and milliseconds from 10¹¹ on.
+func (r Reader) parseNumber(text string) (time.Time, error) {
+	n, _ := new(big.Rat).SetString(text)
+	unit := time.Second
+	if r.Unit != "" {
+		unit = durationUnits[r.Unit]
+	} else if n.Cmp(big.NewRat(1e11, 1)) >= 0 {
+		unit = time.Millisecond
+	}
+	isSmall := n.Cmp(big.NewRat(1e9, 1)) < 0
+	n.Mul(n, big.NewRat(int64(unit), 1))
+	seconds, nanoseconds := new(big.Int).DivMod(new(big.Int).Quo(n.Num(), n.Denom()), big.NewInt(1e9), new(big.Int))
+	advice := "; write a date such as 2018-02-01, or a duration such as 24h"
+	if r.HasFlags {
+		advice = "; to say what the number counts since 1970, add --time-unit s, ms, us or ns"
+	}
+	if !seconds.IsInt64() || seconds.Int64() < -62135596800 || seconds.Int64() > 253402300799 {
+		return time.Time{}, fmt.Errorf("%w%s", errYear, advice)
+	}
+	t := time.Unix(seconds.Int64(), nanoseconds.Int64())
+	if isSmall && r.Unit == "" {
+		return time.Time{}, fmt.Errorf("is too small for a time: as seconds it would be %s%s", t.UTC().Format(time.DateTime+"Z"), advice)
+	}
+	return t, nil
+}
+
+func (r Reader) parseText(text string) (time.Time, error) {
+	m := dateAndClock.FindStringSubmatch(text)
+	if m == nil {
+		date, err := r.parseDate(text)
+		return r.inZone(date), err
+	}
+	date, err := r.parseDate(m[1] + m[4] + m[6])
+	if err != nil {
+		return time.Time{}, err
+	}
+	layout := "15:04"
+	if m[3] != "" {
+		layout = "3:04"
+	}
+	if strings.Count(m[2], ":") == 2 {
+		layout += ":05"
+	}
+	if m[3] != "" {
+		layout += "PM"
+	}
+	clock, err := time.Parse(layout, m[2]+strings.ToUpper(m[3]))
+	if err != nil {
+		return time.Time{}, errNoTime
+	}
+	t := date.Add(clock.Sub(clock.Truncate(day)))
+	if m[5] == "" {
+		return r.inZone(t), nil
+	}
+	return applyZone(t, m[5])
+}
+
+// inZone returns the time at which clocks in the zone of the reader show what t shows in UTC.
+func (r Reader) inZone(t time.Time) time.Time {
+	return time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), cmp.Or(r.Zone, time.UTC))
+}
+
+func (r Reader) parseDate(text string) (time.Time, error) {
+	layouts := dateLayouts
+	if slashDate.MatchString(text) {
+		if r.Order == "" && r.HasFlags {
+			return time.Time{}, errors.New("may begin with the day or with the month; add --date-order dmy or --date-order mdy")
+		} else if r.Order == "" {
+			return time.Time{}, errors.New("may begin with the day or with the month; write the year first, as in 2018-02-01")
+		}
+		text, layouts = strings.ReplaceAll(text, "-", "/"), []string{map[string]string{"dmy": "2/1/2006", "mdy": "1/2/2006"}[r.Order]}
+	}
+	for _, layout := range layouts {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, errNoTime
+}
+
+// applyZone returns the time at which clocks in the zone show what t shows in UTC.
+func applyZone(t time.Time, zone string) (time.Time, error) {
+	switch strings.ToUpper(zone) {
+	case "Z", "UTC", "GMT":
+		return t, nil
+	}
+	if m := zoneOffset.FindStringSubmatch(zone); m != nil {
+		var offset time.Duration
+		for _, part := range m[2:] {
+			n, _ := strconv.Atoi(cmp.Or(part, "0"))
+			offset = offset*60 + time.Duration(n)*time.Second
+		}
+		if m[1] == "+" {
+			offset = -offset
+		}
+		return t.Add(offset), nil
+	}
+	// A name such as CST means different zones in different countries, so only the names of this machine's zone are known.
+	const layout = "2006-01-02 15:04:05.999999999"
+	local, err := time.ParseInLocation(layout+" MST", t.Format(layout)+" "+zone, time.Local)
+	switch {
+	case err != nil:
+		return time.Time{}, errNoTime
+	case local.Location() != time.Local:
+		return time.Time{}, fmt.Errorf("has the zone %s, which is not this machine's; write an offset such as +02:00, or set TZ", zone)
+	}
+	return local, nil
+}
