@@ -1,8 +1,10 @@
 package rheo
 
 import (
+	"cmp"
 	"context"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/store"
@@ -33,17 +35,19 @@ func (g *Group) Pending(ctx context.Context) iter.Seq2[PendingEvent, error] {
 	}
 }
 
+// pendingPage is how many events one call asks of the store.
+const pendingPage = 500
+
 func (g *Group) pendingEvents(ctx context.Context) iter.Seq2[PendingEvent, error] {
-	const pageSize = 500
 	return func(yield func(PendingEvent, error) bool) {
-		r := store.PendingRequest{Stream: g.stream.name, Group: g.name, Limit: pageSize}
+		r := store.PendingRequest{Stream: g.stream.name, Group: g.name, Limit: pendingPage}
 		err := g.checkCall(ctx)
 		for err == nil {
 			var page []store.PendingEvent
 			page, err = g.stream.client.store.Pending(ctx, r)
-			isLast := len(page) < pageSize
+			isLast := len(page) < pendingPage
 			for len(page) > 0 && err == nil {
-				n := countInRow(page)
+				n := countNear(page)
 				var events []PendingEvent
 				events, err = g.readPending(ctx, page[:n])
 				for i := range events {
@@ -62,24 +66,28 @@ func (g *Group) pendingEvents(ctx context.Context) iter.Seq2[PendingEvent, error
 	}
 }
 
-// countInRow returns how many events at the start follow each other in the log.
-func countInRow(events []store.PendingEvent) int {
-	n := 1
-	for n < len(events) && events[n].Partition == events[0].Partition && events[n].Sequence == events[n-1].Sequence+1 {
-		n++
+// countNear returns how many events at the start are so near each other in the log that one read should get them.
+func countNear(events []store.PendingEvent) int {
+	const maxStep = 8
+	n, first := 1, &events[0]
+	for ; n < len(events); n++ {
+		if e := &events[n]; e.Partition != first.Partition || e.Sequence > events[n-1].Sequence+maxStep || e.Sequence >= first.Sequence+pendingPage {
+			break
+		}
 	}
 	return n
 }
 
-// readPending adds to events in a row what the log has of them. It leaves out events that the log no longer has.
+// readPending adds to events that are near each other what the log has of them. It leaves out events that the log no longer has.
 func (g *Group) readPending(ctx context.Context, states []store.PendingEvent) ([]PendingEvent, error) {
-	first := states[0]
+	first, last := states[0], states[len(states)-1]
 	events, err := g.stream.client.store.Read(ctx, store.ReadRequest{
-		Stream: g.stream.name, Partition: first.Partition, After: first.Sequence - 1, Limit: len(states),
+		Stream: g.stream.name, Partition: first.Partition, After: first.Sequence - 1, Limit: int(last.Sequence-first.Sequence) + 1,
 	})
 	var pending []PendingEvent
 	for i := range events {
-		if at := int(events[i].Sequence - first.Sequence); at < len(states) {
+		at, found := slices.BinarySearchFunc(states, events[i].Sequence, func(s store.PendingEvent, n int64) int { return cmp.Compare(s.Sequence, n) })
+		if found {
 			state := &states[at]
 			pending = append(pending, PendingEvent{
 				Event: events[i], Attempts: state.Attempts, LastError: state.LastError, Consumer: state.Consumer, Until: state.Until,

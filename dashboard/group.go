@@ -20,7 +20,8 @@ type groupPage struct {
 	Hidden      int     // partitions without a picture
 	Failed      int64   // events that wait for a retry
 	HeldUp      int64   // events that wait for an earlier one with the same key
-	Waiting     int64   // events that wait for a consumer
+	Failing     []failingRow
+	Waiting     int64 // events that wait for a consumer
 	BusyKeys    []*pendingEvent
 	HandlerTime time.Duration // in this process; 0 if it has no consumer of the group
 	Consumers   []consumerRow
@@ -60,10 +61,14 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	page.Consumers = v.listConsumers(id, pending)
 	retries := retriesOf(id, pending)
 	page.BusyKeys, page.HeldUp = findBusyKeys(pending)
-	if page.Failed = int64(len(retries)); len(pending) == maxFailures {
-		page.Failed = max(page.Failed, g.Retrying-page.HeldUp)
+	page.Failing = v.listFailing(id, pending)
+	if page.Failed = int64(len(retries)); len(pending) == maxFailures { // there are more, which only the store has counted
+		page.Failed = max(page.Failed, g.Retrying-max(g.Behind, page.HeldUp)-g.PutOff)
+		if page.HeldUp > 0 {
+			page.HeldUp = max(page.HeldUp, g.Behind)
+		}
 	}
-	page.Waiting = max(0, g.Unfinished-g.InFlight-page.Failed-page.HeldUp)
+	page.Waiting = max(0, g.Unfinished-g.InFlight-page.Failed-page.HeldUp-g.PutOff)
 	page.HandlerTime = v.readHandlerTimes()[id]
 	if len(retries) > 0 {
 		page.Actions = append(page.Actions, v.offer(retryNow, selection{groupID: id}, retries...))

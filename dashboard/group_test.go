@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -88,6 +89,40 @@ func TestKeyBehindRetry(t *testing.T) {
 		b.see("", "is stuck behind 1 event", "3 later events with the same key wait")
 		b.see(billingPage, "1</b> waiting for a retry", "3</b> waiting for an earlier event", "0</b> not yet delivered",
 			"2 done, 3 events wait for an earlier one", `alice</a></td><td class="right">3<`, "<code>card expired</code>")
+	})
+}
+
+func TestHeldKey(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		keys := slices.Concat(slices.Repeat([]string{"down"}, 100), []string{"up"})
+		group := b.createBilling(1, &rheo.GroupConfig{MinRetryDelay: time.Hour}, keys...)
+		ctx, stop := context.WithCancel(b.Context())
+		defer stop()
+		done := make(chan error)
+		go func() {
+			done <- rheo.NewConsumer(group, func(_ context.Context, d *rheo.Delivery) error {
+				time.Sleep(200 * time.Millisecond)
+				return map[string]error{"down": errors.New("no route")}[d.Key]
+			}, &rheo.ConsumerOptions{Concurrency: 1}).Run(ctx)
+		}()
+		b.pass(10 * time.Second)
+		b.see(billingPage, `key=down">down</a></td><td class="soft">Held back since`, "<code>no route</code>")
+		stop()
+		if err := <-done; err != nil {
+			b.Error(err)
+		}
+		b.pass(5 * time.Second)
+		b.see(billingPage, `key=down">down</a></td><td class="soft"><code>no route</code>`) // as another process sees it
+	})
+}
+
+func TestKeyBehindPutOff(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		group := b.createBilling(1, &rheo.GroupConfig{Ordering: rheo.OrderingKey}, "alice", "alice", "alice")
+		b.consume(group, func(context.Context, *rheo.Delivery) error { return rheo.Release(time.Hour) })
+		b.pass(time.Minute)
+		b.see(billingPage, "0</b> waiting for a retry", "2</b> waiting for an earlier event", "1</b> put off", "0</b> not yet delivered",
+			"Event 1</a> is put off, and comes again in")
 	})
 }
 

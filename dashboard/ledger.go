@@ -68,9 +68,9 @@ func (d *Dashboard) drawPartitions(g *rheo.GroupInfo, pending []pendingEvent) []
 // summarizeRuns returns one run for each state.
 func summarizeRuns(p *rheo.PartitionInfo) []run {
 	runs := []run{
-		{State: "retry", Count: p.Retrying},
+		{State: "retry", Count: p.Retrying - p.Behind - p.PutOff},
 		{State: "flight", Count: p.InFlight},
-		{State: "new", Count: countWaitingIn(p)},
+		{State: "new", Count: countWaitingIn(p) + p.Behind + p.PutOff},
 	}
 	return slices.DeleteFunc(runs, func(r run) bool { return r.Count <= 0 })
 }

@@ -49,7 +49,7 @@ func findFirstSeen(before []pendingEvent, e *rheo.PendingEvent) time.Time {
 	return time.Now()
 }
 
-// markHeldUp finds the events that wait because of their key: behind an event that is in flight or has failed, or because the key has
+// markHeldUp finds the events that wait because of their key: behind an event that is in flight, has failed or is put off, or because the key has
 // reached MaxPerKey.
 func markHeldUp(events []pendingEvent, c *rheo.GroupConfig) {
 	isOrdered, limit := c.Ordering == rheo.OrderingKey, c.MaxPerKey
@@ -63,9 +63,9 @@ func markHeldUp(events []pendingEvent, c *rheo.GroupConfig) {
 	for i := range events {
 		switch e := &events[i]; {
 		case e.Key == "":
-		case e.Consumer != "" || isOrdered && e.Attempts > 0:
+		case e.Consumer != "" || isOrdered && (e.Attempts > 0 || isPutOff(&e.PendingEvent)):
 			holders[e.Key] = append(holders[e.Key], e)
-		case e.Attempts == 0 && len(holders[e.Key]) >= limit:
+		case e.Attempts == 0 && e.Until.IsZero() && len(holders[e.Key]) >= limit:
 			e.IsHeldUp = true
 			holders[e.Key][0].HoldsUp++
 		}
@@ -84,10 +84,18 @@ func findBusyKeys(events []pendingEvent) (holders []*pendingEvent, heldUp int64)
 	return holders[:min(len(holders), most)], heldUp
 }
 
-// State describes an event that is in flight or has failed. It follows the name of the event.
+// isPutOff reports whether an event has not failed, and waits for the end of a delay.
+func isPutOff(e *rheo.PendingEvent) bool {
+	return e.Consumer == "" && e.Attempts == 0 && !e.Until.IsZero()
+}
+
+// State describes an event that is in flight, has failed or is put off. It follows the name of the event.
 func (e *pendingEvent) State() string {
 	if e.Consumer != "" {
 		return "is in flight at " + formatLine(e.Consumer)
+	}
+	if isPutOff(&e.PendingEvent) {
+		return "is put off, and comes again " + formatWait(e.Until)
 	}
 	return fmt.Sprintf("has failed %s, and is tried again %s", countTimes(e.Attempts), formatWait(e.Until))
 }

@@ -131,7 +131,10 @@ func (d *Dashboard) findRetries(ctx context.Context, g *rheo.GroupInfo) (*proble
 	} else if heldUp := countBehindRetries(pending); heldUp > 0 {
 		p.Says = "is stuck behind " + failing
 		p.More = countVerb(heldUp, "later event", "with the same key waits.", "with the same key wait.") + " Other keys go on."
-	} else if countWaiting(g) == 0 {
+		if len(pending) == maxFailures {
+			p.More = "At least " + p.More
+		}
+	} else if countWaiting(g)+g.Behind+g.PutOff == 0 {
 		p.More += " All later events are handled."
 	}
 	return p, nil

@@ -20,15 +20,19 @@ type GaugeOptions struct {
 	Groups []*rheo.Group
 	// Streams are more streams whose scheduled events you want to see. Each collection counts them. Default: only the streams of Groups.
 	Streams []*rheo.Stream
+	// NameHolds adds rheo.key or rheo.type to the metric rheo.consumer.holds. A consumer has at most 100 holds at a time. Leave it off if keys
+	// are personal data. Default: the metric only counts.
+	NameHolds bool
 	// Timeout limits how long a collection waits for the store. Groups that it has not reached by then have no values. Default: 5s.
 	Timeout time.Duration
 }
 
 // gauges are read at each collection.
 type gauges struct {
-	consumerInFlight metric.Int64ObservableGauge
+	consumerInFlight, holds metric.Int64ObservableGauge
 
 	unfinished, inFlight, retrying, deadLetters, lag, blockedPartitions metric.Int64ObservableGauge
+	behind, putOff                                                      metric.Int64ObservableGauge
 	oldestUnfinished                                                    metric.Float64ObservableGauge
 
 	scheduled     metric.Int64ObservableGauge
@@ -39,9 +43,12 @@ func newGauges(meter metric.Meter) gauges {
 	m := instrumentFactory{meter}
 	return gauges{
 		consumerInFlight:  m.newGauge("rheo.consumer.in_flight", "{event}", "Events that this process holds"),
+		holds:             m.newGauge("rheo.consumer.holds", "{hold}", "Keys and types that this process holds back because they fail"),
 		unfinished:        m.newGauge("rheo.group.unfinished", "{event}", "Events that the group still has to handle"),
 		inFlight:          m.newGauge("rheo.group.in_flight", "{event}", "Events that a consumer of the group works on"),
 		retrying:          m.newGauge("rheo.group.retrying", "{event}", "Events that wait for their next attempt"),
+		behind:            m.newGauge("rheo.group.behind", "{event}", "Retrying events that have not failed, and wait behind their key"),
+		putOff:            m.newGauge("rheo.group.put_off", "{event}", "Retrying events that have not failed, and were given back with a delay"),
 		deadLetters:       m.newGauge("rheo.group.dead_letters", "{event}", "Events that the group has given up on"),
 		lag:               m.newGauge("rheo.group.lag", "{event}", "Distance from the group's frontier to the end of the stream"),
 		blockedPartitions: m.newGauge("rheo.group.blocked_partitions", "{partition}", "Partitions without new events for the group"),
@@ -54,7 +61,7 @@ func newGauges(meter metric.Meter) gauges {
 func (g *gauges) listInstruments() []metric.Observable {
 	return []metric.Observable{
 		g.consumerInFlight, g.unfinished, g.inFlight, g.retrying, g.deadLetters, g.lag, g.blockedPartitions, g.oldestUnfinished,
-		g.scheduled, g.scheduledLate,
+		g.holds, g.behind, g.putOff, g.scheduled, g.scheduledLate,
 	}
 }
 
@@ -81,6 +88,7 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 	g, streams := newGauges(o.meter), with.listStreams()
 	registration, err := o.meter.RegisterCallback(func(ctx context.Context, to metric.Observer) error {
 		o.observeConsumers(to, &g, client)
+		o.observeHolds(to, &g, client, with.NameHolds)
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		for _, group := range groups {
@@ -135,6 +143,24 @@ func (o *Observer) observeConsumers(to metric.Observer, g *gauges, client *rheo.
 	}
 }
 
+// observeHolds reports 0 for a consumer without holds.
+func (o *Observer) observeHolds(to metric.Observer, g *gauges, client *rheo.Client, hasNames bool) {
+	counts := make(map[labels]int64)
+	for _, c := range client.Consumers() {
+		counts[labels{stream: c.Stream, group: c.Group}] = 0
+	}
+	for _, h := range client.Holds() {
+		l := labels{stream: h.Stream, group: h.Group}
+		if hasNames {
+			l.key, l.eventType = h.Key, h.Type
+		}
+		counts[l]++
+	}
+	for l, n := range counts {
+		to.ObserveInt64(g.holds, n, o.newLabelOptions(l).observe...) // keys would fill the cache
+	}
+}
+
 func (o *Observer) observeGroup(ctx context.Context, to metric.Observer, g *gauges, group *rheo.Group) error {
 	info, err := group.Info(ctx)
 	if err != nil {
@@ -154,6 +180,8 @@ func (o *Observer) observeGroup(ctx context.Context, to metric.Observer, g *gaug
 	to.ObserveInt64(g.unfinished, info.Unfinished, options...)
 	to.ObserveInt64(g.inFlight, info.InFlight, options...)
 	to.ObserveInt64(g.retrying, info.Retrying, options...)
+	to.ObserveInt64(g.behind, info.Behind, options...)
+	to.ObserveInt64(g.putOff, info.PutOff, options...)
 	to.ObserveInt64(g.deadLetters, info.DeadLetters, options...)
 	to.ObserveInt64(g.lag, info.Lag, options...)
 	to.ObserveInt64(g.blockedPartitions, int64(blocked), options...)

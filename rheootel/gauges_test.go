@@ -49,6 +49,55 @@ func TestGauges(t *testing.T) {
 	})
 }
 
+func TestWaitGauges(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newProcess(t, newStore(), rheootel.Options{})
+		p.createGroup(rheo.GroupConfig{})
+		p.append(t.Context(), "1", "2", "3")
+		receiver := rheo.NewReceiver(p.billing, nil)
+		defer receiver.Close()
+		events, err := receiver.Receive(t.Context(), 3)
+		p.must(err)
+		p.must(receiver.Settle(t.Context(), rheo.Release(time.Hour), events[0]))
+		p.must(receiver.Settle(t.Context(), rheo.Release(0), events[1:]...))
+		_, err = p.observer.RegisterGauges(p.client, &rheootel.GaugeOptions{Groups: []*rheo.Group{p.billing}})
+		p.must(err)
+		p.expect(map[string]map[string]float64{
+			"rheo.group.retrying": {inBilling: 3}, "rheo.group.behind": {inBilling: 2}, "rheo.group.put_off": {inBilling: 1},
+			"rheo.consumer.holds": {inBilling: 0},
+		})
+	})
+}
+
+func TestHoldGauge(t *testing.T) {
+	t.Parallel()
+	for hasNames, want := range map[bool]map[string]float64{
+		false: {inBilling: 1},
+		true:  {inBilling: 0, "rheo.group=billing,rheo.key=down,rheo.stream=orders": 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newProcess(t, newStore(), rheootel.Options{})
+			p.createGroup(rheo.GroupConfig{})
+			_, err := p.orders.Append(t.Context(), append(slices.Repeat([]rheo.Event{{Key: "down"}}, 100), rheo.Event{Key: "up"})...)
+			p.must(err)
+			_, err = p.observer.RegisterGauges(p.client, &rheootel.GaugeOptions{NameHolds: hasNames})
+			p.must(err)
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			p.must(rheo.NewConsumer(p.billing, func(_ context.Context, d *rheo.Delivery) error {
+				if d.Key == "down" {
+					time.Sleep(200 * time.Millisecond)
+					return errDeclined
+				}
+				p.expect(map[string]map[string]float64{"rheo.consumer.holds": want})
+				stop()
+				return nil
+			}, &rheo.ConsumerOptions{Concurrency: 1}).Run(ctx))
+		})
+	}
+}
+
 func TestScheduledGauges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -33,6 +33,8 @@ func (w *world) runAction(ctx context.Context, a action) error {
 		}
 	case "outage":
 		w.toggleOutage()
+	case "network":
+		w.toggleNetwork()
 	case "break":
 		broken := w.takeQuake()
 		broken.Magnitude = "strong"
@@ -100,6 +102,14 @@ func (w *world) toggleOutage() {
 		return
 	}
 	w.setStory("No warning gets out. The events wait in the log and are *tried again*, however long it takes.")
+}
+
+func (w *world) toggleNetwork() {
+	if wasDown := w.isAlaskaDown.Swap(!w.isAlaskaDown.Load()); wasDown {
+		w.setStory("Alaska’s network is back. Each town gets its warnings, in order.")
+		return
+	}
+	w.setStory("Warnings for Alaska are tried again, and later ones wait behind them. *The rest of the world goes on.*")
 }
 
 func (w *world) fixAndRedrive(ctx context.Context) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -63,6 +64,9 @@ func (w *world) startConsumer(ctx context.Context, c *consumer) {
 	client := rheo.New(p, &rheo.Options{ProcessName: p.name, Logger: silentLogger})
 	alarms := client.Stream(w.alarms.Stream().Name()).Group(w.alarms.Name())
 	handler := rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, q quake) error {
+		if w.isAlaskaDown.Load() && strings.HasSuffix(q.Place, "Alaska") {
+			return errors.New("the mobile network of Alaska refuses the connection")
+		}
 		if err := p.runJob(ctx, c.newJob(&q, d.Attempt)); err != nil {
 			return err
 		}

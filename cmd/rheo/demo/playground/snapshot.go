@@ -12,17 +12,18 @@ import (
 
 // snapshot has everything that the page draws.
 type snapshot struct {
-	Day       string              `json:"day"`
-	Story     string              `json:"story"`
-	Log       [partitions][]entry `json:"log"`
-	Cards     []card              `json:"cards,omitempty"`
-	Warned    int64               `json:"warned"`
-	Waiting   int64               `json:"waiting"`
-	Dead      int64               `json:"dead"`
-	Forgotten int                 `json:"forgotten"` // done for the store, but without a warning
-	CanAdd    bool                `json:"canAdd"`
-	IsPaused  bool                `json:"isPaused"`
-	IsSMSDown bool                `json:"isSMSDown"`
+	Day          string              `json:"day"`
+	Story        string              `json:"story"`
+	Log          [partitions][]entry `json:"log"`
+	Cards        []card              `json:"cards,omitempty"`
+	Warned       int64               `json:"warned"`
+	Waiting      int64               `json:"waiting"`
+	Dead         int64               `json:"dead"`
+	Forgotten    int                 `json:"forgotten"` // done for the store, but without a warning
+	CanAdd       bool                `json:"canAdd"`
+	IsPaused     bool                `json:"isPaused"`
+	IsSMSDown    bool                `json:"isSMSDown"`
+	IsAlaskaDown bool                `json:"isAlaskaDown"`
 
 	replaced chan struct{} // closed when there is a newer snapshot
 }
@@ -117,7 +118,8 @@ func (w *world) publishSnapshot(ctx context.Context) error {
 	}
 	s := &snapshot{
 		Day: w.newest.Time.Format("2 January 2006"), Warned: w.warnings.len(), Waiting: g.Unfinished, Dead: g.DeadLetters,
-		CanAdd: len(w.consumers) < maxConsumers, IsPaused: w.isPaused, IsSMSDown: w.isSMSDown.Load(), replaced: make(chan struct{}),
+		CanAdd: len(w.consumers) < maxConsumers, IsPaused: w.isPaused, IsSMSDown: w.isSMSDown.Load(), IsAlaskaDown: w.isAlaskaDown.Load(),
+		replaced: make(chan struct{}),
 	}
 	for p, entries := range w.log {
 		w.log[p] = nil

@@ -40,6 +40,7 @@ type world struct {
 	// Handlers use these fields, too.
 	warnings     warnings
 	isSMSDown    atomic.Bool
+	isAlaskaDown atomic.Bool  // its mobile network
 	fixedThrough atomic.Int64 // handlers can read broken events up to this number
 
 	// Only the goroutine of run uses these fields.

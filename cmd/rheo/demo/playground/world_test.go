@@ -121,6 +121,24 @@ func TestOutage(t *testing.T) {
 	})
 }
 
+func TestOneNetworkFails(t *testing.T) {
+	withVisitor(t, func(v *visitor) {
+		v.click("network")
+		v.waitUntil("a backlog", func(s *snapshot) bool { return s.Waiting > 20 })
+		v.click("pause")
+		s := v.waitUntil("all warnings outside of Alaska", func(s *snapshot) bool {
+			return !slices.ContainsFunc(slices.Concat(s.Log[:]...), func(e entry) bool {
+				return e.State != stateDone && !strings.HasSuffix(e.Place, "Alaska")
+			})
+		})
+		if s.Waiting < 10 || s.Warned < pastQuakes+10 {
+			v.Errorf("%d warnings went out, and %d wait", s.Warned-pastQuakes, s.Waiting)
+		}
+		v.click("network", "pause")
+		v.expectAllWarnings()
+	})
+}
+
 func TestReplay(t *testing.T) {
 	withVisitor(t, func(v *visitor) {
 		v.click("replay")

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
 // busyKeys finds out which events hold up later ones with the same key.
@@ -23,7 +24,7 @@ func (k busyKeys) add(e *rheo.PendingEvent) {
 	}
 	if busy := k[e.Key]; busy == nil {
 		k[e.Key] = &busyKey{first: *e}
-	} else if e.Consumer == "" {
+	} else if e.Consumer == "" && e.Attempts == 0 {
 		busy.behind++
 	}
 }
@@ -56,7 +57,24 @@ func describeHolder(e *rheo.PendingEvent) string {
 	case e.Consumer != "":
 		return "is handled by " + formatText(e.Consumer)
 	case e.Attempts > 0:
-		return fmt.Sprintf("has failed %s", countOf(e.Attempts, "time"))
+		return fmt.Sprintf("has failed %s: %s", countOf(e.Attempts, "time"), formatText(e.LastError))
+	case !e.Until.IsZero():
+		return "is put off"
 	}
 	return "waits for a consumer"
+}
+
+// printFailingKeys shows the keys that consumers may hold back. Their holds are not in the store.
+func (a *app) printFailingKeys(keys []reasons.Key) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	t := newTable(">FAILED", ">HELD BACK", "KEY", "REASON")
+	for _, key := range keys {
+		t.add(formatNumber(key.Failed), formatNumber(key.Others), formatText(key.Key), formatText(key.Reason))
+	}
+	if err := a.printText("\nkeys whose events fail:"); err != nil {
+		return err
+	}
+	return a.printTable(t)
 }

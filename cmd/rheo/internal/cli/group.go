@@ -139,7 +139,7 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 				return err
 			}
 			if info.InFlight+info.Retrying > 0 {
-				if err := a.printWaiting(ctx, group, info.Config.Ordering, args); err != nil {
+				if err := a.printWaiting(ctx, group, &info, args); err != nil {
 					return err
 				}
 			}
@@ -168,6 +168,11 @@ func (a *app) describeGroup(g *rheo.GroupInfo) error {
 		countOf(g.Unfinished, "event"), formatNumber(g.InFlight), formatNumber(g.Retrying), countOf(g.DeadLetters, "dead letter"),
 	); err != nil {
 		return err
+	}
+	if g.Behind+g.PutOff > 0 {
+		if err := a.printText("of those retrying: %s", describeWaits(g)); err != nil {
+			return err
+		}
 	}
 	if err := a.printPauses(*g); err != nil {
 		return err

@@ -63,3 +63,41 @@ PARTITION  IN FLIGHT  PROCESS
         0          1  web-2
 `)
 }
+
+func TestWaitsAreToldApart(t *testing.T) {
+	t.Parallel()
+	s := newSQLite(t)
+	s.ok("stream", "create", "n")
+	s.ok("group", "create", "n", "ordered", "--ordering", "key")
+	s.ok("group", "create", "n", "unordered")
+	s.stdin = strings.Repeat(`{"k":"down"}`+"\n", 7) + strings.Repeat(`{"k":"later"}`+"\n", 2)
+	s.ok("append", "n", "--key", "k")
+	_, db := s.sqliteFile()
+	other := sqlitestore.New(db, nil)
+	defer other.Close()
+	// Each letter settles one event: it fails, is put off, or is given back.
+	for group, letters := range map[string]string{"ordered": "f------p-", "unordered": "fffffppp-"} {
+		deliveries, _, err := other.Fetch(t.Context(), store.FetchRequest{Stream: "n", Group: group, Max: 9, LeaseDuration: time.Hour})
+		if err != nil || len(deliveries) != len(letters) {
+			t.Fatal(len(deliveries), err)
+		}
+		r := store.SettleRequest{Stream: "n", Group: group}
+		for i, d := range deliveries {
+			r.Settlements = append(r.Settlements, map[byte]store.Settlement{
+				'f': {Lease: d.Lease, Outcome: store.Retry, Delay: time.Hour, Reason: "no route"},
+				'p': {Lease: d.Lease, Outcome: store.Release, Delay: time.Hour},
+				'-': {Lease: d.Lease, Outcome: store.Release},
+			}[letters[i]])
+		}
+		if _, err := other.Settle(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	contains(t, s.ok("group", "info", "n", "ordered"), "1 failed, 7 behind their key, 1 put off", "  6  down ", "has failed 1 time: no route", "is put off")
+	contains(t, s.ok("pending", "n", "ordered"), "no route", "waits behind its key", "put off without a failure")
+	contains(t, s.ok("group", "info", "n", "unordered"), "5 failed, 1 waiting for their turn, 3 put off", `
+keys whose events fail:
+FAILED  HELD BACK  KEY   REASON
+     5          2  down  no route
+`)
+}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"math"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
 // pendingFilter selects events that a group has begun and not finished.
@@ -39,7 +41,9 @@ func (f *pendingFilter) selectFrom(ctx context.Context, group *rheo.Group) iter.
 }
 
 const pendingHelp = `Shows the events that a group has begun and not finished. A consumer works on
-them, or they have failed and wait for the next attempt.
+them, they have failed and wait for the next attempt, or they wait behind
+their key. Or they are put off without a failure: by the handler, because a
+consumer holds back their key or type, or after a crash.
 
 To try them now, use "rheo retry-now". To stop trying, use "rheo give-up".`
 
@@ -49,8 +53,14 @@ func (a *app) newPendingCommand() *cobra.Command {
 	cmd := a.newCommand("pending STREAM GROUP [flags]", "Show the events that are in flight or wait for a retry", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
-				events := filter.selectFrom(ctx, c.Stream(args[0]).Group(args[1]))
-				return printEvents(a, events, limit, "pending events", (*eventPrinter).printPending)
+				group := c.Stream(args[0]).Group(args[1])
+				info, err := group.Info(ctx)
+				if err != nil {
+					return err
+				}
+				return printEvents(a, filter.selectFrom(ctx, group), limit, "pending events", func(p *eventPrinter, e *rheo.PendingEvent) error {
+					return p.printPending(e, limitsKeys(&info.Config))
+				})
 			})
 		})
 	cmd.Long = pendingHelp
@@ -59,15 +69,19 @@ func (a *app) newPendingCommand() *cobra.Command {
 	return cmd
 }
 
-func (p *eventPrinter) printPending(e *rheo.PendingEvent) error {
+func (p *eventPrinter) printPending(e *rheo.PendingEvent, limitsKeys bool) error {
 	if p.app.json {
 		return writeJSON(p.w, e)
 	}
+	next, why := formatNextAttempt(e), describePending(e)
+	if limitsKeys && e.Key != "" && waitsForTurn(e) {
+		next, why = "in turn", "waits behind its key"
+	}
 	return p.printLines(
 		fmt.Sprintf(deadLetterFormat, "PARTITION", "SEQUENCE", "NEXT ATTEMPT", "FAILED", "TYPE", "KEY"), "    ID  REASON",
-		fmt.Sprintf(deadLetterFormat, strconv.Itoa(e.Partition), strconv.FormatInt(e.Sequence, 10), formatNextAttempt(e),
+		fmt.Sprintf(deadLetterFormat, strconv.Itoa(e.Partition), strconv.FormatInt(e.Sequence, 10), next,
 			strconv.Itoa(e.Attempts), formatText(e.Type), formatText(e.Key)),
-		"    "+e.ID+"  "+describePending(e),
+		"    "+e.ID+"  "+why,
 	)
 }
 
@@ -94,16 +108,34 @@ func describePending(e *rheo.PendingEvent) string {
 	case e.Until.IsZero():
 		return "waits for a consumer"
 	}
-	return "given back, or its process has ended"
+	return "put off without a failure"
 }
 
 // waitsForRetry reports whether the event has failed and waits for the next attempt.
 func waitsForRetry(e *rheo.PendingEvent) bool { return e.Consumer == "" && e.Attempts > 0 }
 
+// waitsForTurn reports whether the event waits although it has not failed and has no delay.
+func waitsForTurn(e *rheo.PendingEvent) bool {
+	return e.Consumer == "" && e.Attempts == 0 && e.Until.IsZero()
+}
+
+// limitsKeys reports whether events of the group can wait behind others with the same key.
+func limitsKeys(c *rheo.GroupConfig) bool { return c.Ordering == rheo.OrderingKey || c.MaxPerKey > 0 }
+
+// describeWaits splits the events that a group counts as retrying.
+func describeWaits(g *rheo.GroupInfo) string {
+	behind := "waiting for their turn"
+	if limitsKeys(&g.Config) {
+		behind = "behind their key"
+	}
+	return fmt.Sprintf("%s failed, %s %s, %s put off", formatNumber(g.Retrying-g.Behind-g.PutOff), formatNumber(g.Behind), behind, formatNumber(g.PutOff))
+}
+
 // printWaiting prints who holds events of the group, and why others wait. It looks only at the first ones, because there may be many.
-func (a *app) printWaiting(ctx context.Context, group *rheo.Group, ordering rheo.Ordering, args []string) error {
+func (a *app) printWaiting(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo, args []string) error {
 	const most = 10_000
 	counts, keys, holders := make(reasonCounts), make(busyKeys), make(leaseHolders)
+	var failing reasons.Keys
 	seen := 0
 	for event, err := range group.Pending(ctx) {
 		if err != nil {
@@ -112,8 +144,11 @@ func (a *app) printWaiting(ctx context.Context, group *rheo.Group, ordering rheo
 		if waitsForRetry(&event) {
 			counts.add(event.LastError, event.Until)
 		}
-		if ordering != rheo.OrderingNone {
+		if info.Config.Ordering != rheo.OrderingNone || limitsKeys(&info.Config) {
 			keys.add(&event)
+		}
+		if event.Consumer == "" {
+			failing.Add(event.Key, event.Attempts, event.LastError)
 		}
 		holders.add(&event)
 		seen++
@@ -121,10 +156,12 @@ func (a *app) printWaiting(ctx context.Context, group *rheo.Group, ordering rheo
 			break
 		}
 	}
-	if err := holders.print(a, seen == most); err != nil {
-		return err
+	if all := info.InFlight + info.Retrying; seen == most && all > most {
+		if err := a.printText("\nwhat follows counts only the first %s of %s pending events", formatNumber(most), formatNumber(all)); err != nil {
+			return err
+		}
 	}
-	if err := keys.print(a); err != nil || len(counts) == 0 {
+	if err := errors.Join(holders.print(a, seen == most), keys.print(a), a.printFailingKeys(failing.Failing())); err != nil || len(counts) == 0 {
 		return err
 	}
 	t := newTable(">COUNT", ">NEXT ATTEMPT", "REASON")

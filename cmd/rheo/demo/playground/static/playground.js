@@ -158,6 +158,8 @@ function drawSnapshot(snapshot) {
   setText($("[data-action=pause]"), snapshot.isPaused ? "Go on" : "Pause");
   setText($("[data-action=outage]"), snapshot.isSMSDown ? "… the SMS service comes back?" : "… the SMS service is down?");
   $("[data-action=outage]").classList.toggle("down", snapshot.isSMSDown);
+  setText($("[data-action=network]"), snapshot.isAlaskaDown ? "… Alaska’s network comes back?" : "… Alaska’s network fails?");
+  $("[data-action=network]").classList.toggle("down", snapshot.isAlaskaDown);
   $("#next").hidden = $("#dead").parentNode.hidden = snapshot.dead === 0;
   $("#add").hidden = !snapshot.canAdd;
 }

@@ -1,0 +1,52 @@
+package reasons
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Key counts the waiting events of one key.
+type Key struct {
+	Key            string
+	Failed, Others int64
+	Reason         string // of the last one that has failed
+}
+
+// Keys finds the keys whose events fail, as any process can see them. The zero value is ready.
+type Keys struct{ all map[string]*Key }
+
+// Add counts an event that waits, after so many attempts that have failed.
+func (k *Keys) Add(key string, attempts int, reason string) {
+	if key == "" {
+		return
+	}
+	if k.all == nil {
+		k.all = make(map[string]*Key)
+	}
+	one := k.all[key]
+	if one == nil {
+		one = &Key{Key: key}
+		k.all[key] = one
+	}
+	if attempts == 0 {
+		one.Others++
+		return
+	}
+	one.Failed++
+	one.Reason = reason
+}
+
+// Failing returns a few keys of which several events have failed, those with the most waiting events first.
+func (k *Keys) Failing() []Key {
+	const several, most = 5, 5
+	var failing []Key
+	for _, one := range k.all {
+		if one.Failed >= several {
+			failing = append(failing, *one)
+		}
+	}
+	slices.SortFunc(failing, func(a, b Key) int {
+		return cmp.Or(cmp.Compare(b.Failed+b.Others, a.Failed+a.Others), cmp.Compare(a.Key, b.Key))
+	})
+	return failing[:min(len(failing), most)]
+}
