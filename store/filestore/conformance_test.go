@@ -13,6 +13,7 @@ import (
 
 func config() storetest.Config {
 	return storetest.Config{
+		UnlimitedWaiting: true,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return filestore.New(t.TempDir(), &filestore.Options{Clock: clock})

@@ -151,12 +151,14 @@ func decodeDeletion(key, checksummed []byte) (kind byte, number uint32, partitio
 	return key[0], binary.BigEndian.Uint32(key[1:]), partitions, nil
 }
 
+// removalStep is how many entries one commit removes.
+const removalStep = 1000
+
 // removeDeleted removes the data of deleted streams and groups, one small commit after the other.
 func (d *directory) removeDeleted(ctx context.Context) error {
 	for d.hasDeleted.Load() {
 		err := d.committer.commit(ctx, 0, func(b *batch) error {
-			const step = 1000
-			left := step
+			left := removalStep
 			if err := b.removeSome(&left); err != nil {
 				return b.failAll(err)
 			}
@@ -182,7 +184,7 @@ func (b *batch) removeSome(left *int) error {
 	for *left > 0 {
 		k, v := deletions.Cursor().First()
 		if k == nil {
-			return nil
+			return b.removeOrphans(left)
 		}
 		b.changed = true
 		kind, number, partitions, err := decodeDeletion(k, v)

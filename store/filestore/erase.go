@@ -10,6 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Erase implements [rheo.Store]. It writes the blocks of the events again. Fetches of the partitions wait until the commit has ended.
@@ -43,7 +44,7 @@ func (f *fileStore) Erase(ctx context.Context, r store.EraseRequest) (erased int
 			}
 			erased += n
 		}
-		return b.finishEvents(s, partitions, ranges)
+		return b.finishEvents(ctx, s, partitions, ranges)
 	})
 	if err != nil {
 		return 0, err
@@ -128,14 +129,14 @@ func (b *batch) removeKept(p *partition, r store.Range) (removed int64, err erro
 }
 
 // finishEvents ends events for all groups, with their leases, dead letters and reasons.
-func (b *batch) finishEvents(s *stream, partitions []int, ranges map[int][]store.Range) (err error) {
+func (b *batch) finishEvents(ctx context.Context, s *stream, partitions []int, ranges map[int][]store.Range) (err error) {
 	s.groups.Range(func(_, g any) bool {
 		if g.(*group).isDeleted.Load() {
 			return true
 		}
 		err = b.replaceLedgers(g.(*group), partitions, func(p int, l *ledger.Ledger) (storekit.Repaired, error) {
-			l.Finish(storekit.LedgerRanges(ranges[p]))
-			return storekit.Repaired{Removed: ranges[p]}, nil
+			w, _, err := waiting.Finish(ctx, l, b.stagedRows(), storekit.LedgerRanges(ranges[p]))
+			return storekit.Repaired{Removed: ranges[p], Waiting: w}, err
 		})
 		return err == nil
 	})

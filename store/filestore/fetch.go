@@ -2,6 +2,7 @@ package filestore
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"slices"
 	"time"
@@ -13,7 +14,8 @@ import (
 )
 
 // Fetch implements [rheo.Store]. It changes the ledgers at once, and returns when the claims log has the changes. If events have
-// become dead letters, it returns when those are on disk. After an error they stay dead letters, and a later call writes them.
+// become dead letters, it returns when those are on disk. After an error they stay dead letters, and a later call writes them. A fetch that
+// loads or parks events returns when their rows are on disk.
 func (f *fileStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	g, deliveries, report, err := f.fetchWithMissing(ctx, r)
 	if err != nil {
@@ -109,7 +111,7 @@ func (c *fetchCall) claimEvents(ctx context.Context) error {
 	var blocked []*progress
 	for _, p := range c.fetch.Order(c.group.turn.Add(1)) {
 		pr := c.group.progress[p]
-		isBlocked, err := c.claimIn(pr)
+		isBlocked, err := c.claimIn(ctx, pr)
 		if err != nil || c.hasEnough() {
 			return err
 		}
@@ -127,7 +129,7 @@ func (c *fetchCall) claimEvents(ctx context.Context) error {
 			}
 			pr.mu.Unlock()
 			var err error
-			if isBlocked, err = c.claimIn(pr); err != nil {
+			if isBlocked, err = c.claimIn(ctx, pr); err != nil {
 				return err
 			}
 		}
@@ -142,7 +144,7 @@ func (c *fetchCall) hasEnough() bool {
 }
 
 // claimIn claims events of one partition, unless a commit blocks it.
-func (c *fetchCall) claimIn(pr *progress) (isBlocked bool, err error) {
+func (c *fetchCall) claimIn(ctx context.Context, pr *progress) (isBlocked bool, err error) {
 	for isDone := false; !isDone; { // otherwise another fetch was faster
 		cursor, selection, err := c.selectEvents(pr)
 		if err == nil {
@@ -153,9 +155,15 @@ func (c *fetchCall) claimIn(pr *progress) (isBlocked bool, err error) {
 		}
 		pr.mu.Lock()
 		if !c.fetch.HasFilter() || pr.ledger.Cursor() == cursor {
-			isBlocked, isDone = c.claimSelected(pr, selection)
+			isBlocked, isDone, err = c.claimSelected(ctx, pr, selection)
 		}
 		pr.mu.Unlock()
+		if errors.Is(err, errMovesRows) {
+			isDone, err = c.claimInCommit(ctx, pr, cursor, selection)
+		}
+		if err != nil {
+			return false, err
+		}
 	}
 	return isBlocked, nil
 }
@@ -167,7 +175,7 @@ func (c *fetchCall) learnKeys(pr *progress, selection *ledger.Selection) error {
 	}
 	p := pr.partition
 	pr.mu.Lock()
-	missing := c.fetch.Missing(&pr.keys, pr.ledger, storekit.PartitionLog{First: p.first.Load(), Last: p.last.Load(), Selection: selection})
+	missing := c.fetch.Missing(&pr.keys, pr.ledger, pr.describeLog(selection))
 	pr.mu.Unlock()
 	for _, r := range missing {
 		keys, err := p.readKeys(c.dir.db, r)
@@ -206,23 +214,20 @@ func (c *fetchCall) selectEvents(pr *progress) (cursor int64, selection *ledger.
 // claimSelected claims events, unless a commit blocks the partition. If the group has a filter, it claims only those new events that the
 // selection has. It returns false for isDone if it has claimed nothing because it must know more keys. The caller holds the lock of the
 // progress.
-func (c *fetchCall) claimSelected(pr *progress, selection *ledger.Selection) (isBlocked, isDone bool) {
+func (c *fetchCall) claimSelected(ctx context.Context, pr *progress, selection *ledger.Selection) (isBlocked, isDone bool, err error) {
 	if pr.blocked != nil {
-		return true, true
+		return true, true, nil
 	}
 	before, p := pr.ledger.Cursor(), pr.partition
-	first := p.first.Load() // before last
-	claimed := c.fetch.Apply(pr.ledger, storekit.PartitionLog{First: first, Last: p.last.Load(), Selection: selection, Keys: &pr.keys})
+	claimed, err := c.applyInMemory(ctx, pr, selection)
+	if err != nil {
+		return false, false, err
+	}
 	if claimed.Changed() {
 		pr.version++
 		c.fetch.Took(p.number, claimed)
 	}
-	if c.alone && len(claimed.Spans) > 0 {
-		pr.alone = claimed.Spans[0].From
-	}
-	if len(claimed.Spans) > 0 {
-		c.claims = append(c.claims, claimedEvents{pr, claimed.Spans})
-	}
+	c.noteClaimed(pr, &claimed)
 	if after := pr.ledger.Cursor(); len(claimed.Spans) > 0 || after > before {
 		record := claim{group: c.group.number, partition: p.number, version: pr.version, Record: ledger.Record{
 			Claim: c.fetch.Claim(), Consumer: c.consumer, Expires: c.fetch.Expires().UnixMicro(), Spans: claimed.Spans,
@@ -231,12 +236,22 @@ func (c *fetchCall) claimSelected(pr *progress, selection *ledger.Selection) (is
 		c.logged = c.dir.claims.addClaim(&record)
 		pr.noteEffect(func(l *ledger.Ledger) { _ = l.Restore(record.Record) }) // cannot fail: all effects are repeated in order
 	}
-	pr.noteDead(claimed.Dead, c.now)
 	// If a commit is under way, it writes the dead letters that were there before. Otherwise a failed commit has left them.
 	if len(claimed.Dead) > 0 || len(pr.newDead) > 0 && pr.undo == nil {
 		c.dead = append(c.dead, pr)
 	}
-	return false, claimed.Changed() || !claimed.KeyUnknown
+	return false, claimed.Changed() || !claimed.KeyUnknown, nil
+}
+
+// noteClaimed remembers what the fetch has leased and rejected. The caller holds the lock of the progress.
+func (c *fetchCall) noteClaimed(pr *progress, claimed *ledger.Claimed) {
+	if len(claimed.Spans) > 0 {
+		c.claims = append(c.claims, claimedEvents{pr, claimed.Spans})
+		if c.alone {
+			pr.alone = claimed.Spans[0].From
+		}
+	}
+	pr.noteDead(claimed.Dead, c.now)
 }
 
 func (c *fetchCall) writeDeadLetters(ctx context.Context) error {

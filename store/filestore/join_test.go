@@ -38,7 +38,8 @@ func TestConformanceThroughSocket(t *testing.T) {
 		return toolStore{filestore.Join(dir, nil), openStore(t, dir, clock.(*storetest.Clock))}
 	}
 	storetest.Run(t, storetest.Config{
-		Scale: 0.1,
+		Scale:            0.1,
+		UnlimitedWaiting: true,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return open(t, makeShortDir(t), clock)

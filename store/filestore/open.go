@@ -105,6 +105,9 @@ func (d *directory) openFiles(ctx context.Context, compact bool) error {
 		// An error means that the store is being closed, and then the ledgers are written anyway.
 		_ = d.committer.submitRequest(&commitRequest{stage: (*batch).stageCheckpoint, done: make(chan struct{})})
 	}
+	if r.hasOrphans {
+		d.removeOrphansLater()
+	}
 	return nil
 }
 

@@ -22,8 +22,17 @@ func (f *fileStore) Pending(ctx context.Context, r store.PendingRequest) ([]stor
 	var page []store.PendingEvent
 	for p, pr := range g.progress {
 		pr.mu.Lock()
-		page = storekit.PendingEvents(page, r, p, pr.storedLedger(), now)
+		if pr.blocked != nil && pr.storedLedger().Rows().Count > 0 { // the commit may change them
+			pr.mu.Unlock()
+			if err := pr.lockUnblocked(ctx); err != nil {
+				return nil, err
+			}
+		}
+		page, err = storekit.PendingWithRows(ctx, page, r, p, pr.storedLedger(), storedRows(d.db, pr), now)
 		pr.mu.Unlock()
+		if err != nil {
+			return nil, err
+		}
 	}
 	return page, nil
 }

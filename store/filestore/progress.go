@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 	"go.etcd.io/bbolt"
 )
 
@@ -26,14 +27,15 @@ import (
 // its lease is valid again, unless another fetch has taken the event. Attempts only go up. All this also holds if the process
 // ends during the commit: the claims log has the effects of the fetches, and the database has the ledger from before.
 //
-// In two cases, fetches and renewals have to wait until the commit has ended. A replay or seek must happen completely or not at
-// all. And an ordered group must not deliver the next events while the ones before may come again.
+// In three cases, fetches and renewals have to wait until the commit has ended. A replay or seek must happen completely or not at
+// all. An ordered group must not deliver the next events while the ones before may come again. And while a commit changes rows, those
+// on disk do not fit the ledger.
 type progress struct {
 	group     *group
 	partition *partition
 	key       []byte // in the bucket of ledgers
 
-	mu      sync.Mutex // not held while anything is read or written
+	mu      sync.Mutex // not held while anything is written, or anything but rows and their keys is read
 	ledger  *ledger.Ledger
 	version uint64 // goes up with every change except renewals
 	stored  uint64 // the version in the database
@@ -42,6 +44,7 @@ type progress struct {
 	// alone is the sequence of the latest event that was leased alone. It is 0 if the process has begun to handle other events, too.
 	alone   int64
 	keys    storekit.KeyMemory
+	rows    waiting.Memory
 	undo    *undo         // nil unless a commit that changes the ledger is under way
 	blocked chan struct{} // if it is not nil, fetches and renewals wait until it is closed
 
@@ -104,6 +107,12 @@ func (pr *progress) endAlone(leases []store.Lease) bool {
 		pr.alone = 0
 	}
 	return hasEnded
+}
+
+// describeLog returns what a claim must know of the partition. The caller holds mu.
+func (pr *progress) describeLog(selection *ledger.Selection) storekit.PartitionLog {
+	first := pr.partition.first.Load() // before last
+	return storekit.PartitionLog{First: first, Last: pr.partition.last.Load(), Selection: selection, Keys: &pr.keys, Skim: pr.rows.Skim(pr.ledger)}
 }
 
 func (pr *progress) describePartition(now time.Time) rheo.PartitionInfo {

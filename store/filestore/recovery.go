@@ -27,6 +27,7 @@ type recovery struct {
 	groupsByNumber  map[uint32]*group
 	turn            uint64 // of the claims log
 	behind          bool   // the database lacks claims that were applied
+	hasOrphans      bool   // it has rows that no ledger names
 	deletedGroups   map[uint32]bool
 }
 
@@ -63,6 +64,7 @@ func (r *recovery) loadDatabase() error {
 			{"its groups", r.loadGroups},
 			{"its ledgers", r.loadLedgers},
 			{"its deletions", r.loadDeletions},
+			{"its waiting events", r.checkRows},
 			{"its dead letters", r.countDeadLetters},
 			{"its kept events", checkKept},
 		} {

@@ -2,9 +2,13 @@ package filestore
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"math"
 	"slices"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -27,29 +31,48 @@ func (f *fileStore) Repair(ctx context.Context, r store.RepairRequest) (int64, e
 			return 0, err
 		}
 	}
+	left := make(map[int][]store.Range, len(partitions))
+	for _, p := range partitions {
+		left[p] = storekit.RepairRanges(r, p)
+	}
 	var count int64
+	for isFirst := true; isFirst || len(left) > 0; isFirst = false {
+		n, err := d.repairPart(ctx, g, r.Action, left)
+		if err != nil {
+			if !isFirst {
+				err = fmt.Errorf("%w: a part of the events was changed: %w", rheo.ErrAmbiguous, err)
+			}
+			return 0, err
+		}
+		count += n
+	}
+	return count, nil
+}
+
+// repairPart repairs the events of some partitions in one commit. If they have many rows, it leaves the rest in the map.
+func (d *directory) repairPart(ctx context.Context, g *group, action store.RepairAction, left map[int][]store.Range) (count int64, err error) {
 	err = d.committer.commit(ctx, 0, func(b *batch) error {
 		if err := g.checkExists(); err != nil {
 			return err
 		}
-		return b.replaceLedgers(g, partitions, func(p int, l *ledger.Ledger) (storekit.Repaired, error) {
-			ranges := storekit.RepairRanges(r, p)
-			if storekit.ConcernsDeadLetters(r.Action) {
+		return b.replaceLedgers(g, slices.Sorted(maps.Keys(left)), func(p int, l *ledger.Ledger) (storekit.Repaired, error) {
+			ranges := left[p]
+			if storekit.ConcernsDeadLetters(action) {
 				letters, err := findDeadLetters(b.tx, g.progress[p], ranges)
 				if err != nil {
 					return storekit.Repaired{}, b.failAll(err)
 				}
 				ranges = storekit.RangesOf(letters)
 			}
-			repaired, err := storekit.Repair(l, r.Action, ranges, g.stream.partitions[p].last.Load())
+			repaired, err := storekit.RepairWithRows(ctx, l, b.stagedRows(), action, ranges, g.stream.partitions[p].last.Load())
 			count += repaired.Count
+			if left[p] = repaired.Rest; len(left[p]) == 0 {
+				delete(left, p)
+			}
 			return repaired, err
 		})
 	})
-	if err != nil {
-		return 0, err
-	}
-	return count, nil
+	return count, err
 }
 
 // Seek implements [rheo.Store].
@@ -77,6 +100,9 @@ func (f *fileStore) Seek(ctx context.Context, stream, group string, after []int6
 		}
 		return b.replaceLedgers(g, partitions, func(p int, l *ledger.Ledger) (storekit.Repaired, error) {
 			cursor := max(after[p], g.stream.partitions[p].nextFirst-1)
+			if l.Rows().Count > 0 {
+				b.afterCommit = append(b.afterCommit, d.removeOrphansLater)
+			}
 			l.Reset(cursor)
 			return storekit.Repaired{Removed: []store.Range{{From: cursor + 1, To: math.MaxInt64}}}, nil
 		})
@@ -116,7 +142,7 @@ func (b *batch) replaceLedgers(
 		pr.noteDead(repaired[i].Dead, now)
 		c.markChanged()
 		pr.mu.Unlock()
-		if err := b.removeDeadLetters(pr, repaired[i].Removed); err != nil {
+		if err := errors.Join(b.writeRows(repaired[i].Waiting), b.removeDeadLetters(pr, repaired[i].Removed)); err != nil {
 			return b.failAll(err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 	"go.etcd.io/bbolt"
 )
 
@@ -47,11 +48,11 @@ func (f *fileStore) Trim(ctx context.Context, r store.TrimRequest) (count int64,
 			if through[i] < first[i] {
 				continue
 			}
-			if err := b.trimPartition(p, through[i]); err != nil {
+			if err := b.trimPartition(ctx, p, through[i]); err != nil {
 				return b.failAll(fmt.Errorf("stream %q, partition %d: %w", s.name, i, err))
 			}
 		}
-		if err := b.dropKept(s); err != nil {
+		if err := b.dropKept(ctx, s); err != nil {
 			return b.failAll(err)
 		}
 		return nil
@@ -63,12 +64,12 @@ func (f *fileStore) Trim(ctx context.Context, r store.TrimRequest) (count int64,
 }
 
 // trimPartition removes the events up to a sequence.
-func (b *batch) trimPartition(p *partition, through int64) error {
+func (b *batch) trimPartition(ctx context.Context, p *partition, through int64) error {
 	bucket, err := findBucket(b.tx, p.events)
 	if err != nil {
 		return err
 	}
-	if err := b.keepNeeded(p, bucket, store.Range{From: p.nextFirst, To: through}); err != nil {
+	if err := b.keepNeeded(ctx, p, bucket, store.Range{From: p.nextFirst, To: through}); err != nil {
 		return err
 	}
 	if err := b.unindexKeys(p, bucket, store.Range{From: p.nextFirst, To: through}); err != nil {
@@ -145,8 +146,8 @@ func (p *partition) removeBlocks(bucket *bbolt.Bucket, through int64) (ids [][]b
 }
 
 // keepNeeded copies the events in the range that a group needs.
-func (b *batch) keepNeeded(p *partition, log *bbolt.Bucket, r store.Range) error {
-	needed, err := b.findNeeded(p, r)
+func (b *batch) keepNeeded(ctx context.Context, p *partition, log *bbolt.Bucket, r store.Range) error {
+	needed, err := b.findNeeded(ctx, p, r)
 	if err != nil || len(needed) == 0 {
 		return err
 	}
@@ -176,19 +177,25 @@ func (b *batch) keepNeeded(p *partition, log *bbolt.Bucket, r store.Range) error
 }
 
 // findNeeded returns the events in a range that are dead letters of a group, or that a group has begun and not finished. They are ascending.
-func (b *batch) findNeeded(p *partition, r store.Range) (needed []int64, err error) {
+func (b *batch) findNeeded(ctx context.Context, p *partition, r store.Range) (needed []int64, err error) {
 	p.stream.groups.Range(func(_, g any) bool {
-		var found []int64
+		var dead, open []int64
 		pr := g.(*group).progress[p.number]
-		found, err = b.findDeadOf(pr, r)
-		needed = append(needed, found...)
-		pr.mu.Lock()
-		defer pr.mu.Unlock()
-		needed = slices.AppendSeq(needed, pr.ledger.OpenIn(r.From, r.To))
+		if open, err = b.findOpenOf(ctx, pr, r); err == nil {
+			dead, err = b.findDeadOf(pr, r)
+		}
+		needed = append(append(needed, open...), dead...)
 		return err == nil
 	})
 	slices.Sort(needed)
 	return slices.Compact(needed), err
+}
+
+// findOpenOf returns the sequences in a range that one group has begun and not finished.
+func (b *batch) findOpenOf(ctx context.Context, pr *progress, r store.Range) ([]int64, error) {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	return waiting.OpenIn(ctx, pr.ledger, b.stagedRows(), r.From, r.To)
 }
 
 // findDeadOf returns the sequences in a range that are dead letters of one group. Some may be there twice.
@@ -218,7 +225,7 @@ func (p *partition) keptKey(sequence int64) []byte {
 }
 
 // dropKept removes the copies of events that no group needs any more. It looks at some of them, and the next call continues.
-func (b *batch) dropKept(s *stream) error {
+func (b *batch) dropKept(ctx context.Context, s *stream) error {
 	const step = 1000
 	bucket, err := findBucket(b.tx, keptBucket)
 	if err != nil {
@@ -238,7 +245,7 @@ func (b *batch) dropKept(s *stream) error {
 	for n := 0; n < step && bytes.HasPrefix(k, prefix); n++ {
 		key := bytes.Clone(k)
 		partition, sequence := int(binary.BigEndian.Uint32(key[4:])), int64(binary.BigEndian.Uint64(key[8:]))
-		needed, err := b.isNeeded(s, partition, sequence)
+		needed, err := b.isNeeded(ctx, s, partition, sequence)
 		if err != nil {
 			return err
 		}
@@ -261,21 +268,18 @@ func (b *batch) dropKept(s *stream) error {
 }
 
 // isNeeded reports whether an event is a dead letter or open in some group.
-func (b *batch) isNeeded(s *stream, partition int, sequence int64) (needed bool, err error) {
+func (b *batch) isNeeded(ctx context.Context, s *stream, partition int, sequence int64) (needed bool, err error) {
 	event := store.Range{From: sequence, To: sequence}
 	s.groups.Range(func(_, g any) bool {
 		if g.(*group).isDeleted.Load() {
 			return true
 		}
 		pr := g.(*group).progress[partition]
-		pr.mu.Lock()
-		needed = pr.ledger.IsOpen(sequence)
-		pr.mu.Unlock()
-		if !needed {
-			var dead []int64
-			dead, err = b.findDeadOf(pr, event)
-			needed = len(dead) > 0
+		var found []int64
+		if found, err = b.findOpenOf(ctx, pr, event); err == nil && len(found) == 0 {
+			found, err = b.findDeadOf(pr, event)
 		}
+		needed = len(found) > 0
 		return err == nil && !needed
 	})
 	return needed, err

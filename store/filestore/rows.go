@@ -1,0 +1,239 @@
+package filestore
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/rheo-go/rheo/store/waiting"
+	"go.etcd.io/bbolt"
+)
+
+// waitingBucket has the rows of all ledgers; see package waiting. It exists from the first row on, and its number tells how many entries it
+// has. A key has the set, one of the letters below, and numbers that end with the last sequence of the row.
+var waitingBucket = []byte("waiting")
+
+const (
+	bySequence = 's' // the value has the row
+	byLane     = 'l' // lane and rank; the value is empty
+	byTurn     = 't' // turn, only for heads; the value is empty
+)
+
+const setSize = 8
+
+func rowKey(set int64, index byte, numbers ...int64) []byte {
+	key := make([]byte, 0, setSize+1+sequenceSize*len(numbers))
+	key = append(binary.BigEndian.AppendUint64(key, uint64(set)), index)
+	for _, n := range numbers {
+		key = binary.BigEndian.AppendUint64(key, uint64(n))
+	}
+	return key
+}
+
+func lastOfRowKey(key []byte) int64 {
+	return int64(binary.BigEndian.Uint64(key[len(key)-sequenceSize:]))
+}
+
+type rowEntry struct{ key, value []byte }
+
+// entriesOf returns the entries of rows without checksums. They are sorted, because bbolt moves all later entries of a page for a new one.
+func entriesOf(set int64, rows []waiting.Row) (entries []rowEntry) {
+	for i := range rows {
+		r := &rows[i]
+		var v []byte
+		for _, n := range [...]int64{r.To - r.From, r.Lane, r.Rank, r.Turn, r.Due, int64(r.Attempt)} {
+			v = binary.AppendUvarint(v, uint64(n))
+		}
+		entries = append(entries,
+			rowEntry{rowKey(set, bySequence, r.To), appendString(v, r.Reason)}, rowEntry{key: rowKey(set, byLane, r.Lane, r.Rank, r.To)})
+		if r.Turn != 0 {
+			entries = append(entries, rowEntry{key: rowKey(set, byTurn, r.Turn, r.To)})
+		}
+	}
+	slices.SortFunc(entries, func(a, b rowEntry) int { return bytes.Compare(a.key, b.key) })
+	return entries
+}
+
+func decodeRow(key, checksummed []byte) (waiting.Row, error) {
+	v, err := verifyChecksum(waitingBucket, key, checksummed)
+	if err != nil {
+		return waiting.Row{}, err
+	}
+	f, r := fields{b: v}, waiting.Row{To: lastOfRowKey(key)}
+	r.From = r.To - int64(f.readUint())
+	r.Lane, r.Rank, r.Turn, r.Due = int64(f.readUint()), int64(f.readUint()), int64(f.readUint()), int64(f.readUint())
+	r.Attempt, r.Reason = int(f.readUint()), f.string()
+	return r, f.checkEnd()
+}
+
+// rowSource implements [waiting.Source]. It calls read in a transaction.
+type rowSource func(read func(*bbolt.Tx) error) error
+
+// stagedRows returns the rows with the changes of the batch. They fit the ledgers in memory.
+func (b *batch) stagedRows() rowSource {
+	return func(read func(*bbolt.Tx) error) error {
+		if err := read(b.tx); err != nil {
+			return b.failAll(err)
+		}
+		return nil
+	}
+}
+
+// storedRows returns the rows on disk. They fit the ledger while the caller holds the lock of the progress, and no commit blocks it.
+func storedRows(db *database, pr *progress) rowSource {
+	return func(read func(*bbolt.Tx) error) error {
+		if err := db.view(read); err != nil {
+			return db.damageError(err, "the waiting events of group %q, partition %d", pr.group.name, pr.partition.number)
+		}
+		return nil
+	}
+}
+
+func (s rowSource) Rows(_ context.Context, set, from int64, limit int) ([]waiting.Row, error) {
+	return s.readFrom(set, bySequence, from, limit)
+}
+
+func (s rowSource) Heads(_ context.Context, set, from int64, limit int) ([]waiting.Row, error) {
+	return s.readFrom(set, byTurn, from, limit)
+}
+
+func (s rowSource) readFrom(set int64, index byte, from int64, limit int) (rows []waiting.Row, err error) {
+	err = s.readBucket(func(cursor *bbolt.Cursor) (err error) {
+		rows, err = appendRows(nil, cursor, set, rowKey(set, index), rowKey(set, index, max(from, 0)), limit)
+		return err
+	})
+	return rows, err
+}
+
+func (s rowSource) Lanes(_ context.Context, set int64, lanes []int64, limit int) (rows []waiting.Row, err error) {
+	err = s.readBucket(func(cursor *bbolt.Cursor) (err error) {
+		for i := 0; i < len(lanes) && err == nil; i++ {
+			prefix := rowKey(set, byLane, lanes[i])
+			rows, err = appendRows(rows, cursor, set, prefix, prefix, limit)
+		}
+		return err
+	})
+	return rows, err
+}
+
+func (s rowSource) readBucket(read func(*bbolt.Cursor) error) error {
+	return s(func(tx *bbolt.Tx) error {
+		bucket, err := findBucket(tx, waitingBucket)
+		if err != nil {
+			return err
+		}
+		return read(bucket.Cursor())
+	})
+}
+
+// appendRows appends the rows of the entries from start on whose keys have the prefix.
+func appendRows(rows []waiting.Row, cursor *bbolt.Cursor, set int64, prefix, start []byte, limit int) ([]waiting.Row, error) {
+	for k, v := cursor.Seek(start); limit > 0 && bytes.HasPrefix(k, prefix); k, v = cursor.Next() {
+		if k[setSize] != bySequence {
+			k = rowKey(set, bySequence, lastOfRowKey(k))
+			v = cursor.Bucket().Get(k)
+		}
+		row, err := decodeRow(k, v)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, row)
+		limit--
+	}
+	return rows, nil
+}
+
+// writeRows changes rows. The batch must write their ledger, too.
+func (b *batch) writeRows(w *waiting.Write) error {
+	if w == nil {
+		return nil
+	}
+	bucket, err := b.tx.CreateBucketIfNotExists(waitingBucket)
+	if err != nil {
+		return err
+	}
+	removed, added := entriesOf(w.Set, w.Remove), entriesOf(w.Set, w.Add)
+	for i := 0; i < len(removed) && err == nil; i++ {
+		err = deleteCounted(bucket, removed[i].key)
+	}
+	for i := 0; i < len(added) && err == nil; i++ {
+		err = bucket.Put(added[i].key, appendChecksum(waitingBucket, added[i].key, added[i].value))
+	}
+	return errors.Join(err, bucket.SetSequence(bucket.Sequence()+uint64(len(added))))
+}
+
+// findOrphans returns the beginning of the keys of a set that no ledger names, or nil. Only the committer may call it while it runs.
+func (d *directory) findOrphans(tx *bbolt.Tx) []byte {
+	bucket := tx.Bucket(waitingBucket)
+	if bucket == nil {
+		return nil
+	}
+	named := make(map[int64]bool)
+	d.forEachProgress(func(pr *progress) {
+		pr.mu.Lock()
+		defer pr.mu.Unlock()
+		if pr.group.checkExists() == nil {
+			named[pr.ledger.Rows().Set] = true
+		}
+	})
+	cursor := bucket.Cursor()
+	for k, _ := cursor.First(); k != nil; {
+		set := int64(binary.BigEndian.Uint64(k))
+		if !named[set] {
+			return bytes.Clone(k[:setSize])
+		}
+		k, _ = cursor.Seek(rowKey(set, math.MaxUint8))
+	}
+	return nil
+}
+
+// removeOrphans removes rows that no ledger names, and counts down left as removeSome does.
+func (b *batch) removeOrphans(left *int) error {
+	for *left > 0 {
+		prefix := b.dir.findOrphans(b.tx)
+		if prefix == nil {
+			return nil
+		}
+		b.changed = true
+		if err := removeEntries(b.tx, waitingBucket, prefix, true, left); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeOrphansLater lets the committer remove rows that no ledger names, in small steps between other calls. After an error, the next
+// deletion or process continues.
+func (d *directory) removeOrphansLater() {
+	_ = d.committer.submitRequest(&commitRequest{done: make(chan struct{}), stage: func(b *batch) error {
+		left := removalStep
+		if err := b.removeOrphans(&left); err != nil {
+			return b.failAll(err)
+		}
+		if left == 0 {
+			b.afterCommit = append(b.afterCommit, d.removeOrphansLater)
+		}
+		return nil
+	}})
+}
+
+// checkRows checks that no entry is missing or damaged. Later, a lane without its rows would look like one in which nothing waits.
+func (r *recovery) checkRows(tx *bbolt.Tx) (err error) {
+	if tx.Bucket(waitingBucket) == nil {
+		r.forEachProgress(func(pr *progress) {
+			if pr.ledger.Rows().Count > 0 {
+				err = errMissing
+			}
+		})
+		return err
+	}
+	err = forEachCounted(tx, waitingBucket, func(k, v []byte) error {
+		_, err := verifyChecksum(waitingBucket, k, v)
+		return err
+	})
+	r.hasOrphans = err == nil && r.findOrphans(tx) != nil
+	return err
+}

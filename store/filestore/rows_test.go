@@ -1,0 +1,190 @@
+package filestore_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/filestore"
+	"go.etcd.io/bbolt"
+)
+
+// fillKeyed appends n events with keys of their own to partition 0.
+func (s *testStore) fillKeyed(n int) {
+	s.Helper()
+	last := s.last(0)
+	events := make([]rheo.Event, n)
+	for i := range events {
+		events[i].ID = fmt.Sprint("0-", last+int64(i)+1)
+		events[i].Key = events[i].ID
+	}
+	_, _, err := appendEvents(s.Context(), s, events...)
+	s.must(err)
+}
+
+// failNew lets n new events wait for an hour. The next fetch parks them.
+func (s *testStore) failNew(n int) {
+	s.Helper()
+	s.fillKeyed(n)
+	s.must(settle(s.Context(), s, "g", store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: "down"}, s.fetch(n)...))
+}
+
+func newParked(t *testing.T, n int, config rheo.GroupConfig) *testStore {
+	t.Helper()
+	s := newStore(t, 1, config)
+	s.failNew(n)
+	s.takes(1)
+	s.hasRows(n)
+	return s
+}
+
+// hasRows expects rows that are all heads, and so have three entries each.
+func (s *testStore) hasRows(n int) {
+	s.Helper()
+	if got := s.CountKeys()["waiting"]; got != 3*n {
+		s.Fatalf("the rows have %d entries, want %d", got, 3*n)
+	}
+}
+
+// drains expects that the events from first to last come once more after their first failure, and nothing else.
+func (s *testStore) drains(first, last int64) {
+	s.Helper()
+	var got, want []int64
+	for deliveries := s.fetch(70); len(deliveries) > 0; deliveries = s.fetch(70) {
+		for _, d := range deliveries {
+			if got = append(got, d.Sequence); d.Attempt != 2 || d.LastError != "down" {
+				s.Fatalf("event %d is on attempt %d after %q", d.Sequence, d.Attempt, d.LastError)
+			}
+		}
+		s.must(s.ack(deliveries...))
+	}
+	for sequence := first; sequence <= last; sequence++ {
+		want = append(want, sequence)
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		s.Fatalf("fetched %v, want %d to %d", got, first, last)
+	}
+	s.frontier(s.last(0), 0)
+	s.hasRows(0)
+}
+
+// Each step is tried with a commit that fails, and with one that succeeds. The process may end after each.
+func TestRowsChangeWithTheirLedger(t *testing.T) {
+	t.Parallel()
+	for _, crashes := range []bool{false, true} {
+		s := newStore(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey})
+		step := func(rowsBefore, rowsAfter int, want ...string) {
+			s.failCommits(errDisk)
+			_, err := s.tryFetch(2)
+			s.fails(err, errDisk)
+			s.allowCommits()
+			if crashes {
+				s = s.crash()
+			}
+			s.hasRows(rowsBefore)
+			s.takes(2, want...)
+			if crashes {
+				s = s.crash()
+			}
+			s.hasRows(rowsAfter)
+			s.frontier(0, 0)
+		}
+		s.failNew(100)
+		step(0, 100)
+		s.clock.Advance(time.Hour)
+		step(100, 98, "1/2", "2/2")
+		s.clock.Advance(time.Minute)
+		s.drains(1, 100)
+	}
+}
+
+// The claims log has a lease from before the events were parked, and one from afterwards.
+func TestClaimsLogBesideRows(t *testing.T) {
+	t.Parallel()
+	s := newParked(t, 100, rheo.GroupConfig{})
+	s.fillKeyed(1)
+	s.takes(10, "101/1")
+	s = s.crash()
+	s.must(s.ack(s.takes(10, "101/1")...))
+	s.clock.Advance(time.Hour)
+	s.drains(1, 100)
+}
+
+func TestHealthyEventWritesNoRows(t *testing.T) {
+	t.Parallel()
+	var pages []int64
+	for _, n := range []int{100, 2000} {
+		s := newParked(t, n, rheo.GroupConfig{Ordering: rheo.OrderingKey})
+		s.fillKeyed(1)
+		s.failCommits(errDisk) // the fetch needs none
+		healthy := s.takes(10, fmt.Sprint(n+1, "/1"))
+		s.OnCommit(func(tx *bbolt.Tx) error {
+			err := tx.Commit()
+			stats := tx.Stats()
+			pages = append(pages, stats.GetPageCount())
+			return err
+		})
+		s.must(s.ack(healthy...))
+	}
+	if len(pages) != 2 || pages[1] > pages[0] {
+		t.Errorf("the acknowledgements beside few and many rows have written %v pages", pages)
+	}
+}
+
+func TestRowsWithoutLedgerAreRemoved(t *testing.T) {
+	t.Parallel()
+	const n = 400 // more than one step removes
+	seek := func(s *testStore) { s.must(s.Seek(s.Context(), "s", "g", []int64{n})) }
+	for name, end := range map[string]func(*testStore) *testStore{
+		"group deleted":  func(s *testStore) *testStore { s.must(s.DeleteGroup(s.Context(), "s", "g")); return s },
+		"stream deleted": func(s *testStore) *testStore { s.must(s.DeleteStream(s.Context(), "s")); return s },
+		"seek":           func(s *testStore) *testStore { seek(s); return s },
+		"seek and crash": func(s *testStore) *testStore {
+			s.OnCommit(func(tx *bbolt.Tx) error {
+				s.failCommits(errDisk)
+				return tx.Commit()
+			})
+			seek(s)
+			return s.crash()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := end(newParked(t, n, rheo.GroupConfig{}))
+			for i := range 3 { // each waits for a commit, and so for a step
+				s.must(s.EnsureStream(t.Context(), fmt.Sprint("other-", i), rheo.StreamConfig{}))
+			}
+			s.hasRows(0)
+		})
+	}
+}
+
+func TestLostRowsAreNoticed(t *testing.T) {
+	t.Parallel()
+	name := []byte("waiting")
+	for what, damage := range map[string]func(*bbolt.Tx) error{
+		"all": func(tx *bbolt.Tx) error { return tx.DeleteBucket(name) },
+		"one entry": func(tx *bbolt.Tx) error {
+			k, _ := tx.Bucket(name).Cursor().Last()
+			return tx.Bucket(name).Delete(k)
+		},
+	} {
+		s := newParked(t, 100, rheo.GroupConfig{})
+		s.must(s.Close())
+		db, err := bbolt.Open(filepath.Join(s.Dir(), "rheo.db"), 0o600, nil)
+		s.must(err)
+		s.must(db.Update(damage))
+		s.must(db.Close())
+		damaged := filestore.New(s.Dir(), nil)
+		if err := damaged.Open(t.Context()); err == nil || !strings.Contains(err.Error(), "waiting events") {
+			t.Errorf("%s lost: the error is %v", what, err)
+		}
+		s.must(damaged.Close())
+	}
+}
