@@ -132,7 +132,7 @@ func TestNewerClaimsLog(t *testing.T) {
 	binary.LittleEndian.PutUint32(b[8:], 9)
 	binary.LittleEndian.PutUint32(b[header:], crc32.Checksum(b[:header], crc32.MakeTable(crc32.Castagnoli)))
 	s.must(os.WriteFile(path, b, 0o600))
-	refused(t, s.Dir(), rheo.ErrRefused, path, "format 9", "newer release")
+	refused(t, s.Dir(), rheo.ErrRefused, path, "format 9", newerVersion)
 }
 
 // The log changes between its files without losing a claim, and stays small.

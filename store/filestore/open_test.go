@@ -35,7 +35,13 @@ func refused(t *testing.T, dir string, kind error, parts ...string) {
 			t.Fatalf("the error %q does not contain %q", err, part)
 		}
 	}
+	if text := err.Error(); strings.Contains(text, newerVersion) && (strings.Contains(text, "damage") || strings.Contains(text, "backup")) {
+		t.Fatalf("the error %q blames the data, which is intact", err)
+	}
 }
+
+// newerVersion is what a program says after a rollback, if it cannot use the directory.
+const newerVersion = "a newer version wrote this"
 
 func TestNewOpensNothing(t *testing.T) {
 	t.Parallel()
@@ -187,7 +193,7 @@ func TestMissingFiles(t *testing.T) {
 		"damaged format":      {func(dir string) error { return os.WriteFile(format(dir), []byte("hello"), 0o600) }, []string{"FORMAT is damaged"}},
 		"newer format": {func(dir string) error {
 			return os.WriteFile(format(dir), []byte("rheo embedded store, format 4\n"), 0o600)
-		}, []string{"FORMAT has format 4", "newer release"}},
+		}, []string{"FORMAT has format 4", newerVersion}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
