@@ -83,7 +83,7 @@ type Store interface {
 
 	// Fetch leases events that are due, and returns at once if there are none. Events that come again go before events that the
 	// group has never had. Within a partition, lower sequences go first. But while more than 64 events of a partition wait for a time, these come in
-	// the order in which they became due, and new events get half of each fetch. If a partition has always something to deliver, the
+	// the order in which they became due, keys may take turns, and new events get half of each fetch. If a partition has always something to deliver, the
 	// others get their turn, too.
 	//
 	// Fetch may return fewer events than Max although more are due. It returns none only after it has looked at all partitions, or if it

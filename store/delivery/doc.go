@@ -11,6 +11,8 @@
 //  2. Load what is due, and swap it.
 //  3. Lock the ledgers that others have changed meanwhile. Without a Locker, load and swap them again.
 //
+// A storage that is also a [WaitingReader] lets any number of events wait.
+//
 // # The rules
 //
 // Finished needs proof. A fetch passes an event without a handler only if the stored filter excludes it, if the store returns it as erased, or

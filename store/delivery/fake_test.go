@@ -135,8 +135,9 @@ func (d *database) readEvents(r delivery.ReadRequest) {
 
 func (d *database) walkEvents(r delivery.Range) iter.Seq2[*rheo.Event, error] {
 	return func(yield func(*rheo.Event, error) bool) {
-		for _, e := range d.log[r.Partition] {
-			if e.ID != "" && r.From <= e.Sequence && e.Sequence <= r.To && !yield(&e, nil) {
+		log := d.log[r.Partition]
+		for _, e := range log[min(max(r.From, 1)-1, int64(len(log))):min(r.To, int64(len(log)))] {
+			if e.ID != "" && !yield(&e, nil) {
 				return
 			}
 		}

@@ -22,7 +22,7 @@ func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, erro
 		}
 		for hasWritten := false; len(q.Partitions) > 0; hasWritten = true {
 			results := make([]storekit.Repaired, len(g.partitions))
-			if err := g.updateLedgers(ctx, q, func(ctx context.Context, s *step) error { return s.repairLedgers(ctx, r, results) }); err != nil {
+			if err := g.updateLedgers(ctx, q, func(ctx context.Context, s *step) error { return g.repairLedgers(ctx, s, r, results) }); err != nil {
 				return 0, addDoubt(err, hasWritten)
 			}
 			q.Partitions, r.Ranges = nil, make(map[int][]store.Range)
@@ -41,19 +41,14 @@ func newRepairQuery(partitions []int) Query {
 }
 
 // repairLedgers changes copies of the ledgers, and sets the result of each partition.
-func (s *step) repairLedgers(ctx context.Context, r store.RepairRequest, results []storekit.Repaired) error {
+func (g *Group) repairLedgers(ctx context.Context, s *step, r store.RepairRequest, results []storekit.Repaired) error {
 	s.write.Wakes = true
 	for _, c := range s.ledgers {
 		ranges := storekit.RepairRanges(r, c.Partition)
 		if storekit.ConcernsDeadLetters(r.Action) {
 			ranges = c.Dead
 		}
-		rows, err := s.rowsOf(c)
-		if err != nil {
-			return err
-		}
-		c.Ledger = c.Ledger.Clone()
-		repaired, err := storekit.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
+		repaired, err := g.repairLedger(ctx, s, c, r.Action, ranges)
 		if err != nil {
 			return err
 		}

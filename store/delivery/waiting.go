@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
@@ -51,18 +52,35 @@ func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit
 		c.log.Keys = c.keys.known.Clone()
 		c.keys.mu.Unlock()
 	}
+	c.Claimed, c.Waiting, err = plan.ApplyWithRows(ctx, c.Ledger, c.log, f.newRowStorage(reader, c.Partition, c.rows))
+	return err
+}
+
+func (m *memory) newRowStorage(reader Reader, partition int, rows waiting.Source) waiting.Storage {
 	readKeys := func(ctx context.Context, wanted []ledger.Range, receive func(int64, uint64)) error {
 		ranges := make([]Range, len(wanted))
 		for i, r := range wanted {
-			ranges[i] = Range{c.Partition, r.From, r.To}
+			ranges[i] = Range{partition, r.From, r.To}
 		}
 		return readAll(ctx, reader, ranges, true, func(_ int, e *rheo.Event) bool {
 			receive(e.Sequence, storekit.HashKey(e.Key))
 			return true
 		})
 	}
-	c.Claimed, c.Waiting, err = plan.ApplyWithRows(ctx, c.Ledger, c.log, waiting.Storage{
-		Source: c.rows, Memory: &f.partitions[c.Partition].rows, ReadKeys: readKeys,
-	})
-	return err
+	return waiting.Storage{Source: rows, Memory: &m.partitions[partition].rows, ReadKeys: readKeys}
+}
+
+// repairLedger changes a copy of the ledger. If events must first make room, all ranges are left for the next step.
+func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, action store.RepairAction, ranges []store.Range) (storekit.Repaired, error) {
+	rows, err := s.rowsOf(c)
+	if err != nil {
+		return storekit.Repaired{}, err
+	}
+	if c.Ledger = c.Ledger.Clone(); rows != nil && len(ranges) > 0 && (action == store.Replay || action == store.Redrive) {
+		w, err := waiting.MakeRoom(ctx, c.Ledger, m.newRowStorage(s.reader, c.Partition, rows), s.config.settings.KeyOrdered, s.now.UnixMicro())
+		if w != nil || err != nil {
+			return storekit.Repaired{Waiting: w, Rest: ranges}, err
+		}
+	}
+	return storekit.RepairWithRows(ctx, c.Ledger, rows, action, ranges, c.Last)
 }

@@ -330,6 +330,28 @@ func TestWaitingRowsCostOtherEventsNothing(t *testing.T) {
 	}
 }
 
+// A copy of a group replays its waiting events page by page.
+func TestReplaysAddUpToMoreRunsThanALedgerHas(t *testing.T) {
+	t.Parallel()
+	const pages, size = 3, ledger.DefaultMaxRuns / 2
+	h := newHistory(t, "locker", orderings[1], 1)
+	h.db.appendEvents(0, strings.Repeat("ab", pages*size))
+	h.must(h.processes[0].Seek(t.Context(), "", "", []int64{2 * pages * size, 0}))
+	for page := range int64(pages) {
+		var ranges []store.Range
+		for i := range int64(size) {
+			ranges = store.ExtendRanges(ranges, 2*(page*size+i+1))
+		}
+		_, err := h.processes[0].Repair(t.Context(), store.RepairRequest{Action: store.Replay, Ranges: map[int][]store.Range{0: ranges}})
+		h.must(err)
+	}
+	deliveries, _, err := h.processes[1].fetch(t.Context(), 2)
+	h.must(err)
+	if n := h.ledger().Count(0); n.InFlight+n.Waiting != pages*size || len(deliveries) != 2 || deliveries[0].Sequence != 2 || deliveries[1].Sequence != 4 {
+		t.Errorf("the ledger has %+v, and a fetch has returned %v", n, deliveries)
+	}
+}
+
 func TestTakingFromLanesReadsFewRows(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t, "both", orderings[0], 1)

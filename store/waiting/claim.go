@@ -11,7 +11,7 @@ import (
 const (
 	// fewBlocked events may wait behind their keys in a ledger, and fewBlockedWithRows if it has rows. A busy group always has some, for a moment.
 	fewBlocked, fewBlockedWithRows = 1000, 16
-	// maxParked is how many delayed events a claim parks, and maxSkimmed how many more new events it looks at to get past a flood.
+	// maxParked is how many events a step parks, and maxSkimmed how many more new events a claim looks at to get past a flood.
 	maxParked, maxSkimmed = ledger.MaxBehind, 5000
 	// pageRows is how many rows a step reads by sequence.
 	pageRows = 1000
@@ -62,6 +62,34 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 	}
 	f.claimed.ChangedRows = w != nil || l.Rows() != before
 	return f.claimed, w, err
+}
+
+// MakeRoom parks events of a ledger that has half as many runs as it may have, so that a replay can add more. The write is nil if there is nothing to
+// do. Otherwise store it, and call MakeRoom again. InOrder says that the group keeps the order of keys. After an error, the ledger is of no use.
+func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, now int64) (w *Write, err error) {
+	if l.Len() < ledger.DefaultMaxRuns/2 {
+		return w, nil
+	}
+	f := &fetch{change: newChange(l, s.Source, now), storage: s}
+	if f.sum.Count == 0 {
+		f.sum.InOrder = inOrder
+	}
+	if err := f.parkRuns(ctx, firstWaiting(l, func(*ledger.Run) bool { return true })); err != nil {
+		return nil, err
+	}
+	return f.commit(ctx)
+}
+
+// firstWaiting returns up to maxParked events of the runs that it may park, and that are selected.
+func firstWaiting(l *ledger.Ledger, isSelected func(*ledger.Run) bool) (runs []ledger.Run) {
+	left := int64(maxParked)
+	for run := range l.All() {
+		if mayPark(&run) && isSelected(&run) && left > 0 {
+			run.To = min(run.To, run.From+left-1)
+			runs, left = append(runs, run), left-(run.To-run.From+1)
+		}
+	}
+	return runs
 }
 
 // fetch is a claim under way.
@@ -148,15 +176,7 @@ func (f *fetch) parkDelayed(ctx context.Context) error {
 	if delayed, _ := countWaiting(f.ledger); f.sum.Count == 0 && delayed <= ledger.FewDelayed {
 		return nil
 	}
-	var runs []ledger.Run
-	left := int64(maxParked)
-	for run := range f.ledger.All() {
-		if mayPark(&run) && run.At != 0 && left > 0 {
-			run.To = min(run.To, run.From+left-1)
-			runs, left = append(runs, run), left-(run.To-run.From+1)
-		}
-	}
-	return f.parkRuns(ctx, runs)
+	return f.parkRuns(ctx, firstWaiting(f.ledger, func(run *ledger.Run) bool { return run.At != 0 }))
 }
 
 func (f *fetch) parkBlocked(ctx context.Context, blocked []ledger.Range) error {
