@@ -359,3 +359,26 @@ func FuzzImport(f *testing.F) {
 		}
 	})
 }
+
+func TestCopyOfMoreSeparateEventsThanALedgerHas(t *testing.T) {
+	t.Parallel()
+	const n = 10_100
+	ctx, from, to := t.Context(), newSource(t, rheo.StreamConfig{Partitions: 1}), newWorld()
+	must(from.stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingKey}))
+	for range 4 {
+		must(from.stream.Append(ctx, slices.Repeat([]rheo.Event{{Key: "down"}, {}}, n/4)...))
+	}
+	decide := func(d *rheo.Delivery) store.Settlement {
+		if d.Key == "" {
+			return acknowledge(d)
+		}
+		return store.Settlement{Outcome: store.Retry, Delay: time.Hour}
+	}
+	for most := 1; len(from.handle(ctx, "g", most, decide)) > 0; {
+		most = 1000
+	}
+	must(rheocopy.Copy(ctx, from, to, "s", nil))
+	if info := must(to.stream.Group("g").Info(ctx)); info.Unfinished != n {
+		t.Errorf("the copy has %d unfinished events, want %d", info.Unfinished, n)
+	}
+}

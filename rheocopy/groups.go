@@ -183,11 +183,16 @@ func (g *groupCopier) addPending(ctx context.Context, pending []store.PendingEve
 }
 
 func (g *groupCopier) replayEvents(ctx context.Context, places placeSet) error {
-	if len(places) == 0 {
-		return nil
+	const mostRanges = 5000 // a store may refuse more in one call
+	for p, ranges := range places.sortRanges() {
+		for some := range slices.Chunk(ranges, mostRanges) {
+			r := store.RepairRequest{Stream: g.to.name, Group: g.group.Name, Action: store.Replay, Ranges: map[int][]store.Range{p: some}}
+			if _, err := g.to.store.Repair(ctx, r); err != nil {
+				return err
+			}
+		}
 	}
-	_, err := g.to.store.Repair(ctx, store.RepairRequest{Stream: g.to.name, Group: g.group.Name, Action: store.Replay, Ranges: places.sortRanges()})
-	return err
+	return nil
 }
 
 // failEvents replays events, fetches them, and settles them as failures says. It removes those from failures that it could fetch.
