@@ -49,7 +49,7 @@ func (f fakeRows) readRows(set int64, order func(a, b waiting.Row) int, isSelect
 	if !f.isLocked {
 		err = f.beginCall()
 	}
-	if f.rowReads++; take(&f.failsRows) {
+	if take(&f.failsRows) {
 		err = errBefore
 	}
 	if stored := f.waiting[f.partition]; stored.set == set && err == nil {

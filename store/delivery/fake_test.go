@@ -39,7 +39,7 @@ type database struct {
 	// A fault sets these, for the next call to which they apply.
 	failsBefore, failsAfter, failsRows, isStale bool
 	maxRows                                     int // of each read; 0 means any number
-	keysRead, rowReads, rowsRead                int
+	keysRead, rowsRead                          int
 }
 
 var (

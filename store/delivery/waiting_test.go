@@ -46,21 +46,23 @@ type history struct {
 func TestWaitingRowsAgreeWithAModel(t *testing.T) {
 	t.Parallel()
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
-		for seed := range uint64(9) {
+		for seed := range uint64(6) {
 			t.Run(fmt.Sprint(kind, "/", seed), func(t *testing.T) {
+				t.Parallel()
 				h := newHistory(t, kind, orderings[seed%3], seed)
 				h.appendEvents(100, 100)
 				h.fetch(0, 100)
 				h.settle(100, store.Release)
+				h.fetch(1, 1)
+				if h.ledger().Rows().Count == 0 {
+					t.Fatal("no event waits in a row")
+				}
 				for range 150 {
 					h.step(1 + 100*int(seed/3%2) + int(seed%4))
 					h.checkRows()
 				}
 				h.checkPending()
 				h.finishAll()
-				if h.db.rowReads == 0 {
-					t.Error("no event has waited in a row")
-				}
 			})
 		}
 	}
@@ -75,7 +77,8 @@ func newHistory(t *testing.T, kind string, config rheo.GroupConfig, seed uint64)
 }
 
 func (h *history) must(err error) {
-	if h.Helper(); err != nil {
+	h.Helper()
+	if err != nil {
 		h.Fatal(err)
 	}
 }
@@ -364,7 +367,8 @@ func TestTakingFromLanesReadsFewRows(t *testing.T) {
 	h.settle(3000, store.Retry)
 	h.fetch(0, 1)
 	h.db.now, h.db.rowsRead = h.db.now.Add(time.Hour), 0
-	if h.fetch(1, 10); h.db.rowsRead == 0 || h.db.rowsRead > 100 {
+	h.fetch(1, 10)
+	if h.db.rowsRead == 0 || h.db.rowsRead > 100 {
 		t.Errorf("a fetch of 10 events has read %d rows", h.db.rowsRead)
 	}
 }

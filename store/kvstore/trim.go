@@ -69,7 +69,8 @@ func (k *kvStore) Erase(ctx context.Context, r store.EraseRequest) (int64, error
 			for _, g := range groups {
 				l := g.getLedger(p)
 				w, changed, err := waiting.Finish(ctx, l, g.rowsIn(p), storekit.LedgerRanges(ranges))
-				if g.tx.noteError(err); changed {
+				g.tx.noteError(err)
+				if changed {
 					g.putRows(p, w)
 					g.putLedger(p, l)
 				}

@@ -66,7 +66,8 @@ func (s rowSource) readRows(ctx context.Context, set int64, limit int, scans ...
 			prefix, left := g.rowsPrefix(s.partition, set)+scan.prefix, limit
 			for entry := range g.tx.scanPages(prefix+scan.from, prefixEnd(prefix), min(limit, pageSize)) {
 				rows = append(rows, waiting.Row{})
-				if left--; !g.tx.decodeJSON(entry, &rows[len(rows)-1]) || left == 0 {
+				left--
+				if !g.tx.decodeJSON(entry, &rows[len(rows)-1]) || left == 0 {
 					break
 				}
 			}

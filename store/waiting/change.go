@@ -123,7 +123,8 @@ func (c *change) findHeads(ctx context.Context) error {
 		var ids []int64
 		for id := range c.lanes {
 			l := c.lane(id)
-			if l.sortRows(); !l.knowsHead() {
+			l.sortRows()
+			if !l.knowsHead() {
 				ids = append(ids, id)
 			}
 		}
@@ -300,7 +301,8 @@ func (c *change) findFloor(ctx context.Context, w *Write) (int64, error) {
 	if len(w.Add) > 0 {
 		floor = w.Add[0].From
 	}
-	switch addCounts(&left, w.Remove, -1); {
+	addCounts(&left, w.Remove, -1)
+	switch {
 	case left.Count == 0:
 		return floor, nil
 	case len(w.Remove) == 0 || w.Remove[0].From != left.Floor:
@@ -314,7 +316,7 @@ func (c *change) findFloor(ctx context.Context, w *Write) (int64, error) {
 			return min(floor, r.From), err
 		}
 	}
-	return left.Floor, err // somebody else has changed the rows, so the write will fail
+	return min(floor, left.Floor), err // somebody else has changed the rows, so the write will fail
 }
 
 func addCounts(sum *ledger.Rows, rows []Row, sign int64) {
