@@ -10,7 +10,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
@@ -111,16 +110,18 @@ func (g *groupStorage) Waiting(partition int) waiting.Source {
 
 // Read implements [delivery.Reader].
 func (g *groupStorage) Read(_ context.Context, r delivery.ReadRequest) error {
-	var clone rheo.Event
+	var e rheo.Event
 	for _, wanted := range r.Ranges {
 		p := g.stream.partitions[wanted.Partition]
 		v := p.view()
-		for e := range p.walkKept(v, wanted.From, min(wanted.To, v.last())) {
-			if !r.KeysOnly {
-				clone = storekit.CloneEvent(e)
-				e = &clone
+		for sequence := wanted.From; sequence <= min(wanted.To, v.last()); sequence++ {
+			isFound := true
+			if r.KeysOnly && sequence >= v.first {
+				e = *v.event(sequence)
+			} else {
+				e, isFound = p.findEvent(v, sequence)
 			}
-			if !r.Receive(e) {
+			if isFound && !r.Receive(&e) {
 				return nil
 			}
 		}

@@ -174,20 +174,6 @@ func (v view) walkEvents(first, last int64, descending bool) iter.Seq2[*rheo.Eve
 	}
 }
 
-// walkKept yields events that the log has, or that were removed and a group still needs.
-func (p *partition) walkKept(v view, first, last int64) iter.Seq2[*rheo.Event, error] {
-	if first >= v.first {
-		return v.walkEvents(first, last, false)
-	}
-	return func(yield func(*rheo.Event, error) bool) {
-		for sequence := first; sequence <= last; sequence++ {
-			if e, ok := p.findEvent(v, sequence); ok && !yield(&e, nil) {
-				return
-			}
-		}
-	}
-}
-
 // findEvent returns an event that the log has, or that was removed and a group still needs. If there is none, ok is false.
 func (p *partition) findEvent(v view, sequence int64) (e rheo.Event, ok bool) {
 	if sequence >= v.first && sequence <= v.last() {
