@@ -355,6 +355,34 @@ func TestReplaysAddUpToMoreRunsThanALedgerHas(t *testing.T) {
 	}
 }
 
+func TestLanesTakeTurns(t *testing.T) {
+	t.Parallel()
+	h := newHistory(t, "both", orderings[0], 1)
+	h.db.appendEvents(0, strings.Repeat("a", 200)+"bbbccc")
+	p := h.processes[0]
+	deliveries, _, err := p.fetch(t.Context(), 206)
+	h.must(err)
+	var r store.SettleRequest
+	for _, d := range deliveries {
+		r.Settlements = append(r.Settlements, store.Settlement{Lease: d.Lease, Outcome: store.Retry, Delay: time.Second})
+	}
+	_, err = p.Settle(t.Context(), r)
+	h.must(err)
+	keys := ""
+	for _, most := range []int{1, 1, 1, 3, 7} {
+		h.db.now = h.db.now.Add(2 * time.Second)
+		deliveries, _, err := p.fetch(t.Context(), most)
+		h.must(err)
+		for _, d := range deliveries {
+			keys += d.Key
+		}
+		keys += " "
+	}
+	if want := "a b c abc aaaaabc "; keys != want {
+		t.Errorf("the fetches have returned %q, want %q", keys, want)
+	}
+}
+
 func TestTakingFromLanesReadsFewRows(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t, "both", orderings[0], 1)

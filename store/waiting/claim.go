@@ -185,10 +185,11 @@ func (f *fetch) parkBlocked(ctx context.Context, blocked []ledger.Range) error {
 	for _, run := range waitingIn(f.ledger, blocked) {
 		runs, n = append(runs, run), n+run.To-run.From+1
 	}
-	f.storage.Memory.skim.Store(min(4*n, maxSkimmed))
 	if hasRows := f.sum.Count+f.moved > 0; n > fewBlocked || hasRows && n > fewBlockedWithRows || f.isBehindRow {
+		f.storage.Memory.skim.Store(min(4*n, maxSkimmed))
 		return f.parkRuns(ctx, runs)
 	}
+	f.storage.Memory.skim.Store(0)
 	return nil
 }
 
