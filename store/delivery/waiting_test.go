@@ -368,18 +368,18 @@ func TestLanesTakeTurns(t *testing.T) {
 	}
 	_, err = p.Settle(t.Context(), r)
 	h.must(err)
-	keys := ""
+	var keys strings.Builder
 	for _, most := range []int{1, 1, 1, 3, 7} {
 		h.db.now = h.db.now.Add(2 * time.Second)
 		deliveries, _, err := p.fetch(t.Context(), most)
 		h.must(err)
 		for _, d := range deliveries {
-			keys += d.Key
+			keys.WriteString(d.Key)
 		}
-		keys += " "
+		keys.WriteString(" ")
 	}
-	if want := "a b c abc aaaaabc "; keys != want {
-		t.Errorf("the fetches have returned %q, want %q", keys, want)
+	if want := "a b c abc aaaaabc "; keys.String() != want {
+		t.Errorf("the fetches have returned %q, want %q", keys.String(), want)
 	}
 }
 
