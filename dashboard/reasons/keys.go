@@ -36,12 +36,12 @@ func (k *Keys) Add(key string, attempts int, reason string) {
 	one.Reason = reason
 }
 
-// Failing returns a few keys of which several events have failed, those with the most waiting events first.
+// Failing returns a few keys that have a failure and several waiting events, those with the most first.
 func (k *Keys) Failing() []Key {
 	const several, most = 5, 5
 	var failing []Key
 	for _, one := range k.all {
-		if one.Failed >= several {
+		if one.Failed > 0 && one.Failed+one.Others >= several {
 			failing = append(failing, *one)
 		}
 	}

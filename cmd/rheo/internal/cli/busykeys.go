@@ -57,7 +57,7 @@ func describeHolder(e *rheo.PendingEvent) string {
 	case e.Consumer != "":
 		return "is handled by " + formatText(e.Consumer)
 	case e.Attempts > 0:
-		return fmt.Sprintf("has failed %s: %s", countOf(e.Attempts, "time"), formatText(e.LastError))
+		return fmt.Sprintf("has failed %s", countOf(e.Attempts, "time"))
 	case !e.Until.IsZero():
 		return "is put off"
 	}

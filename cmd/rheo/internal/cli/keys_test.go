@@ -93,7 +93,7 @@ func TestWaitsAreToldApart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	contains(t, s.ok("group", "info", "n", "ordered"), "1 failed, 7 behind their key, 1 put off", "  6  down ", "has failed 1 time: no route", "is put off")
+	contains(t, s.ok("group", "info", "n", "ordered"), "1 failed, 7 behind their key, 1 put off", "  6  down ", "is put off", "1          6  down  no route")
 	contains(t, s.ok("pending", "n", "ordered"), "no route", "waits behind its key", "put off without a failure")
 	contains(t, s.ok("group", "info", "n", "unordered"), "5 failed, 1 waiting for their turn, 3 put off", `
 keys whose events fail:
