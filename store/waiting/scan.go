@@ -1,0 +1,40 @@
+package waiting
+
+import "slices"
+
+// ScanLanes implements [Source.Lanes] for a database in which a limit for each lane is expensive. It gives some lanes at a time to scan,
+// which returns their first rows by Lane, Rank and To, up to a limit for all together. Most lanes are short or empty, so this is usually
+// enough. The lanes that a long one has hidden go to each, which works like Lanes.
+func ScanLanes(lanes []int64, limit int, scan, each func(lanes []int64, limit int) ([]Row, error)) (all []Row, err error) {
+	const lanesAtOnce = 150 // from 200 on, MySQL plans by its statistics
+	for some := range slices.Chunk(lanes, lanesAtOnce) {
+		total := len(some) * limit
+		rows, err := scan(some, total)
+		if err != nil {
+			return nil, err
+		}
+		counts := make(map[int64]int)
+		var hidden []int64
+		if len(rows) == total {
+			last := rows[total-1].Lane
+			at, _ := slices.BinarySearch(some, last)
+			if rows[total-limit].Lane == last {
+				at++ // it has got enough
+			}
+			hidden = some[at:]
+		}
+		for _, r := range rows {
+			counts[r.Lane]++
+			if counts[r.Lane] <= limit && (len(hidden) == 0 || r.Lane < hidden[0]) {
+				all = append(all, r)
+			}
+		}
+		if len(hidden) > 0 {
+			if rows, err = each(hidden, limit); err != nil {
+				return nil, err
+			}
+			all = append(all, rows...)
+		}
+	}
+	return all, nil
+}
