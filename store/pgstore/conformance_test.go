@@ -88,7 +88,7 @@ func (e *emptySchemas) deleteRows(t *testing.T, prefix string) {
 // backUpTables copies the rows of the tables that appends and fetches change.
 func backUpTables(t *testing.T, pool *pgxpool.Pool, prefix string) (restore func()) {
 	t.Helper()
-	tables := []string{prefix + "partitions", prefix + "events", prefix + "ledgers"}
+	tables := []string{prefix + "partitions", prefix + "events", prefix + "ledgers", prefix + "waiting"}
 	copies := make([]string, len(tables))
 	for i, table := range tables {
 		if err := pool.QueryRow(t.Context(), "SELECT coalesce(array_agg(t), '{}')::text FROM "+table+" t").Scan(&copies[i]); err != nil {
@@ -124,7 +124,8 @@ func testConformance(
 		return open(prefix.(string), clock)
 	}
 	config := storetest.Config{
-		Groups: groups,
+		UnlimitedWaiting: true,
+		Groups:           groups,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return open(schemas.borrow(t), clock)
@@ -153,7 +154,7 @@ func testConformance(
 		Empty: func(t *testing.T, s rheo.Store) {
 			t.Helper()
 			prefix, _ := prefixes.Load(s)
-			statement := "TRUNCATE rheo_streams, rheo_partitions, rheo_events, rheo_pending, rheo_groups, rheo_ledgers RESTART IDENTITY CASCADE"
+			statement := "TRUNCATE rheo_streams, rheo_partitions, rheo_events, rheo_pending, rheo_groups, rheo_ledgers, rheo_waiting RESTART IDENTITY CASCADE"
 			if _, err := pool.Exec(t.Context(), strings.ReplaceAll(statement, "rheo_", prefix.(string))); err != nil {
 				t.Fatal(err)
 			}

@@ -96,6 +96,20 @@ func (c *poolConn) runTransaction(ctx context.Context, read func(*pgx.Batch), st
 	})
 }
 
+// sender makes one round trip that reads.
+type sender func(ctx context.Context, queue func(*pgx.Batch)) error
+
+// sendOn returns a sender for the transaction of a connection. After an error, again says whether the transaction may begin again.
+func sendOn(conn *pgx.Conn, again *bool) sender {
+	return func(ctx context.Context, queue func(*pgx.Batch)) error {
+		batch := new(pgx.Batch)
+		queue(batch)
+		err := conn.SendBatch(ctx, batch).Close()
+		*again = canRetry(err)
+		return storeError(ctx, err, reading)
+	}
+}
+
 func (c *poolConn) withRetries(ctx context.Context, run func(*pgx.Conn) (again bool, err error)) error {
 	for try := 1; ; try++ {
 		var again bool

@@ -44,7 +44,11 @@ const stepsForOthers = 20
 
 // finishDeletion removes what a deleted stream, or the deleted groups of a stream, have left.
 func (p *pgStore) finishDeletion(ctx context.Context, stream int64) error {
-	if err := p.removeDeleted(ctx, &stream, math.MaxInt); err != nil {
+	err := p.removeDeleted(ctx, &stream, math.MaxInt)
+	if err == nil {
+		err = p.orphans.RemoveAll(ctx, waitingSets{p})
+	}
+	if err != nil {
 		return fmt.Errorf("%w: it is deleted, but some of its data is left; the next deletion or Trim removes it: %w", rheo.ErrAmbiguous, err)
 	}
 	return nil

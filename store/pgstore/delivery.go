@@ -68,13 +68,7 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	var w *delivery.Write
 	err := g.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
 		defer rollback(ctx, conn)
-		send := func(ctx context.Context, queue func(*pgx.Batch)) error {
-			batch := new(pgx.Batch)
-			queue(batch)
-			err := conn.SendBatch(ctx, batch).Close()
-			again = canRetry(err)
-			return storeError(ctx, err, reading)
-		}
+		send := sendOn(conn, &again)
 		r := reply{Snapshot: delivery.Snapshot{Reader: eventReader{g, send}}}
 		err = send(ctx, func(batch *pgx.Batch) {
 			batch.Queue(beginStatement)
@@ -237,8 +231,8 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, checks bo
 	g.queueEvents(batch, w.Leased, func(partition int) bool { return *written[partition] })
 }
 
-// queueChange queues a statement that writes a ledger, and statements for its notes and dead letters. Notes and revived dead letters come only with
-// locked ledgers.
+// queueChange queues a statement that writes a ledger, and statements for its notes, waiting rows and dead letters. Notes and revived dead letters
+// come only with locked ledgers.
 func (p *pgStore) queueChange(batch *pgx.Batch, statement string, group int64, isOrdered bool, c *delivery.Change, more ...any) {
 	l := c.Ledger
 	encoded, _ := l.MarshalBinary() // it never fails
@@ -249,6 +243,7 @@ func (p *pgStore) queueChange(batch *pgx.Batch, statement string, group int64, i
 	arguments := []any{group, c.Partition, c.Version, c.NewVersion, l.Cursor(), l.Frontier(), l.Due(), held, encoded}
 	batch.Queue(p.sql(statement), append(arguments, more...)...).QueryRow(scanRow(&c.Written, nil))
 	p.queueRemoveNotes(batch, c.Notes)
+	p.queueWaiting(batch, group, c)
 	if n := len(c.Revived); n > 0 {
 		first, last := make([]int64, n), make([]int64, n)
 		for i, r := range c.Revived {

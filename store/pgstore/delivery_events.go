@@ -12,15 +12,19 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// eventReader is a [delivery.Reader] whose function send makes one round trip.
+// eventReader is a [delivery.Reader].
 type eventReader struct {
 	storage *groupStorage
-	send    func(ctx context.Context, queue func(*pgx.Batch)) error
+	send    sender
 }
 
 // Read implements [delivery.Reader].
 func (g *groupStorage) Read(ctx context.Context, r delivery.ReadRequest) error {
-	return eventReader{g, func(ctx context.Context, queue func(*pgx.Batch)) error { return g.pool.roundTrip(ctx, reading, queue) }}.Read(ctx, r)
+	return eventReader{g, g.sendRead}.Read(ctx, r)
+}
+
+func (p *pgStore) sendRead(ctx context.Context, queue func(*pgx.Batch)) error {
+	return p.pool.roundTrip(ctx, reading, queue)
 }
 
 // Read implements [delivery.Reader].

@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Erase implements [rheo.Store]. It changes the events and the ledgers of all groups in one transaction.
@@ -22,14 +23,23 @@ func (p *pgStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64
 	partitions := slices.Sorted(maps.Keys(r.Ranges))
 	var exists bool
 	var ledgers []groupLedger
-	err = p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, nil))
-		batch.Queue(p.sql("confirm"), s.name)
-		batch.Queue(p.sql("erase_lock"), s.id, partitions).Query(readGroupLedgers(&ledgers))
-	}, func(batch *pgx.Batch) error {
-		if !exists {
-			return p.dropStream(s)
+	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+		defer rollback(ctx, conn)
+		send := sendOn(conn, &again)
+		err = send(ctx, func(batch *pgx.Batch) {
+			batch.Queue(beginStatement)
+			batch.Queue(transactionSettings)
+			batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, nil))
+			batch.Queue(p.sql("confirm"), s.name)
+			batch.Queue(p.sql("erase_lock"), s.id, partitions).Query(readGroupLedgers(&ledgers))
+		})
+		if err != nil {
+			return again, err
 		}
+		if !exists {
+			return false, p.dropStream(s)
+		}
+		batch := new(pgx.Batch)
 		erased = 0
 		count := func(tag pgconn.CommandTag) error {
 			erased += tag.RowsAffected()
@@ -41,7 +51,10 @@ func (p *pgStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64
 			batch.Queue(p.sql("erase_kept"), s.id, partition, sequences).Exec(count)
 			batch.Queue(p.sql("erase_dead_letters"), s.id, partition, sequences)
 		}
-		return p.queueFinish(batch, ledgers, r.Ranges)
+		if err := p.queueFinish(ctx, batch, waitingRows{p, send}, ledgers, r.Ranges); err != nil {
+			return again, err
+		}
+		return commitBatch(ctx, conn, batch, writing)
 	})
 	if err != nil {
 		return 0, err
@@ -81,14 +94,18 @@ func readGroupLedgers(into *[]groupLedger) func(pgx.Rows) error {
 
 // queueFinish queues statements that finish the events in the ranges. This takes their leases away. So if an open transaction of yours has
 // acknowledged one of them, it can no longer commit.
-func (p *pgStore) queueFinish(batch *pgx.Batch, ledgers []groupLedger, ranges map[int][]store.Range) error {
+func (p *pgStore) queueFinish(ctx context.Context, batch *pgx.Batch, rows waiting.Source, ledgers []groupLedger, ranges map[int][]store.Range) error {
 	for i := range ledgers {
 		l := &ledgers[i]
 		c, err := delivery.NewChange(l.Row)
 		if err != nil {
 			return err
 		}
-		if c.Ledger.Finish(storekit.LedgerRanges(ranges[l.Partition])) {
+		var changed bool
+		if c.Waiting, changed, err = waiting.Finish(ctx, c.Ledger, rows, storekit.LedgerRanges(ranges[l.Partition])); err != nil {
+			return err
+		}
+		if changed {
 			p.queueChange(batch, "ledger_update", l.group, l.isOrdered, c)
 			p.queueTake(batch, l.group, []int{l.Partition})
 			batch.Queue(p.sql("erase_acked"), l.group, l.Partition, slices.Collect(storekit.EachIn(ranges[l.Partition])))

@@ -1,16 +1,18 @@
 package pgstore_test
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// If too many events of a partition wait for a retry, the group gets no new events from it. A fetch that begins there must find the
+// If the ledger of a partition has too many runs, the group gets no new events from it. A fetch that begins there must find the
 // events of the next partition.
 func TestBlockedPartitionHidesNoEvent(t *testing.T) {
 	t.Parallel()
@@ -23,14 +25,16 @@ func TestBlockedPartitionHidesNoEvent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	appendTo(0, ledger.DefaultMaxRuns)
-	r := store.SettleRequest{Stream: "orders", Group: "g"}
-	for i, delivery := range d.mustFetch(t, "orders", "g", ledger.DefaultMaxRuns) {
-		delay := time.Hour + time.Duration(i)*time.Second // different delays make the ledger as large as possible
-		r.Settlements = append(r.Settlements, store.Settlement{Lease: delivery.Lease, Outcome: store.Retry, Delay: delay})
-	}
-	if err := joinErrors(d.store.Settle(ctx, r)); err != nil {
-		t.Fatal(err)
+	for range 2 { // every second event stays in flight, so each is a run of the ledger
+		appendTo(0, ledger.DefaultMaxRuns)
+		inFlight, err := d.fetch(ctx, "orders", "g", ledger.DefaultMaxRuns, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		even := slices.DeleteFunc(inFlight, func(e *rheo.Delivery) bool { return e.Sequence%2 == 1 })
+		if err := d.acknowledge(ctx, even...); err != nil {
+			t.Fatal(err)
+		}
 	}
 	appendTo(0, 1)
 	appendTo(1, 2)

@@ -32,6 +32,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Options configures a [Store].
@@ -127,6 +128,7 @@ type pgStore struct {
 	clock    storekit.DatabaseClock
 	life     storekit.Lifetime
 	settings storekit.SettingsCheck
+	orphans  waiting.Orphans
 
 	statements sync.Map // name → SQL
 	streams    sync.Map // name → *stream

@@ -43,6 +43,7 @@ func (p *pgStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64,
 		return removed, nil //nolint:nilerr // the next Trim continues
 	}
 	_ = p.removeDeleted(ctx, nil, stepsForOthers) // the next call continues
+	_ = p.orphans.RemoveSome(ctx, waitingSets{p})
 	return removed, nil
 }
 

@@ -8,18 +8,23 @@ WITH page AS MATERIALIZED (
         SELECT FROM {groups} g JOIN {rejected} d ON d.group_id = g.id AND d.partition = p.partition AND d.sequence = p.sequence
         WHERE g.stream_id = $1::bigint AND g.name IS NOT NULL
         OFFSET 0)
-), open AS MATERIALIZED (
-    SELECT l.partition, r.from_sequence, r.to_sequence
+), progress AS MATERIALIZED (
+    SELECT l.partition, x.set_id, x.runs
     FROM (
         SELECT l.partition, l.ledger FROM {groups} g JOIN {ledgers} l ON l.group_id = g.id
         WHERE g.stream_id = $1::bigint AND EXISTS (
             SELECT FROM candidates c WHERE c.partition = l.partition AND c.sequence > l.frontier AND c.sequence <= l.cursor)
         OFFSET 0
     ) l
-    CROSS JOIN LATERAL {ledger_runs}(nullif(l.ledger, '')) r
+    CROSS JOIN LATERAL {split_ledger}(l.ledger) x
+), open AS MATERIALIZED (
+    SELECT l.partition, r.from_sequence, r.to_sequence FROM progress l CROSS JOIN LATERAL {ledger_runs}(l.runs) r
 ), removed AS (
     DELETE FROM {kept} k USING candidates c
     WHERE k.stream_id = $1::bigint AND k.partition = c.partition AND k.sequence = c.sequence AND NOT EXISTS (
-        SELECT FROM open o WHERE o.partition = c.partition AND c.sequence BETWEEN o.from_sequence AND o.to_sequence)
+        SELECT FROM open o WHERE o.partition = c.partition AND c.sequence BETWEEN o.from_sequence AND o.to_sequence
+    ) AND NOT EXISTS (
+        SELECT FROM progress l CROSS JOIN LATERAL {waiting_rows}(l.set_id, c.sequence, 1) w
+        WHERE l.partition = c.partition AND w.first <= c.sequence)
 )
 SELECT p.partition, p.sequence FROM page p ORDER BY p.partition DESC, p.sequence DESC LIMIT 1

@@ -19,7 +19,12 @@ WITH ranges AS MATERIALIZED (
         WHERE g.stream_id = $1::bigint
         OFFSET 0
     ) l
-    CROSS JOIN LATERAL {ledger_runs}(nullif(l.ledger, '')) o
+    CROSS JOIN LATERAL {split_ledger}(l.ledger) x
+    CROSS JOIN LATERAL (
+        SELECT d.from_sequence, d.to_sequence FROM {ledger_runs}(x.runs) d
+        UNION ALL
+        SELECT w.first, w.last FROM {waiting_rows}(x.set_id, l.first, l.last - l.first + 1) w
+    ) o
     CROSS JOIN LATERAL generate_series(greatest(o.from_sequence, l.first), least(o.to_sequence, l.last)) AS s(sequence)
 )
 INSERT INTO {kept} (stream_id, sequence, ts, partition, id, key, type, metadata, payload)

@@ -1,0 +1,99 @@
+package pgstore
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/waiting"
+)
+
+// Waiting implements [delivery.WaitingReader].
+func (g *groupStorage) Waiting(int) waiting.Source { return waitingRows{g.pgStore, g.sendRead} }
+
+// Waiting implements [delivery.WaitingReader].
+func (e eventReader) Waiting(int) waiting.Source { return waitingRows{e.storage.pgStore, e.send} }
+
+// waitingRows implements [waiting.Source].
+type waitingRows struct {
+	store *pgStore
+	send  sender
+}
+
+// Rows implements [waiting.Source].
+func (w waitingRows) Rows(ctx context.Context, set, from int64, limit int) ([]waiting.Row, error) {
+	return w.readRows(ctx, w.store.sql("waiting_rows"), set, from, limit)
+}
+
+// Heads implements [waiting.Source].
+func (w waitingRows) Heads(ctx context.Context, set, from int64, limit int) ([]waiting.Row, error) {
+	return w.readRows(ctx, w.store.sql("waiting_heads"), set, from, limit)
+}
+
+// Lanes implements [waiting.Source].
+func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit int) ([]waiting.Row, error) {
+	return w.readRows(ctx, w.store.sql("waiting_lanes"), set, lanes, limit)
+}
+
+func (w waitingRows) readRows(ctx context.Context, statement string, args ...any) (found []waiting.Row, err error) {
+	err = w.send(ctx, func(batch *pgx.Batch) {
+		batch.Queue(statement, args...).Query(func(rows pgx.Rows) (err error) {
+			found, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (r waiting.Row, err error) {
+				err = row.Scan(&r.From, &r.To, &r.Lane, &r.Rank, &r.Turn, &r.Due, &r.Attempt, &r.Reason)
+				return r, err
+			})
+			return err
+		})
+	})
+	return found, err
+}
+
+// queueWaiting queues a statement that changes the rows of a ledger, if the statement before has written that.
+func (p *pgStore) queueWaiting(batch *pgx.Batch, group int64, c *delivery.Change) {
+	w := c.Waiting
+	if w == nil {
+		return
+	}
+	var removed, first, last, lanes, ranks, turns, dues []int64
+	var attempts []int
+	var reasons []string
+	for _, r := range w.Remove {
+		removed = append(removed, r.To)
+	}
+	for _, r := range w.Add {
+		first, last, lanes, ranks = append(first, r.From), append(last, r.To), append(lanes, r.Lane), append(ranks, r.Rank)
+		turns, dues, attempts, reasons = append(turns, r.Turn), append(dues, r.Due), append(attempts, r.Attempt), append(reasons, r.Reason)
+	}
+	batch.Queue(p.sql("waiting_change"), group, c.Partition, c.NewVersion, w.Set, removed, first, last, lanes, ranks, turns, dues, attempts, reasons)
+}
+
+// Seek implements [rheo.Store].
+func (p *pgStore) Seek(ctx context.Context, stream, group string, after []int64) error {
+	err := p.Engine.Seek(ctx, stream, group, after)
+	if err == nil {
+		_ = p.orphans.RemoveAll(ctx, waitingSets{p}) // the next seek, deletion or Trim continues
+	}
+	return err
+}
+
+// waitingSets implements [waiting.Sets].
+type waitingSets struct{ store *pgStore }
+
+// NextSet implements [waiting.Sets].
+func (w waitingSets) NextSet(ctx context.Context, after int64) (set int64, encoded []byte, err error) {
+	err = w.store.sendRead(ctx, func(batch *pgx.Batch) {
+		batch.Queue(w.store.sql("settings"), false)
+		batch.Queue(w.store.sql("waiting_next_set"), after).QueryRow(scanRow(new(bool), &set, &encoded))
+	})
+	return set, encoded, err
+}
+
+// RemoveRows implements [waiting.Sets].
+func (w waitingSets) RemoveRows(ctx context.Context, set int64) error {
+	const limit = 2000
+	return w.store.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+		batch.Queue(w.store.sql("settings"), true)
+		batch.Queue(w.store.sql("waiting_remove"), set, limit)
+	})
+}
