@@ -49,6 +49,7 @@ func conformance(s setting) storetest.Config {
 		return d.(database)
 	}
 	return storetest.Config{
+		UnlimitedWaiting: true,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			path := newPath(t)
@@ -77,7 +78,7 @@ func conformance(s setting) storetest.Config {
 		BackUp: func(t *testing.T, store rheo.Store, _ storekit.Clock) func() rheo.Store {
 			t.Helper()
 			forEachTable := func(statement string) {
-				for _, table := range []string{"rheo_partitions", "rheo_events", "rheo_ledgers"} {
+				for _, table := range []string{"rheo_partitions", "rheo_events", "rheo_ledgers", "rheo_waiting"} {
 					if _, err := databaseOf(store).pool.ExecContext(t.Context(), strings.ReplaceAll(statement, "TABLE_", table)); err != nil {
 						t.Fatal(err)
 					}

@@ -73,6 +73,9 @@ func (s *sqliteStore) deleteInSteps(
 	if err := c.removeDeleted(ctx, math.MaxInt); err != nil {
 		return c.explainError(err)
 	}
+	if err := s.orphans.RemoveAll(ctx, c); err != nil {
+		return c.explainError(err)
+	}
 	return err
 }
 

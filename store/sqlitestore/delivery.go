@@ -97,6 +97,9 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		}
 		for _, c := range w.Changes {
 			tx.replaceLedger(g.group, c.Partition, &openLedger{Ledger: c.Ledger, revision: c.NewVersion, config: s.Config})
+			if err := tx.writeWaiting(ctx, g.group, c.Partition, c.Waiting); err != nil {
+				return err
+			}
 			for _, r := range c.Revived {
 				if err := g.group.removeDeadLetters(ctx, tx, c.Partition, r.From, min(r.To, maxSequence)); err != nil {
 					return err

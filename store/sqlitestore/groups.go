@@ -205,7 +205,11 @@ func (s *sqliteStore) PauseGroup(ctx context.Context, stream, name, reason strin
 
 // SetOrdering implements [rheo.Reorderer].
 func (s *sqliteStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
-	return s.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering) })
+	err := s.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering) })
+	if err != nil {
+		return err
+	}
+	return s.RewriteLedgers(ctx, stream, name)
 }
 
 // editGroup changes the configuration or the pause of a group, and wakes its consumers.

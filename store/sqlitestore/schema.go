@@ -26,6 +26,9 @@ var migration4 string
 //go:embed migrations/0005_scheduled.sql
 var migration5 string
 
+//go:embed migrations/0006_waiting.sql
+var migration6 string
+
 // migrations has all steps from an empty database to the schema of this version of Rheo. The first step makes version 1 of the
 // schema, and so on. Each step also records its version.
 var migrations = []struct{ name, text string }{
@@ -34,6 +37,7 @@ var migrations = []struct{ name, text string }{
 	{"0003_retention", migration3},
 	{"0004_key_index", migration4},
 	{"0005_scheduled", migration5},
+	{"0006_waiting", migration6},
 }
 
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Of the options, only the

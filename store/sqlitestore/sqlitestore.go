@@ -46,6 +46,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Options configures a [Store].
@@ -152,6 +153,7 @@ type sqliteStore struct {
 	life     *storekit.Lifetime
 	watcher  *watcher
 	settings *storekit.SettingsCheck // nil for a transaction
+	orphans  waiting.Orphans
 
 	// session runs statements that only read.
 	session *session

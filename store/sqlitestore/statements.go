@@ -24,12 +24,15 @@ var schemaQueries string
 //go:embed queries/transaction.sql
 var transactionQueries string
 
+//go:embed queries/waiting.sql
+var waitingQueries string
+
 // statements has the SQL of queries/ by the name above each statement, with the prefix in the names of the tables.
 type statements map[string]string
 
 func newStatements(prefix string) statements {
 	s := make(statements)
-	for _, file := range []string{groupQueries, logQueries, retentionQueries, scheduleQueries, schemaQueries, transactionQueries} {
+	for _, file := range []string{groupQueries, logQueries, retentionQueries, scheduleQueries, schemaQueries, transactionQueries, waitingQueries} {
 		for _, section := range strings.Split(file, "-- name: ")[1:] {
 			name, text, _ := strings.Cut(section, "\n")
 			s[name] = addPrefix(prefix, strings.TrimSuffix(strings.TrimSpace(text), ";"))

@@ -8,6 +8,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Trim implements [rheo.Store].
@@ -24,6 +25,9 @@ func (s *sqliteStore) Trim(ctx context.Context, r store.TrimRequest) (int64, err
 	if err == nil && removed < r.Limit {
 		const maxSteps = 20 // so that the call returns soon; the next one continues
 		err = c.removeDeleted(ctx, maxSteps)
+	}
+	if err == nil && removed < r.Limit {
+		err = s.orphans.RemoveSome(ctx, c)
 	}
 	return removed, c.explainError(err)
 }
@@ -111,7 +115,11 @@ func (t *transaction) keepOpen(ctx context.Context, groups []*group, partition i
 		if err != nil {
 			return err
 		}
-		for sequence := range l.OpenIn(first, last) {
+		open, err := waiting.OpenIn(ctx, l.Ledger, waitingRows{t.session}, first, last)
+		if err != nil {
+			return err
+		}
+		for _, sequence := range open {
 			place := g.stream.placeOf(partition, sequence)
 			if _, err := t.write(ctx, "keep-events", place-1, place); err != nil {
 				return err
@@ -151,7 +159,10 @@ func (t *transaction) removeUnneeded(ctx context.Context, s *stream, groups []*g
 	partition, sequence := s.splitPlace(place)
 	for _, g := range groups {
 		l, err := t.loadLedger(ctx, g, partition)
-		if err != nil || l.IsOpen(sequence) {
+		if err != nil {
+			return err
+		}
+		if isOpen, err := waiting.IsOpen(ctx, l.Ledger, waitingRows{t.session}, sequence); err != nil || isOpen {
 			return err
 		}
 		dead, err := g.deadLettersIn(ctx, t.session, partition, []store.Range{{From: sequence, To: sequence}})
@@ -215,8 +226,17 @@ func (t *transaction) finishEvents(ctx context.Context, g *group, partition int,
 	if err != nil {
 		return err
 	}
-	if l.Finish(storekit.LedgerRanges(ranges)) {
+	finished := l.Clone() // other calls go on with the ledger after an error
+	rows, changed, err := waiting.Finish(ctx, finished, waitingRows{t.session}, storekit.LedgerRanges(ranges))
+	if err != nil {
+		return err
+	}
+	if changed {
+		l.Ledger = finished
 		t.markChanged(l)
+	}
+	if err := t.writeWaiting(ctx, g, partition, rows); err != nil {
+		return err
 	}
 	dead, err := g.deadLettersIn(ctx, t.session, partition, ranges)
 	if err != nil {
