@@ -18,7 +18,7 @@ import (
 var wholeSuite = flag.Bool("whole", false, "run the whole conformance suite with each connection string, and on Galera")
 
 // dataTables has all tables except the list of migrations.
-var dataTables = []string{"streams", "partitions", "events", "keys", "kept", "pending", "groups", "ledgers", "rejected", "deleted", "scheduled"}
+var dataTables = []string{"streams", "partitions", "events", "keys", "kept", "pending", "groups", "ledgers", "rejected", "deleted", "scheduled", "waiting"}
 
 // emptySchemas lends each case of the suite tables that no other case uses at the same time. Most cases take less time than it takes
 // to create the tables, so the next case gets them again.
@@ -67,6 +67,7 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 		return open(others[int(joined.Add(1))%len(others)], prefix.(string), clock)
 	}
 	return storetest.Config{
+		UnlimitedWaiting: true,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return open(db, schemas.borrow(t), clock)
@@ -90,7 +91,7 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 			t.Helper()
 			prefix, _ := prefixes.Load(s)
 			forEachTable := func(statement string) {
-				for _, table := range []string{"partitions", "events", "ledgers"} {
+				for _, table := range []string{"partitions", "events", "ledgers", "waiting"} {
 					execSQL(t, db, strings.ReplaceAll(statement, "TABLE_", prefix.(string)+table))
 				}
 			}

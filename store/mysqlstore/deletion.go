@@ -79,7 +79,11 @@ func (q *session) execEach(ctx context.Context, id int64, statements ...string) 
 const stepsForOthers = 20
 
 func (m *mysqlStore) finishDeletion(ctx context.Context, ids ...int64) error {
-	if err := m.removeRows(ctx, ids, math.MaxInt); err != nil {
+	err := m.removeRows(ctx, ids, math.MaxInt)
+	if err == nil {
+		err = m.orphans.RemoveAll(ctx, waitingRows{m.pool})
+	}
+	if err != nil {
 		return partlyDone("it is deleted, but some of its data is left; the next deletion or Trim removes it", err)
 	}
 	_ = m.removeDeleted(ctx, stepsForOthers) // the next call continues

@@ -18,7 +18,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// groupStorage is a [delivery.Locker] and a [delivery.Swapper]. To swap one ledger without dead letters takes one round trip.
+// groupStorage is a [delivery.Locker] and a [delivery.Swapper]. To swap one ledger without dead letters and waiting rows takes one round trip.
 type groupStorage struct {
 	eventSource
 	group *group
@@ -148,7 +148,7 @@ var errOutdated = fmt.Errorf("%w: another process has changed the ledger; try ag
 // Swap implements [delivery.Swapper]. It writes all changes or none.
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) (err error) {
 	write := func(q *session) error { return g.group.writeLedgers(ctx, q, w, true) }
-	if len(w.Changes) == 1 && len(w.Changes[0].Rejected) == 0 {
+	if len(w.Changes) == 1 && len(w.Changes[0].Rejected) == 0 && w.Changes[0].Waiting == nil {
 		err = write(g.session)
 	} else {
 		err = g.session.store.runTransaction(ctx, anyLevel, write)
@@ -163,8 +163,8 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) (err error) 
 	return err
 }
 
-// writeLedgers writes ledgers and their dead letters. If a row has another version, it returns errOutdated. If checks is true, that also holds for
-// the configuration and the end of the log.
+// writeLedgers writes ledgers with their waiting rows and dead letters. If a ledger has another version, it returns errOutdated. If checks is true,
+// that also holds for the configuration and the end of the log.
 func (g *group) writeLedgers(ctx context.Context, q *session, w *delivery.Write, checks bool) error {
 	revived := make(map[int][]store.Range)
 	for _, c := range w.Changes {
@@ -197,6 +197,9 @@ func (g *group) writeLedgers(ctx context.Context, q *session, w *delivery.Write,
 		if err != nil || n < int64(len(some)) {
 			return cmp.Or(err, errOutdated)
 		}
+	}
+	if err := g.writeWaiting(ctx, q, w.Changes); err != nil {
+		return err
 	}
 	if _, err := q.execInRanges(ctx, "remove-dead-letters", g.id, revived); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Erase implements [rheo.Store]. It changes the events and the ledgers of all groups in one transaction.
@@ -51,14 +52,16 @@ func (g *group) finishEvents(ctx context.Context, q *session, row *groupRow, ran
 		return nil
 	}
 	query := &delivery.Query{Partitions: slices.Sorted(maps.Keys(ranges))}
-	_, err := g.changeLocked(ctx, q, query, func(_ context.Context, s delivery.Snapshot) (*delivery.Write, error) {
+	_, err := g.changeLocked(ctx, q, query, func(ctx context.Context, s delivery.Snapshot) (*delivery.Write, error) {
 		w := &delivery.Write{Ordered: row.config.Ordering == rheo.OrderingPartition}
 		for _, r := range s.Rows {
 			c, err := delivery.NewChange(r)
 			if err != nil {
 				return nil, err
 			}
-			c.Ledger.Finish(storekit.LedgerRanges(ranges[c.Partition]))
+			if c.Waiting, _, err = waiting.Finish(ctx, c.Ledger, waitingRows{q}, storekit.LedgerRanges(ranges[c.Partition])); err != nil {
+				return nil, err
+			}
 			c.Revived, w.Changes = ranges[c.Partition], append(w.Changes, c)
 		}
 		return w, nil

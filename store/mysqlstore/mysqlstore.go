@@ -31,6 +31,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Options configures a [Store].
@@ -112,6 +113,7 @@ type mysqlStore struct {
 	life       storekit.Lifetime
 	settings   storekit.SettingsCheck
 	resets     storekit.Throttle
+	orphans    waiting.Orphans
 
 	server  atomic.Pointer[server] // nil before the first statement
 	streams sync.Map               // name → *stream

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -30,6 +29,7 @@ func (m *mysqlStore) Trim(ctx context.Context, r store.TrimRequest) (removed int
 	}
 	if m.removeKept(ctx, s) == nil { // after an error, the next Trim continues
 		_ = m.removeDeleted(ctx, stepsForOthers)
+		_ = m.orphans.RemoveSome(ctx, waitingRows{m.pool})
 	}
 	return removed, nil
 }
@@ -76,37 +76,56 @@ func (s *stream) trimEvents(ctx context.Context, q *session, r store.TrimRequest
 
 // findNeeded returns the events of the ranges that are open in a group, or dead letters.
 func (s *stream) findNeeded(ctx context.Context, q *session, among map[int][]store.Range) (map[int][]store.Range, error) {
-	type row struct {
-		deadLetter int64 // 0 if the row has a ledger
-		ledger     []byte
-	}
 	needed := make(map[int][]store.Range)
 	for partition, ranges := range among {
-		first, last := ranges[0].From, ranges[len(ranges)-1].To
-		rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *row) error {
-			return rows.Scan(&r.deadLetter, &r.ledger)
-		}, "needed-events", s.id, partition, first, last)
+		isNeeded, err := s.readNeeded(ctx, q, partition, ranges[0].From, ranges[len(ranges)-1].To, nil)
 		if err != nil {
 			return nil, err
 		}
-		dead := make(map[int64]bool)
-		var ledgers []*ledger.Ledger
-		for _, r := range rows {
-			if r.deadLetter > 0 {
-				dead[r.deadLetter] = true
-				continue
-			}
-			l, err := storekit.DecodeLedger(r.ledger, 0, partition)
-			if err != nil {
-				return nil, err
-			}
-			ledgers = append(ledgers, l)
-		}
 		for sequence := range storekit.EachIn(ranges) {
-			if dead[sequence] || slices.ContainsFunc(ledgers, func(l *ledger.Ledger) bool { return l.IsOpen(sequence) }) {
+			if isNeeded[sequence] {
 				needed[partition] = store.ExtendRanges(needed[partition], sequence)
 			}
 		}
+	}
+	return needed, nil
+}
+
+// readNeeded reads dead letters, ledgers and the waiting rows of the sets with one statement, so that it cannot miss an event that moves
+// between them. If a ledger names another set that matters, it begins again.
+func (s *stream) readNeeded(ctx context.Context, q *session, partition int, first, last int64, sets []int64) (map[int64]bool, error) {
+	type row struct {
+		store.Range // 0 if the row has a ledger
+		ledger      []byte
+	}
+	inSets := make([]clause, len(sets))
+	for i, set := range sets {
+		inSets[i] = q.store.newStatement("and-waiting-events", set, first, last-first+1)
+	}
+	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *row) error {
+		return rows.Scan(&r.From, &r.To, &r.ledger)
+	}, "needed-events", s.id, partition, first, last, joinList(" ", inSets))
+	if err != nil {
+		return nil, err
+	}
+	needed := make(map[int64]bool)
+	for _, r := range rows {
+		for sequence := max(r.From, first); sequence <= min(r.To, last); sequence++ {
+			needed[sequence] = true
+		}
+		l, err := storekit.DecodeLedger(r.ledger, 0, partition)
+		if err != nil {
+			return nil, err
+		}
+		for sequence := range l.OpenIn(first, last) {
+			needed[sequence] = true
+		}
+		if w := l.Rows(); w.Count > 0 && w.Floor <= last && !slices.Contains(sets, w.Set) {
+			sets = append(sets, w.Set)
+		}
+	}
+	if len(sets) > len(inSets) {
+		return s.readNeeded(ctx, q, partition, first, last, sets)
 	}
 	return needed, nil
 }

@@ -1,10 +1,13 @@
 -- name: needed-events
--- One statement reads both, so that it cannot miss an event that is just becoming a dead letter.
-SELECT d.seq, NULL FROM {groups} g STRAIGHT_JOIN {rejected} d ON d.group_id = g.id
+SELECT d.seq, d.seq, NULL FROM {groups} g STRAIGHT_JOIN {rejected} d ON d.group_id = g.id
 WHERE g.stream_id = $1 AND d.part = $2 AND d.seq BETWEEN $3 AND $4
 UNION ALL
-SELECT 0, l.ledger FROM {groups} g STRAIGHT_JOIN {ledgers} l ON l.group_id = g.id
-WHERE g.stream_id = $1 AND l.part = $2 AND l.frontier < $4 AND l.frontier < l.cursor_seq;
+SELECT 0, 0, l.ledger FROM {groups} g STRAIGHT_JOIN {ledgers} l ON l.group_id = g.id
+WHERE g.stream_id = $1 AND l.part = $2 AND l.frontier < $4 AND l.frontier < l.cursor_seq
+$5;
+
+-- name: and-waiting-events
+UNION ALL (SELECT first_seq, last_seq, NULL FROM {waiting} FORCE INDEX (PRIMARY) WHERE set_id = $1 AND last_seq >= $2 ORDER BY last_seq LIMIT $3);
 
 -- name: keep-events
 REPLACE INTO {kept} (stream_id, part, seq, ts, id, event_key, type, metadata, payload)

@@ -1,0 +1,27 @@
+-- name: waiting-rows
+SELECT first_seq, last_seq, lane, lane_rank, turn, due_at, attempt, reason FROM {waiting} FORCE INDEX (PRIMARY)
+WHERE set_id = $1 AND last_seq >= $2 ORDER BY last_seq LIMIT $3;
+
+-- name: waiting-heads
+SELECT first_seq, last_seq, lane, lane_rank, turn, due_at, attempt, reason FROM {waiting} FORCE INDEX (by_turn)
+WHERE set_id = $1 AND turn >= $2 ORDER BY turn, last_seq LIMIT $3;
+
+-- name: waiting-lanes
+SELECT first_seq, last_seq, lane, lane_rank, turn, due_at, attempt, reason FROM {waiting} FORCE INDEX (by_lane)
+WHERE set_id = $1 AND lane IN ($2) ORDER BY lane, lane_rank, last_seq LIMIT $3;
+
+-- name: waiting-union
+SELECT * FROM ($1) w;
+
+-- name: add-waiting
+INSERT INTO {waiting} (set_id, group_id, part, first_seq, last_seq, lane, lane_rank, turn, due_at, attempt, reason) VALUES $1;
+
+-- name: remove-waiting
+DELETE w FROM {waiting} w FORCE INDEX (PRIMARY) WHERE set_id = $1 AND last_seq IN ($2);
+
+-- name: next-waiting-set
+SELECT set_id, (SELECT ledger FROM {ledgers} l WHERE l.group_id = w.group_id AND l.part = w.part)
+FROM {waiting} w FORCE INDEX (PRIMARY) WHERE set_id > $1 ORDER BY set_id, last_seq LIMIT 1;
+
+-- name: remove-waiting-set
+DELETE FROM {waiting} WHERE set_id = $1 ORDER BY last_seq LIMIT $2;
