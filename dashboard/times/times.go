@@ -12,6 +12,15 @@ import (
 	"time"
 )
 
+// Reader is the reader for all points in time. It reads RFC 3339, what Rheo, Go, PostgreSQL, MySQL and spreadsheets print, and
+// numbers. It refuses what has two meanings, unless its fields decide.
+type Reader struct {
+	Unit     string         // of numbers: s, ms, us or ns
+	Order    string         // of dates such as 01/02/2026: dmy or mdy
+	HasFlags bool           // the command has flags for these fields
+	Zone     *time.Location // of a time that names none; default: UTC
+}
+
 // ParseNear reads what [Reader.Parse] reads, and times that depend on now: "now", "5m ago", "in 5m", a duration, and the time of
 // a day as the log has it. The last two lie ahead if isAhead is true, and otherwise in the past.
 func (r Reader) ParseNear(s string, now time.Time, isAhead bool) (time.Time, error) {
@@ -46,15 +55,6 @@ func (r Reader) ParseNear(s string, now time.Time, isAhead bool) (time.Time, err
 		return now.Add(d), nil
 	}
 	return now.Add(-d.Abs()), nil
-}
-
-// Reader is the reader for all points in time. It reads RFC 3339, what Rheo, Go, PostgreSQL, MySQL and spreadsheets print, and
-// numbers. It refuses what has two meanings, unless its fields decide.
-type Reader struct {
-	Unit     string         // of numbers: s, ms, us or ns
-	Order    string         // of dates such as 01/02/2026: dmy or mdy
-	HasFlags bool           // the command has flags for these fields
-	Zone     *time.Location // of a time that names none; default: UTC
 }
 
 // Errors of a Reader continue a sentence that names the text.
