@@ -32,6 +32,7 @@ func newConfig(t *testing.T, o mongostore.Options) storetest.Config {
 		return s
 	}
 	return storetest.Config{
+		UnlimitedWaiting: true,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return open(shared.borrowPrefix(t, o), clock)
@@ -47,7 +48,9 @@ func newConfig(t *testing.T, o mongostore.Options) storetest.Config {
 		BackUp: func(t *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
 			t.Helper()
 			restoreLog, restoreLedgers := backUp(t, database.Collection(prefixOf(s)+"log")), backUp(t, database.Collection(prefixOf(s)+"ledgers"))
+			restoreWaiting := backUp(t, database.Collection(prefixOf(s)+"waiting"))
 			return func() rheo.Store {
+				restoreWaiting()
 				restoreLog()
 				restoreLedgers()
 				return s

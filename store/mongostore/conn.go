@@ -28,6 +28,7 @@ type collections struct {
 	deadLetters *mongo.Collection // pages of dead letters
 	log         *mongo.Collection // commits
 	scheduled   *mongo.Collection
+	waiting     *mongo.Collection // rows of events that wait
 	deletions   *mongo.Collection // streams and groups that are deleted, until all of their documents are
 }
 
@@ -48,6 +49,7 @@ func collectionsOf(database *mongo.Database, prefix string) collections {
 		deadLetters: named("dead_letters"),
 		log:         named("log"),
 		scheduled:   named("scheduled"),
+		waiting:     named("waiting"),
 		deletions:   named("deletions"),
 	}
 }
@@ -67,7 +69,7 @@ func joinID(parts ...any) string {
 }
 
 // withID returns a filter for documents with one of these _ids.
-func withID(ids []string) bson.D {
+func withID[T string | int64](ids []T) bson.D {
 	if len(ids) == 1 {
 		return bson.D{{Key: "_id", Value: ids[0]}}
 	}

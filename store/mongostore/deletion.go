@@ -88,6 +88,9 @@ func (m *mongoStore) deleteFound(ctx context.Context, stream string, notFound er
 		return addDoubt(err, true)
 	}
 	m.hubs.Stream(stream).Wake() // so that consumers notice
+	if err := m.removeOrphans(ctx, m.orphans.RemoveAll); err != nil {
+		return addDoubt(err, true)
+	}
 	return notFound
 }
 

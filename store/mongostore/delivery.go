@@ -194,7 +194,7 @@ func (g *groupStorage) chooseDue(ctx context.Context, q *delivery.Query, empty d
 	return choose(), err
 }
 
-// Swap implements [delivery.Swapper], with one command.
+// Swap implements [delivery.Swapper], with one command unless waiting rows change.
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	ctx = withoutSession(ctx)
 	now, err := g.now(ctx)
@@ -209,7 +209,7 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 			continue
 		}
 		u := newLedgerUpdate(d, c.Ledger)
-		u.new.Version = c.NewVersion
+		u.new.Version, u.rows = c.NewVersion, c.Waiting
 		if len(c.Revived) > 0 {
 			if err := g.loadDeadLetters(ctx, u, c.Revived); errors.Is(err, errPageDeleted) {
 				continue

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Erase implements [rheo.Store]. It first removes the content of the events, and then writes to the ledger of each group that its
@@ -87,9 +88,10 @@ func (m *mongoStore) finishErased(ctx context.Context, s *stream, ranges map[int
 				return false, err
 			}
 			u.removeDeadLetters(selected)
-			u.ledger.Finish(storekit.LedgerRanges(selected))
 			u.new.ErasedAt = max(u.new.ErasedAt, at)
-			return true, nil
+			var err error
+			u.rows, _, err = waiting.Finish(ctx, u.ledger, waitingRows{m}, storekit.LedgerRanges(selected))
+			return true, err
 		})
 	}
 	return err

@@ -210,6 +210,7 @@ func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config rheo.Gr
 	m.groups.Delete(groupName{g.stream.log, g.name})
 	err = m.updateLedgers(ctx, g, g.allPartitions(), func(u *ledgerUpdate) (bool, error) {
 		u.new.Config = 0
+		u.ledger.WakeRows()
 		return true, nil
 	})
 	return true, addDoubt(err, true)

@@ -17,6 +17,7 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // ledgerDocument has the progress of a group in one partition, and its dead letters. Each change replaces the whole document, and
@@ -45,6 +46,8 @@ type ledgerDocument struct {
 	Pause storekit.Pause `bson:"pause"`
 	// Config is a hash of the group's configuration. Whoever changes that sets it to 0, so that each process reads the group again.
 	Config int64 `bson:"config,omitempty"`
+	// Waiting lists the rows that this version adds and removes, until that is done.
+	Waiting *rowChanges `bson:"waiting,omitempty"`
 
 	notes []note // that were read together with the ledger
 }
@@ -66,7 +69,11 @@ func (d *ledgerDocument) decodeLedger() (*ledger.Ledger, error) {
 // readLedgers returns the ledgers of a group for the partitions, in this order. If a ledger does not exist yet, it creates it.
 // It also reads the notes in the ranges.
 func (m *mongoStore) readLedgers(ctx context.Context, g *group, partitions []int, notes ...delivery.Range) ([]*ledgerDocument, error) {
-	return m.readLedgersIn(ctx, m.collections.ledgers, g, partitions, notes)
+	documents, err := m.readLedgersIn(ctx, m.collections.ledgers, g, partitions, notes)
+	if err != nil {
+		return nil, err
+	}
+	return documents, m.applyRows(ctx, documents...)
 }
 
 func (m *mongoStore) readLedgersIn(
@@ -177,6 +184,7 @@ type ledgerUpdate struct {
 	partition int
 	old, new  *ledgerDocument
 	ledger    *ledger.Ledger
+	rows      *waiting.Write
 	newPages  []*pageDocument
 	oldPages  []pageInfo // pages to delete after new was written
 	written   bool       // false if another process has changed the ledger first
@@ -258,6 +266,17 @@ func (m *mongoStore) writeLedgers(ctx context.Context, updates []*ledgerUpdate) 
 	if err := m.insertPages(ctx, updates); err != nil {
 		return err
 	}
+	if err := m.insertRows(ctx, updates); err != nil {
+		return err
+	}
+	if err := m.swapLedgers(ctx, updates); err != nil {
+		return err
+	}
+	return m.finishRows(ctx, updates)
+}
+
+// swapLedgers replaces the documents, again if a reply is lost, and sets written.
+func (m *mongoStore) swapLedgers(ctx context.Context, updates []*ledgerUpdate) error {
 	for lostReplies := 0; ; lostReplies++ {
 		count, err := m.replaceLedgers(ctx, updates)
 		switch {

@@ -35,6 +35,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Options configures a [Store].
@@ -144,6 +145,7 @@ type mongoStore struct {
 	streams    sync.Map    // name → *stream
 	groups     sync.Map    // groupName → *group
 	commits    commitCache
+	orphans    waiting.Orphans
 }
 
 // Capabilities implements [rheo.Store]. Transactions is false, because only the server knows whether it has them. Where it does,

@@ -27,6 +27,7 @@ func allOperations() []operation {
 		{"fetch", prepareFetch},
 		{"fetch from several partitions", prepareFetchFromSeveral},
 		{"fetch of a suspect", prepareFetchAlone},
+		{"fetch that parks", prepareParking},
 		{"settle", prepareSettle},
 		{"settle in several partitions", prepareSettleInSeveral},
 		{"settle with many dead letters", prepareSettleMany},

@@ -75,6 +75,9 @@ func indexesFor(o Options) []Index {
 		index("groups", "stream", "stream"),
 		index("scheduled", "due", "stream", "place"),
 		index("scheduled", "moving", "stream", "moving"),
+		index("waiting", "sequences", "set", "to"),
+		index("waiting", "lanes", "lane", "set", "rank", "to"),
+		index("waiting", "turns", "head_of", "turn", "to"),
 	}
 	if o.PayloadIndex {
 		all = append(all, index("log", payloadIndex, "stream", "partition", "terms", "first"))

@@ -9,7 +9,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -55,6 +54,9 @@ func (m *mongoStore) Trim(ctx context.Context, r store.TrimRequest) (int64, erro
 	if err == nil && count < r.Limit {
 		const maxSteps = 10 // so that the call returns soon; the next one continues
 		err = m.continueDeletions(ctx, maxSteps)
+	}
+	if err == nil && count < r.Limit {
+		err = m.removeOrphans(ctx, m.orphans.RemoveSome)
 	}
 	return count, addDoubt(err, count > 0)
 }
@@ -179,11 +181,8 @@ func (m *mongoStore) keepNeeded(ctx context.Context, s *stream, groups []*group,
 			return err
 		}
 		for _, p := range progress {
-			for _, d := range p.dead {
-				ranges = append(ranges, eventRange{p.partition, d.From, d.To})
-			}
-			for sequence := range p.ledger.OpenIn(s.first(p.partition), through[p.partition]) {
-				ranges = append(ranges, eventRange{p.partition, sequence, sequence})
+			for _, r := range slices.Concat(p.dead, p.open) {
+				ranges = append(ranges, eventRange{p.partition, r.From, r.To})
 			}
 		}
 	}
@@ -239,7 +238,7 @@ func (m *mongoStore) deleteKept(ctx context.Context, s *stream, groups []*group)
 		for _, k := range kept {
 			p := progress[k.Partition]
 			isDead := slices.ContainsFunc(p.dead, func(r store.Range) bool { return r.From <= k.First && k.First <= r.To })
-			if isDead || p.ledger.IsOpen(k.First) {
+			if isDead || storekit.InRanges(p.open, k.First) {
 				needed[eventRange{k.Partition, k.First, k.First}] = true
 			}
 		}
@@ -266,24 +265,26 @@ func (s *stream) firstSequences() []int64 {
 	return firsts
 }
 
-// groupProgress is the progress of a group in a partition, with its dead letters in a range.
+// groupProgress is the progress of a group in a partition, within a range.
 type groupProgress struct {
-	partition int
-	ledger    *ledger.Ledger
-	dead      []store.Range // sorted
+	partition  int
+	dead, open []store.Range // sorted
 }
 
-// readProgress reads the progress of a group in all partitions, with the dead letters between from and to of each partition.
+// readProgress reads the progress of a group in all partitions, between from and to of each partition.
 func (m *mongoStore) readProgress(ctx context.Context, g *group, from, to []int64) ([]groupProgress, error) {
 	progress := make([]groupProgress, g.plan.Partitions)
 	err := m.updateLedgers(ctx, g, g.allPartitions(), func(u *ledgerUpdate) (changed bool, err error) {
 		wanted := []store.Range{{From: from[u.partition], To: to[u.partition]}}
-		p := groupProgress{partition: u.partition, ledger: u.ledger}
+		p := groupProgress{partition: u.partition}
 		if wanted[0].From <= wanted[0].To {
 			if err := m.loadDeadLetters(ctx, u, wanted); err != nil {
 				return false, err
 			}
 			p.dead = u.deadIn(wanted)
+			if p.open, err = m.findOpen(ctx, u, wanted[0]); err != nil {
+				return false, err
+			}
 		}
 		progress[u.partition] = p
 		return false, nil
