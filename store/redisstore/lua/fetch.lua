@@ -130,36 +130,61 @@ local function count_gap(first, last)
   end
 end
 
--- lease_new leases new events whose key is free, and returns them with their places. It passes over events that are no longer in the log.
+-- move_before passes the gap before an entry. It returns false if somebody else has added the entry.
+local function move_before(id)
+  if string.sub(id, -2) ~= '-0' then
+    return false
+  end
+  local last = sequence_of(id) - 1
+  count_gap(position + 1, last)
+  position = last
+  return true
+end
+
+-- places_of returns the first sequence of entries that are in a row, or else all sequences.
+local function places_of(ids)
+  if #ids > 0 and sequence_of(ids[#ids]) - sequence_of(ids[1]) == #ids - 1 then
+    return sequence_of(ids[1])
+  end
+  local sequences = {}
+  for i = 1, #ids do
+    sequences[i] = tonumber(string.sub(ids[i], 1, -3))
+  end
+  return sequences
+end
+
+-- lease_new leases new events whose key is free, and returns them with their places. It passes over events that are no longer in the log. Its inner
+-- loop is much of what an event costs the server, so it calls few functions, and keeps the IDs: Redis takes long to turn a number into text.
 local function lease_new()
-  local before, passed, sequences, out, n = position, 0, {}, {}, 0
+  local before, passed, ids, out, n = position, 0, {}, {}, 0
   local is_busy, busy_keys, must_stop = {}, 0, false
   local fitting = bytes_left < NEVER and 4 or PAGE -- how many events probably fit into the limit in bytes
   while left > 0 and position < high and passed < MOST_PASSED and not must_stop do
     local count = min(per_key and max(left, 100) or left, PAGE, fitting)
     local entries = call('XRANGE', log, position + 1, format_integer(high) .. '-0', 'COUNT', count)
-    local found, bytes = per_key and read_keys(entries) or {}, 1
+    local found, bytes = per_key and read_keys(entries), 1
     local complete = #entries > 0 and sequence_of(entries[#entries][1]) == position + #entries -- then the place says which sequence it is
     for i = 1, #entries do
-      local sequence, key, event = complete and position + 1 or sequence_of(entries[i][1]), found[i], event_of(entries[i])
-      if complete or string.sub(entries[i][1], -2) == '-0' then -- if not, somebody else has added the entry
-        local chosen = not key or choose_new(sequence, key)
-        if chosen then
-          n = n + 1
-          sequences[n], out[n] = sequence, event
-          use_room(event)
+      local entry = entries[i]
+      local id, fields = entry[1], entry[2]
+      if complete or move_before(id) then
+        local key, event = found and found[i], fields[1] == 'e' and fields[2] or ''
+        local is_chosen = not key or choose_new(position + 1, key)
+        position, bytes = position + 1, bytes + #event
+        if is_chosen then
+          n, left, bytes_left = n + 1, left - 1, bytes_left - #event
+          ids[n], out[n] = id, event
+          if left == 0 or bytes_left <= 0 then
+            left, must_stop = 0, true
+            break
+          end
         else
           passed, busy_keys = passed + 1, busy_keys + (is_busy[key] and 0 or 1)
-          is_busy[key] = true
+          is_busy[key], must_stop = true, busy_keys == MOST_BUSY_KEYS
+          if must_stop then
+            break
+          end
         end
-        if sequence > position + 1 then
-          count_gap(position + 1, sequence - 1)
-        end
-        position, bytes = sequence, bytes + #event
-      end
-      must_stop = left == 0 or busy_keys == MOST_BUSY_KEYS
-      if must_stop then
-        break
       end
     end
     if #entries < count and not must_stop then
@@ -168,11 +193,11 @@ local function lease_new()
     end
     fitting = max(2, floor(bytes_left * #entries / bytes) + 1)
   end
-  for_each_page(sequences, function(page)
+  for_each_page(ids, function(page)
     set_pending(log, group, consumer, page, expires, token * ATTEMPTS + 1, 'FORCE', 'JUSTID')
   end)
   skipped = skipped + position - before - n
-  return out, n > 0 and sequences[n] - sequences[1] == n - 1 and sequences[1] or sequences
+  return out, places_of(ids)
 end
 
 -- is_compared returns whether Rheo has compared the next new events with the filter. Another fetch may have passed some of them meanwhile. If
