@@ -45,8 +45,7 @@ func (c *fetchCall) claimInCommit(ctx context.Context, pr *progress, cursor int6
 			return nil, nil
 		}
 		change.prepareUndo(true)
-		storage := waiting.Storage{Source: b.stagedRows(), Memory: &pr.rows, ReadKeys: pr.partition.hashKeys(c.dir.db)}
-		if claimed, w, err = c.fetch.ApplyWithRows(ctx, pr.ledger, pr.describeLog(selection), storage); err != nil {
+		if claimed, w, err = c.fetch.ApplyWithRows(ctx, pr.ledger, pr.describeLog(selection), b.rowStorage(pr)); err != nil {
 			return nil, err
 		}
 		if claimed.Changed() {
@@ -75,11 +74,11 @@ func (c *fetchCall) claimInCommit(ctx context.Context, pr *progress, cursor int6
 	return isDone, err
 }
 
-// hashKeys returns the function for [waiting.Storage].ReadKeys.
-func (p *partition) hashKeys(db *database) func(context.Context, []ledger.Range, func(int64, uint64)) error {
-	return func(_ context.Context, ranges []ledger.Range, receive func(sequence int64, key uint64)) error {
+// rowStorage returns what the committer needs to load and park events.
+func (b *batch) rowStorage(pr *progress) waiting.Storage {
+	readKeys := func(_ context.Context, ranges []ledger.Range, receive func(sequence int64, key uint64)) error {
 		for _, r := range ranges {
-			keys, err := p.readKeys(db, store.Range(r))
+			keys, err := pr.partition.readKeys(b.dir.db, store.Range(r))
 			if err != nil {
 				return err
 			}
@@ -89,4 +88,5 @@ func (p *partition) hashKeys(db *database) func(context.Context, []ledger.Range,
 		}
 		return nil
 	}
+	return waiting.Storage{Source: b.stagedRows(), Memory: &pr.rows, ReadKeys: readKeys}
 }

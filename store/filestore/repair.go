@@ -12,6 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // Repair implements [rheo.Store].
@@ -57,6 +58,12 @@ func (d *directory) repairPart(ctx context.Context, g *group, action store.Repai
 		}
 		return b.replaceLedgers(g, slices.Sorted(maps.Keys(left)), func(p int, l *ledger.Ledger) (storekit.Repaired, error) {
 			ranges := left[p]
+			if len(ranges) > 0 && (action == store.Replay || action == store.Redrive) {
+				w, err := waiting.MakeRoom(ctx, l, b.rowStorage(g.progress[p]), g.plan().KeyOrdered, d.currentTime().UnixMicro())
+				if w != nil || err != nil {
+					return storekit.Repaired{Waiting: w}, err // the ranges are left for the next commit
+				}
+			}
 			if storekit.ConcernsDeadLetters(action) {
 				letters, err := findDeadLetters(b.tx, g.progress[p], ranges)
 				if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/filestore"
+	"github.com/rheo-go/rheo/store/ledger"
 	"go.etcd.io/bbolt"
 )
 
@@ -186,5 +187,27 @@ func TestLostRowsAreNoticed(t *testing.T) {
 			t.Errorf("%s lost: the error is %v", what, err)
 		}
 		s.must(damaged.Close())
+	}
+}
+
+// A copy of a group replays its open events, which may be more than a ledger holds.
+func TestReplayMakesRoom(t *testing.T) {
+	t.Parallel()
+	const n = ledger.DefaultMaxRuns + 500
+	s := newStore(t, 1, rheo.GroupConfig{})
+	for range 3 {
+		s.fill(0, 2*n/3)
+	}
+	s.must(s.Seek(t.Context(), "s", "g", []int64{2 * n}))
+	var scattered []store.Range
+	for i := range int64(n) {
+		scattered = append(scattered, store.Range{From: 2*i + 1, To: 2*i + 1})
+	}
+	for part := range slices.Chunk(scattered, n/3) {
+		_, err := s.Repair(t.Context(), store.RepairRequest{Stream: "s", Group: "g", Action: store.Replay, Ranges: map[int][]store.Range{0: part}})
+		s.must(err)
+	}
+	if info, err := s.crash().stream.Group("g").Info(t.Context()); err != nil || info.Unfinished != n {
+		t.Errorf("%d events are unfinished, want %d: %v", info.Unfinished, n, err)
 	}
 }
