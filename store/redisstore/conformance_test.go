@@ -29,7 +29,8 @@ func suiteConfig(client redis.UniversalClient, o redisstore.Options) storetest.C
 		return open(prefix.(string), clock)
 	}
 	return storetest.Config{
-		Open: func(_ *testing.T, clock storekit.Clock) rheo.Store { return open(newPrefix(), clock) },
+		UnlimitedWaiting: true,
+		Open:             func(_ *testing.T, clock storekit.Clock) rheo.Store { return open(newPrefix(), clock) },
 		BackUp: func(t *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
 			t.Helper()
 			prefix, _ := prefixes.Load(s)

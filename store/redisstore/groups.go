@@ -22,7 +22,7 @@ import (
 
 var (
 	createGroupScript   = loadScript("create_group")
-	describeGroupScript = loadScript("describe_group")
+	describeGroupScript = loadScript("describe_group", "lanes")
 	countExpiredScript  = loadScript("count_expired")
 	configureScript     = loadScript("configure_group", "key_digest")
 	keepAliveScript     = loadScript("keep_alive")
@@ -416,7 +416,7 @@ func (rs *redisStore) describeGroup(ctx context.Context, g *group) (rheo.GroupIn
 	calls, partitions := make([]*call, len(g.keys)), make([]int, len(g.keys))
 	for p := range g.keys {
 		k := &g.keys[p]
-		calls[p], partitions[p] = newCall(describeGroupScript, []string{k.meta, k.log, k.state, k.dead}, g.name, testTime), p
+		calls[p], partitions[p] = newCall(describeGroupScript, []string{k.meta, k.log, k.state, k.dead, k.parked}, g.name, testTime), p
 	}
 	if _, err := rs.runOnGroup(ctx, readOnly, g, partitions, calls...); err != nil {
 		return info, err
@@ -427,7 +427,7 @@ func (rs *redisStore) describeGroup(ctx context.Context, g *group) (rheo.GroupIn
 			return info, err
 		}
 		info.Partitions = append(info.Partitions, partition)
-		addPause(&info, c.reply.([]any)[12:])
+		addPause(&info, c.reply.([]any)[14:])
 		n := leadingIntegers(c.reply)
 		info.DeadLetters += n[8]
 		if p == 0 {
@@ -445,7 +445,7 @@ func (rs *redisStore) describePartition(
 ) (info rheo.PartitionInfo, err error) {
 	list, _ := reply.([]any)
 	n := leadingIntegers(reply)
-	if len(n) != 11 || len(list) != 15 {
+	if len(n) != 13 || len(list) != 17 {
 		return info, describeGroupScript.unexpectedReply()
 	}
 	last, position, cursor, frontier := n[0], n[1], n[2], n[3]
@@ -471,9 +471,11 @@ func (rs *redisStore) describePartition(
 		Unfinished: max(0, last-position) + pending,
 		InFlight:   max(0, pending-waiting-expired),
 		Retrying:   waiting + expired + replayed,
+		Behind:     n[11] + replayed,
+		PutOff:     n[12],
 		Missed:     n[9],
 	}
-	text, _ := list[11].(string)
+	text, _ := list[13].(string)
 	if oldest, err := strconv.ParseInt(text, 10, 64); err == nil {
 		info.OldestUnfinished = time.UnixMicro(oldest).UTC()
 	}

@@ -114,6 +114,28 @@ func (m *laneModel) fetchSome() {
 			m.t.Fatalf("the pending event is %+v, want %+v", p, e)
 		}
 	}
+	m.checkCauses()
+}
+
+// checkCauses compares the counts of events that wait without having failed. Those whose lease has expired may count or not.
+func (m *laneModel) checkCauses() {
+	var least, most, delayed int64
+	for _, e := range m.open {
+		if e.lease != nil || e.failed > 0 {
+			continue
+		}
+		most++
+		if !e.expired {
+			least++
+		}
+		if e.due.After(m.clock.now) {
+			delayed++
+		}
+	}
+	info, err := m.orders.Group("g").Info(m.t.Context())
+	if n := info.Behind + info.PutOff; err != nil || n < least || n > most || info.PutOff < delayed {
+		m.t.Fatalf("%d are behind and %d put off, want %d to %d together, and at least %d put off: %v", info.Behind, info.PutOff, least, most, delayed, err)
+	}
 }
 
 func (m *laneModel) settleSome() {

@@ -313,6 +313,11 @@ func BenchmarkWaiting(b *testing.B) {
 				}
 				b.ReportMetric((s.readServerTime(b)-before)*1e6/float64(100*b.N), "server-µs/event")
 				b.ReportMetric(float64(100*b.N)/b.Elapsed().Seconds(), "events/s")
+				before = s.readServerTime(b)
+				if err := s.Seek(b.Context(), "orders", "g", []int64{0}); err != nil {
+					b.Fatal(err)
+				}
+				b.ReportMetric((s.readServerTime(b)-before)*1e3, "server-ms/seek")
 			})
 		}
 	}

@@ -1,11 +1,12 @@
 -- Describes the progress of a group in one partition. If the group is from before Rheo noted when it has consumers, that counts from now.
--- KEYS: metadata, log, group, dead letters
+-- KEYS: metadata, log, group, dead letters, parked
 -- ARGV: group, time in tests
 -- Returns the partition's last sequence; the group's position, cursor and frontier; how many events are pending, and how many of
 -- them wait for a retry; how many leases have expired, and up to which sequence they were counted, or 0 if all were; the number
--- of dead letters; how many events the group has missed; for how many ms nobody has said that the group has consumers; the timestamp
--- of the event that follows the frontier, or ''; the reason and the end of the last pause; and the time in ms.
-local meta, log, state, dead = unpack(KEYS)
+-- of dead letters; how many events the group has missed; for how many ms nobody has said that the group has consumers; how many waiting
+-- events are in line, and how many are put off; the timestamp of the event that follows the frontier, or ''; the reason and the end of the last
+-- pause; and the time in ms.
+local meta, log, state, dead, parked = unpack(KEYS)
 local group = ARGV[1]
 local ends = call('HMGET', meta, 'high', 'first')
 if not ends[1] then
@@ -17,7 +18,7 @@ if not saved[1] then
   return missing_key('LOSTGROUP', state)
 end
 local position, cursor = tonumber(saved[1]), tonumber(saved[2])
-local now = current_time(ARGV[2])
+local now, server = current_time(ARGV[2])
 if not saved[5] then
   redis.pcall('HSET', state, 'seen', now) -- a replica refuses this
 end
@@ -25,9 +26,26 @@ local missed = tonumber(saved[4] or 0) + max(0, oldest - 1 - cursor) -- the next
 position = max(position, oldest - 1)
 local summary = call('XPENDING', log, group)
 local total, waiting = summary[1], 0
+local causes, unlisted = {[FAILED] = 0, [PUT_OFF] = 0, [IN_LINE] = 0}, PAGE
+
+-- add_causes counts why the events of a Redis consumer wait. Few wait without being parked, so it lists at most PAGE of these in all.
+local function add_causes(name, count)
+  if name == PARKED then
+    local counts = call('HMGET', parked, IN_LINE, PUT_OFF)
+    local in_line = min(tonumber(counts[1] or 0), count) -- an older version may have removed events
+    causes[IN_LINE], causes[PUT_OFF] = causes[IN_LINE] + in_line, causes[PUT_OFF] + min(tonumber(counts[2] or 0), count - in_line)
+  elseif name ~= SUSPECT and unlisted > 0 then
+    for _, p in ipairs(call('XPENDING', log, group, '-', '+', unlisted, name)) do
+      local cause = cause_of(p[4], name == WAITING and has_delay(p, server))
+      causes[cause], unlisted = causes[cause] + 1, unlisted - 1
+    end
+  end
+end
+
 for _, consumer in ipairs(total > 0 and summary[4] or {}) do
   if is_waiting({'', consumer[1]}) then
     waiting = waiting + consumer[2]
+    add_causes(consumer[1], tonumber(consumer[2]))
   end
 end
 local expired, counted = 0, 0
@@ -41,6 +59,6 @@ if frontier < high then
   since = entry and timestamps_of(entry) or ''
 end
 return {
-  high, position, cursor, frontier, total, waiting, expired, counted, call('ZCARD', dead), missed, now - (saved[5] or now), since,
-  saved[6] or '', saved[7] or '0', now,
+  high, position, cursor, frontier, total, waiting, expired, counted, call('ZCARD', dead), missed, now - (saved[5] or now),
+  causes[IN_LINE], causes[PUT_OFF], since, saved[6] or '', saved[7] or '0', now,
 }

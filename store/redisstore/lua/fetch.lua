@@ -255,6 +255,7 @@ end
 
 -- remove_gone_consumers removes Redis consumers that are no longer used. Each process may have a name of its own.
 local function remove_gone_consumers()
+  local GONE_AFTER = 86400000 -- ms for which such a consumer has done nothing
   for _, fields in ipairs(call('XINFO', 'CONSUMERS', log, group)) do
     local c = {}
     for i = 1, #fields, 2 do

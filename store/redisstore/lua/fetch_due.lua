@@ -17,12 +17,8 @@ local group, consumer, token, left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumb
 local now, server = current_time(ARGV[6])
 local expires, alone, bytes_left = now + ARGV[5], ARGV[7] == '1', ARGV[11] == '0' and NEVER or tonumber(ARGV[11])
 local SELECTION = 12         -- its first argument
-local MAX_STRIKES = 10       -- with this number of strikes, an event becomes a dead letter
-local PROCESS_ENDED = 'its process ended each time it was handled'
 local SUSPECT_DELAY = 30000  -- ms for which only one process hears of the suspects
-local MAX_DEAD = 1000        -- dead letters in one fetch
 local SWEEP_PAUSE = 3600000  -- ms between searches for consumers that are gone
-local GONE_AFTER = 86400000  -- ms for which such a consumer has done nothing
 
 local ends = call('HMGET', meta, 'high', 'first')
 if not ends[1] then
@@ -143,6 +139,9 @@ end
 -- take_expired decides about an event whose lease has ended without an answer. That costs no attempt, but the event gets strikes.
 -- If only_end is true, it does not deliver the event again. It returns false if the event stays as it is.
 local function take_expired(p, only_end)
+  local MAX_STRIKES = 10 -- with this number of strikes, an event becomes a dead letter
+  local PROCESS_ENDED = 'its process ended each time it was handled'
+  local MAX_DEAD = 1000 -- dead letters in one fetch
   local sequence, attempt = sequence_of(p[1]), p[4] % ATTEMPTS
   local field = call('HGET', strikes, sequence) or '0'
   local n = count_strikes(field) + (string.find(field, ALONE, 1, true) and 4 or 1)

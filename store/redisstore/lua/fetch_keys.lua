@@ -13,7 +13,6 @@ local MOST_PASSED = 1000 -- new events with a busy key after which a fetch does 
 -- After so many different busy keys, a fetch goes on to the next partition. Another fetch probably has most keys of this one. The few free keys
 -- would get far ahead, and then pause until the others have caught up.
 local MOST_BUSY_KEYS = 16
-local KEPT_KEYS = 10000  -- fields of the hash that may be out of date
 
 local blockers = {}    -- what holds back the events of a key, or false if there is nothing; see find_blockers
 local leased_keys = {} -- the sequence that this fetch has leased, or a text with several, by key
@@ -327,6 +326,7 @@ end
 
 -- save_keys writes what the fetch has noted about keys.
 local function save_keys()
+  local KEPT_KEYS = 10000 -- fields of the hash that may be out of date
   local fields, count = {}, 0
   for key, sequences in pairs(leased_keys) do
     local b = blockers[key]

@@ -4,7 +4,7 @@ local unparked = 0 -- events that the fetch has looked at, if it has left others
 -- Lua allows a script 200 local names, so two blocks hide those that the other parts do not need.
 local prepare_lanes, finish_lanes, close_lanes, take_from_lanes
 do
-  -- add_parked puts events into their lanes. Each has a lane, a sequence and a due time.
+  -- add_parked puts events into their lanes. Each has a lane, a sequence, a cause and a due time.
   local function add_parked(events)
     for_each_page(events, function(page)
       local sequences = {}
@@ -15,11 +15,11 @@ do
     end)
   end
 
-  -- park_events parks events that also have their attempts.
+  -- park_events parks events that have their attempts in place of a cause, and is_delayed if they wait for a time.
   local function park_events(events)
     local sequences, attempts, is_missing, found = {}, {}, {}, {}
     for i, e in ipairs(events) do
-      sequences[i], attempts[i] = e.sequence, e.attempts
+      sequences[i], attempts[i], e.cause = e.sequence, e.attempts, cause_of(e.attempts, e.is_delayed)
     end
     -- All get the delivery time 0. Redis 8 sorts the pending list by that time, and would walk past parked events to insert a lease.
     for _, sequence in ipairs(set_waiting(log, group, PARKED, sequences, attempts, 0, 'FORCE')) do
@@ -51,8 +51,8 @@ do
       for _, p in ipairs(list) do
         local e = {sequence = sequence_of(p[1]), attempts = p[4], due = now}
         e.lane = listed_at and (key_at(e.sequence) or NO_KEY) or string.sub(name, #BEHIND + 1)
-        if listed_at and listed_at - p[3] > 60000 then -- if not, its delivery time is 0
-          e.due = listed_at - p[3] + TEN_YEARS
+        if listed_at and has_delay(p, listed_at) then
+          e.due, e.is_delayed = listed_at - p[3] + TEN_YEARS, true
         end
         events[#events + 1] = e
       end
@@ -68,13 +68,13 @@ do
 
   -- sort_again builds the lanes again, up to PAGE events in each fetch. That is needed if the ordering has changed, or if Redis has lost a key.
   local function sort_again()
-    local sequences, events = {}, {}
-    for i, p in ipairs(call('XPENDING', log, group, saved.sorted + 1, '+', PAGE, PARKED)) do
+    local list, sequences, events = call('XPENDING', log, group, saved.sorted + 1, '+', PAGE, PARKED), {}, {}
+    for i, p in ipairs(list) do
       sequences[i] = sequence_of(p[1])
     end
     local found = find_parked(lanes, sequences)
     for i, sequence in ipairs(sequences) do
-      events[i] = found[sequence] or {lane = key_at(sequence) or NO_KEY, sequence = sequence, due = now}
+      events[i] = found[sequence] or {lane = key_at(sequence) or NO_KEY, sequence = sequence, cause = cause_of(list[i][4]), due = now}
     end
     add_parked(events)
     if #sequences == PAGE then
@@ -229,6 +229,7 @@ do
   local function take_from_lane(lane, count, has_room)
     local key, members, sequences = key_of_lane(lane), read_lane(lanes, lane, count + 1), {}
     local sequence, due
+    local have_all_failed = true
     for i = 1, #members do
       sequence, due = parse_member(lanes, members[i])
       if i > count or due > now or not has_room() or key and not is_unblocked(key, sequence) then
@@ -236,6 +237,7 @@ do
       end
       sequences[i] = sequence
       local p, before = call('XPENDING', log, group, sequence, sequence, 1, PARKED)[1], #again
+      have_all_failed = have_all_failed and p and p[4] > 0
       if p then
         deliver_again(sequence, p[4] + 1)
       else
@@ -249,6 +251,9 @@ do
       return false
     end
     call('ZREM', lanes.members, unpack(members, 1, #sequences))
+    if not have_all_failed then
+      count_causes(lanes, find_parked(lanes, sequences), -1)
+    end
     call('HDEL', lanes.parked, unpack(sequences))
     if #sequences == #members then
       has_lane[lane] = nil

@@ -1,13 +1,24 @@
 -- Keeps the events that are parked. If more than MOST_WAITING events wait in a partition, for a retry or for their key, a fetch parks all of them,
 -- so that no script has to step over them. They stay in the pending list, with the Redis consumer PARKED, and three keys of the group find them:
 --
---   parked   hash: sequence → lane and due time. The lane of an event is the digest of its key, or NO_KEY
+--   parked   hash: sequence → lane, cause and due time. The lane of an event is the digest of its key, or NO_KEY. The hash also has the
+--            number of events with each cause but FAILED
 --   lanes    sorted set with a member for each event: its lane, due time and sequence, or its lane, sequence and due time if the events of
 --            the lane are in order. All scores are 0, so Redis sorts the members as text, and the first one of a lane is its head
 --   turns    sorted set of lanes. The score is the due time of the head. A fetch gives a lane that is due a negative score: its place in the queue
 --
 -- The pending list has the last word. Older versions remove events from it and leave these keys as they are, so a fetch checks each event.
 local NO_KEY = '----------------'
+local FAILED, PUT_OFF, IN_LINE = 'f', 'p', 'l' -- why an event waits
+
+local function cause_of(attempts, is_delayed)
+  return attempts > 0 and FAILED or is_delayed and PUT_OFF or IN_LINE
+end
+
+-- has_delay takes an entry of the consumer WAITING, and about the time of the server at which it was listed. Without a delay, its delivery time is 0.
+local function has_delay(p, listed_at)
+  return listed_at - p[3] > 60000
+end
 
 -- open_lanes returns what the other functions need, or nil if nothing is parked. Ranks is the field of the group's hash.
 local function open_lanes(ranks, parked, lanes, turns)
@@ -34,33 +45,48 @@ local function read_lane(lanes, lane, count)
   return call('ZRANGEBYLEX', lanes.members, '[' .. lane, '(' .. lane .. ':', 'LIMIT', 0, count)
 end
 
--- find_parked returns the lane, sequence and due time of those events that are parked, by sequence.
+-- find_parked returns the lane, sequence, cause and due time of those events that are parked, by sequence.
 local function find_parked(lanes, sequences)
   local events = {}
   for sequence, field in pairs(lanes and load_fields(lanes.parked, sequences) or {}) do
-    events[sequence] = {lane = string.sub(field, 1, 16), sequence = sequence, due = tonumber(string.sub(field, 17))}
+    events[sequence] = {lane = string.sub(field, 1, 16), sequence = sequence, cause = string.sub(field, 17, 17), due = tonumber(string.sub(field, 18))}
   end
   return events
+end
+
+-- count_causes adds events to the numbers of their causes, or subtracts them if sign is -1.
+local function count_causes(lanes, events, sign)
+  local counts = {}
+  for _, e in pairs(events) do
+    counts[e.cause] = (counts[e.cause] or 0) + sign
+  end
+  counts[FAILED] = nil
+  for cause, n in pairs(counts) do
+    call('HINCRBY', lanes.parked, cause, n)
+  end
 end
 
 -- change_lanes removes the events with some sequences, and then adds events. Each list has up to PAGE items. It returns whether a lane has changed.
 local function change_lanes(lanes, removed, added)
   local changed, old, fields, members = {}, {}, {}, {}
-  for _, e in pairs(find_parked(lanes, removed)) do
+  local found = find_parked(lanes, removed)
+  for _, e in pairs(found) do
     changed[e.lane], old[#old + 1] = true, format_member(lanes, e.lane, e.sequence, e.due)
   end
   if #old > 0 then
     call('HDEL', lanes.parked, unpack(removed))
     call('ZREM', lanes.members, unpack(old))
+    count_causes(lanes, found, -1)
   end
   for i, e in ipairs(added or {}) do
     changed[e.lane] = true
-    fields[2 * i - 1], fields[2 * i] = e.sequence, e.lane .. format_integer(e.due)
+    fields[2 * i - 1], fields[2 * i] = e.sequence, e.lane .. e.cause .. format_integer(e.due)
     members[2 * i - 1], members[2 * i] = '0', format_member(lanes, e.lane, e.sequence, e.due)
   end
   if #fields > 0 then
     call('HSET', lanes.parked, unpack(fields))
     call('ZADD', lanes.members, unpack(members))
+    count_causes(lanes, added, 1)
   end
   for lane in pairs(changed) do
     local head = read_lane(lanes, lane, 1)[1]
