@@ -24,6 +24,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -51,6 +52,8 @@ type Options struct {
 	// PayloadIndex makes queries by payload and metadata faster, and appends slower. EnsureSchema creates the index. After that all
 	// processes use it when they start, with or without this option.
 	PayloadIndex bool
+	// Logger receives a warning for each setting of a collection that can break a promise. Default: [slog.Default].
+	Logger *slog.Logger
 	// Clock is for the conformance suite. Default: the clock of the MongoDB server.
 	Clock storekit.Clock
 }
@@ -111,6 +114,7 @@ func New(database *mongo.Database, options *Options) *Store {
 	if m.err == nil {
 		m.database, m.collections = database, collectionsOf(database, m.options.Prefix)
 	}
+	m.settings = storekit.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
 	return &Store{backend: m, mongo: m}
 }
 
@@ -137,6 +141,7 @@ type mongoStore struct {
 	server      serverInfo
 	clock       serverClock
 	schema      schemaState
+	settings    storekit.SettingsCheck
 	life        storekit.Lifetime
 
 	hubs       storekit.Hubs

@@ -93,6 +93,9 @@ func (m *mongoStore) ensureSchema(ctx context.Context) error {
 	if err := m.checkVersion(ctx); err != nil {
 		return err
 	}
+	if err := m.settings.Run(ctx); err != nil {
+		return err
+	}
 	if err := m.createIndexes(ctx); err != nil {
 		return err
 	}

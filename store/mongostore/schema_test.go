@@ -2,6 +2,8 @@ package mongostore_test
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -120,8 +122,12 @@ func TestNewerSchema(t *testing.T) {
 	if _, err := s.collection("schema").UpdateOne(t.Context(), bson.D{{Key: "_id", Value: "version"}}, change); err != nil {
 		t.Fatal(err)
 	}
-	expectError(t, s.newStore(t).EnsureSchema(t.Context()), rheo.ErrRefused, "99")
-	expectError(t, s.newStore(t).Ping(t.Context()), rheo.ErrRefused, "99")
+	for _, err := range []error{s.newStore(t).EnsureSchema(t.Context()), s.newStore(t).Ping(t.Context())} {
+		expectError(t, err, rheo.ErrRefused, "a newer version wrote this: the schema has version 99")
+		if text := fmt.Sprint(err); strings.Contains(text, "damage") || strings.Contains(text, "backup") {
+			t.Errorf("the error blames the data: %v", err)
+		}
+	}
 }
 
 // TestRestoredLog deletes the last commits, like somebody who restores a backup, while a process remembers them.

@@ -276,6 +276,9 @@ func (m *mongoStore) createStream(ctx context.Context, name string, wanted rheo.
 	if err != nil {
 		return err
 	}
+	if err := m.settings.Run(ctx); err != nil {
+		return err
+	}
 	now, err := m.now(ctx)
 	if err != nil {
 		return err

@@ -72,7 +72,7 @@ func TestDoctorAndProveOnMongo(t *testing.T) {
 	t.Parallel()
 	s, db := newMongo(t)
 	s.ok("migrate")
-	contains(t, s.ok("doctor"), "indexes are there", "It is up to date")
+	contains(t, s.ok("doctor"), "indexes are there", "None changes what Rheo stores", "It is up to date")
 
 	if err := db.Collection("x_log").Indexes().DropOne(t.Context(), "ids"); err != nil {
 		t.Fatal(err)

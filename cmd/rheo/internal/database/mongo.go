@@ -52,7 +52,10 @@ func (m *mongo) Checks() []Check {
 		hello, err := m.runHello(ctx)
 		return hello.LocalTime, err
 	}
-	return []Check{storeCheck(m.checkServer), clockCheck(readTime), durabilityCheck(m.checkDurability), indexCheck(m.checkIndexes)}
+	return []Check{
+		storeCheck(m.checkServer), clockCheck(readTime), durabilityCheck(m.checkDurability),
+		settingsCheck(func() adviser { return mongostore.New(m.db, &m.options) }), indexCheck(m.checkIndexes),
+	}
 }
 
 type mongoHello struct {

@@ -1,0 +1,94 @@
+package mongostore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Advise returns a sentence for each setting of the store's collections that can break a promise, with the remedy. A new installation is
+// refused with them. Concerns and the read preference do not matter, because the store chooses its own.
+func (s *Store) Advise(ctx context.Context) ([]string, error) {
+	ctx, err := s.mongo.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := s.mongo.findBadSettings(ctx)
+	return storekit.Texts(found), err
+}
+
+// ownCollections has the names of the store's collections, without the prefix. Other collections may begin with it, too.
+var ownCollections = []string{"schema", "streams", "groups", "ledgers", "waiting", "dead_letters", "log", "scheduled", "deletions"}
+
+// collectionSettings is what listCollections says about a collection.
+type collectionSettings struct {
+	Name    string
+	Type    string
+	Options struct {
+		Capped    bool
+		Expires   *float64 `bson:"expireAfterSeconds"`
+		Validator bson.M
+		Collation struct{ Locale string }
+	}
+}
+
+// findBadSettings finds nothing if the user may not list collections. Only collections that somebody else has created or changed have any.
+func (m *mongoStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+	var names []string
+	for _, name := range ownCollections {
+		names = append(names, m.options.Prefix+name)
+	}
+	var all []collectionSettings
+	cursor, err := m.database.ListCollections(ctx, bson.D{{Key: "name", Value: bson.D{{Key: "$in", Value: names}}}})
+	if err == nil {
+		err = cursor.All(ctx, &all)
+	}
+	if server := mongo.ServerError(nil); errors.As(err, &server) && server.HasErrorCode(codeUnauthorized) {
+		return nil, nil
+	} else if err != nil {
+		return nil, m.readError(ctx, err)
+	}
+	for i := range all {
+		bad, err := m.checkCollection(ctx, &all[i])
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, bad...)
+	}
+	return found, nil
+}
+
+func (m *mongoStore) checkCollection(ctx context.Context, c *collectionSettings) (found []storekit.BadSetting, err error) {
+	add := func(isBad, isTolerated bool, text string) {
+		if isBad {
+			found = append(found, storekit.BadSetting{Text: fmt.Sprintf("The collection %q %s", c.Name, text), IsTolerated: isTolerated})
+		}
+	}
+	if c.Type != "collection" {
+		add(true, false, "is a "+c.Type+", which cannot have the indexes of Rheo; drop it, or choose another prefix")
+		return found, nil
+	}
+	indexes, err := m.listIndexes(ctx, c.Name)
+	o := &c.Options
+	expires := o.Expires != nil || slices.ContainsFunc(indexes, func(i mongo.IndexSpecification) bool { return i.ExpireAfterSeconds != nil })
+	add(o.Collation.Locale != "", false, "has a default collation, so different keys and IDs can count as equal; create it again without one")
+	add(o.Capped, false, "is capped, so MongoDB removes what Rheo still needs; create it again without a cap")
+	add(expires, false, "has expireAfterSeconds, so MongoDB may remove what Rheo still needs; drop the TTL index, and give the stream a MaxAge")
+	add(len(o.Validator) > 0, true, "has a validator, which may refuse the writes of Rheo; remove it with collMod")
+	return found, err
+}
+
+// hasStreams reports whether the installation is in use.
+func (m *mongoStore) hasStreams(ctx context.Context) (bool, error) {
+	err := m.collections.streams.FindOne(ctx, bson.D{}).Err()
+	if errors.Is(err, mongo.ErrNoDocuments) {
+		return false, nil
+	}
+	return err == nil, m.readError(ctx, err)
+}
