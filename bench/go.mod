@@ -24,6 +24,7 @@ require (
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.51.2
 	github.com/synadia-io/orbit.go/jetstreamext v0.3.2
 	go.etcd.io/bbolt v1.5.0
+	go.mongodb.org/mongo-driver/v2 v2.10.0
 	go.uber.org/goleak v1.3.0
 	maragu.dev/goqite v0.4.0
 	modernc.org/sqlite v1.62.0
@@ -56,6 +57,9 @@ require (
 	github.com/tidwall/pretty v1.2.1 // indirect
 	github.com/tidwall/sjson v1.2.5 // indirect
 	github.com/vmihailenco/msgpack v4.0.4+incompatible // indirect
+	github.com/xdg-go/scram v1.4.0 // indirect
+	github.com/xdg-go/stringprep v1.0.4 // indirect
+	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
 	golang.org/x/sync v0.25.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
@@ -79,6 +83,7 @@ require (
 	github.com/oklog/ulid v1.3.1 // indirect
 	github.com/pkg/errors v0.9.1 // indirect
 	github.com/rheo-go/rheo/rheowatermill v0.0.0-20261225225125-4f1a8be25f76
+	github.com/rheo-go/rheo/store/mongostore v0.0.0-20261225225125-4f1a8be25f76
 	github.com/rheo-go/rheo/store/mysqlstore v0.0.0-20261225225125-4f1a8be25f76
 	github.com/rheo-go/rheo/store/pgstore v0.0.0-20261225225125-4f1a8be25f76
 	golang.org/x/crypto v0.62.0 // indirect
@@ -93,3 +98,5 @@ replace github.com/rheo-go/rheo/store/redisstore => ../store/redisstore
 replace github.com/rheo-go/rheo/rheowatermill => ../rheowatermill
 
 replace github.com/rheo-go/rheo/store/mysqlstore => ../store/mysqlstore
+
+replace github.com/rheo-go/rheo/store/mongostore => ../store/mongostore
