@@ -11,6 +11,9 @@ import (
 //go:embed sql/read_each.sql
 var readEachStatement string
 
+//go:embed sql/keys.sql
+var keysStatement string
+
 //go:embed sql/dead_letters.sql
 var deadLettersStatement string
 
@@ -60,6 +63,7 @@ func TestScatteredEventsAreLookedUp(t *testing.T) {
 		}
 	}
 	expectRows(100, readEachStatement, stream, 0, sequences)
+	expectRows(100, keysStatement, stream, make([]int, len(sequences)), sequences, sequences)
 	expectRows(0, deadLettersSettings)
 	expectRows(200, deadLettersStatement, stream, "billing", 0, 2000, 100)
 }
