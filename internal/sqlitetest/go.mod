@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/mattn/go-sqlite3 v1.14.53
-	github.com/rheo-go/rheo v0.0.0-20261225225125-4f1a8be25f76
+	github.com/rheo-go/rheo v0.0.0-20261226015024-6f2a0b790aba
 	go.uber.org/goleak v1.3.0
 	modernc.org/sqlite v1.62.0
 )
