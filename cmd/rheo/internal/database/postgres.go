@@ -125,6 +125,9 @@ var postgresIndexes = []struct {
 	{name: "groups_pkey", index: index{"groups", "id", true}},
 	{name: "groups_stream_id_name_key", index: index{"groups", "stream_id, name", true}},
 	{name: "ledgers_pkey", index: index{"ledgers", "group_id, partition", true}},
+	{name: "waiting_pkey", index: index{"waiting", "set_id, last", true}},
+	{name: "waiting_lanes", index: index{"waiting", "set_id, lane, rank, last", false}, where: "rank >= 0"},
+	{name: "waiting_heads", index: index{"waiting", "set_id, turn, last", false}, where: "turn > 0"},
 	{name: "rejected_pkey", index: index{"rejected", "group_id, partition, sequence", true}},
 	{name: "acked_pkey", index: index{"acked", "group_id, partition, sequence, claim", true}},
 }
