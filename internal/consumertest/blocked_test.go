@@ -2,6 +2,7 @@ package consumertest
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -11,24 +12,41 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/faultstore"
 	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// If too many events wait for a retry, the group gets no new ones. A consumer must report that once, and once that it is over.
+// fillLedger leases events of partition 1 for an hour, and finishes every second one. So the ledger needs an entry for each of the others.
+func (b *testbed) fillLedger() {
+	b.t.Helper()
+	for _, name := range []string{"a", "b"} {
+		b.appendTo(1, numbered(name, ledger.DefaultMaxRuns)...)
+		deliveries, _, err := b.inner.Fetch(b.t.Context(), store.FetchRequest{
+			Stream: "stream", Group: "group", Consumer: "other", Max: ledger.DefaultMaxRuns, LeaseDuration: time.Hour,
+		})
+		b.must(err)
+		r := store.SettleRequest{Stream: "stream", Group: "group"}
+		for i := 0; i < len(deliveries); i += 2 {
+			r.Settlements = append(r.Settlements, store.Settlement{Lease: deliveries[i].Lease, Outcome: store.Acknowledge})
+		}
+		results, err := b.inner.Settle(b.t.Context(), r)
+		b.must(errors.Join(append(results, err)...))
+	}
+}
+
+// If too many separate events are in flight, the group gets no new ones. A consumer must report that once, and once that it is over.
 func TestBlockedPartition(t *testing.T) {
 	t.Parallel()
 	withConfig(t, 2, rheo.GroupConfig{}, func(b *testbed) {
 		o := b.observe()
-		b.appendTo(1, numbered("e", ledger.DefaultMaxRuns)...)
+		b.fillLedger()
 		var handledNew atomic.Bool
 		run := b.start(func(_ context.Context, d *rheo.Delivery) error {
 			if d.ID == "new" {
 				handledNew.Store(true)
-			} else if d.Attempt == 1 { // different times, so that the ledger needs an entry for each event
-				return rheo.RetryAfter(time.Hour+time.Duration(d.Sequence)*time.Millisecond, errHandler)
 			}
 			return nil
-		}, &rheo.ConsumerOptions{IgnoreOutages: true})
+		}, nil)
 		synctest.Wait()
 		b.appendTo(1, "new")
 		b.store.Forget()
@@ -54,7 +72,7 @@ func TestBlockedPartition(t *testing.T) {
 			b.t.Errorf("information %v", lines)
 		}
 		if !handledNew.Load() {
-			b.t.Error("the new event was not handled after the retries")
+			b.t.Error("the new event was not handled after the leases had ended")
 		}
 		expectEqual(b.t, "notices", o.noticesOf(observe.PartitionsBlocked, observe.PartitionsUnblocked),
 			[]string{"partitions_blocked", "partitions_unblocked"})
