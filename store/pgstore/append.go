@@ -206,7 +206,7 @@ func (p *pgStore) appendAfterCheck(
 		if source == nil || source.checksIDs {
 			batch.Queue(p.sql("append_duplicates"), s.id, inPartitions, ids).Query(readEvents(s.name, &existing))
 		}
-	}, func(batch *pgx.Batch) error {
+	}, func(batch *pgx.Batch, _ sender) error {
 		if !exists || len(last) < len(partitions) {
 			return p.dropStream(s)
 		}

@@ -62,37 +62,27 @@ const transactionSettings = "SELECT set_config('idle_in_transaction_session_time
 // useGenericPlans is for statements that the server would otherwise plan at each call, which takes longer than to run them.
 const useGenericPlans = "SET LOCAL plan_cache_mode = force_generic_plan"
 
-// runTransaction makes a round trip for each step in one transaction, but none for an earlier step that adds no statements. The statements
-// that read adds lock and read; those that the last step adds write. If a step returns an error, nothing changes. It may call all of them
-// several times.
+// runTransaction makes two round trips in one transaction. The statements that read adds lock and read, and those that write adds write. Write may
+// read more with send. If it returns an error, nothing changes. It may call both several times.
 //
 // It commits even if there is nothing to write. The locked rows may show a change that no standby has yet, and the commit waits for that.
-func (c *poolConn) runTransaction(ctx context.Context, read func(*pgx.Batch), steps ...func(*pgx.Batch) error) error {
-	return c.withRetries(ctx, func(conn *pgx.Conn) (bool, error) {
+func (c *poolConn) runTransaction(ctx context.Context, read func(*pgx.Batch), write func(batch *pgx.Batch, send sender) error) error {
+	return c.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
 		defer rollback(ctx, conn)
+		send := sendOn(conn, &again)
+		err = send(ctx, func(batch *pgx.Batch) {
+			batch.Queue(beginStatement)
+			batch.Queue(transactionSettings)
+			read(batch)
+		})
+		if err != nil {
+			return again, err
+		}
 		batch := new(pgx.Batch)
-		batch.Queue(beginStatement)
-		batch.Queue(transactionSettings)
-		read(batch)
-		if err := conn.SendBatch(ctx, batch).Close(); err != nil {
-			return canRetry(err), storeError(ctx, err, reading)
+		if err := write(batch, send); err != nil {
+			return again, err
 		}
-		for i, step := range steps {
-			batch := new(pgx.Batch)
-			if err := step(batch); err != nil {
-				return false, err
-			}
-			if i == len(steps)-1 {
-				return commitBatch(ctx, conn, batch, writing)
-			}
-			if batch.Len() == 0 {
-				continue
-			}
-			if err := conn.SendBatch(ctx, batch).Close(); err != nil {
-				return canRetry(err), storeError(ctx, err, reading)
-			}
-		}
-		return false, nil
+		return commitBatch(ctx, conn, batch, writing)
 	})
 }
 

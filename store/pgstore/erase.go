@@ -23,23 +23,14 @@ func (p *pgStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64
 	partitions := slices.Sorted(maps.Keys(r.Ranges))
 	var exists bool
 	var ledgers []groupLedger
-	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
-		defer rollback(ctx, conn)
-		send := sendOn(conn, &again)
-		err = send(ctx, func(batch *pgx.Batch) {
-			batch.Queue(beginStatement)
-			batch.Queue(transactionSettings)
-			batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, nil))
-			batch.Queue(p.sql("confirm"), s.name)
-			batch.Queue(p.sql("erase_lock"), s.id, partitions).Query(readGroupLedgers(&ledgers))
-		})
-		if err != nil {
-			return again, err
-		}
+	err = p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, nil))
+		batch.Queue(p.sql("confirm"), s.name)
+		batch.Queue(p.sql("erase_lock"), s.id, partitions).Query(readGroupLedgers(&ledgers))
+	}, func(batch *pgx.Batch, send sender) error {
 		if !exists {
-			return false, p.dropStream(s)
+			return p.dropStream(s)
 		}
-		batch := new(pgx.Batch)
 		erased = 0
 		count := func(tag pgconn.CommandTag) error {
 			erased += tag.RowsAffected()
@@ -51,10 +42,7 @@ func (p *pgStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64
 			batch.Queue(p.sql("erase_kept"), s.id, partition, sequences).Exec(count)
 			batch.Queue(p.sql("erase_dead_letters"), s.id, partition, sequences)
 		}
-		if err := p.queueFinish(ctx, batch, waitingRows{p, send}, ledgers, r.Ranges); err != nil {
-			return again, err
-		}
-		return commitBatch(ctx, conn, batch, writing)
+		return p.queueFinish(ctx, batch, waitingRows{p, send}, ledgers, r.Ranges)
 	})
 	if err != nil {
 		return 0, err

@@ -26,7 +26,7 @@ func (p *pgStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64,
 			})
 			return err
 		})
-	}, func(batch *pgx.Batch) error {
+	}, func(batch *pgx.Batch, _ sender) error {
 		if len(first) == 0 {
 			return p.dropStream(s)
 		}
