@@ -124,9 +124,11 @@ func groupCountsWaits(s *subject) {
 	s.release(d[3:]...)
 	info := s.groupInfo("g")
 	equal(s, "events that wait", info.Retrying, 7)
-	if info.Behind != 0 && info.Behind != 4 || info.PutOff != 0 && info.PutOff != 2 {
-		s.Errorf("%d events are behind and %d put off, want 4 and 2; a store that cannot count them leaves 0", info.Behind, info.PutOff)
+	if info.Behind == 0 && info.PutOff == 0 && !s.config.UnlimitedWaiting {
+		return // the store does not count them
 	}
+	equal(s, "events behind", info.Behind, 4)
+	equal(s, "events put off", info.PutOff, 2)
 }
 
 // checkCounts compares what a group counts. The stream must have one partition.

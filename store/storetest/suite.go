@@ -50,7 +50,7 @@ type Config struct {
 	BackUp func(t *testing.T, s rheo.Store, clock storekit.Clock) (restore func() rheo.Store)
 	// OneWriter says that an open transaction holds up all other writers, as in SQLite.
 	OneWriter bool
-	// UnlimitedWaiting says that a partition goes on while more than 10,000 of its events wait; see package waiting.
+	// UnlimitedWaiting says that a partition goes on while more than 10,000 of its events wait, and counts why they wait; see package waiting.
 	UnlimitedWaiting bool
 	// Groups are the names of the groups of cases that [Run] runs. Use it for a second run that differs only in the server or in the
 	// connection. Default: all groups.
