@@ -25,15 +25,15 @@ func (c *Client) Holds() []Hold {
 	var all []Hold
 	for r := range c.running {
 		if r.pause != nil {
-			all = r.pause.holds.describe(all, r.group)
+			all = r.pause.holds.appendHolds(all, r.group)
 		}
 	}
 	slices.SortFunc(all, func(a, b Hold) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Key+a.Type, b.Key+b.Type)) })
 	return all
 }
 
-// describe adds the holds to all.
-func (h *holds) describe(all []Hold, g *Group) []Hold {
+// appendHolds adds a description of each hold to all.
+func (h *holds) appendHolds(all []Hold, g *Group) []Hold {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, one := range h.all {

@@ -9,7 +9,7 @@ import (
 type Key struct {
 	Key            string
 	Failed, Others int64
-	Reason         string // of the last one that has failed
+	Reason         string // of the last failed event
 }
 
 // Keys finds the keys whose events fail, as any process can see them. The zero value is ready.

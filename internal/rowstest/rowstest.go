@@ -25,13 +25,13 @@ type Stream struct {
 func NewStream(t *testing.T, s rheo.Store, name string) *Stream {
 	t.Helper()
 	stream, err := rheo.New(s, nil).EnsureStream(t.Context(), name, &rheo.StreamConfig{Partitions: 1})
-	check(t, err)
+	failOnError(t, err)
 	events := make([]rheo.Event, Events+1)
 	for i := range events {
 		events[i] = rheo.Event{Key: strconv.Itoa(i), Type: "test", Payload: []byte("1")}
 	}
 	_, err = stream.Append(t.Context(), events...)
-	check(t, err)
+	failOnError(t, err)
 	return &Stream{stream, t, s}
 }
 
@@ -39,7 +39,7 @@ func NewStream(t *testing.T, s rheo.Store, name string) *Stream {
 func (s *Stream) Park(group string) {
 	s.t.Helper()
 	_, err := s.EnsureGroup(s.t.Context(), group, nil)
-	check(s.t, err)
+	failOnError(s.t, err)
 	s.settleEvents(group, Events, store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: "later"})
 	s.settleEvents(group, 1, store.Settlement{Outcome: store.Acknowledge})
 }
@@ -52,7 +52,7 @@ func (s *Stream) settleEvents(group string, n int, how store.Settlement) {
 		settlements = append(settlements, how)
 	}
 	results, err := s.store.Settle(s.t.Context(), store.SettleRequest{Stream: s.Name(), Group: group, Settlements: settlements})
-	check(s.t, errors.Join(append(results, err)...))
+	failOnError(s.t, errors.Join(append(results, err)...))
 }
 
 func (s *Stream) fetchEvents(group string, want int) []*rheo.Delivery {
@@ -88,14 +88,14 @@ func Run(t *testing.T, st rheo.Store, count func() int64) {
 		expect("after a trim", err, Events-1)
 	}
 	_, err = st.Repair(ctx, store.RepairRequest{Stream: s.Name(), Group: "stays", Action: store.RetryNow})
-	check(t, err)
+	failOnError(t, err)
 	s.fetchEvents("stays", Events-1)
 	expect("with all events in flight", nil, 0)
 	NewStream(t, st, "other").Park("goes")
 	expect("after the deletion of a stream", st.DeleteStream(ctx, "other"), 0)
 }
 
-func check(t *testing.T, err error) {
+func failOnError(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ var orderings = []rheo.GroupConfig{
 	{Ordering: rheo.OrderingNone}, {Ordering: rheo.OrderingKey}, {Ordering: rheo.OrderingNone, MaxPerKey: 2}, {Ordering: rheo.OrderingPartition},
 }
 
-// entry is what the model knows of an event.
+// entry has the state of an event in the model.
 type entry struct {
 	key              string
 	attempts         int

@@ -40,7 +40,7 @@ func refused(t *testing.T, dir string, kind error, parts ...string) {
 	}
 }
 
-// newerVersion is what a program says after a rollback, if it cannot use the directory.
+// newerVersion is the message after a rollback, if the program cannot use the directory.
 const newerVersion = "a newer version wrote this"
 
 func TestNewOpensNothing(t *testing.T) {

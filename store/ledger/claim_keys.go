@@ -16,7 +16,7 @@ type Keys struct {
 	// Late is true if the caller learns the keys of new events only after the claim, for example because it reads them together with the
 	// events. The claim then leases new events of any key, and Of is not asked for them. See [LateKeys].
 	Late bool
-	// Waits reports whether an event waits behind one that is not in the ledger. It may be nil.
+	// Waits reports whether an event waits behind an event outside the ledger. It may be nil.
 	Waits func(sequence int64, key uint64) bool
 }
 

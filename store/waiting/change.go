@@ -43,8 +43,8 @@ func (l *lane) knowsHead() bool {
 	return l.isWhole || l.depth > 0 && len(l.rows) > 0 && compareInLane(l.rows[0], l.lastRead) <= 0
 }
 
-// turn returns the turn of a lane that has rows. A lane that was served goes to the end of the queue, and others keep their place.
-func (l *lane) turn(now int64) int64 {
+// findTurn returns the turn of a lane that has rows. A lane that was served goes to the end of the queue, and others keep their place.
+func (l *lane) findTurn(now int64) int64 {
 	due, old := l.rows[0].Due, &l.oldHead
 	switch {
 	case l.isServed:
@@ -57,8 +57,8 @@ func (l *lane) turn(now int64) int64 {
 	return max(now, 1)
 }
 
-// lane returns a lane. It needs no read if the heads say enough.
-func (c *change) lane(id int64) *lane {
+// findLane returns a lane. It needs no read if the heads say enough.
+func (c *change) findLane(id int64) *lane {
 	l := c.lanes[id]
 	if l == nil {
 		l = &lane{isWhole: c.sum.Count == 0}
@@ -122,7 +122,7 @@ func (c *change) findHeads(ctx context.Context) error {
 	for more := 1; ; more *= 8 {
 		var ids []int64
 		for id := range c.lanes {
-			l := c.lane(id)
+			l := c.findLane(id)
 			l.sortRows()
 			if !l.knowsHead() {
 				ids = append(ids, id)
@@ -134,8 +134,8 @@ func (c *change) findHeads(ctx context.Context) error {
 	}
 }
 
-// rank returns the place of a row in its lane. Events that are due at once queue up behind those that are due already.
-func (c *change) rank(r *Row) int64 {
+// findRank returns the place of a row in its lane. Events that are due at once queue up behind earlier due events.
+func (c *change) findRank(r *Row) int64 {
 	switch {
 	case c.sum.InOrder && r.Lane != 0:
 		return 0
@@ -161,7 +161,7 @@ func (c *change) load(rows []Row) {
 func (c *change) loadStored(rows []Row) {
 	taken, lanes := make(map[int64]bool, len(rows)), make(map[*lane]bool)
 	for _, r := range rows {
-		l := c.lane(r.Lane)
+		l := c.findLane(r.Lane)
 		c.addStored(l, r)
 		taken[r.To], lanes[l] = true, true
 	}
@@ -171,10 +171,10 @@ func (c *change) loadStored(rows []Row) {
 	c.load(rows)
 }
 
-// park moves events from the ledger into their lanes. The rows are ascending.
-func (c *change) park(rows []Row) {
+// parkRows moves events from the ledger into their lanes. The rows are ascending.
+func (c *change) parkRows(rows []Row) {
 	for _, r := range rows {
-		l := c.lane(r.Lane)
+		l := c.findLane(r.Lane)
 		l.rows, l.isChanged = append(l.rows, r), true
 	}
 	c.ledger.Finish(rangesOf(rows))
@@ -188,11 +188,11 @@ func (c *change) putBack() {
 		r.From, r.To, r.Attempt, r.Reason = run.From, run.To, run.Attempt, run.Reason
 		if r.Due != run.At {
 			r.Due = run.At
-			r.Rank = c.rank(&r)
+			r.Rank = c.findRank(&r)
 		}
 		rows = append(rows, r)
 	}
-	c.park(rows)
+	c.parkRows(rows)
 }
 
 // commit sums up the rows in the ledger. It returns nil if no row has changed.
@@ -234,7 +234,7 @@ func (c *change) findWrite() *Write {
 		l.rows = joinRows(l.rows)
 		for i, r := range l.rows {
 			if r.Turn = 0; i == 0 {
-				r.Turn = l.turn(c.now)
+				r.Turn = l.findTurn(c.now)
 			}
 			if r.ID = c.stored[r.To].ID; r == c.stored[r.To] {
 				kept[r.To] = true
@@ -289,7 +289,7 @@ func (c *change) findDue() int64 {
 	}
 	for _, l := range c.lanes {
 		if l.isChanged && len(l.rows) > 0 {
-			due = min(due, l.turn(c.now))
+			due = min(due, l.findTurn(c.now))
 		}
 	}
 	return due

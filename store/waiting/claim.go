@@ -132,9 +132,9 @@ func (f *fetch) rankPage(ctx context.Context) (*Write, error) {
 	}
 	f.loadStored(rows)
 	for i := range rows {
-		rows[i].Rank = f.rank(&rows[i])
+		rows[i].Rank = f.findRank(&rows[i])
 	}
-	f.park(rows)
+	f.parkRows(rows)
 	f.sum.Due, f.sum.Unranked, f.claimed.Moved = 0, 0, max(int64(len(rows)), 1)
 	if len(rows) == pageRows {
 		f.sum.Unranked = rows[pageRows-1].To + 1
@@ -217,7 +217,7 @@ func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run) error {
 	for _, run := range runs {
 		for sequence := run.From; sequence <= run.To; sequence++ {
 			r := Row{From: sequence, To: sequence, Lane: laneOf(keys[sequence]), Due: run.At, Attempt: run.Attempt, Reason: run.Reason}
-			if r.Rank = f.rank(&r); sequence > run.From && rows[len(rows)-1].Lane == r.Lane {
+			if r.Rank = f.findRank(&r); sequence > run.From && rows[len(rows)-1].Lane == r.Lane {
 				rows[len(rows)-1].To = sequence
 			} else {
 				rows = append(rows, r)
@@ -225,7 +225,7 @@ func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run) error {
 			f.moved++
 		}
 	}
-	f.park(rows)
+	f.parkRows(rows)
 	return nil
 }
 
@@ -259,7 +259,7 @@ func (f *fetch) completeKeys(ctx context.Context) error {
 		return nil
 	}
 	keys.Waits = func(sequence int64, key uint64) bool {
-		l := f.lane(laneOf(key))
+		l := f.findLane(laneOf(key))
 		waits := !l.knowsHead() || len(l.rows) > 0 && l.rows[0].From < sequence
 		f.isBehindRow = f.isBehindRow || waits
 		return waits
@@ -280,7 +280,7 @@ func (f *fetch) meetKeys(keyOf func(int64) (uint64, bool)) {
 				return
 			}
 			if key != 0 {
-				f.lane(laneOf(key))
+				f.findLane(laneOf(key))
 			}
 		}
 	}

@@ -66,7 +66,7 @@ func (x *Index) Lanes(_ context.Context, set int64, lanes []int64, limit int) (r
 func (x *Index) readFirst(set int64, s *sortedRows, from *Row, order rowOrder, limit int) (rows []Row) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	for r := range s.from(from, order) {
+	for r := range s.walkFrom(from, order) {
 		if len(rows) == limit || set != x.set {
 			break
 		}
@@ -80,8 +80,8 @@ type sortedRows [][]*Row
 
 type rowOrder func(a, b *Row) int
 
-// find returns the place of a row, or where it belongs. There is a chunk.
-func (s sortedRows) find(r *Row, order rowOrder) (chunk, i int, found bool) {
+// findPlace returns the place of a row, or where it belongs. There is a chunk.
+func (s sortedRows) findPlace(r *Row, order rowOrder) (chunk, i int, found bool) {
 	chunk = sort.Search(len(s)-1, func(i int) bool { return order(s[i][len(s[i])-1], r) >= 0 })
 	i, found = slices.BinarySearchFunc(s[chunk], r, order)
 	return chunk, i, found
@@ -93,7 +93,7 @@ func (s *sortedRows) add(r *Row, order rowOrder) {
 		*s = sortedRows{{r}}
 		return
 	}
-	at, i, _ := s.find(r, order)
+	at, i, _ := s.findPlace(r, order)
 	chunk := slices.Insert((*s)[at], i, r)
 	if (*s)[at] = chunk; len(chunk) == maxChunk {
 		*s = slices.Replace(*s, at, at+1, slices.Clone(chunk[:maxChunk/2]), slices.Clone(chunk[maxChunk/2:]))
@@ -104,19 +104,20 @@ func (s *sortedRows) remove(r *Row, order rowOrder) {
 	if len(*s) == 0 {
 		return
 	}
-	if at, i, found := s.find(r, order); found && len((*s)[at]) == 1 {
+	if at, i, found := s.findPlace(r, order); found && len((*s)[at]) == 1 {
 		*s = slices.Delete(*s, at, at+1)
 	} else if found {
 		(*s)[at] = slices.Delete((*s)[at], i, i+1)
 	}
 }
 
-func (s sortedRows) from(first *Row, order rowOrder) iter.Seq[*Row] {
+// walkFrom yields the rows in order, from the place of first on.
+func (s sortedRows) walkFrom(first *Row, order rowOrder) iter.Seq[*Row] {
 	return func(yield func(*Row) bool) {
 		if len(s) == 0 {
 			return
 		}
-		for at, i, _ := s.find(first, order); at < len(s); at, i = at+1, 0 {
+		for at, i, _ := s.findPlace(first, order); at < len(s); at, i = at+1, 0 {
 			for _, r := range s[at][i:] {
 				if !yield(r) {
 					return

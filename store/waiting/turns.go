@@ -41,7 +41,7 @@ func (f *fetch) loadDue(ctx context.Context) (err error) {
 		if room := f.findRoom(&head, busy[head.Lane]); room == 0 {
 			f.keyWaits = true
 		} else if int64(len(shares)) < places {
-			shares = append(shares, share{head.Lane, room, f.lane(head.Lane)})
+			shares = append(shares, share{head.Lane, room, f.findLane(head.Lane)})
 		}
 	}
 	return f.loadShares(ctx, shares, places)
@@ -74,9 +74,9 @@ func (f *fetch) findBusyKeys() map[int64]busyKey {
 // dueHeads returns the heads whose turn has come, in that order.
 func (f *fetch) dueHeads() (due []Row) {
 	for _, l := range f.lanes {
-		if len(l.rows) > 0 && l.turn(f.now) <= f.now {
+		if len(l.rows) > 0 && l.findTurn(f.now) <= f.now {
 			due = append(due, l.rows[0])
-			due[len(due)-1].Turn = l.turn(f.now)
+			due[len(due)-1].Turn = l.findTurn(f.now)
 		}
 	}
 	for i := 0; f.heads != nil && i < len(f.heads.rows) && f.heads.rows[i].Turn <= f.now; i++ {

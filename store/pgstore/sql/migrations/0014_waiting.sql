@@ -15,7 +15,7 @@ CREATE TABLE {waiting} (
     PRIMARY KEY (set_id, last)
 ) WITH (autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 500);
 
--- The first condition is always true. It keeps other searches from using this index, whatever the statistics say.
+-- The first condition is always true. It keeps other searches from using this index, even with wrong statistics.
 CREATE INDEX {=waiting_lanes} ON {waiting} (set_id, lane, rank, last) WHERE rank >= 0;
 CREATE INDEX {=waiting_heads} ON {waiting} (set_id, turn, last) WHERE turn > 0;
 
