@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20261226015024-6f2a0b790aba
+	github.com/rheo-go/rheo v0.0.0-20261226024014-10412aab51be
 	go.uber.org/goleak v1.3.0
 )
 
