@@ -52,6 +52,24 @@ func TestReplica(t *testing.T) {
 	}
 }
 
+// A former master does not know the leases of the new one, so it must not report them as lost.
+func TestReplicaLosesNoLease(t *testing.T) {
+	t.Parallel()
+	s := openSubject(t, newClient(t, testservers.OwnRedis(t).URL()), redisstore.Options{})
+	s.createProgress(t)
+	unknown := s.fetchEvents(t, "g", 1)[0]
+	if results, err := s.Settle(t.Context(), settleRequest(acknowledge, unknown)); err != nil || results[0] != nil {
+		t.Fatal(results, err)
+	}
+	s.do(t, "replicaof", "127.0.0.1", "1")
+	if results, err := s.Settle(t.Context(), settleRequest(acknowledge, unknown)); !errors.Is(errors.Join(append(results, err)...), rheo.ErrUnavailable) {
+		t.Errorf("settle: %v, %v; want ErrUnavailable", results, err)
+	}
+	if results, err := s.Renew(t.Context(), renewRequest(time.Minute, unknown)); !errors.Is(errors.Join(append(results, err)...), rheo.ErrUnavailable) {
+		t.Errorf("renew: %v, %v; want ErrUnavailable", results, err)
+	}
+}
+
 // A server without memory refuses new events, but groups can finish those that it has.
 func TestOutOfMemory(t *testing.T) {
 	t.Parallel()

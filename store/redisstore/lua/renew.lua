@@ -56,5 +56,7 @@ for i = FIRST_RUN, #ARGV, RUN_ARGUMENTS do
 end
 if renewed and expires < lapses then
   call('HSET', state, 'lapses', format_lapses(expires, has_parked))
+elseif not renewed then
+  call('HDEL', state, '') -- changes nothing, but fails on a former master, which does not know the leases of the new one
 end
 return lost

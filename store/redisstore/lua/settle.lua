@@ -180,5 +180,7 @@ if has_retried and waits > now and has_many_waiting(log, group) then
 end
 if #lost < places then
   call('HSET', state, 'waits', waits, 'floor', find_frontier(log, group, position))
+else
+  call('HDEL', state, '') -- changes nothing, but fails on a former master, which does not know the leases of the new one
 end
 return lost
