@@ -213,17 +213,29 @@ func (rs *redisStore) leaveReplica() {
 	if !rs.resets.Allow() {
 		return
 	}
+	rs.listener.metReplica.Store(true)
 	rs.listener.restart()
 	switch client := rs.client.(type) {
 	case *redis.Client:
-		rs.closeReplicaConnections(client)
+		rs.closeReplicaConnections(client, 1)
 	case *redis.ClusterClient:
 		client.ReloadState(rs.life.Context())
 	}
 }
 
-func (rs *redisStore) closeReplicaConnections(client *redis.Client) {
-	rs.life.Go(func() { sendOnIdleConnections(rs.life.Context(), client, "hdel", rs.streamsKey(), "") }) // no stream has this name
+// closeReplicaConnections tries the idle connections several times, a second apart, because a read may be using one at the moment.
+func (rs *redisStore) closeReplicaConnections(client *redis.Client, times int) {
+	ctx := rs.life.Context()
+	rs.life.Go(func() {
+		for pause := time.Duration(0); times > 0; times, pause = times-1, time.Second {
+			select {
+			case <-time.After(pause):
+				sendOnIdleConnections(ctx, client, "hdel", rs.streamsKey(), "") // no stream has this name
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
 }
 
 func pingIdleConnections(ctx context.Context, client *redis.Client) error {
@@ -231,14 +243,21 @@ func pingIdleConnections(ctx context.Context, client *redis.Client) error {
 	return nil
 }
 
+// sendOnIdleConnections keeps each connection until all have answered. Otherwise the pool may hand out one twice, and another one never.
 func sendOnIdleConnections(ctx context.Context, client *redis.Client, args ...any) {
 	const timeout = time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	impatient := client.WithTimeout(timeout) // it shares the connections
+	var conns []*redis.Conn
 	var running sync.WaitGroup
 	for range client.PoolStats().IdleConns {
-		running.Go(func() { _ = impatient.Process(ctx, command{redis.NewCmd(ctx, args...)}) })
+		conn := impatient.Conn()
+		conns = append(conns, conn)
+		running.Go(func() { _ = conn.Process(ctx, command{redis.NewCmd(ctx, args...)}) })
 	}
 	running.Wait()
+	for _, conn := range conns {
+		_ = conn.Close() // it goes back to the pool, unless it has failed
+	}
 }

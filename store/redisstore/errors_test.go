@@ -52,7 +52,7 @@ func TestReplica(t *testing.T) {
 	}
 }
 
-// A former master does not know the leases of the new one, so it must not report them as lost.
+// A former master does not know the leases and events of the new one, so it must not report that they are not there.
 func TestReplicaLosesNoLease(t *testing.T) {
 	t.Parallel()
 	s := openSubject(t, newClient(t, testservers.OwnRedis(t).URL()), redisstore.Options{})
@@ -61,7 +61,11 @@ func TestReplicaLosesNoLease(t *testing.T) {
 	if results, err := s.Settle(t.Context(), settleRequest(acknowledge, unknown)); err != nil || results[0] != nil {
 		t.Fatal(results, err)
 	}
+	s.fetchEvents(t, "g", 100)
 	s.do(t, "replicaof", "127.0.0.1", "1")
+	if _, _, err := s.Fetch(t.Context(), fetchRequest("g", 1)); !errors.Is(err, rheo.ErrUnavailable) {
+		t.Errorf("a fetch that finds nothing: %v; want ErrUnavailable", err)
+	}
 	if results, err := s.Settle(t.Context(), settleRequest(acknowledge, unknown)); !errors.Is(errors.Join(append(results, err)...), rheo.ErrUnavailable) {
 		t.Errorf("settle: %v, %v; want ErrUnavailable", results, err)
 	}

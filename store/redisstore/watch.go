@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -20,7 +21,7 @@ type listener struct {
 	streams map[string]*watchedStream
 	added   chan struct{} // receives a value if there is another stream; nil until the first one
 
-	metReplica bool // the last connection has led to a replica; only the listener's goroutine uses it
+	metReplica atomic.Bool // a connection has led to a replica since the listener last found the master
 }
 
 type watchedStream struct {
@@ -153,12 +154,11 @@ func (rs *redisStore) checkMaster(ctx context.Context, blocking redis.UniversalC
 		return nil
 	}
 	if err := blocking.HDel(ctx, rs.streamsKey(), "").Err(); err != nil && isReadOnly(err) {
-		rs.listener.metReplica = true
+		rs.listener.metReplica.Store(true)
 		return err
 	}
-	if rs.listener.metReplica {
-		rs.listener.metReplica = false
-		rs.closeReplicaConnections(own)
+	if rs.listener.metReplica.Swap(false) {
+		rs.closeReplicaConnections(own, 4)
 	}
 	return nil // the reads meet any other error, too
 }

@@ -389,5 +389,8 @@ if #changes > 0 then
   local write = (#spent + #missing + leased > 0 or position ~= before) and call or redis.pcall
   write('HSET', state, unpack(changes))
 end
+if leased == 0 then
+  call('HDEL', state, '') -- changes nothing, but fails on a former master, whose log may be shorter than that of the new one
+end
 local numbers = {high, reports_suspects and 1 or 0, skipped, missed, deleted, key_waits and 1 or 0, unpack(comparison)}
 return {expires, redelivered, new, places, rejected, numbers, leased > 0 and saved.ordered or nil}
