@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/rheo-go/rheo v0.0.0-20261226030521-7d72d091c406
+	github.com/rheo-go/rheo v0.0.0-20261226040017-f257caeddccb
 	go.uber.org/goleak v1.3.0
 )
 
