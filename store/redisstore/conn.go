@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -88,6 +89,17 @@ func (rs *redisStore) runCalls(ctx context.Context, e effect, calls ...*call) (s
 		} else if err == nil {
 			err = c.err
 		}
+	}
+	return succeeded, err
+}
+
+// runSteps is runCalls for changes that take several steps. It repeats each call while the script asks for that; destroy.lua explains it.
+func (rs *redisStore) runSteps(ctx context.Context, calls []*call) (succeeded int, err error) {
+	for len(calls) > 0 && err == nil {
+		var n int
+		n, err = rs.runCalls(ctx, mayChange, calls...)
+		succeeded += n
+		calls = slices.DeleteFunc(calls, func(c *call) bool { return c.reply != "again" })
 	}
 	return succeeded, err
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-var deleteKeysScript = loadScript("delete_keys")
+var deleteKeysScript = loadScript("delete_keys", "destroy")
 
 // A deletion begins with a note in the record of the stream or the group. From then on, all calls return that it does not exist. Then its keys
 // are removed, and at last its record. If the process dies meanwhile, another one finds the note and continues.
@@ -170,7 +170,7 @@ func (rs *redisStore) completeGroupDeletion(ctx context.Context, s *stream, name
 		k := s.partitions[p].forGroup(name)
 		calls[p] = newCall(deleteKeysScript, append([]string{k.base + "deleted:" + record.Deletion, k.log}, k.own()...), name)
 	}
-	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
+	if _, err := rs.runSteps(ctx, calls); err != nil {
 		return err
 	}
 	now, encoded, err := rs.readGroup(ctx, s, name)

@@ -259,9 +259,7 @@ func TestOrderingChangesWhileParked(t *testing.T) {
 		s.appendKeyed(t, n, oneKey("a"))
 		s.retry(t, 3*time.Hour, s.fetchPast(t, 1)...)
 		s.failAll(t)
-		if err := s.orders.Group("g").SetOrdering(t.Context(), ordering); err != nil {
-			t.Fatal(err)
-		}
+		s.setOrdering(t, ordering)
 		s.appendKeyed(t, 1, oneKey("a"))
 		clock.advance(2 * time.Hour)
 		expectSequences(t, "before the first is due", s.fetchPast(t, 10))
@@ -313,11 +311,6 @@ func BenchmarkWaiting(b *testing.B) {
 				}
 				b.ReportMetric((s.readServerTime(b)-before)*1e6/float64(100*b.N), "server-µs/event")
 				b.ReportMetric(float64(100*b.N)/b.Elapsed().Seconds(), "events/s")
-				before = s.readServerTime(b)
-				if err := s.Seek(b.Context(), "orders", "g", []int64{0}); err != nil {
-					b.Fatal(err)
-				}
-				b.ReportMetric((s.readServerTime(b)-before)*1e3, "server-ms/seek")
 			})
 		}
 	}

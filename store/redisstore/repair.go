@@ -16,7 +16,7 @@ var (
 	replayScript        = loadScript("replay", "lanes")
 	discardScript       = loadScript("discard")
 	changeWaitingScript = loadScript("change_waiting", "lanes")
-	seekGroupScript     = loadScript("seek_group")
+	seekGroupScript     = loadScript("seek_group", "lanes", "destroy")
 )
 
 // Repair implements [rheo.Store]. One run of a script changes a limited number of events, so a large repair needs several runs.
@@ -124,11 +124,11 @@ func (rs *redisStore) Seek(ctx context.Context, stream, group string, after []in
 	return errorAfter(succeeded, rs.explainLoss(ctx, g.stream, group, err))
 }
 
-// moveGroup moves a group, and returns in how many partitions it has succeeded.
+// moveGroup moves a group, and returns how many of its steps have succeeded.
 func (rs *redisStore) moveGroup(ctx context.Context, g *group, after []int64, creates bool) (succeeded int, err error) {
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
 		calls[p] = newCall(seekGroupScript, g.keys[p].all(), append(rs.groupArgs(g, after[p]), formatBool(creates))...)
 	}
-	return rs.runCalls(ctx, mayChange, calls...)
+	return rs.runSteps(ctx, calls)
 }

@@ -3,24 +3,31 @@
 -- ARGV: maximum of attempts, order, digest of the filter, group
 local state, log, keys = unpack(KEYS)
 local order, group = ARGV[2], ARGV[4]
-local saved = call('HMGET', state, 'position', 'ordered')
+local saved = call('HMGET', state, 'position', 'ordered', 'lapses')
 if not saved[1] then
   return missing_key('LOSTGROUP', state)
 end
 
 -- list_unparked returns the pending events that are not parked. Those that waited for their key become due, so that a fetch decides again.
+-- If many wait, it leaves them out, and makes fetches park them. That finds their keys.
 local function list_unparked()
-  local all = {}
+  local all, behind, attempts = {}, {}, {}
   for _, c in ipairs(redis.pcall('XPENDING', log, group)[4] or {}) do -- if the Redis group was destroyed, nothing is pending
-    local sequences, attempts = {}, {}
-    for i, p in ipairs(c[1] ~= PARKED and call('XPENDING', log, group, '-', '+', c[2], c[1]) or {}) do
-      sequences[i], attempts[i] = sequence_of(p[1]), p[4]
-      all[#all + 1] = sequences[i]
+    local is_parked = c[1] == PARKED
+    if c[1] == WAITING and tonumber(c[2]) > PAGE then
+      call('HSET', state, 'waits', 0, 'lapses', format_lapses(parse_lapses(saved[3]), true))
+      is_parked = true
     end
-    if #sequences > 0 and string.sub(c[1], 1, #BEHIND) == BEHIND then
-      set_waiting(log, group, WAITING, sequences, attempts, 0)
-      call('HSET', state, 'waits', 0, 'behind', 0)
+    for _, p in ipairs(is_parked and {} or call('XPENDING', log, group, '-', '+', c[2], c[1])) do
+      all[#all + 1] = sequence_of(p[1])
+      if string.sub(c[1], 1, #BEHIND) == BEHIND then
+        behind[#behind + 1], attempts[#attempts + 1] = all[#all], p[4]
+      end
     end
+  end
+  if #behind > 0 then
+    set_waiting(log, group, WAITING, behind, attempts, 0)
+    call('HSET', state, 'waits', 0, 'behind', 0)
   end
   table.sort(all)
   return all

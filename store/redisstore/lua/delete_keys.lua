@@ -1,6 +1,7 @@
 -- Removes keys of a stream or a group that is deleted. Redis frees their memory in the background.
 -- KEYS: mark of this step, log, and the keys to remove
 -- ARGV: name of the Redis consumer group to remove from the log, or ''
+-- Returns AGAIN if that group still has many pending events.
 --
 -- Several processes can work on the same deletion. When one of them has finished, there can be a new stream with the same name at once. So
 -- each step leaves a mark for an hour, and nobody repeats it.
@@ -8,12 +9,17 @@ local MARK_TIME = 3600000 -- ms
 if call('EXISTS', KEYS[1]) == 1 then
   return 0
 end
-if ARGV[1] ~= '' and call('EXISTS', KEYS[2]) == 1 then
-  call('XGROUP', 'DESTROY', KEYS[2], ARGV[1])
-end
-for_each_page({unpack(KEYS, 3)}, function(page)
+for_each_page({unpack(KEYS, 3)}, function(page) -- first, so that nobody adds to the pending list
   call('UNLINK', unpack(page))
 end)
+local log, group = KEYS[2], ARGV[1]
+if group ~= '' and call('EXISTS', log) == 1 then
+  if find_long_end(log, group) then
+    remove_pending(log, group, list_pending(log, group, '-', '+', PAGE))
+    return AGAIN
+  end
+  call('XGROUP', 'DESTROY', log, group)
+end
 call('HSET', KEYS[1], 'done', 1) -- last, because a server that is out of memory refuses a script that begins with it
 call('PEXPIRE', KEYS[1], MARK_TIME)
 return 1

@@ -29,6 +29,7 @@ local saved = {}
 do
   local names = {
     'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id', 'attempts', 'filter', 'ranks', 'sorted', 'odd',
+    'seeks_until',
   }
   for i, value in ipairs(call('HMGET', state, unpack(names))) do
     saved[names[i]] = value
@@ -46,7 +47,7 @@ local function leased_nothing(skipped)
   return {expires, {}, {}, {}, {}, {high, 0, skipped, 0, 0, 0}}
 end
 
-if is_paused(saved.paused_until, now) then
+if is_paused(saved.paused_until, now) or is_paused(saved.seeks_until, now) then
   return leased_nothing(0)
 end
 local position, cursor, waits, lapses = tonumber(saved.position), tonumber(saved.cursor), tonumber(saved.waits), parse_lapses(saved.lapses)

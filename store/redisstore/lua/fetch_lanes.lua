@@ -85,8 +85,13 @@ do
     end
   end
 
-  -- return_parked makes the first parked events wait as if they were few. An ordered partition takes them in the order of the pending list.
+  -- return_parked makes the first parked events wait as if they were few. An ordered partition takes them in the order of the pending list. The
+  -- others stay parked until their turn is near: Redis 8 would walk past them to insert a lease.
   local function return_parked()
+    local first = call('XPENDING', log, group, '-', '+', 1, PARKED)[1]
+    if not first or #call('XPENDING', log, group, '-', first[1], left, WAITING) == left then
+      return
+    end
     local list, sequences = call('XPENDING', log, group, '-', '+', PAGE, PARKED), {}
     for i, p in ipairs(list) do
       sequences[i] = sequence_of(p[1])

@@ -29,6 +29,7 @@
 --   behind            1 if events may wait for others with the same key; fetch_keys.lua explains it
 --   paused            the reason of a pause
 --   paused_until      the end of the pause, in µs
+--   seeks_until       while a seek takes several runs, the time until which fetches wait for its next one, in µs
 --
 -- An erased event is no longer in the log. A sorted set has its timestamp, ID and type, in the form of an event without a key, metadata and
 -- payload, and a hash has its ID and sequence.

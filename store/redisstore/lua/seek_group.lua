@@ -2,14 +2,50 @@
 -- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns
 -- ARGV: group, position, maximum of attempts, order, time in tests,
 --       1 to create the group if it does not exist
-local meta, log, state, reasons, dead = unpack(KEYS)
+-- Returns AGAIN if it has done only a part of the move.
+local meta, log, state, reasons, dead, batches, strikes = unpack(KEYS)
 local group, position = ARGV[1], start_of(meta, ARGV[2])
 if not position then
   return missing_key('LOSTMETA', meta)
 end
-local config = call('HMGET', state, 'attempts', 'ordered') -- it may be newer than the arguments
+local config = call('HMGET', state, 'attempts', 'ordered', 'ranks') -- it may be newer than the arguments
 if not config[1] and ARGV[6] ~= '1' then
   return missing_key('LOSTGROUP', state)
+end
+
+-- move_back makes the last pending events new again, with all that follow them, and returns their sequences.
+local function move_back(last)
+  local width = PAGE
+  while #list_pending(log, group, max(1, last - 2 * width + 1), last, PAGE + 1) <= PAGE do
+    width = 2 * width
+  end
+  local after = format_integer(last - width)
+  call('ZREMRANGEBYSCORE', dead, '(' .. after, '+inf') -- first, because a server that is out of memory refuses a script that begins with HSET
+  call('HSET', state, 'position', after, 'cursor', after)
+  set_position(log, group, after)
+  return list_pending(log, group, last - width + 1, last, PAGE)
+end
+
+-- move_partly does to some pending events what the whole move does: it finishes those up to the position, and makes later ones new again. So if
+-- the process dies, the group skips no event after the position. Fetches would make these pending again, so they wait for the next run.
+local function move_partly(last)
+  local PATIENCE = 10000 -- ms
+  local sequences = list_pending(log, group, '-', position, PAGE)
+  if #sequences == 0 then
+    sequences = move_back(last)
+  end
+  remove_pending(log, group, sequences)
+  change_lanes(open_lanes(config[3], unpack(KEYS, 9, 11)), sequences)
+  remove_fields(reasons, sequences)
+  remove_fields(strikes, sequences)
+  call('UNLINK', batches)
+  call('HSET', state, 'waits', 0, 'seeks_until', format_integer(1000 * (current_time(ARGV[5]) + PATIENCE)))
+end
+
+local last = config[1] and find_long_end(log, group)
+if last then
+  move_partly(last)
+  return AGAIN
 end
 if call('EXISTS', log) == 1 then
   call('XGROUP', 'DESTROY', log, group)
@@ -22,6 +58,7 @@ call('HSET', state, 'position', position, 'cursor', position, 'floor', position,
   'waits', NEVER, 'lapses', NEVER, 'suspects', NEVER, 'sweep', 0, 'attempts', config[1] or ARGV[3],
   'ordered', config[2] or ARGV[4],
   'missed', 0)
+call('HDEL', state, 'seeks_until')
 call('HSETNX', state, 'seen', (current_time(ARGV[5])))
 call('ZREMRANGEBYSCORE', dead, '(' .. position, '+inf')
 call('UNLINK', reasons, unpack(KEYS, 6))
