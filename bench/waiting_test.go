@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -32,6 +33,7 @@ var waitingScenes = []waitingScene{
 
 // BenchmarkWaiting lets two groups handle the same healthy events of one partition in turns. In the group "with", many earlier events wait for
 // an hour. One op is 10,000 events for each group. Round trips and WAL are those of one event: its append, fetch and acknowledgement.
+// The heap is that of a process whose consumer has just handled 10,000 events, beside a tenth of the waiting events and beside all.
 //
 //	go test -run '^$' -bench Waiting/postgres -benchtime 10x -events 100000
 func BenchmarkWaiting(b *testing.B) {
@@ -42,27 +44,39 @@ func BenchmarkWaiting(b *testing.B) {
 	}
 }
 
+const healthyEvents = 10_000
+
 var waitingGroups = [2]string{"without", "with"}
 
 func benchmarkWaiting(b *testing.B, place waitingPlace, scene waitingScene) {
 	b.Helper()
-	const events = 10_000
+	began := time.Now()
 	w := newWaitingRun(b, place.direct)
-	w.letWait(scene)
+	for _, group := range waitingGroups {
+		_, err := w.stream.EnsureGroup(b.Context(), group, &rheo.GroupConfig{Ordering: scene.ordering})
+		w.check(err)
+	}
+	w.letWait(scene, 0, *waitingEvents/10)
+	heapOfTenth := w.measureHeap()
+	w.letWait(scene, *waitingEvents/10, *waitingEvents)
+	heap := w.measureHeap()
+	setUp := time.Since(began)
 	var elapsed [2]time.Duration
 	for round := 0; b.Loop(); round++ {
-		w.appendEvents(events, healthyKey)
+		w.check(w.appendEvents(0, healthyEvents, healthyKey))
 		for turn := range 2 {
 			i := (round + turn) % 2
-			elapsed[i] += w.consumeEvents(waitingGroups[i], events)
+			elapsed[i] += w.consumeEvents(waitingGroups[i], func() {})
 		}
 	}
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(elapsed[0].Seconds()/elapsed[1].Seconds(), "ratio")
 	for i, group := range waitingGroups {
-		b.ReportMetric(float64(b.N*events)/elapsed[i].Seconds(), "events/s-"+group)
+		b.ReportMetric(float64(b.N*healthyEvents)/elapsed[i].Seconds(), "events/s-"+group)
 	}
-	b.ReportMetric(float64(w.heap)/(1<<20), "heap-MiB")
+	b.ReportMetric(heapOfTenth, "heap-MiB-tenth")
+	b.ReportMetric(heap, "heap-MiB-all")
+	b.ReportMetric(setUp.Seconds(), "set-up-s")
 	if place.wal != nil {
 		w.reportCost("WAL", place.wal)
 	}
@@ -77,7 +91,6 @@ func healthyKey(i int) string { return "healthy-" + strconv.Itoa(i%5000) }
 type waitingRun struct {
 	*testing.B
 	*rheoSession
-	heap uint64 // the most that was in use at the end of a consumer's work
 }
 
 func newWaitingRun(b *testing.B, s rheo.Store) *waitingRun {
@@ -96,40 +109,58 @@ func (w *waitingRun) check(err error) {
 	}
 }
 
-func (w *waitingRun) appendEvents(n int, key func(i int) string) {
-	const batch = 1000
-	for done := 0; done < n; done += batch {
-		events := make([]rheo.Event, min(batch, n-done))
-		for i := range events {
-			events[i] = rheo.Event{Key: key(done + i), Type: "order", Payload: []byte(`{"total":100}`)}
-		}
-		_, err := w.stream.Append(w.Context(), events...)
-		w.check(err)
+// appendEvents appends one batch, with the keys of the numbers in [from, to).
+func (w *waitingRun) appendEvents(from, to int, key func(i int) string) error {
+	events := make([]rheo.Event, to-from)
+	for i := range events {
+		events[i] = rheo.Event{Key: key(from + i), Type: "order", Payload: []byte(`{"total":100}`)}
 	}
+	_, err := w.stream.Append(w.Context(), events...)
+	return err
 }
 
-// letWait creates both groups, and fails all events that the group "with" can get.
-func (w *waitingRun) letWait(scene waitingScene) {
-	w.appendEvents(*waitingEvents, scene.key)
-	for _, group := range waitingGroups {
-		_, err := w.stream.EnsureGroup(w.Context(), group, &rheo.GroupConfig{Ordering: scene.ordering})
+// letWait raises the number of waiting events. While it appends them, it fails all that the group "with" can get. The other group skips them.
+func (w *waitingRun) letWait(scene waitingScene, from, to int) {
+	appended := make(chan error, to/store.MaxBatch+1)
+	var appender sync.WaitGroup
+	defer appender.Wait()
+	appender.Go(func() {
+		defer close(appended)
+		for i := from; i < to; i += store.MaxBatch {
+			appended <- w.appendEvents(i, min(i+store.MaxBatch, to), scene.key)
+		}
+	})
+	for err := range appended {
 		w.check(err)
-	}
-	w.check(w.store.Seek(w.Context(), rheoStream, "without", []int64{int64(*waitingEvents)}))
-	for w.settleNext("with", 1000, store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: "the network is down"}) > 0 {
-		continue
+		for w.settleNext("with", store.MaxBatch, store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: "the network is down"}) > 0 {
+			continue
+		}
 	}
 	info, err := w.stream.Group("with").Info(w.Context())
 	w.check(err)
-	if info.Retrying != int64(*waitingEvents) {
-		w.Fatalf("only %d events wait: the partition has stopped", info.Retrying)
+	if info.Retrying != int64(to) {
+		w.Fatalf("%d of %d events wait: the partition has stopped", info.Retrying, to)
 	}
+	w.check(w.store.Seek(w.Context(), rheoStream, "without", []int64{info.Partitions[0].Last}))
+}
+
+// measureHeap lets both groups handle healthy events, and returns the MiB that are in use before the consumer of the group "with" stops.
+func (w *waitingRun) measureHeap() float64 {
+	var memory runtime.MemStats
+	w.check(w.appendEvents(0, healthyEvents, healthyKey))
+	w.consumeEvents("without", func() {})
+	w.consumeEvents("with", func() {
+		runtime.GC()
+		runtime.GC() // a sync.Pool keeps its items for one more collection
+		runtime.ReadMemStats(&memory)
+	})
+	return float64(memory.HeapAlloc) / (1 << 20)
 }
 
 // settleNext fetches up to limit events and settles them. It returns how many it has got or skipped.
 func (w *waitingRun) settleNext(group string, limit int, how store.Settlement) int64 {
 	deliveries, report, err := w.store.Fetch(w.Context(), store.FetchRequest{
-		Stream: rheoStream, Group: group, Consumer: "bench", Max: limit, LeaseDuration: time.Minute,
+		Stream: rheoStream, Group: group, Consumer: "bench", Max: limit, LeaseDuration: time.Hour,
 	})
 	w.check(err)
 	settlements := make([]store.Settlement, len(deliveries))
@@ -144,36 +175,34 @@ func (w *waitingRun) settleNext(group string, limit int, how store.Settlement) i
 	return int64(len(deliveries)) + report.Skipped
 }
 
-// consumeEvents returns how long a consumer with the default options takes for n events.
-func (w *waitingRun) consumeEvents(group string, n int64) (elapsed time.Duration) {
+// consumeEvents returns how long a consumer with the default options takes for the healthy events. Its last handler calls atEnd.
+func (w *waitingRun) consumeEvents(group string, atEnd func()) (elapsed time.Duration) {
 	ctx, stop := context.WithTimeout(w.Context(), time.Minute)
 	defer stop()
 	var handled atomic.Int64
+	runtime.GC() // so that no group pays for the garbage of the append
 	start := time.Now()
 	w.check(rheo.NewConsumer(w.stream.Group(group), func(context.Context, *rheo.Delivery) error {
-		if handled.Add(1) == n {
+		if handled.Add(1) == healthyEvents {
 			elapsed = time.Since(start)
-			var memory runtime.MemStats
-			runtime.GC()
-			runtime.ReadMemStats(&memory)
-			w.heap = max(w.heap, memory.HeapAlloc)
+			atEnd()
 			stop()
 		}
 		return nil
 	}, nil).Run(ctx))
-	if handled.Load() != n {
-		w.Fatalf("the group %q has handled %d of %d events", group, handled.Load(), n)
+	if handled.Load() != healthyEvents {
+		w.Fatalf("the group %q has handled %d of %d events", group, handled.Load(), healthyEvents)
 	}
 	return elapsed
 }
 
 // reportCost reports how much a counter grows for one healthy event. It takes the lower quartile, because work in the background adds to some.
 func (w *waitingRun) reportCost(unit string, counter func() int64) {
-	const events = 101
+	const events = 41
 	var costs [2][]int64
 	for n := range events {
 		before := counter()
-		w.appendEvents(1, func(int) string { return healthyKey(n) })
+		w.check(w.appendEvents(n, n+1, healthyKey))
 		appending := counter() - before
 		for turn := range 2 {
 			i := (n + turn) % 2
