@@ -121,6 +121,24 @@ func TestWaitingIsFree(t *testing.T) {
 	}
 }
 
+// TestParkedEventsCostNoCommandForEachKey fetches events of 100 keys that the group has had before.
+func TestParkedEventsCostNoCommandForEachKey(t *testing.T) {
+	t.Parallel()
+	const keys = 100
+	server := testservers.OwnRedis(t)
+	s := openSubject(t, newClient(t, server.URL()), redisstore.Options{Clock: newTestClock(), WithoutBlockingReads: true})
+	s.createKeyed(t, rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.appendKeyed(t, 100, oneKey("a"))
+	s.failAll(t)
+	s.appendKeyed(t, 2*keys, func(i int) string { return strconv.Itoa(i % keys) })
+	s.acknowledge(t, s.fetchEvents(t, "g", keys)...)
+	m := newMonitor(t, server)
+	n := len(s.fetchEvents(t, "g", keys))
+	if commands := m.readScriptCommands(t, s); n != keys || len(commands) > keys/3 {
+		t.Errorf("a fetch of %d events has run %v", n, commands)
+	}
+}
+
 // readScriptCommands returns the names of the commands that scripts have run.
 func (m *monitor) readScriptCommands(t *testing.T, s *subject) (names []string) {
 	t.Helper()

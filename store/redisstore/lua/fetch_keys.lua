@@ -18,9 +18,20 @@ local blockers = {}    -- what holds back the events of a key, or false if there
 local leased_keys = {} -- the sequence that this fetch has leased, or a text with several, by key
 local hidden_keys = {} -- keys of which this fetch has found a new suspect
 local behind, behind_attempts = {}, {} -- sequences of events that will wait for others, by key, and how often each has failed
-local first_pending = per_key and find_frontier(log, group, position) + 1 -- the group has finished all events before it
 local has_lane = {}    -- keys with parked events, if the events of each key are in order
 local key_waits = false -- an event waits only because of its key
+
+-- All events before this one are finished or parked, so the fetch need not look them up.
+local first_pending = position + 1
+if per_key and lanes then
+  for _, c in ipairs(call('XPENDING', log, group)[4] or {}) do
+    if c[1] ~= PARKED then
+      first_pending = min(first_pending, sequence_of(call('XPENDING', log, group, '-', '+', 1, c[1])[1][1]))
+    end
+  end
+elseif per_key then
+  first_pending = find_frontier(log, group, position) + 1
+end
 
 -- key_at returns the same for a sequence. If the log no longer has the event, it counts as an event without a key.
 local function key_at(sequence)
@@ -74,14 +85,11 @@ local function look_at_keys(list)
       unknown[#unknown + 1], blockers[key] = key, false
     end
   end
-  if #unknown == 0 or first_pending > tonumber(saved.position) then -- nothing is pending
-    return
-  end
   for_each_page(unknown, function(page)
     for i, turn in ipairs(lanes and per_key == 0 and call('ZMSCORE', lanes.turns, unpack(page)) or {}) do
       has_lane[page[i]] = turn or nil
     end
-    for i, sequences in ipairs(call('HMGET', keys, unpack(page))) do
+    for i, sequences in ipairs(first_pending <= tonumber(saved.position) and call('HMGET', keys, unpack(page)) or {}) do
       if sequences and (tonumber(sequences) or NEVER) >= first_pending then
         blockers[page[i]] = find_blockers(page[i], sequences)
       end
