@@ -76,6 +76,11 @@ func (c *change) findLane(id int64) *lane {
 	return l
 }
 
+// isKnownEmpty reports whether the heads show that a lane has no rows.
+func (c *change) isKnownEmpty(id int64) bool {
+	return c.heads != nil && c.heads.areAll() && c.heads.byLane[id].Turn == 0 && c.lanes[id] == nil
+}
+
 // addStored adds a row that was read, unless the change has had it.
 func (c *change) addStored(l *lane, r Row) {
 	if _, ok := c.stored[r.To]; ok {

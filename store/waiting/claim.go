@@ -259,6 +259,9 @@ func (f *fetch) completeKeys(ctx context.Context) error {
 		return nil
 	}
 	keys.Waits = func(sequence int64, key uint64) bool {
+		if f.isKnownEmpty(laneOf(key)) { // the usual case, which needs no memory
+			return false
+		}
 		l := f.findLane(laneOf(key))
 		waits := !l.knowsHead() || len(l.rows) > 0 && l.rows[0].From < sequence
 		f.isBehindRow = f.isBehindRow || waits
