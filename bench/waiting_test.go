@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
@@ -16,7 +17,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-var waitingEvents = flag.Int("events", 1_000_000, "how many events wait in BenchmarkWaiting")
+var (
+	waitingEvents = flag.Int("events", 1_000_000, "how many events wait in BenchmarkWaiting")
+	onlyScene     = flag.String("scene", "", "the only scene of BenchmarkWaiting: retries, one-key or two-keys")
+)
 
 // waitingScene is a way in which many events wait.
 type waitingScene struct {
@@ -33,14 +37,31 @@ var waitingScenes = []waitingScene{
 
 // BenchmarkWaiting lets two groups handle the same healthy events of one partition in turns. In the group "with", many earlier events wait for
 // an hour. One op is 10,000 events for each group. Round trips and WAL are those of one event: its append, fetch and acknowledgement.
-// The heap is that of a process whose consumer has just handled 10,000 events, beside a tenth of the waiting events and beside all.
 //
-//	go test -run '^$' -bench Waiting/postgres -benchtime 10x -events 100000
+// The scenes of a store are set up at the same time, each in a database of its own, and measured one after the other. So the heap is that of all
+// of them, while a consumer has just handled 10,000 events: beside a tenth of the waiting events, and beside all.
+//
+//	go test -run '^$' -bench Waiting/postgres -benchtime 10x -events 100000 -scene retries
 func BenchmarkWaiting(b *testing.B) {
 	for _, s := range waitingStores {
-		for _, scene := range waitingScenes {
-			b.Run(s.name+"/"+scene.name, func(b *testing.B) { benchmarkWaiting(b, s.start(b), scene) })
-		}
+		b.Run(s.name, func(b *testing.B) {
+			var runs []*waitingRun
+			for _, scene := range waitingScenes {
+				if *onlyScene == "" || *onlyScene == scene.name {
+					runs = append(runs, newWaitingRun(b, s.start(b), scene))
+				}
+			}
+			heapsOfTenth := growScenes(b, runs, 0, *waitingEvents/10)
+			heaps := growScenes(b, runs, *waitingEvents/10, *waitingEvents)
+			for i, w := range runs {
+				b.Run(w.scene.name, func(b *testing.B) {
+					w.B = b
+					w.compareGroups()
+					b.ReportMetric(heapsOfTenth[i], "heap-MiB-tenth")
+					b.ReportMetric(heaps[i], "heap-MiB-all")
+				})
+			}
+		})
 	}
 }
 
@@ -48,19 +69,26 @@ const healthyEvents = 10_000
 
 var waitingGroups = [2]string{"without", "with"}
 
-func benchmarkWaiting(b *testing.B, place waitingPlace, scene waitingScene) {
+// growScenes raises the number of waiting events in all scenes, and returns the heap of each one's consumer.
+func growScenes(b *testing.B, runs []*waitingRun, from, to int) (heaps []float64) {
 	b.Helper()
-	began := time.Now()
-	w := newWaitingRun(b, place.direct)
-	for _, group := range waitingGroups {
-		_, err := w.stream.EnsureGroup(b.Context(), group, &rheo.GroupConfig{Ordering: scene.ordering})
-		w.check(err)
+	errs := make([]error, len(runs))
+	var all sync.WaitGroup
+	for i, w := range runs {
+		all.Go(func() { errs[i] = w.letWait(from, to) })
 	}
-	w.letWait(scene, 0, *waitingEvents/10)
-	heapOfTenth := w.measureHeap()
-	w.letWait(scene, *waitingEvents/10, *waitingEvents)
-	heap := w.measureHeap()
-	setUp := time.Since(began)
+	all.Wait()
+	if err := errors.Join(errs...); err != nil {
+		b.Fatal(err)
+	}
+	for _, w := range runs {
+		heaps = append(heaps, w.measureHeap())
+	}
+	return heaps
+}
+
+func (w *waitingRun) compareGroups() {
+	b := w.B
 	var elapsed [2]time.Duration
 	for round := 0; b.Loop(); round++ {
 		w.check(w.appendEvents(0, healthyEvents, healthyKey))
@@ -74,32 +102,40 @@ func benchmarkWaiting(b *testing.B, place waitingPlace, scene waitingScene) {
 	for i, group := range waitingGroups {
 		b.ReportMetric(float64(b.N*healthyEvents)/elapsed[i].Seconds(), "events/s-"+group)
 	}
-	b.ReportMetric(heapOfTenth, "heap-MiB-tenth")
-	b.ReportMetric(heap, "heap-MiB-all")
-	b.ReportMetric(setUp.Seconds(), "set-up-s")
-	if place.wal != nil {
-		w.reportCost("WAL", place.wal)
+	if w.place.wal != nil {
+		w.reportCost("WAL", w.place.wal)
 	}
-	if place.proxy != nil {
-		newWaitingRun(b, place.proxied).reportCost("trips", place.proxy.Trips)
+	if w.place.proxy != nil {
+		w.openStore(w.place.proxied)
+		w.reportCost("trips", w.place.proxy.Trips)
 	}
 }
 
 func healthyKey(i int) string { return "healthy-" + strconv.Itoa(i%5000) }
 
-// waitingRun is one client of the stream.
+// waitingRun is a scene in its database.
 type waitingRun struct {
 	*testing.B
 	*rheoSession
+	place waitingPlace
+	scene waitingScene
 }
 
-func newWaitingRun(b *testing.B, s rheo.Store) *waitingRun {
+func newWaitingRun(b *testing.B, place waitingPlace, scene waitingScene) *waitingRun {
 	b.Helper()
-	session, err := openRheo(b.Context(), s, 1)
-	w := &waitingRun{B: b, rheoSession: session}
-	w.check(err)
-	b.Cleanup(func() { w.check(session.Close()) })
+	w := &waitingRun{B: b, place: place, scene: scene}
+	w.openStore(place.direct)
+	for _, group := range waitingGroups {
+		_, err := w.stream.EnsureGroup(b.Context(), group, &rheo.GroupConfig{Ordering: scene.ordering})
+		w.check(err)
+	}
 	return w
+}
+
+func (w *waitingRun) openStore(s rheo.Store) {
+	session, err := openRheo(w.Context(), s, 1)
+	closeLater(w.B, session, err)
+	w.rheoSession = session
 }
 
 func (w *waitingRun) check(err error) {
@@ -119,29 +155,29 @@ func (w *waitingRun) appendEvents(from, to int, key func(i int) string) error {
 	return err
 }
 
-// letWait raises the number of waiting events. While it appends them, it fails all that the group "with" can get. The other group skips them.
-func (w *waitingRun) letWait(scene waitingScene, from, to int) {
-	appended := make(chan error, to/store.MaxBatch+1)
-	var appender sync.WaitGroup
-	defer appender.Wait()
-	appender.Go(func() {
-		defer close(appended)
-		for i := from; i < to; i += store.MaxBatch {
-			appended <- w.appendEvents(i, min(i+store.MaxBatch, to), scene.key)
+// letWait raises the number of waiting events. It fails all that the group "with" can get, and the other group skips them.
+func (w *waitingRun) letWait(from, to int) error {
+	for i := from; i < to; i += store.MaxBatch {
+		if err := w.appendEvents(i, min(i+store.MaxBatch, to), w.scene.key); err != nil {
+			return err
 		}
-	})
-	for err := range appended {
-		w.check(err)
-		for w.settleNext("with", store.MaxBatch, store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: "the network is down"}) > 0 {
-			continue
+	}
+	retry := store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: "the network is down"}
+	for {
+		if n, err := w.settleNext("with", store.MaxBatch, retry); err != nil {
+			return err
+		} else if n == 0 {
+			break
 		}
 	}
 	info, err := w.stream.Group("with").Info(w.Context())
-	w.check(err)
-	if info.Retrying != int64(to) {
-		w.Fatalf("%d of %d events wait: the partition has stopped", info.Retrying, to)
+	if err != nil {
+		return err
 	}
-	w.check(w.store.Seek(w.Context(), rheoStream, "without", []int64{info.Partitions[0].Last}))
+	if info.Retrying != int64(to) {
+		return fmt.Errorf("%s: %d of %d events wait: the partition has stopped", w.scene.name, info.Retrying, to)
+	}
+	return w.store.Seek(w.Context(), rheoStream, "without", []int64{info.Partitions[0].Last})
 }
 
 // measureHeap lets both groups handle healthy events, and returns the MiB that are in use before the consumer of the group "with" stops.
@@ -158,21 +194,20 @@ func (w *waitingRun) measureHeap() float64 {
 }
 
 // settleNext fetches up to limit events and settles them. It returns how many it has got or skipped.
-func (w *waitingRun) settleNext(group string, limit int, how store.Settlement) int64 {
+func (w *waitingRun) settleNext(group string, limit int, how store.Settlement) (int64, error) {
 	deliveries, report, err := w.store.Fetch(w.Context(), store.FetchRequest{
 		Stream: rheoStream, Group: group, Consumer: "bench", Max: limit, LeaseDuration: time.Hour,
 	})
-	w.check(err)
+	if err != nil || len(deliveries) == 0 {
+		return report.Skipped, err
+	}
 	settlements := make([]store.Settlement, len(deliveries))
 	for i, d := range deliveries {
 		settlements[i] = how
 		settlements[i].Lease = d.Lease
 	}
-	if len(settlements) > 0 {
-		results, err := w.store.Settle(w.Context(), store.SettleRequest{Stream: rheoStream, Group: group, Settlements: settlements})
-		w.check(errors.Join(append(results, err)...))
-	}
-	return int64(len(deliveries)) + report.Skipped
+	results, err := w.store.Settle(w.Context(), store.SettleRequest{Stream: rheoStream, Group: group, Settlements: settlements})
+	return int64(len(deliveries)) + report.Skipped, errors.Join(append(results, err)...)
 }
 
 // consumeEvents returns how long a consumer with the default options takes for the healthy events. Its last handler calls atEnd.
@@ -207,8 +242,8 @@ func (w *waitingRun) reportCost(unit string, counter func() int64) {
 		for turn := range 2 {
 			i := (n + turn) % 2
 			before = counter()
-			if w.settleNext(waitingGroups[i], 1, store.Settlement{Outcome: store.Acknowledge}) != 1 {
-				w.Fatalf("the group %q has not got its event", waitingGroups[i])
+			if got, err := w.settleNext(waitingGroups[i], 1, store.Settlement{Outcome: store.Acknowledge}); got != 1 || err != nil {
+				w.Fatalf("the group %q has not got its event: %v", waitingGroups[i], err)
 			}
 			costs[i] = append(costs[i], appending+counter()-before)
 		}
