@@ -255,14 +255,9 @@ func (w waitingRows) NextSet(ctx context.Context, after int64) (set int64, encod
 }
 
 // RemoveRows implements [waiting.Sets].
-func (w waitingRows) RemoveRows(ctx context.Context, set int64) error {
-	const limit = 2000
-	found, err := w.Rows(ctx, set, 0, limit)
-	if err != nil || len(found) == 0 {
-		return err
-	}
-	upTo := bson.D{{Key: "$lte", Value: found[len(found)-1].To}}
-	_, err = w.store.collections.waiting.DeleteMany(ctx, bson.D{{Key: "set", Value: set}, {Key: "to", Value: upTo}})
+func (w waitingRows) RemoveRows(ctx context.Context, set, from, to int64) error {
+	between := bson.D{{Key: "$gte", Value: from}, {Key: "$lte", Value: to}}
+	_, err := w.store.collections.waiting.DeleteMany(ctx, bson.D{{Key: "set", Value: set}, {Key: "to", Value: between}})
 	return w.store.writeError(ctx, err)
 }
 

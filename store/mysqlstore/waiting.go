@@ -84,10 +84,9 @@ func (w waitingRows) NextSet(ctx context.Context, after int64) (set int64, encod
 }
 
 // RemoveRows implements [waiting.Sets]. Its level of isolation keeps it from locking the gap before the next set.
-func (w waitingRows) RemoveRows(ctx context.Context, set int64) error {
-	const limit = 2000
+func (w waitingRows) RemoveRows(ctx context.Context, set, from, to int64) error {
 	return w.session.store.runTransaction(ctx, readCommitted, func(q *session) error {
-		_, err := q.exec(ctx, "remove-waiting-set", set, limit)
+		_, err := q.exec(ctx, "remove-waiting-set", set, from, to)
 		return err
 	})
 }

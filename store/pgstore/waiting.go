@@ -89,11 +89,15 @@ func (w waitingSets) NextSet(ctx context.Context, after int64) (set int64, encod
 	return set, encoded, err
 }
 
+// Rows implements [waiting.Sets].
+func (w waitingSets) Rows(ctx context.Context, set, from int64, limit int) ([]waiting.Row, error) {
+	return waitingRows{w.store, w.store.sendRead}.Rows(ctx, set, from, limit)
+}
+
 // RemoveRows implements [waiting.Sets].
-func (w waitingSets) RemoveRows(ctx context.Context, set int64) error {
-	const limit = 2000
+func (w waitingSets) RemoveRows(ctx context.Context, set, from, to int64) error {
 	return w.store.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		batch.Queue(w.store.sql("settings"), true)
-		batch.Queue(w.store.sql("waiting_remove"), set, limit)
+		batch.Queue(w.store.sql("waiting_remove"), set, from, to)
 	})
 }

@@ -71,10 +71,15 @@ func (c *removal) NextSet(ctx context.Context, after int64) (set int64, encoded 
 	return set, encoded, err
 }
 
+// Rows implements [waiting.Sets].
+func (c *removal) Rows(ctx context.Context, set, from int64, limit int) ([]waiting.Row, error) {
+	return waitingRows{c.store.session}.Rows(ctx, set, from, limit)
+}
+
 // RemoveRows implements [waiting.Sets].
-func (c *removal) RemoveRows(ctx context.Context, set int64) error {
+func (c *removal) RemoveRows(ctx context.Context, set, from, to int64) error {
 	return c.runStep(ctx, func(ctx context.Context, tx *transaction) error {
-		_, err := tx.write(ctx, "remove-waiting-set", set, stepSize)
+		_, err := tx.write(ctx, "remove-waiting-set", set, from, to)
 		return err
 	})
 }

@@ -13,8 +13,10 @@ type Sets interface {
 	// NextSet returns the lowest set above after that has rows, or 0. It also returns the ledger for which they were written, or nothing if
 	// that is gone. It must not read the ledger before the row.
 	NextSet(ctx context.Context, after int64) (set int64, encoded []byte, err error)
-	// RemoveRows removes a small number of rows of a set.
-	RemoveRows(ctx context.Context, set int64) error
+	// Rows is that of [Source].
+	Rows(ctx context.Context, set, from int64, limit int) ([]Row, error)
+	// RemoveRows removes the rows of a set with from <= To <= to. They are few.
+	RemoveRows(ctx context.Context, set, from, to int64) error
 }
 
 // Orphans removes the rows that no ledger names. The zero value is ready for concurrent use.
@@ -38,17 +40,35 @@ func (o *Orphans) RemoveSome(ctx context.Context, sets Sets) error {
 
 // removeOrphans returns the last set that it has passed, or 0 at the end of the table.
 func removeOrphans(ctx context.Context, sets Sets, after int64, steps int) (int64, error) {
-	for range steps {
+	for ; steps > 0; steps-- {
 		set, encoded, err := sets.NextSet(ctx, after)
 		if err != nil || set == 0 {
 			return 0, err
 		}
 		// A ledger that is damaged, or of a newer release, may name the set.
-		if l := ledger.New(0); len(encoded) > 0 && (l.UnmarshalBinary(encoded) != nil || l.Rows().Set == set) {
-			after = set
-		} else if err := sets.RemoveRows(ctx, set); err != nil {
-			return after, err
+		if l := ledger.New(0); len(encoded) == 0 || l.UnmarshalBinary(encoded) == nil && l.Rows().Set != set {
+			if steps, err = removeSet(ctx, sets, set, steps); err != nil || steps == 0 {
+				return after, err
+			}
 		}
+		after = set
 	}
 	return after, nil
+}
+
+// removeSet returns how many steps are left, or 0 if the set may have more rows. Each step begins where the last one has ended, because a database
+// keeps deleted rows in its index for a while, and would step over all of them.
+func removeSet(ctx context.Context, sets Sets, set int64, steps int) (int, error) {
+	for from := int64(0); steps > 0; steps-- {
+		rows, err := sets.Rows(ctx, set, from, pageRows)
+		if err != nil || len(rows) == 0 {
+			return steps, err
+		}
+		to := rows[len(rows)-1].To
+		if err := sets.RemoveRows(ctx, set, from, to); err != nil || len(rows) < pageRows {
+			return steps, err
+		}
+		from = to + 1
+	}
+	return 0, nil
 }

@@ -49,9 +49,54 @@ func (s sets) NextSet(_ context.Context, after int64) (set int64, encoded []byte
 	return 0, nil, nil
 }
 
-func (s sets) RemoveRows(_ context.Context, set int64) error {
+func (sets) Rows(context.Context, int64, int64, int) ([]waiting.Row, error) {
+	return []waiting.Row{{To: 1}}, nil
+}
+
+func (s sets) RemoveRows(_ context.Context, set, _, _ int64) error {
 	delete(s, set)
 	return nil
+}
+
+// largeSet is an orphan with a row for each sequence up to last. It counts how many deleted rows its reads step over.
+type largeSet struct{ last, removed, passed int64 }
+
+func (s *largeSet) NextSet(_ context.Context, after int64) (set int64, encoded []byte, err error) {
+	if after > 0 {
+		return 0, nil, nil
+	}
+	s.passed += s.removed
+	return min(s.last-s.removed, 1), nil, nil
+}
+
+func (s *largeSet) Rows(_ context.Context, _, from int64, limit int) (rows []waiting.Row, _ error) {
+	s.passed += max(0, s.removed+1-max(from, 1))
+	for to := max(from, s.removed+1); to <= s.last && len(rows) < limit; to++ {
+		rows = append(rows, waiting.Row{To: to})
+	}
+	return rows, nil
+}
+
+func (s *largeSet) RemoveRows(_ context.Context, _, from, to int64) error {
+	if from <= s.removed+1 {
+		s.removed = to
+	}
+	return nil
+}
+
+func TestRemovalDoesNotStepOverDeletedRows(t *testing.T) {
+	t.Parallel()
+	var orphans waiting.Orphans
+	s := &largeSet{last: 30_500}
+	if err := orphans.RemoveAll(t.Context(), s); err != nil || s.removed != s.last || s.passed > 0 {
+		t.Errorf("RemoveAll: %+v, %v", s, err)
+	}
+	s = &largeSet{last: 30_500}
+	for _, want := range []int64{20_000, s.last} {
+		if err := orphans.RemoveSome(t.Context(), s); err != nil || s.removed != want {
+			t.Errorf("RemoveSome has removed %d rows, want %d: %v", s.removed, want, err)
+		}
+	}
 }
 
 func TestOrphansAreRemovedInSteps(t *testing.T) {

@@ -24,4 +24,4 @@ SELECT set_id, (SELECT ledger FROM {ledgers} l WHERE l.group_id = w.group_id AND
 FROM {waiting} w FORCE INDEX (PRIMARY) WHERE set_id > $1 ORDER BY set_id, last_seq LIMIT 1;
 
 -- name: remove-waiting-set
-DELETE FROM {waiting} WHERE set_id = $1 ORDER BY last_seq LIMIT $2;
+DELETE w FROM {waiting} w FORCE INDEX (PRIMARY) WHERE set_id = $1 AND last_seq BETWEEN $2 AND $3;

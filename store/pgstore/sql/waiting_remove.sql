@@ -1,2 +1,1 @@
-DELETE FROM {waiting} WHERE ctid = ANY (ARRAY(
-    SELECT w.ctid FROM {waiting} w WHERE w.set_id = $1::bigint ORDER BY w.last LIMIT $2::bigint))
+DELETE FROM {waiting} WHERE set_id = $1::bigint AND last BETWEEN $2::bigint AND $3::bigint

@@ -21,4 +21,4 @@ SELECT set_id, (SELECT state FROM {ledgers} l WHERE l.group_id = w.group_id AND 
   FROM {waiting} w INDEXED BY {waiting_by_sequence} WHERE set_id > ? ORDER BY set_id LIMIT 1;
 
 -- name: remove-waiting-set
-DELETE FROM {waiting} WHERE rowid IN (SELECT rowid FROM {waiting} INDEXED BY {waiting_by_sequence} WHERE set_id = ? LIMIT ?);
+DELETE FROM {waiting} INDEXED BY {waiting_by_sequence} WHERE set_id = ? AND last BETWEEN ? AND ?;
