@@ -74,9 +74,11 @@ func TestLongPendingListGoesInSteps(t *testing.T) {
 		change func(context.Context, *subject) error
 		left   int
 	}{
-		"seek back":    {func(ctx context.Context, s *subject) error { return s.Seek(ctx, "orders", "g", []int64{100}) }, manyWaiting - 100},
-		"seek forward": {func(ctx context.Context, s *subject) error { return s.Seek(ctx, "orders", "g", []int64{manyWaiting - 1}) }, 1},
-		"delete":       {func(ctx context.Context, s *subject) error { return s.DeleteGroup(ctx, "orders", "g") }, manyWaiting},
+		"seek back": {func(ctx context.Context, s *subject) error { return s.Seek(ctx, "orders", "g", []int64{100}) }, manyWaiting - 100},
+		"seek forward": {func(ctx context.Context, s *subject) error {
+			return s.Seek(ctx, "orders", "g", []int64{manyWaiting - 1})
+		}, 1},
+		"delete": {func(ctx context.Context, s *subject) error { return s.DeleteGroup(ctx, "orders", "g") }, manyWaiting},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -122,7 +124,8 @@ func TestInterruptedSeek(t *testing.T) {
 	for deliveries := s.fetchPast(t, 1000); len(deliveries) > 0; deliveries = s.fetchPast(t, 1000) {
 		got = append(got, sequencesOf(deliveries)...)
 	}
-	if slices.Sort(got); !slices.Equal(got, sequencesBetween(position+1, manyWaiting)) {
+	slices.Sort(got)
+	if !slices.Equal(got, sequencesBetween(position+1, manyWaiting)) {
 		t.Errorf("%d events have come, want each of the %d after the position", len(got), manyWaiting-position)
 	}
 }
