@@ -87,30 +87,6 @@ func growScenes(b *testing.B, runs []*waitingRun, from, to int) (heaps []float64
 	return heaps
 }
 
-func (w *waitingRun) compareGroups() {
-	b := w.B
-	var elapsed [2]time.Duration
-	for round := 0; b.Loop(); round++ {
-		w.check(w.appendEvents(0, healthyEvents, healthyKey))
-		for turn := range 2 {
-			i := (round + turn) % 2
-			elapsed[i] += w.consumeEvents(waitingGroups[i], func() {})
-		}
-	}
-	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(elapsed[0].Seconds()/elapsed[1].Seconds(), "ratio")
-	for i, group := range waitingGroups {
-		b.ReportMetric(float64(b.N*healthyEvents)/elapsed[i].Seconds(), "events/s-"+group)
-	}
-	if w.place.wal != nil {
-		w.reportCost("WAL", w.place.wal)
-	}
-	if w.place.proxy != nil {
-		w.openStore(w.place.proxied)
-		w.reportCost("trips", w.place.proxy.Trips)
-	}
-}
-
 func healthyKey(i int) string { return "healthy-" + strconv.Itoa(i%5000) }
 
 // waitingRun is a scene in its database.
@@ -142,6 +118,31 @@ func (w *waitingRun) check(err error) {
 	w.Helper()
 	if err != nil {
 		w.Fatal(err)
+	}
+}
+
+// compareGroups reports the speed and the costs of both groups.
+func (w *waitingRun) compareGroups() {
+	b := w.B
+	var elapsed [2]time.Duration
+	for round := 0; b.Loop(); round++ {
+		w.check(w.appendEvents(0, healthyEvents, healthyKey))
+		for turn := range 2 {
+			i := (round + turn) % 2
+			elapsed[i] += w.consumeEvents(waitingGroups[i], func() {})
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(elapsed[0].Seconds()/elapsed[1].Seconds(), "ratio")
+	for i, group := range waitingGroups {
+		b.ReportMetric(float64(b.N*healthyEvents)/elapsed[i].Seconds(), "events/s-"+group)
+	}
+	if w.place.wal != nil {
+		w.reportCost("WAL", w.place.wal)
+	}
+	if w.place.proxy != nil {
+		w.openStore(w.place.proxied)
+		w.reportCost("trips", w.place.proxy.Trips)
 	}
 }
 
