@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/testhook"
@@ -16,6 +17,7 @@ import (
 // one, while the process handles nothing else. If the process ends then, the suspect is the reason, and no other event is blamed.
 //
 // After a series of kills, every process has suspects. So a process that has other work gives them only a quarter of its time, in short turns.
+// It ends a turn early if all other processes have stopped, too; see runtime_standstill.go.
 
 const (
 	// quietTime is how long a process fetches nothing so that its handlers can finish. Then a suspect begins beside the handlers that still work.
@@ -38,6 +40,9 @@ type suspectTurn struct {
 	holder    *run          // nil if no run handles suspects
 	since     time.Time     // when the holder took the turn
 	restUntil time.Time     // when the next turn may begin
+
+	yieldsSince  time.Time    // when the process first ended a turn for the sake of others; zero after a whole turn
+	begun, ended atomic.Int64 // fetches
 }
 
 // processTurn is shared by all clients of the process, because one event that ends the process ends the leases of all of them.
@@ -64,7 +69,7 @@ func (t *suspectTurn) removeRun(r *run) {
 	defer t.mu.Unlock()
 	delete(t.fetching, r)
 	if len(t.fetching) == 0 {
-		t.restUntil = time.Time{}
+		t.restUntil, t.yieldsSince = time.Time{}, time.Time{}
 	}
 }
 
@@ -76,6 +81,7 @@ func (t *suspectTurn) beginFetch(r *run) (ok bool) {
 		return false
 	}
 	t.fetching[r] = true
+	t.begun.Add(1)
 	return true
 }
 
@@ -84,6 +90,7 @@ func (t *suspectTurn) endFetch(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.fetching[r] = false
+	t.ended.Add(1)
 }
 
 // tryAcquire reports whether the run may handle a suspect now. If not, it must ask again.
@@ -107,11 +114,17 @@ func (t *suspectTurn) isQuiet() bool {
 }
 
 // giveBack does nothing if the run does not have the turn.
-func (t *suspectTurn) giveBack(r *run) {
+func (t *suspectTurn) giveBack(r *run, yields bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.holder == r {
-		t.holder, t.restUntil = nil, time.Now().Add(min(restFactor*time.Since(t.since), aloneTime))
+	if t.holder != r {
+		return
+	}
+	t.holder, t.restUntil = nil, time.Now().Add(min(restFactor*time.Since(t.since), aloneTime))
+	if yields {
+		t.yieldsSince = cmp.Or(t.yieldsSince, time.Now())
+	} else {
+		t.yieldsSince = time.Time{}
 	}
 }
 
@@ -135,22 +148,24 @@ func (t *suspectTurn) endRestIfQuiet() time.Duration {
 // handleSuspects handles suspects for one turn. It forgets them if there is none left, if one takes longer than aloneTime, or if the store
 // fails: an ordinary fetch finds them again later.
 func (r *run) handleSuspects(ctx context.Context, to dispatcher) {
-	defer r.client.turn.giveBack(r)
+	mustYield, endWatch := r.watchForStandstill(ctx)
+	defer endWatch()
+	defer func() { r.client.turn.giveBack(r, mustYield.Load()) }()
 	r.settler.releaseUnstarted(r.leases.list())
-	for end := (time.Time{}); r.takeTurn(to); {
+	for end := (time.Time{}); r.takeTurn(to, mustYield); {
 		end = cmp.Or(end, time.Now().Add(turnTime))
-		if r.hasSuspects = r.handleSuspect(ctx, to); !r.hasSuspects || time.Now().After(end) {
+		if r.hasSuspects = r.handleSuspect(ctx, to, mustYield); !r.hasSuspects || time.Now().After(end) {
 			return
 		}
 	}
 }
 
-// takeTurn waits until the run may handle a suspect and has a free handler. It returns false if the run stops, or the process rests.
-func (r *run) takeTurn(to dispatcher) (ok bool) {
-	for !r.isStopping() && r.client.turn.restLeft() == 0 {
+// takeTurn waits until the run may handle a suspect and has a free handler. It returns false if the run stops or yields, or the process rests.
+func (r *run) takeTurn(to dispatcher, mustYield *atomic.Bool) (ok bool) {
+	for !r.isStopping() && !mustYield.Load() && r.client.turn.restLeft() == 0 {
 		switch {
 		case !to.hasFreeHandler():
-			r.client.turn.giveBack(r) // this may take long, so other runs go on
+			r.client.turn.giveBack(r, false) // this may take long, so other runs go on
 			r.waitForFreed(time.Second)
 		case r.client.turn.tryAcquire(r):
 			return true
@@ -161,8 +176,8 @@ func (r *run) takeTurn(to dispatcher) (ok bool) {
 	return false
 }
 
-// handleSuspect fetches one suspect and waits until its result is stored. It returns false if the run should do something else.
-func (r *run) handleSuspect(ctx context.Context, to dispatcher) (goOn bool) {
+// handleSuspect fetches one suspect and waits until its result is stored. It returns false if the run should forget the suspects.
+func (r *run) handleSuspect(ctx context.Context, to dispatcher, mustYield *atomic.Bool) (goOn bool) {
 	batches, _, err := r.leaseEvents(ctx, 1, true)
 	if err != nil || len(batches) == 0 {
 		return false
@@ -170,14 +185,12 @@ func (r *run) handleSuspect(ctx context.Context, to dispatcher) (goOn bool) {
 	suspect := batches[0][0]
 	r.report.suspectBegins(ctx, &suspect.event)
 	to.dispatch(batches)
-	if r.waitUntil(aloneTime, func() bool { return !r.leases.has(suspect) }) {
-		return true
-	}
-	if !r.isStopping() {
+	goOn = r.waitUntil(aloneTime, func() bool { return !r.leases.has(suspect) || mustYield.Load() })
+	if r.leases.has(suspect) && !r.isStopping() {
 		suspect.hasCompany.Store(true)
 		_ = r.renewer.renewLeases(ctx, []*heldLease{suspect}) // if it fails, the next renewal says the same
 	}
-	return false
+	return goOn
 }
 
 // waitUntil waits until the condition holds, which may be when a lease is gone. It returns false if the time is over or the run stops.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -284,5 +285,77 @@ func TestSuspectsTakeTurnsWithOtherWork(t *testing.T) {
 		b.pass(3 * time.Minute)
 		run.stop()
 		b.expectLag(0)
+	})
+}
+
+// Two processes find slow suspects at the same time. One of them always goes on with the other events.
+func TestSuspectsDoNotStopAllProcesses(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		_, err := b.direct.Stream().EnsureGroup(t.Context(), "another", nil)
+		b.must(err)
+		b.append(numbered("s", 4)...)
+		b.makeSuspects("another", 4)
+		b.pass(b.makeSuspects("group", 4))
+		b.append(numbered("e", 600)...)
+		seen := newCalls()
+		handler := seen.of(func(_ context.Context, d *rheo.Delivery) error {
+			if d.ID[0] == 's' {
+				b.pass(5 * time.Second)
+			}
+			b.pass(500 * time.Millisecond)
+			return nil
+		})
+		options := &rheo.ConsumerOptions{Concurrency: 2}
+		first := b.newProcess(func(p *process) { p.consume("group", handler, options) })
+		second := b.newProcess(func(p *process) { p.consume("another", handler, options) })
+		b.pass(time.Millisecond) // each has found suspects in another group
+		first.consume("another", handler, options)
+		second.consume("group", handler, options)
+		b.waitForEnd(first)
+		first.stop()
+		second.stop()
+		var last, lastSuspect time.Duration
+		for _, c := range seen.list() {
+			if c.id[0] == 's' {
+				lastSuspect = c.at
+				continue
+			}
+			if c.at-last > 2*time.Second {
+				t.Errorf("no process began another event from %v to %v", last, c.at)
+			}
+			last = c.at
+		}
+		if lastSuspect > 2*time.Minute {
+			t.Errorf("the last suspect began after %v", lastSuspect)
+		}
+	})
+}
+
+// Another process that holds its leases for an hour does not keep a slow suspect from being alone.
+func TestSuspectBesideSlowProcess(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.append(numbered("s", 40)...)
+		left := b.makeSuspects("group", 40)
+		b.append("held")
+		_, _, err := b.inner.Fetch(t.Context(), store.FetchRequest{Stream: "stream", Group: "group", Consumer: "slow", Max: 1, LeaseDuration: time.Hour})
+		b.must(err)
+		b.pass(left)
+		b.append(numbered("e", 2000)...)
+		seen := newCalls()
+		var alone atomic.Int64
+		run := b.start(seen.of(func(_ context.Context, d *rheo.Delivery) error {
+			b.pass(2 * time.Second)
+			if d.ID[0] == 's' && seen.workingNow() == 1 {
+				alone.Add(1)
+			}
+			return nil
+		}), nil)
+		b.pass(90 * time.Second)
+		run.stop()
+		if alone.Load() == 0 {
+			t.Error("no suspect was alone")
+		}
 	})
 }
