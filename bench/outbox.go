@@ -61,16 +61,16 @@ type Outbox struct {
 	dir     string
 	closers []io.Closer // the last one is closed first
 
-	opened          time.Time
 	placed, handled atomic.Int64
 	missing         int64 // events for which nobody waits any more
 	mu              sync.Mutex
-	latencies       []time.Duration
+	// The times are by order.
+	committedAt, handledAt map[int64]time.Time
 }
 
 // Open creates the database of the subject.
 func (s OutboxSubject) Open(ctx context.Context) (o *Outbox, err error) {
-	o = &Outbox{opened: time.Now()}
+	o = &Outbox{committedAt: make(map[int64]time.Time), handledAt: make(map[int64]time.Time)}
 	if o.dir, err = os.MkdirTemp("", "rheo-bench-"); err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ type OutboxWorkload struct {
 type OutboxResult struct {
 	PerSecond float64       // orders, from the first one until the last event is handled
 	Missing   int64         // events that have not reached the handler
-	P50, P99  time.Duration // from the start of a transaction to the handler; 0 if nobody reads the events
+	P50, P99  time.Duration // from the commit to the handler; 0 if nobody reads the events
 }
 
 // Measure places orders while one consumer handles their events. It returns a result for each workload.
@@ -133,16 +133,17 @@ func (o *Outbox) measureWorkload(ctx context.Context, w OutboxWorkload) (result 
 	return result, err
 }
 
-var outboxText = strings.Repeat("x", 170)
+var outboxText = strings.Repeat("x", 176)
 
 func (o *Outbox) placeOrders(ctx context.Context, w OutboxWorkload, duration time.Duration) (perSecond float64, err error) {
 	start, before := time.Now(), o.placed.Load()
 	write := func(ctx context.Context) error {
 		for ok := true; ok; ok = time.Since(start) < duration {
-			payload := fmt.Appendf(nil, `{"at":%d,"text":"%s"}`, time.Since(o.opened), outboxText)
-			if err := o.place(ctx, o.placed.Add(1), payload); err != nil {
+			order := o.placed.Add(1)
+			if err := o.place(ctx, order, fmt.Appendf(nil, `{"id":%d,"text":"%s"}`, order, outboxText)); err != nil {
 				return err
 			}
+			o.noteTime(o.committedAt, order)
 			if w.Pause > 0 {
 				<-time.After(w.Pause)
 			}
@@ -170,17 +171,29 @@ func (o *Outbox) placeOrders(ctx context.Context, w OutboxWorkload, duration tim
 func (o *Outbox) handleEvent(payload []byte) {
 	_, rest, _ := bytes.Cut(payload, []byte(":"))
 	number, _, _ := bytes.Cut(rest, []byte(","))
-	at, _ := strconv.ParseInt(string(bytes.TrimSpace(number)), 10, 64)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.latencies = append(o.latencies, time.Since(o.opened)-time.Duration(at))
+	order, _ := strconv.ParseInt(string(bytes.TrimSpace(number)), 10, 64)
+	o.noteTime(o.handledAt, order)
 	o.handled.Add(1)
 }
 
+func (o *Outbox) noteTime(times map[int64]time.Time, order int64) {
+	now := time.Now()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	times[order] = now
+}
+
+// takeLatencies returns 0 for an event that was handled before its commit had returned.
 func (o *Outbox) takeLatencies() (taken []time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	taken, o.latencies = o.latencies, nil
+	for order, committed := range o.committedAt {
+		if handled, ok := o.handledAt[order]; ok {
+			taken = append(taken, max(handled.Sub(committed), 0))
+		}
+	}
+	clear(o.committedAt)
+	clear(o.handledAt)
 	return taken
 }
 

@@ -93,7 +93,7 @@ func compareOutboxes(ctx context.Context, o options, out, progress io.Writer) er
 func printOutboxes(out io.Writer, writers []int, lines []outboxLine) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	for column, n := range writers {
-		fmt.Fprintf(table, "\n%s; median of %d; p50 and p99 from BEGIN to the handler\n", nameWriters(n), len(lines[0].rounds))
+		fmt.Fprintf(table, "\n%s; median of %d; p50 and p99 from the commit to the handler\n", nameWriters(n), len(lines[0].rounds))
 		fmt.Fprintln(table, "database\tsubject\torders/s\tRheo ÷ it\tp50\tp99\tmissing\t")
 		rheo := lines[0]
 		for _, l := range lines {
