@@ -30,7 +30,7 @@
 //
 // Appending twice is safe. An event whose ID is already in the partition is not stored again.
 //
-// A failing event is retried for about 13 hours. After that it becomes a dead letter, which you can inspect and deliver again. If
+// A failing event is retried for 10 to 13 hours. After that it becomes a dead letter, which you can inspect and deliver again. If
 // a service that your handler needs is down for an hour, no event becomes a dead letter.
 //
 // # Words

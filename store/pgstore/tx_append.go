@@ -44,8 +44,11 @@ func (t *txStore) appendOne(ctx context.Context, r store.AppendRequest, e *rheo.
 	if err := t.begin(ctx); err != nil {
 		return false, err
 	}
-	rows, err := t.querier.exec(ctx, t.sql("tx_append_one"),
-		r.Stream, r.Partitions, e.Timestamp, e.Partition, e.ID, e.Key, e.Type, metadata, string(e.Payload), r.NewIDs)
+	statement := t.sql("tx_append_one")
+	if r.NewIDs {
+		statement = t.sql("tx_append_new")
+	}
+	rows, err := t.querier.exec(ctx, statement, r.Stream, r.Partitions, e.Timestamp, e.Partition, e.ID, e.Key, e.Type, metadata, string(e.Payload))
 	return rows > 0, t.txError(ctx, err)
 }
 

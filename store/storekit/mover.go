@@ -17,6 +17,7 @@ const (
 
 const (
 	moveInterval    = 20 * time.Millisecond // between two steps in a busy stream
+	crowdedInterval = 50 * time.Millisecond // from the start of one step to the next, if they move many events
 	maxMoveInterval = time.Second           // then the polling of consumers takes over
 	moveTimeout     = 3 * time.Second
 )
@@ -36,7 +37,7 @@ type MoveStep func(ctx context.Context, wait bool) (Moved, error)
 // until it has a sequence.
 //
 // While the stream has watchers in this process and events arrive, a goroutine moves them. In a quiet stream it does so at each hint. In a
-// busy one it collects them for 20ms, or for 40ms if there are many, so that they share a step, a fetch and a settlement. It looks less and
+// busy one it collects them for 20ms, or for up to 50ms if there are many, so that they share a step, a fetch and a settlement. It looks less and
 // less often when no more arrive, and then it ends. A Mover is safe for concurrent use.
 type Mover struct {
 	life     *Lifetime
@@ -137,6 +138,7 @@ func (m *Mover) moveWhileEventsArrive(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, moveTimeout)
 		moved, err := m.tryStep(limited)
 		cancel()
@@ -146,7 +148,7 @@ func (m *Mover) moveWhileEventsArrive(ctx context.Context) error {
 		case moved.Last < moved.Newest:
 			pause, isBusy = 0, false
 		case before > 0 && moved.Last >= before+many:
-			pause, isBusy = 2*moveInterval, true
+			pause, isBusy = max(crowdedInterval-time.Since(began), moveInterval), true
 		case isHinted || moved.IsBusy || moved.Last > 0:
 			pause, isBusy = moveInterval, m.pace.Add(time.Now())
 		default:
