@@ -178,3 +178,19 @@ func (s *subject) setOrdering(t *testing.T, ordering rheo.Ordering) {
 		t.Fatal(err)
 	}
 }
+
+// TestParkingKeepsUp fails large fetches. Redis 8 walks past all events that are not parked yet, so their number must not grow.
+func TestParkingKeepsUp(t *testing.T) {
+	t.Parallel()
+	const fetch = 2000
+	s := newSubject(t, redisstore.Options{Clock: newTestClock()})
+	s.createKeyed(t, rheo.GroupConfig{})
+	s.appendKeyed(t, 3*fetch, oneKey("a"))
+	for deliveries := s.fetchPast(t, fetch); len(deliveries) > 0; deliveries = s.fetchPast(t, fetch) {
+		s.retry(t, time.Hour, deliveries...)
+		pending := s.countPending(t)
+		if n := pending.Count - pending.Consumers["\x00behind *"]; n > fetch {
+			t.Fatalf("%d events wait and are not parked", n)
+		}
+	}
+}

@@ -135,6 +135,8 @@ do
     end
     if unparked > 0 and per_key == 0 then
       left = 0 -- until the lanes have all events, nobody knows which one comes first for its key
+    elseif unparked > 0 then
+      left = min(left, PAGE / 2) -- so that parking keeps up: Redis 8 walks past all unparked events for each one that it parks
     end
   end
 
