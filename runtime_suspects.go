@@ -24,6 +24,8 @@ const (
 	quietTime = 10 * time.Second
 	// aloneTime is how long a suspect may keep its process from other work.
 	aloneTime = time.Minute
+	// minAloneTime is how long a suspect stays alone even if its process yields.
+	minAloneTime = time.Second
 	// turnTime is the time after which a turn begins no further suspect.
 	turnTime = 2 * time.Second
 	// restFactor says how much longer than a turn the process does other work afterwards. That is at most aloneTime.
@@ -185,7 +187,8 @@ func (r *run) handleSuspect(ctx context.Context, to dispatcher, mustYield *atomi
 	suspect := batches[0][0]
 	r.report.suspectBegins(ctx, &suspect.event)
 	to.dispatch(batches)
-	goOn = r.waitUntil(aloneTime, func() bool { return !r.leases.has(suspect) || mustYield.Load() })
+	isOver := func() bool { return !r.leases.has(suspect) }
+	goOn = r.waitUntil(minAloneTime, isOver) || r.waitUntil(aloneTime-minAloneTime, func() bool { return isOver() || mustYield.Load() })
 	if r.leases.has(suspect) && !r.isStopping() {
 		suspect.hasCompany.Store(true)
 		_ = r.renewer.renewLeases(ctx, []*heldLease{suspect}) // if it fails, the next renewal says the same
