@@ -86,7 +86,7 @@ func (r *run) leaseEvents(ctx context.Context, limit int, alone bool) ([][]*held
 		}
 		r.waitFor(turnInterval)
 	}
-	defer r.client.turn.endFetch(r)
+	defer r.client.turn.endFetch()
 	deliveries, report, err := r.fetchDeliveries(ctx, limit, alone)
 	r.health.set(fetchCall, err)
 	if err != nil {

@@ -2,7 +2,6 @@ package rheo
 
 import (
 	"context"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -51,13 +50,13 @@ func (r *run) watchForStandstill(ctx context.Context) (mustYield *atomic.Bool, e
 func (r *run) lookAtProgress(ctx context.Context) map[*run]groupProgress {
 	all, turn := make(map[*run]groupProgress), r.client.turn
 	for _, other := range turn.listStopped(r) {
-		ended := turn.ended.Load()
+		ended := turn.endedFetches.Load()
 		own := int64(other.leases.len())
 		info, err := other.group.readInfo(store.AllowPending(ctx))
 		if err != nil || info.Paused != "" {
 			continue
 		}
-		own += turn.begun.Load() - ended // each fetch meanwhile may have leased a suspect
+		own += turn.begunFetches.Load() - ended // each fetch meanwhile may have leased a suspect
 		unfetched := info.Unfinished - info.InFlight - info.Retrying
 		p := groupProgress{fetched: -unfetched, hasNew: unfetched > 0, hasOthers: info.InFlight > own}
 		for i := range info.Partitions {
@@ -76,5 +75,5 @@ func (t *suspectTurn) listStopped(holder *run) []*run {
 	if t.holder != holder || !t.yieldsSince.IsZero() && time.Since(t.yieldsSince) >= aloneTime {
 		return nil
 	}
-	return slices.Collect(maps.Keys(t.fetching))
+	return slices.Clone(t.runs)
 }

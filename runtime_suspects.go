@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,40 +38,38 @@ const (
 // suspectTurn is taken by the run that handles suspects. No other run of the process fetches meanwhile. It has no channels, because
 // those of testing/synctest belong to one test, and all tests of a process share the turn.
 type suspectTurn struct {
-	mu        sync.Mutex
-	fetching  map[*run]bool // has all runs of the process
-	holder    *run          // nil if no run handles suspects
-	since     time.Time     // when the holder took the turn
-	restUntil time.Time     // when the next turn may begin
+	mu          sync.Mutex
+	runs        []*run    // all of the process
+	holder      *run      // nil if no run handles suspects
+	since       time.Time // when the holder took the turn
+	restUntil   time.Time // when the next turn may begin
+	yieldsSince time.Time // when the process first ended a turn for the sake of others; zero after a whole turn
 
-	yieldsSince  time.Time    // when the process first ended a turn for the sake of others; zero after a whole turn
-	begun, ended atomic.Int64 // fetches
+	begunFetches, endedFetches atomic.Int64
 }
 
 // processTurn is shared by all clients of the process, because one event that ends the process ends the leases of all of them.
-var processTurn = newSuspectTurn()
+var processTurn = new(suspectTurn)
 
 func init() {
 	testhook.SimulateProcess = func(client any) {
 		if c, ok := client.(*Client); ok {
-			c.turn = newSuspectTurn()
+			c.turn = new(suspectTurn)
 		}
 	}
 }
 
-func newSuspectTurn() *suspectTurn { return &suspectTurn{fetching: make(map[*run]bool)} }
-
 func (t *suspectTurn) addRun(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.fetching[r] = false
+	t.runs = append(t.runs, r)
 }
 
 func (t *suspectTurn) removeRun(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.fetching, r)
-	if len(t.fetching) == 0 {
+	t.runs = slices.DeleteFunc(t.runs, func(other *run) bool { return other == r })
+	if len(t.runs) == 0 {
 		t.restUntil, t.yieldsSince = time.Time{}, time.Time{}
 	}
 }
@@ -82,18 +81,12 @@ func (t *suspectTurn) beginFetch(r *run) (ok bool) {
 	if t.holder != nil && t.holder != r {
 		return false
 	}
-	t.fetching[r] = true
-	t.begun.Add(1)
+	t.begunFetches.Add(1)
 	return true
 }
 
-// endFetch notes that the run has added the new leases to those that it holds.
-func (t *suspectTurn) endFetch(r *run) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.fetching[r] = false
-	t.ended.Add(1)
-}
+// endFetch notes that a run has added the new leases to those that it holds.
+func (t *suspectTurn) endFetch() { t.endedFetches.Add(1) }
 
 // tryAcquire reports whether the run may handle a suspect now. If not, it must ask again.
 func (t *suspectTurn) tryAcquire(r *run) (ok bool) {
@@ -107,15 +100,10 @@ func (t *suspectTurn) tryAcquire(r *run) (ok bool) {
 
 // isQuiet reports whether no run holds leases or is about to. The caller holds the lock.
 func (t *suspectTurn) isQuiet() bool {
-	for r, isFetching := range t.fetching {
-		if isFetching || r.leases.len() > 0 {
-			return false
-		}
-	}
-	return true
+	return t.endedFetches.Load() == t.begunFetches.Load() && !slices.ContainsFunc(t.runs, func(r *run) bool { return r.leases.len() > 0 })
 }
 
-// giveBack does nothing if the run does not have the turn.
+// giveBack ends the turn, if the run has it. Yields says that it ends early, for the sake of other processes.
 func (t *suspectTurn) giveBack(r *run, yields bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
