@@ -57,10 +57,9 @@ func storeError(ctx context.Context, err error, i intent) error {
 		return fmt.Errorf("%w: your pool is closed: %w", rheo.ErrClosed, err)
 	case errors.As(err, &server) && (!closesConnection(server) || refusesLogin(server)):
 		return serverErrorAfter(i, err, server)
-	case i == writing && !pgconn.SafeToRetry(err) && ctx.Err() != nil:
-		return fmt.Errorf("%w: the context ended before PostgreSQL answered; repeat the call to find out: %w", rheo.ErrAmbiguous, err)
 	case i == writing && !pgconn.SafeToRetry(err):
-		return fmt.Errorf("%w: the connection to PostgreSQL was lost; repeat the call to find out: %w", rheo.ErrAmbiguous, err)
+		return fmt.Errorf("%w: the connection was lost, or the context ended, before PostgreSQL answered; repeat the call to find out: %w",
+			rheo.ErrAmbiguous, err)
 	case errors.As(err, new(pgx.ScanArgError)):
 		return fmt.Errorf("%w: cannot read a value of PostgreSQL; rheo doctor checks its settings: %w", rheo.ErrRefused, err)
 	case ctx.Err() != nil:
