@@ -183,7 +183,7 @@ func (o *Outbox) noteTime(times map[int64]time.Time, order int64) {
 	times[order] = now
 }
 
-// takeLatencies returns 0 for an event that was handled before its commit had returned.
+// takeLatencies returns the times from commit to handler since the last call. An event that was handled before its commit returned has 0.
 func (o *Outbox) takeLatencies() (taken []time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -235,7 +235,8 @@ func (rs *redisStore) leaveReplica() {
 	}
 }
 
-// closeReplicaConnections tries the idle connections several times, a second apart, because a read may be using one at the moment.
+// closeReplicaConnections closes the idle connections that lead to a replica. It can try several times, a second apart, because a read may
+// be using one at the moment.
 func (rs *redisStore) closeReplicaConnections(client *redis.Client, times int) {
 	ctx := rs.life.Context()
 	rs.life.Go(func() {
@@ -255,7 +256,8 @@ func pingIdleConnections(ctx context.Context, client *redis.Client) error {
 	return nil
 }
 
-// sendOnIdleConnections keeps each connection until all have answered. Otherwise the pool may hand out one twice, and another one never.
+// sendOnIdleConnections sends a command on each idle connection.
+// It keeps each until all have answered. Otherwise it may get one from the pool twice, and miss another.
 func sendOnIdleConnections(ctx context.Context, client *redis.Client, args ...any) {
 	const timeout = time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)

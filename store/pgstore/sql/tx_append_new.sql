@@ -1,4 +1,4 @@
--- This is tx_append_one for an ID that Rheo has just made. Even a call of has_conflict that is never reached costs a tenth of the statement.
+-- This is tx_append_one for an ID that Rheo has just made. PostgreSQL prepares a call of has_conflict even if it is never reached.
 INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload, new_id)
 SELECT s.id, $3::timestamptz, $4::integer, $5::text, $6::text, $7::text, $8::text::jsonb, $9::text::jsonb, true
 FROM {streams} s
