@@ -65,6 +65,8 @@ func (r *run) fetchOrWait(ctx context.Context, to dispatcher, hints <-chan struc
 		return err
 	case err != nil:
 		r.waitFor(storeBackoff.delay(r.fetches.recordFailure(ctx, err)))
+	case isNews && r.client.turn.restLeft() == 0: // a turn begins, and must not wait for these
+		r.settler.releaseUnstarted(slices.Concat(batches...))
 	case len(batches) > 0:
 		r.rate.recordFetch(asked, batches)
 		to.dispatch(batches)
