@@ -24,26 +24,43 @@ type groupProgress struct {
 	hasOthers bool  // other processes have leases
 }
 
-// watchForStandstill sets mustYield if the run should end its turn. Call end when the turn is over.
-func (r *run) watchForStandstill(ctx context.Context) (mustYield *atomic.Bool, end func()) {
+// standstillWatch finds out whether a run should end its turn.
+type standstillWatch struct {
+	mustYield atomic.Bool
+	begin     func() // call it when the run asks for the turn; only the first call counts
+	end       func()
+}
+
+func (r *run) newStandstillWatch(ctx context.Context) *standstillWatch {
 	ctx, cancel := context.WithCancel(ctx)
-	mustYield = new(atomic.Bool)
+	w := new(standstillWatch)
 	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		waitUnlessEnded(lookDelay, ctx.Done())
-		before := r.lookAtProgress(ctx)
-		waitUnlessEnded(lookDelay+rand.N(2*lookDelay), ctx.Done())
-		for other, now := range r.lookAtProgress(ctx) {
-			if was := before[other]; was.hasNew && now.fetched <= was.fetched && (was.hasOthers || now.hasOthers) {
-				mustYield.Store(true)
+	w.begin = sync.OnceFunc(func() {
+		watcher.Go(func() {
+			if r.findStandstill(ctx) {
+				w.mustYield.Store(true)
 				trySend(r.leases.freed)
 			}
-		}
+		})
 	})
-	return mustYield, func() {
+	w.end = func() {
 		cancel()
 		watcher.Wait()
 	}
+	return w
+}
+
+// findStandstill looks twice, and reports whether all processes have stopped in one of the groups.
+func (r *run) findStandstill(ctx context.Context) bool {
+	waitUnlessEnded(lookDelay, ctx.Done())
+	before := r.lookAtProgress(ctx)
+	waitUnlessEnded(lookDelay+rand.N(2*lookDelay), ctx.Done())
+	for other, now := range r.lookAtProgress(ctx) {
+		if was := before[other]; was.hasNew && now.fetched <= was.fetched && (was.hasOthers || now.hasOthers) {
+			return true
+		}
+	}
+	return false
 }
 
 // lookAtProgress describes the groups of the process, if this run has the turn and may yield. It leaves out those that it cannot read.

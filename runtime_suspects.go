@@ -138,36 +138,37 @@ func (t *suspectTurn) endRestIfQuiet() time.Duration {
 // handleSuspects handles suspects for one turn. It forgets them if there is none left, if one takes longer than aloneTime, or if the store
 // fails: an ordinary fetch finds them again later.
 func (r *run) handleSuspects(ctx context.Context, to dispatcher) {
-	mustYield, endWatch := r.watchForStandstill(ctx)
-	defer endWatch()
-	defer func() { r.client.turn.giveBack(r, mustYield.Load()) }()
+	watch := r.newStandstillWatch(ctx)
+	defer watch.end()
+	defer func() { r.client.turn.giveBack(r, watch.mustYield.Load()) }()
 	r.settler.releaseUnstarted(r.leases.list())
-	for end := (time.Time{}); r.takeTurn(to, mustYield); {
+	for end := (time.Time{}); r.takeTurn(to, watch); {
 		end = cmp.Or(end, time.Now().Add(turnTime))
-		if r.hasSuspects = r.handleSuspect(ctx, to, mustYield); !r.hasSuspects || time.Now().After(end) {
+		if r.hasSuspects = r.handleSuspect(ctx, to, watch); !r.hasSuspects || time.Now().After(end) {
 			return
 		}
 	}
 }
 
 // takeTurn waits until the run may handle a suspect and has a free handler. It returns false if the run stops or yields, or the process rests.
-func (r *run) takeTurn(to dispatcher, mustYield *atomic.Bool) (ok bool) {
-	for !r.isStopping() && !mustYield.Load() && r.client.turn.restLeft() == 0 {
-		switch {
-		case !to.hasFreeHandler():
+func (r *run) takeTurn(to dispatcher, watch *standstillWatch) (ok bool) {
+	for !r.isStopping() && !watch.mustYield.Load() && r.client.turn.restLeft() == 0 {
+		if !to.hasFreeHandler() {
 			r.client.turn.giveBack(r, false) // this may take long, so other runs go on
 			r.waitForFreed(time.Second)
-		case r.client.turn.tryAcquire(r):
-			return true
-		default:
-			r.waitForFreed(turnInterval)
+			continue
 		}
+		watch.begin()
+		if r.client.turn.tryAcquire(r) {
+			return true
+		}
+		r.waitForFreed(turnInterval)
 	}
 	return false
 }
 
 // handleSuspect fetches one suspect and waits until its result is stored. It returns false if the run should forget the suspects.
-func (r *run) handleSuspect(ctx context.Context, to dispatcher, mustYield *atomic.Bool) (goOn bool) {
+func (r *run) handleSuspect(ctx context.Context, to dispatcher, watch *standstillWatch) (goOn bool) {
 	batches, _, err := r.leaseEvents(ctx, 1, true)
 	if err != nil || len(batches) == 0 {
 		return false
@@ -176,7 +177,7 @@ func (r *run) handleSuspect(ctx context.Context, to dispatcher, mustYield *atomi
 	r.report.suspectBegins(ctx, &suspect.event)
 	to.dispatch(batches)
 	isOver := func() bool { return !r.leases.has(suspect) }
-	goOn = r.waitUntil(minAloneTime, isOver) || r.waitUntil(aloneTime-minAloneTime, func() bool { return isOver() || mustYield.Load() })
+	goOn = r.waitUntil(minAloneTime, isOver) || r.waitUntil(aloneTime-minAloneTime, func() bool { return isOver() || watch.mustYield.Load() })
 	if r.leases.has(suspect) && !r.isStopping() {
 		suspect.hasCompany.Store(true)
 		_ = r.renewer.renewLeases(ctx, []*heldLease{suspect}) // if it fails, the next renewal says the same

@@ -332,7 +332,7 @@ func TestSuspectsDoNotStopAllProcesses(t *testing.T) {
 	})
 }
 
-// Another process that holds its leases for an hour does not keep a slow suspect from being alone.
+// Another process holds its leases for an hour. A busy process yields to it for a minute, and then handles slow suspects alone.
 func TestSuspectBesideSlowProcess(t *testing.T) {
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
@@ -346,9 +346,13 @@ func TestSuspectBesideSlowProcess(t *testing.T) {
 		seen := newCalls()
 		var alone atomic.Int64
 		run := b.start(seen.of(func(_ context.Context, d *rheo.Delivery) error {
+			isOnly, calls := d.ID[0] == 's' && seen.workingNow() == 1, len(seen.list())
 			b.pass(2 * time.Second)
-			if d.ID[0] == 's' && seen.workingNow() == 1 {
+			if isOnly && len(seen.list()) == calls {
 				alone.Add(1)
+				if after := time.Since(seen.start); after < time.Minute {
+					t.Errorf("the process has not yielded after %v", after)
+				}
 			}
 			return nil
 		}), nil)
