@@ -39,7 +39,7 @@ func (g *Group) cacheLedgers(ledgers []*Change) {
 		return
 	}
 	for _, c := range ledgers {
-		if c.isChanged && !c.Written {
+		if (c.isChanged || c.Passed > 0) && !c.Written {
 			continue
 		}
 		p := &g.partitions[c.Partition]

@@ -48,6 +48,9 @@ type Options struct {
 	// LateKeys makes a fetch lease new events before it knows their keys, and give back those that must wait. Set it if reading the keys
 	// costs about as much as reading the events.
 	LateKeys bool
+	// Appended has the last sequence that this process has appended to each partition, or is nil. It spares a fetch the read of the log's end.
+	// Set it only if Swap checks [Change].Passed.
+	Appended []atomic.Int64
 }
 
 // Group is a group with all that this process remembers of it. Keep it as long as the group exists.

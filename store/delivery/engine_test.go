@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"go.uber.org/goleak"
 
@@ -57,6 +58,28 @@ func TestShorterLogIsReportedOnce(t *testing.T) {
 		}
 		if !slices.Equal(shortened, []int{1}) {
 			t.Errorf("the reports name the partitions %v", shortened)
+		}
+	})
+}
+
+func TestOwnAppendsNeedNoRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatabase(rheo.GroupConfig{})
+		p := newProcess(d, "appender")
+		d.appendEvents(0, "a")
+		d.appendEvents(1, "a")
+		mustFetch(t, p, 2, 2)
+		d.appendEvents(1, "bc")
+		before := d.calls
+		mustFetch(t, p, 2, 2)
+		if calls := d.calls - before; calls != 1 {
+			t.Errorf("the fetch has made %d calls", calls)
+		}
+		d.appendEvents(1, "de")
+		d.goBack(1)
+		mustFetch(t, p, 2, 0)
+		if slices.ContainsFunc(d.past, func(s state) bool { return s.rows[1].Cursor > 3 }) {
+			t.Error("the cursor has been beyond the end of the log")
 		}
 	})
 }

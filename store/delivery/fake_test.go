@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -32,6 +33,7 @@ type database struct {
 	past     []state
 	now      time.Time
 	appended int
+	ends     [partitions]atomic.Int64 // of the last appends, also if they were lost
 	calls    int
 	// Fault happens before the call with this number, from 1.
 	faultAt int
@@ -69,6 +71,7 @@ func (d *database) appendEvents(partition int, keys string) {
 		log = append(log, e)
 	}
 	d.log[partition] = log
+	d.ends[partition].Store(int64(len(log)))
 }
 
 // goBack loses the last commits.
@@ -218,6 +221,9 @@ var kinds = map[string]func(*database) (delivery.Storage, delivery.Options){
 	"both":   func(d *database) (delivery.Storage, delivery.Options) { return both{locker{d}}, delivery.Options{} },
 	"late": func(d *database) (delivery.Storage, delivery.Options) {
 		return both{locker{d}}, delivery.Options{LateKeys: true}
+	},
+	"appender": func(d *database) (delivery.Storage, delivery.Options) {
+		return both{locker{d}}, delivery.Options{Appended: d.ends[:]}
 	},
 	"swapper": func(d *database) (delivery.Storage, delivery.Options) {
 		return swapper{d}, delivery.Options{LateKeys: true}

@@ -94,6 +94,7 @@ func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 		return err
 	}
 	var locked []int
+	var ends []int64
 	defer func() { f.endTurns(locked) }()
 	wanted := int64(f.request.Max)
 	for number := range f.newQuery(partitions).InTurn() {
@@ -107,8 +108,18 @@ func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 			break
 		}
 		s.ledgers = append(s.ledgers, cached.newChange())
-		n, isKnown := s.countCached(cached, p.knownEnd())
+		last := cached.Last
+		if f.options.Appended != nil && !s.config.settings.KeyOrdered { // keys that were read beyond the end of the log would be wrong
+			last = max(last, f.options.Appended[number].Load())
+		}
+		ends = append(ends, last)
+		n, isKnown := s.countCached(cached.Ledger, last, p.knownEnd())
 		if wanted -= n; wanted <= 0 {
+			for i, c := range s.ledgers {
+				if ends[i] > c.Last {
+					c.Last, c.Passed = ends[i], ends[i]
+				}
+			}
 			return f.claimBySwap(ctx, s, new(attempt))
 		}
 		if !isKnown || len(locked) == MaxDue {
@@ -120,15 +131,15 @@ func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 }
 
 // countCached returns how many events a cached ledger has for a fetch at least. IsKnown is false if the partition has events that only a read can find.
-func (s *step) countCached(r *cachedRow, end int64) (n int64, isKnown bool) {
-	l, now := r.Ledger, s.now.UnixMicro()
+func (s *step) countCached(l *ledger.Ledger, last, end int64) (n int64, isKnown bool) {
+	now := s.now.UnixMicro()
 	switch {
 	case l.HasExpired(now):
 		return 0, false
 	case s.config.settings.Ordered && l.Held() > now:
 		return 0, true
-	case r.Last > l.Cursor():
-		return r.Last - l.Cursor(), true
+	case last > l.Cursor():
+		return last - l.Cursor(), true
 	case l.Due() <= now:
 		return 1, true
 	}

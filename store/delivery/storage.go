@@ -204,7 +204,7 @@ type Change struct {
 	Rejected []ledger.Dead
 	// Waiting changes the rows of the ledger. It is nil if they stay as they are.
 	Waiting *waiting.Write
-	// If Passed is not 0, a filter has passed events up to this sequence. Swap must write nothing if the partition is shorter.
+	// If Passed is not 0, the change counts on events up to this sequence without reading them. Swap must write nothing if the partition is shorter.
 	Passed  int64
 	Written bool
 

@@ -97,10 +97,18 @@ func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*append
 	if mustCheck {
 		err = m.runTransaction(ctx, anyLevel, func(q *session) error { return s.appendAfterCheck(ctx, q, all) })
 	}
+	if err != nil {
+		return err
+	}
 	for _, c := range calls {
 		c.stored = all.stored
 	}
-	return err
+	for _, e := range all.events {
+		if all.stored[uniqueIDOf(e)] == e {
+			s.appended[e.Partition].Store(e.Sequence)
+		}
+	}
+	return nil
 }
 
 // appendNew assumes that the log has none of the IDs. Otherwise its unique index refuses the events.

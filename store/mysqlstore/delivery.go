@@ -207,7 +207,7 @@ func (g *group) writeLedgers(ctx context.Context, q *session, w *delivery.Write,
 	return g.addDeadLetters(ctx, q, w.Changes)
 }
 
-// addChecks looks for the last event that a filter has passed, because to read the row of the partition would wait for appends.
+// addChecks looks for the last event that a change counts on, because to read the row of the partition would wait for appends.
 func (g *group) addChecks(m *mysqlStore, condition clause, config string, changes []*delivery.Change) clause {
 	if config != "" {
 		condition = m.newStatement("and-has-config", condition, g.id, []byte(config))

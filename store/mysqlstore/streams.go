@@ -27,6 +27,7 @@ type stream struct {
 	mover        *storekit.Mover
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
+	appended     []atomic.Int64                    // see [delivery.Options]
 	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
 	checkDuplicatesFirst atomic.Int64
 	lastKept             atomic.Pointer[place] // after which removeKept continues
@@ -107,6 +108,7 @@ func (m *mysqlStore) cacheStream(name string, row streamRow) *stream {
 	s := &stream{id: row.id, name: name, partitions: row.config.Partitions, indexKeys: row.config.IndexKeys}
 	s.identity = storekit.Identity(time.UnixMicro(row.createdAt), row.id)
 	s.mover, s.appends = m.newMover(s), m.newCombiner(s)
+	s.appended = make([]atomic.Int64, s.partitions)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, m.newCombiner(s))
 	}

@@ -173,7 +173,7 @@ func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent
 	case err != nil:
 		return err
 	case len(w.before) == len(w.partitions):
-		w.setSequences()
+		w.setSequences(s)
 		return nil
 	case yields && len(expected) == 0:
 		return errPending
@@ -233,7 +233,7 @@ func (p *pgStore) appendAfterCheck(
 		return nil
 	})
 	if err == nil {
-		w.setSequences()
+		w.setSequences(s)
 	}
 	return err
 }
@@ -315,7 +315,10 @@ func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bo
 }
 
 // setSequences gives the events their sequences after the write.
-func (w *logWrite) setSequences() {
+func (w *logWrite) setSequences(s *stream) {
+	for i, partition := range w.partitions {
+		s.appended[partition].Store(w.before[partition] + w.counts[i])
+	}
 	for i, e := range w.events {
 		e.sequence = w.before[w.columns.partition[i]] + w.numbers[i]
 	}

@@ -100,7 +100,7 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 		return nil, p.explainMissing(ctx, s, storekit.ErrNoGroup)
 	}
 	g.delivery = p.NewGroup(&groupStorage{p, g}, delivery.Options{
-		Name: name, ID: storekit.Identity(createdAt, g.id), Partitions: s.partitions, Config: string(encoded), LateKeys: true,
+		Name: name, ID: storekit.Identity(createdAt, g.id), Partitions: s.partitions, Config: string(encoded), LateKeys: true, Appended: s.appended,
 	})
 	if cached, loaded := p.groups.LoadOrStore(key, g); loaded && cached.(*group).stream == s {
 		return cached.(*group), nil

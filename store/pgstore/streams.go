@@ -25,6 +25,7 @@ type stream struct {
 	mover        *storekit.Mover
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
+	appended     []atomic.Int64                    // see [delivery.Options]
 	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
 	checkDuplicatesFirst atomic.Int64
 	nextKept             atomic.Pointer[place] // where removeKept continues
@@ -130,6 +131,7 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	}
 	s.identity, s.indexKeys = storekit.Identity(createdAt, s.id), config.IndexKeys
 	s.mover, s.appends = p.newMover(s), p.newCombiner(s)
+	s.appended = make([]atomic.Int64, s.partitions)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, p.newCombiner(s))
 	}
