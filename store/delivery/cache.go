@@ -28,8 +28,7 @@ type partition struct {
 // cachedRow is a row with a decoded ledger. If the store still has its version, it has the same ledger.
 type cachedRow struct {
 	Row
-	written uint64 // the tick after this process has written the version, or 0
-	isLarge bool   // it costs much to send the ledger
+	isLarge bool // it costs much to send the ledger
 }
 
 // cacheLedgers keeps the ledgers of a step that has succeeded.
@@ -44,11 +43,11 @@ func (g *Group) cacheLedgers(ledgers []*Change) {
 		}
 		p := &g.partitions[c.Partition]
 		cached := &cachedRow{
-			Row:     Row{Partition: c.Partition, Version: c.Version, Ledger: c.Ledger, First: c.First, Last: c.Last, Own: c.Own},
+			Row:     Row{Partition: c.Partition, Version: c.Version, Ledger: c.Ledger, First: c.First, Last: c.Last, Own: c.Own, writtenAt: c.writtenAt},
 			isLarge: c.Ledger.Len() >= largeRuns,
 		}
 		if c.Written {
-			cached.Version, cached.written = c.NewVersion, g.ticks.Add(1)
+			cached.Version, cached.writtenAt = c.NewVersion, g.ticks.Add(1)
 			p.cached.Store(cached)
 		} else {
 			p.cached.CompareAndSwap(nil, cached) // another call may have written a later version

@@ -84,6 +84,28 @@ func TestOwnAppendsNeedNoRead(t *testing.T) {
 	})
 }
 
+// While a fetch reads a ledger, a second one writes it, and a third one only looks at it.
+func TestFetchesOfOneProcessHaveNoConflict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatabase(rheo.GroupConfig{})
+		p := newProcess(d, "both")
+		d.appendEvents(0, "abc")
+		d.afterLoad = func() {
+			mustFetch(t, p, 1, 1)
+			r := store.FetchRequest{Max: 10, LeaseDuration: leaseDuration, Partitions: []int{0}}
+			d.faultAt, d.fault = d.calls+1, faults["fails"]
+			if _, _, err := p.Fetch(t.Context(), r); !errors.Is(err, errBefore) {
+				t.Fatalf("the third fetch returns %v", err)
+			}
+			d.calls, d.faultAt = 0, 0
+		}
+		mustFetch(t, p, 1, 1)
+		if d.calls != 1 {
+			t.Errorf("the first fetch has made %d calls after its read", d.calls)
+		}
+	})
+}
+
 // The second read must not mistake its own limit in bytes for the end of the events.
 func TestDeletedEventsBetweenLargeOnes(t *testing.T) {
 	forEachKind(t, rheo.GroupConfig{}, func(t *testing.T, d *database, p, _ process) {

@@ -38,6 +38,8 @@ type database struct {
 	// Fault happens before the call with this number, from 1.
 	faultAt int
 	fault   func(*database)
+	// afterLoad runs once, while the reply of the next Load is under way.
+	afterLoad func()
 	// A fault sets these, for the next call to which they apply.
 	failsBefore, failsAfter, failsRows, isStale bool
 	maxRows                                     int // of each read; 0 means any number
@@ -109,6 +111,10 @@ func (d *database) Load(_ context.Context, q *delivery.Query) (delivery.Snapshot
 		if c, err := delivery.NewChange(r); (err != nil || q.Wants(c.Ledger, r.Last, d.now)) && !s.Add(q, r) {
 			break
 		}
+	}
+	if run := d.afterLoad; run != nil {
+		d.afterLoad = nil
+		run()
 	}
 	return s, nil
 }

@@ -236,9 +236,9 @@ func (f *fetch) useCached(due *Snapshot, began uint64) (omitted []int) {
 		cached := f.partitions[r.Partition].cached.Swap(nil)
 		switch {
 		case cached != nil && cached.Version == r.Version:
-			r.Ledger = cached.Ledger
-		case cached != nil && cached.written > began:
-			r.Ledger, r.Version, r.Own = cached.Ledger, cached.Version, cached.Own
+			r.Ledger, r.writtenAt = cached.Ledger, cached.writtenAt
+		case cached != nil && cached.writtenAt > began:
+			r.Ledger, r.Version, r.Own, r.writtenAt = cached.Ledger, cached.Version, cached.Own, cached.writtenAt
 		case r.IsOmitted:
 			omitted = append(omitted, r.Partition)
 			continue

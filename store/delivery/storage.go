@@ -169,6 +169,8 @@ type Row struct {
 	Dead        []store.Range
 	// Own is for the storage. The engine caches it with the ledger, as Swap has left it.
 	Own any
+
+	writtenAt uint64 // the tick after this process has written the version, or 0
 }
 
 // Note says that a committed transaction has acknowledged an event, and that the ledger may not know it yet. With notes, your
