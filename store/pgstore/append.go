@@ -165,7 +165,7 @@ func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent
 	if len(expected) > 0 && len(w.partitions) > 1 || s.checkDuplicatesFirst.Add(-1) >= 0 {
 		return p.appendAfterCheck(ctx, s, events, expected, yields, nil)
 	}
-	err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { p.queueWrite(batch, s, w, yields) })
+	err := p.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) { p.queueWrite(batch, s, w, yields) })
 	switch {
 	case isDuplicate(err, p.names.prefix+"events_id"):
 		const checks = 32 // a program that repeats one append often repeats the next ones, too
@@ -299,7 +299,7 @@ func newLogWrite(events []*newEvent, expected map[int]int64) *logWrite {
 // them wait for each other.
 func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bool) {
 	if c := w.columns; c.len() == 1 && yields && w.expected[0] < 0 {
-		batch.Queue("SET LOCAL enable_seqscan = off")
+		batch.Queue("SELECT set_config('enable_seqscan', 'off', true)")
 		batch.Queue(p.sql("append_one"), s.id, c.partition[0], c.ts[0], c.id[0], c.key[0], c.kind[0], c.metadata[0], c.payload[0]).
 			Query(readNumbers(w.before))
 		return

@@ -40,12 +40,48 @@ func (c *poolConn) roundTrip(ctx context.Context, i intent, queue func(*pgx.Batc
 	})
 }
 
+// quickTrip is like roundTrip, for frequent statements that are right at each isolation level, and only fail more often at a higher one. If the
+// connection begins at READ COMMITTED anyway, it leaves out BEGIN and COMMIT: PostgreSQL treats the statements of one batch as a transaction. So
+// they must not use SET LOCAL.
+func (c *poolConn) quickTrip(ctx context.Context, i intent, queue func(*pgx.Batch)) error {
+	const levelKey = "rheo default_transaction_isolation"
+	return c.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+		batch, known := new(pgx.Batch), conn.PgConn().CustomData()
+		level, isKnown := known[levelKey].(string)
+		if level == "read committed" {
+			queue(batch)
+			if again, err = sendLast(ctx, conn, batch, i); again {
+				delete(known, levelKey) // you may have changed it
+			}
+			return again, err
+		}
+		defer rollback(ctx, conn)
+		batch.Queue(beginStatement)
+		if !isKnown {
+			batch.Queue("SHOW default_transaction_isolation").QueryRow(func(row pgx.Row) error {
+				err := row.Scan(&level)
+				if err == nil {
+					known[levelKey] = level
+				}
+				return err
+			})
+		}
+		queue(batch)
+		return commitBatch(ctx, conn, batch, i)
+	})
+}
+
 // beginStatement overrides the default level of the database. At other levels, a statement that has waited for a row would fail.
 const beginStatement = "BEGIN ISOLATION LEVEL READ COMMITTED"
 
 // commitBatch sends the last statements of a transaction, and its commit.
 func commitBatch(ctx context.Context, conn *pgx.Conn, batch *pgx.Batch, i intent) (again bool, err error) {
 	batch.Queue("COMMIT")
+	return sendLast(ctx, conn, batch, i)
+}
+
+// sendLast sends a batch with which a transaction ends.
+func sendLast(ctx context.Context, conn *pgx.Conn, batch *pgx.Batch, i intent) (again bool, err error) {
 	err = conn.SendBatch(ctx, batch).Close()
 	if err == nil && i == writing {
 		// Your pool may send a cancel request when ctx ends. Then the server stops waiting for its standby, and reports success.
@@ -60,7 +96,7 @@ const transactionSettings = "SELECT set_config('idle_in_transaction_session_time
 	"set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)"
 
 // useGenericPlans is for statements that the server would otherwise plan at each call, which takes longer than to run them.
-const useGenericPlans = "SET LOCAL plan_cache_mode = force_generic_plan"
+const useGenericPlans = "SELECT set_config('plan_cache_mode', 'force_generic_plan', true)"
 
 // runTransaction makes two round trips in one transaction. The statements that read adds lock and read, and those that write adds write. Write may
 // read more with send. If it returns an error, nothing changes. It may call both several times.

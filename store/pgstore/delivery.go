@@ -111,7 +111,7 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 
 // Swap implements [delivery.Swapper]. If it checks the configuration, it leaves out ledgers that are locked, so that a fetch waits for nobody.
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
-	err := g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { g.queueWrite(batch, w, w.Config != "") })
+	err := g.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) { g.queueWrite(batch, w, w.Config != "") })
 	g.wakeAfter(w, err)
 	return err
 }
@@ -213,11 +213,8 @@ func flattenRanges(ranges []delivery.Range) (partitions []int, first, last []int
 
 // queueWrite queues the statements of a write. If checks is true, they also check its configuration and the end of the log.
 func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, checks bool) {
-	if w.FlushLater || len(w.Leased.Ranges) > 0 {
-		batch.Queue(g.sql("settings"), w.FlushLater)
-	}
-	if checks {
-		batch.Queue(useGenericPlans)
+	if checks || w.FlushLater || len(w.Leased.Ranges) > 0 {
+		batch.Queue(g.sql("settings"), w.FlushLater, checks)
 	}
 	written := make(map[int]*bool, len(w.Changes))
 	for _, c := range w.Changes {

@@ -32,7 +32,7 @@ func (e eventReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 	g, s := e.storage, e.storage.group.stream
 	partitions, first, last := flattenRanges(r.Ranges)
 	return e.send(ctx, func(batch *pgx.Batch) {
-		batch.Queue(g.sql("settings"), false)
+		batch.Queue(g.sql("settings"), false, false)
 		statement := g.sql("keys")
 		if !r.KeysOnly {
 			g.queueEvents(batch, r, func(int) bool { return true })

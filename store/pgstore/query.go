@@ -140,7 +140,7 @@ func (q *query) queueStatement(batch *pgx.Batch, w *where, order string, limit i
 	w.addCondition(column+" = %s::bigint AND e.payload IS NOT NULL", q.stream.id) // without a payload, an event was erased
 	statement := fmt.Sprintf("%s WHERE %s ORDER BY %s LIMIT %s::bigint", q.db.sql("query"), w.sql, order, w.addArgument(limit))
 	if strings.Contains(statement, "@>") { // with a limit, the payload index leaves out matches at random
-		batch.Queue("SET LOCAL gin_fuzzy_search_limit = 0")
+		batch.Queue("SELECT set_config('gin_fuzzy_search_limit', '0', true)")
 	}
 	batch.Queue(statement, w.arguments...).Query(readEvents(q.stream.name, into))
 }

@@ -88,3 +88,24 @@ func TestDefaultIsolationLevelDoesNotMatter(t *testing.T) {
 		}
 	}
 }
+
+// The store has learned the level of the connection before it changes.
+func TestIsolationLevelChangesLater(t *testing.T) {
+	t.Parallel()
+	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) { c.MaxConns = 1 })
+	orders := d.createStream(t, "orders", 1)
+	runSQL(t, d.url, `
+		CREATE FUNCTION conflict() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			IF current_setting('transaction_isolation') <> 'read committed' THEN RAISE serialization_failure; END IF;
+			RETURN NEW;
+		END $$;
+		CREATE TRIGGER conflict BEFORE INSERT ON rheo_events FOR EACH ROW EXECUTE FUNCTION conflict()`)
+	for _, level := range []string{"'read committed'", "'read committed'", "serializable", "serializable"} {
+		if _, err := d.pool.Exec(t.Context(), "SET default_transaction_isolation = "+level); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := orders.Append(t.Context(), rheo.Event{}); err != nil {
+			t.Fatalf("at the level %s: %v", level, err)
+		}
+	}
+}

@@ -102,7 +102,7 @@ func (p *pgStore) removeKept(ctx context.Context, s *stream) error {
 func (p *pgStore) runPage(ctx context.Context, statement string, id int64, after place, limit int) (last place, found bool, err error) {
 	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 		last = beforeAll
-		batch.Queue(p.sql("settings"), true)
+		batch.Queue(p.sql("settings"), true, false)
 		batch.Queue(statement, id, after.partition, after.sequence, limit).QueryRow(scanRow(&found, &last.partition, &last.sequence))
 	})
 	return last, found, err

@@ -15,7 +15,7 @@ import (
 func (p *pgStore) readLog(ctx context.Context, s *stream, queue func(batch *pgx.Batch, isPending *bool)) error {
 	var isPending bool
 	read := func() error {
-		return p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) { queue(batch, &isPending) })
+		return p.pool.quickTrip(ctx, reading, func(batch *pgx.Batch) { queue(batch, &isPending) })
 	}
 	if err := read(); err != nil || !isPending {
 		return err

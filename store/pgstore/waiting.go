@@ -83,7 +83,7 @@ type waitingSets struct{ store *pgStore }
 // NextSet implements [waiting.Sets].
 func (w waitingSets) NextSet(ctx context.Context, after int64) (set int64, encoded []byte, err error) {
 	err = w.store.sendRead(ctx, func(batch *pgx.Batch) {
-		batch.Queue(w.store.sql("settings"), false)
+		batch.Queue(w.store.sql("settings"), false, false)
 		batch.Queue(w.store.sql("waiting_next_set"), after).QueryRow(scanRow(new(bool), &set, &encoded))
 	})
 	return set, encoded, err
@@ -97,7 +97,7 @@ func (w waitingSets) Rows(ctx context.Context, set, from int64, limit int) ([]wa
 // RemoveRows implements [waiting.Sets].
 func (w waitingSets) RemoveRows(ctx context.Context, set, from, to int64) error {
 	return w.store.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		batch.Queue(w.store.sql("settings"), true)
+		batch.Queue(w.store.sql("settings"), true, false)
 		batch.Queue(w.store.sql("waiting_remove"), set, from, to)
 	})
 }
