@@ -31,7 +31,7 @@ func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx 
 			if err := handle(ctx, tx, d, payload); err != nil {
 				return err
 			}
-			return rheo.AckTx(ctx, PgxTx(tx), d)
+			return rheo.AckTx(ctx, userTx{querier: pgxQuerier{tx}, ending: tx}, d)
 		})
 	})
 }

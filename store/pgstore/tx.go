@@ -25,7 +25,7 @@ func PgxTx(tx pgx.Tx) rheo.Tx {
 	if tx == nil {
 		err = fmt.Errorf("%w: the transaction must not be nil", rheo.ErrInvalid)
 	}
-	return userTx{pgxQuerier{tx}, err}
+	return userTx{querier: pgxQuerier{tx}, err: err}
 }
 
 // SQLTx is like [PgxTx], for a transaction of database/sql or of a library that uses it:
@@ -35,7 +35,9 @@ func PgxTx(tx pgx.Tx) rheo.Tx {
 //	pgstore.SQLTx(tx.Tx)                 // bun
 //
 // It works with the drivers of pgx and lib/pq. The store itself needs pgx: see [New] and [NewSQL].
-func SQLTx(tx SQLExecutor) rheo.Tx { return userTx{sqlQuerier{tx}, storekit.CheckSQLTx(tx)} }
+func SQLTx(tx SQLExecutor) rheo.Tx {
+	return userTx{querier: sqlQuerier{tx}, err: storekit.CheckSQLTx(tx)}
+}
 
 // SQLExecutor runs a statement in your transaction. It must also have the method Commit, so that a database is not mistaken for a
 // transaction.
@@ -46,7 +48,8 @@ type SQLExecutor interface {
 // userTx is a transaction of yours.
 type userTx struct {
 	querier querier
-	err     error // why it cannot be used
+	err     error  // why it cannot be used
+	ending  pgx.Tx // the same transaction, if Rheo commits it right after the call
 }
 
 // Bind implements [rheo.Tx].
@@ -58,7 +61,7 @@ func (t userTx) Bind(s rheo.Store) (rheo.Store, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
-	return &txStore{pgStore: own.store, querier: t.querier}, nil
+	return &txStore{pgStore: own.store, querier: t.querier, ending: t.ending}, nil
 }
 
 // querier runs one statement in a transaction. Its parameters are single values, because the drivers of database/sql treat

@@ -91,12 +91,13 @@ func (e effects) check(t *testing.T, events int) {
 // waitForLock waits until a session of the database waits for another one.
 func (e effects) waitForLock(t *testing.T) {
 	t.Helper()
-	waitUntil(t, "a session waits for a lock", func() bool {
-		var isWaiting bool
-		err := e.pool.QueryRow(t.Context(), "SELECT EXISTS (SELECT FROM pg_stat_activity "+
-			"WHERE datname = current_database() AND wait_event_type = 'Lock')").Scan(&isWaiting)
-		return err == nil && isWaiting
-	})
+	waitUntil(t, "a session waits for a lock", e.hasWaitingSession)
+}
+
+func (e effects) hasWaitingSession() (isWaiting bool) {
+	err := e.pool.QueryRow(e.t.Context(), "SELECT EXISTS (SELECT FROM pg_stat_activity "+
+		"WHERE datname = current_database() AND wait_event_type = 'Lock')").Scan(&isWaiting)
+	return err == nil && isWaiting
 }
 
 // checkLost fails the test unless the commit has failed because the lease was lost.
