@@ -62,8 +62,12 @@ func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) 
 	if err != nil {
 		return erased, err
 	}
+	latest, err := s.readInfo(ctx, s.client.store) // events may have been trimmed during the query
+	if err != nil {
+		return erased, err
+	}
 	for i := range groups {
-		n, err := s.eraseEach(ctx, info.ID, s.Group(groups[i].Name).keptEvents(ctx, filter))
+		n, err := s.eraseEach(ctx, info.ID, s.Group(groups[i].Name).keptEvents(ctx, filter, latest.First))
 		erased += n
 		if err != nil {
 			return erased, err
@@ -75,8 +79,8 @@ func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) 
 	return erased, nil
 }
 
-// keptEvents returns the selected events that the group still needs. The log may no longer have them.
-func (g *Group) keptEvents(ctx context.Context, filter Filter) iter.Seq2[Event, error] {
+// keptEvents returns the selected dead letters, and the selected events before the first of each partition that the group still needs.
+func (g *Group) keptEvents(ctx context.Context, filter Filter, first []int64) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for letter, err := range g.deadLetters(ctx, filter) {
 			if !yield(letter.Event, err) {
@@ -84,9 +88,17 @@ func (g *Group) keptEvents(ctx context.Context, filter Filter) iter.Seq2[Event, 
 			}
 		}
 		where, _ := filter.parse() // deadLetters has returned the error
-		for event, err := range g.pendingEvents(ctx) {
-			if (err != nil || meetsAll(where, &event.Event)) && !yield(event.Event, err) {
-				return
+		for next := 0; next < len(first); {
+			events := g.pendingEvents(ctx, next)
+			next = len(first)
+			for event, err := range events {
+				if err == nil && (event.Partition >= len(first) || event.Sequence >= first[event.Partition]) { // the log has the rest, which can be millions
+					next = event.Partition + 1
+					break
+				}
+				if (err != nil || meetsAll(where, &event.Event)) && !yield(event.Event, err) {
+					return
+				}
 			}
 		}
 	}

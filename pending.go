@@ -27,7 +27,7 @@ type PendingEvent struct {
 // partition, in the order of the log. Use it to find out what a group waits for.
 func (g *Group) Pending(ctx context.Context) iter.Seq2[PendingEvent, error] {
 	return func(yield func(PendingEvent, error) bool) {
-		for event, err := range g.pendingEvents(ctx) {
+		for event, err := range g.pendingEvents(ctx, 0) {
 			if !yield(event, g.wrapError("read the pending events of", err)) {
 				return
 			}
@@ -38,9 +38,10 @@ func (g *Group) Pending(ctx context.Context) iter.Seq2[PendingEvent, error] {
 // pendingPage is how many events one call asks of the store.
 const pendingPage = 500
 
-func (g *Group) pendingEvents(ctx context.Context) iter.Seq2[PendingEvent, error] {
+// pendingEvents begins with the given partition.
+func (g *Group) pendingEvents(ctx context.Context, partition int) iter.Seq2[PendingEvent, error] {
 	return func(yield func(PendingEvent, error) bool) {
-		r := store.PendingRequest{Stream: g.stream.name, Group: g.name, Limit: pendingPage}
+		r := store.PendingRequest{Stream: g.stream.name, Group: g.name, AfterPartition: partition, Limit: pendingPage}
 		err := g.checkCall(ctx)
 		for err == nil {
 			var page []store.PendingEvent
