@@ -27,6 +27,8 @@ type waitingPlace struct {
 	direct, proxied rheo.Store
 	proxy           *testservers.Proxy
 	wal             func() int64
+	// closeConns is set if connections keep the buffers of their largest append, which are not the memory of a consumer.
+	closeConns func()
 }
 
 var waitingStores = []struct {
@@ -62,6 +64,7 @@ func placeInPostgres(b *testing.B) waitingPlace {
 		pools = append(pools, pool)
 		return pgstore.New(pool, nil)
 	})
+	place.closeConns = pools[0].Reset
 	place.wal = func() (at int64) {
 		if err := pools[0].QueryRow(b.Context(), "SELECT (pg_current_wal_insert_lsn() - '0/0')::bigint").Scan(&at); err != nil {
 			b.Fatal(err)

@@ -82,6 +82,9 @@ func growScenes(b *testing.B, runs []*waitingRun, from, to int) (heaps []float64
 		b.Fatal(err)
 	}
 	for _, w := range runs {
+		w.closeConns()
+	}
+	for _, w := range runs {
 		heaps = append(heaps, w.measureHeap())
 	}
 	return heaps
@@ -181,10 +184,17 @@ func (w *waitingRun) letWait(from, to int) error {
 	return w.store.Seek(w.Context(), rheoStream, "without", []int64{info.Partitions[0].Last})
 }
 
+func (w *waitingRun) closeConns() {
+	if w.place.closeConns != nil {
+		w.place.closeConns()
+	}
+}
+
 // measureHeap lets both groups handle healthy events, and returns the MiB that are in use before the consumer of the group "with" stops.
 func (w *waitingRun) measureHeap() float64 {
 	var memory runtime.MemStats
 	w.check(w.appendEvents(0, healthyEvents, healthyKey))
+	w.closeConns()
 	w.consumeEvents("without", func() {})
 	w.consumeEvents("with", func() {
 		runtime.GC()
