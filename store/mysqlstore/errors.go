@@ -33,6 +33,7 @@ const (
 	codeNoDatabase         = 1049
 	codeNoColumn           = 1054
 	codeDuplicate          = 1062
+	codeTooBigSelect       = 1104
 	codeTableFull          = 1114
 	codeHostDenied         = 1130
 	codeTableDenied        = 1142

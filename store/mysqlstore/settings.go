@@ -11,12 +11,19 @@ import (
 
 // readSettings returns the settings of a connection that matter, by their names.
 func (m *mysqlStore) readSettings(ctx context.Context, conn SQLExecutor) (map[string]string, error) {
-	rows, err := scanRows(ctx, conn, func(rows *sql.Rows, r *[2]string) error { return rows.Scan(&r[0], &r[1]) }, m.statements["settings"], nil)
-	settings := make(map[string]string)
-	for _, r := range rows {
-		settings[r[0]] = r[1]
+	read := func(statement string) (map[string]string, error) {
+		rows, err := scanRows(ctx, conn, func(rows *sql.Rows, r *[2]string) error { return rows.Scan(&r[0], &r[1]) }, statement, nil)
+		settings := make(map[string]string)
+		for _, r := range rows {
+			settings[r[0]] = r[1]
+		}
+		return settings, storeError(ctx, err, reading)
 	}
-	return settings, storeError(ctx, err, reading)
+	settings, err := read(m.statements["settings"])
+	if limit, _ := strconv.Atoi(settings["sql_select_limit"]); errorCode(err) == codeTooBigSelect || err == nil && limit <= len(settings) {
+		return read(m.statements["despite-limits"] + " " + m.statements["settings"])
+	}
+	return settings, err
 }
 
 // neededValues has settings that would cut results short, stop statements, or let duplicates in, and the values that Rheo needs.

@@ -15,17 +15,19 @@ import (
 
 // Administrators use these settings to protect a server from careless statements.
 func TestSafetyModes(t *testing.T) {
-	modes := "?sql_select_limit=20&sql_safe_updates=1&sql_auto_is_null=1&unique_checks=0"
-	if os.Getenv("RHEO_TEST_MYSQLD") == "" { // with so low a limit, MySQL does not even show its settings
-		modes += "&max_join_size=1"
+	all := map[string]int{"sql_select_limit=20&sql_safe_updates=1&sql_auto_is_null=1&unique_checks=0": 20}
+	if os.Getenv("RHEO_TEST_MYSQLD") == "" { // with so low limits, MySQL does not even show its settings
+		all["sql_select_limit=20&sql_safe_updates=1&max_join_size=1"], all["sql_select_limit=3"] = 20, 3
 	}
-	p := newProcess(t, newDatabase(t)+modes, nil)
-	p.db.SetMaxOpenConns(1)
-	p.appendTo(make([]int, 50)...)
-	checkEqual(t, "events", len(p.readLog()), 50)
-	noError(t, p.settleIn(p.store, store.Reject, p.fetchLeases(50)))
-	noError(t, p.stream.Delete(t.Context()))
-	checkEqual(t, "the limit of your connection", queryValue[int](t, p.db, "SELECT @@sql_select_limit"), 20)
+	for modes, limit := range all {
+		p := newProcess(t, newDatabase(t)+"?"+modes, nil)
+		p.db.SetMaxOpenConns(1)
+		p.appendTo(make([]int, 50)...)
+		checkEqual(t, "events", len(p.readLog()), 50)
+		noError(t, p.settleIn(p.store, store.Reject, p.fetchLeases(50)))
+		noError(t, p.stream.Delete(t.Context()))
+		checkEqual(t, "the limit of your connection", queryValue[int](t, p.db, "SELECT @@sql_select_limit"), limit)
+	}
 }
 
 func TestBadSettings(t *testing.T) {

@@ -1,5 +1,9 @@
+-- name: despite-limits
+-- It goes before the next statement, which then shows these values. Only MariaDB has it.
+/*M! SET STATEMENT sql_select_limit = 100, max_join_size = 100000 FOR */;
+
 -- name: settings
-/*M! SET STATEMENT sql_select_limit = 100, max_join_size = 100000 FOR */ SHOW SESSION VARIABLES WHERE Variable_name IN (
+SHOW SESSION VARIABLES WHERE Variable_name IN (
     'version', 'max_allowed_packet', 'autocommit', 'tx_isolation', 'transaction_isolation', 'innodb_snapshot_isolation',
     'wsrep_on', 'wsrep_sync_wait', 'sql_select_limit', 'max_join_size', 'sql_safe_updates', 'sql_auto_is_null', 'unique_checks',
     'max_sort_length', 'log_bin', 'binlog_format');
