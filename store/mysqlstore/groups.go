@@ -58,7 +58,7 @@ func (q *session) writeGroupRow(ctx context.Context, row *groupRow) error {
 func (m *mysqlStore) newGroup(s *stream, name string, row *groupRow) *group {
 	g := &group{id: row.id, stream: s, name: name}
 	g.delivery = m.NewGroup(&groupStorage{eventSource{s, m.pool}, g}, delivery.Options{
-		Name: name, ID: row.identity(), Partitions: s.partitions, Config: string(row.encoded), Appended: s.appended,
+		Name: name, ID: row.identity(), Partitions: s.partitions, Config: string(row.encoded), LateKeys: true, Appended: s.appended,
 	})
 	return g
 }
