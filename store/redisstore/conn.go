@@ -27,7 +27,7 @@ type script struct{ name, text, hash string }
 // loadScript reads a script and the files with functions that it needs. A name that ends in () makes a function of another script.
 func loadScript(name string, libraries ...string) *script {
 	s := &script{name: name}
-	for _, file := range append(append([]string{"prelude"}, libraries...), name) {
+	for _, file := range append(libraries, name) {
 		file, isFunction := strings.CutSuffix(file, "()")
 		text, err := luaFiles.ReadFile("lua/" + file + ".lua")
 		if err != nil {
@@ -38,9 +38,22 @@ func loadScript(name string, libraries ...string) *script {
 		}
 		s.text += string(text) + "\n"
 	}
+	s.text = addPrelude(s.text)
 	sum := sha1.Sum([]byte(s.text)) //nolint:gosec // Redis names a script by this hash
 	s.hash = hex.EncodeToString(sum[:])
 	return s
+}
+
+// addPrelude puts the paragraphs of prelude.lua before a script, except the functions that it does not use. Redis would create them at each run.
+func addPrelude(text string) string {
+	prelude, _ := luaFiles.ReadFile("lua/prelude.lua") // the file is part of the program
+	for _, paragraph := range slices.Backward(strings.Split(string(prelude), "\n\n")) {
+		_, function, isFunction := strings.Cut("\n"+paragraph, "\nlocal function ")
+		if name, _, _ := strings.Cut(function, "("); !isFunction || strings.Contains(text, name) {
+			text = paragraph + "\n\n" + text
+		}
+	}
+	return text
 }
 
 // unexpectedReply returns the error for a reply that the script never gives.

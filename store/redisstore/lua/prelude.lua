@@ -1,5 +1,5 @@
--- What all scripts share. Rheo puts this text before each script. docs/design/stores.md explains how the pending list
--- of a Redis consumer group holds the leases.
+-- What all scripts share. Rheo puts this text before each script, with only the functions that it names, so a function must have no empty
+-- line. docs/design/stores.md explains how the pending list of a Redis consumer group holds the leases.
 --
 -- The metadata of a partition is a hash with these fields:
 --   high              last sequence
