@@ -109,7 +109,7 @@ func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 		}
 		s.ledgers = append(s.ledgers, cached.newChange())
 		last := cached.Last
-		if f.options.Appended != nil && !s.config.settings.KeyOrdered { // keys that were read beyond the end of the log would be wrong
+		if f.options.Appended != nil && !s.config.settings.NeedsKeys() { // keys that were read beyond the end of the log would be wrong
 			last = max(last, f.options.Appended[number].Load())
 		}
 		ends = append(ends, last)
