@@ -32,6 +32,7 @@ type assignment struct {
 	Bug               string // of the store; see bugs
 	IsSteady          bool   // the process runs only handleSteadily
 	Schedules         bool   // the process runs only runScheduling
+	KeepsIDs          bool   // in that campaign, the stream has no limit
 	Deadline          time.Time
 }
 

@@ -20,13 +20,16 @@ import (
 )
 
 // In this campaign, processes schedule events, and replace or cancel them just when they are due, while they append what is due and are
-// killed. The stream keeps no handled event, so its IDs do not hide a second append.
+// killed. It runs twice. One stream keeps no handled event, so its IDs do not hide a second append. The other keeps all, so that it is safe
+// to schedule an ID again.
 
 func TestChaosSchedule(t *testing.T) {
 	t.Parallel()
 	events := *eventsFlag / 5 // each has commits of its own
-	if err := runScheduleCampaign(t, *storeFlag, events, 10*time.Minute+time.Duration(events)*20*time.Millisecond); err != nil {
-		t.Errorf("STORE=%s: %v", *storeFlag, err)
+	for _, keepsIDs := range []bool{false, true} {
+		if err := runScheduleCampaign(t, *storeFlag, events, keepsIDs, 10*time.Minute+time.Duration(events)*20*time.Millisecond); err != nil {
+			t.Errorf("STORE=%s, the stream keeps its IDs: %t: %v", *storeFlag, keepsIDs, err)
+		}
 	}
 }
 
@@ -88,7 +91,7 @@ func (a *assignment) runScheduling(ctx context.Context, s rheo.Store, j *journal
 					_, err = stream.AppendDue(ctx)
 					continue
 				}
-				err = scheduleAndChange(ctx, stream, j, fmt.Sprint(a.Process, "-", a.Lives, "-", actor, "-", n))
+				err = a.scheduleAndChange(ctx, stream, j, fmt.Sprint(a.Process, "-", a.Lives, "-", actor, "-", n))
 			}
 			ended <- err
 		}()
@@ -102,7 +105,7 @@ func (a *assignment) runScheduling(ctx context.Context, s rheo.Store, j *journal
 }
 
 // scheduleAndChange schedules an event. Then it leaves it alone, schedules it again, replaces it or cancels it.
-func scheduleAndChange(ctx context.Context, stream *rheo.Stream, j *journal, id string) error {
+func (a *assignment) scheduleAndChange(ctx context.Context, stream *rheo.Stream, j *journal, id string) error {
 	e := rheo.ScheduledEvent{At: time.Now().Add(rand.N(100 * time.Millisecond)), Name: id, Event: rheo.Event{ID: id, Key: fmt.Sprint(rand.N(10))}}
 	schedule := func() error {
 		err := j.note(scheduleNote{What: noteScheduling, ID: e.ID, At: e.At})
@@ -122,14 +125,14 @@ func scheduleAndChange(ctx context.Context, stream *rheo.Stream, j *journal, id 
 	if err := j.note(scheduleNote{What: noteChanging, ID: id}); err != nil {
 		return err
 	}
-	switch action {
-	case 1:
+	switch {
+	case action == 1:
 		e.ID, e.At = id+"-again", time.Now().Add(rand.N(100*time.Millisecond))
 		if err := schedule(); err != nil {
 			return err
 		}
 		return j.note(scheduleNote{What: noteReplaced, ID: id, At: time.Now()})
-	case 2:
+	case action == 2 && a.KeepsIDs:
 		if err := schedule(); err != nil {
 			return err
 		}
@@ -142,10 +145,12 @@ func scheduleAndChange(ctx context.Context, stream *rheo.Stream, j *journal, id 
 }
 
 // runScheduleCampaign kills processes until they have scheduled so many events. It returns what is wrong in the end.
-func runScheduleCampaign(t *testing.T, kind string, events int, limit time.Duration) error {
+func runScheduleCampaign(t *testing.T, kind string, events int, keepsIDs bool, limit time.Duration) error {
 	t.Helper()
 	at := newSite(t, kind)
-	a := assignment{Store: at.kind, Place: at.place, Dir: t.TempDir(), Processes: mostProcesses, Schedules: true, Deadline: time.Now().Add(limit)}
+	a := assignment{
+		Store: at.kind, Place: at.place, Dir: t.TempDir(), Processes: mostProcesses, Schedules: true, KeepsIDs: keepsIDs, Deadline: time.Now().Add(limit),
+	}
 	if kind == fileStore {
 		a.Processes = 1
 	}
@@ -156,7 +161,11 @@ func runScheduleCampaign(t *testing.T, kind string, events int, limit time.Durat
 		return err
 	}
 	err := a.withStream(ctx, func(client *rheo.Client, stream *rheo.Stream) error {
-		_, err := client.EnsureStream(ctx, streamName, &rheo.StreamConfig{MaxEvents: 1})
+		config := &rheo.StreamConfig{MaxEvents: 1}
+		if keepsIDs {
+			config.MaxEvents = -1
+		}
+		_, err := client.EnsureStream(ctx, streamName, config)
 		return errors.Join(err, stream.Group(groups[1]).Delete(ctx))
 	})
 	failures, kills := make([]error, a.Processes), make([]int, a.Processes)
