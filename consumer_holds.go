@@ -1,6 +1,7 @@
 package rheo
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -49,11 +50,13 @@ type hold struct {
 	began     time.Time
 	seen      time.Time // the last event
 	isLogged  bool
-	wasOutage bool // no other event has succeeded while it lasted
-	round     int
-	nextRound time.Time
-	passes    int        // how many events may be tried in this round
-	lastTry   *heldLease // nil if this round has had none
+	wasOutage bool // no other event has succeeded while it lasted, except just before its end
+	// firstSuccess is when an event has succeeded for the first time since it began.
+	firstSuccess time.Time
+	round        int
+	nextRound    time.Time
+	passes       int        // how many events may be tried in this round
+	lastTry      *heldLease // nil if this round has had none
 }
 
 // holds has the holds of a run. It is safe for concurrent use.
@@ -66,6 +69,7 @@ type holds struct {
 	all         map[scope]*hold
 	ended       []*hold   // that the fetch loop does not know of yet
 	lastSuccess time.Time // while isActive
+	lastBegin   time.Time // of a hold
 	lastReturn  time.Time // when the last event that was given back comes again
 }
 
@@ -99,6 +103,7 @@ func (h *holds) begin(reason string, scopes ...scope) (ok bool) {
 		s.value = strings.Clone(s.value)
 		h.all[s] = &hold{scope: s, reason: reason, began: now, seen: now, round: 1, nextRound: now.Add(pauseRounds.delay(1))}
 	}
+	h.lastBegin = now
 	h.isActive.Store(true)
 	return true
 }
@@ -123,14 +128,21 @@ func (h *holds) recordSuccess(t traits) (ends bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.failures, t.key)
+	now := time.Now()
+	if !h.lastSuccess.After(h.lastBegin) {
+		for _, one := range h.all {
+			one.firstSuccess = cmp.Or(one.firstSuccess, now)
+		}
+	}
 	for _, s := range t.scopes() {
 		if found := h.all[s]; found != nil {
 			delete(h.all, s)
-			found.wasOutage = !h.lastSuccess.After(found.began)
+			// When an outage ends, other events can succeed before the next tries.
+			found.wasOutage = found.firstSuccess.Sub(found.began) > shortPause && now.Sub(found.firstSuccess) <= 3*pauseRounds.max
 			h.ended, ends = append(h.ended, found), true
 		}
 	}
-	h.lastSuccess = time.Now()
+	h.lastSuccess = now
 	h.isActive.Store(len(h.failures)+len(h.all) > 0)
 	return ends
 }

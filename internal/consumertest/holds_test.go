@@ -148,6 +148,7 @@ func TestOutageWithFewKeys(t *testing.T) {
 		c, run := b.startCustomers()
 		b.pass(time.Hour)
 		c.isDown.Store(false)
+		b.appendEach("good", 1, withKeys("up", 1)) // it succeeds before a hold ends
 		b.pass(time.Minute)
 		run.stop()
 		b.expectLag(0)
