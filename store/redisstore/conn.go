@@ -44,16 +44,24 @@ func loadScript(name string, libraries ...string) *script {
 	return s
 }
 
+// preludeParagraphs has the parts of prelude.lua between its empty lines.
+var preludeParagraphs = func() []string {
+	prelude, _ := luaFiles.ReadFile("lua/prelude.lua") // the file is part of the program
+	return strings.Split(string(prelude), "\n\n")
+}()
+
 // addPrelude puts the paragraphs of prelude.lua before a script, except the functions that it does not use. Redis would create them at each run.
 func addPrelude(text string) string {
-	prelude, _ := luaFiles.ReadFile("lua/prelude.lua") // the file is part of the program
-	for _, paragraph := range slices.Backward(strings.Split(string(prelude), "\n\n")) {
-		_, function, isFunction := strings.Cut("\n"+paragraph, "\nlocal function ")
-		if name, _, _ := strings.Cut(function, "("); !isFunction || strings.Contains(text, name) {
-			text = paragraph + "\n\n" + text
+	parts := []string{text} // the last one first
+	for _, paragraph := range slices.Backward(preludeParagraphs) {
+		_, function, isFunction := strings.Cut(paragraph, "local function ")
+		name, _, _ := strings.Cut(function, "(")
+		if !isFunction || slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(part, name) }) {
+			parts = append(parts, paragraph)
 		}
 	}
-	return text
+	slices.Reverse(parts)
+	return strings.Join(parts, "\n\n")
 }
 
 // unexpectedReply returns the error for a reply that the script never gives.
