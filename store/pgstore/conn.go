@@ -31,13 +31,16 @@ const maxTries = 20
 // roundTrip sends the statements that queue adds to the batch, in one round trip. The functions of the queued statements receive the
 // results. It may call queue several times. The statements are one transaction.
 func (c *poolConn) roundTrip(ctx context.Context, i intent, queue func(*pgx.Batch)) error {
-	return c.withRetries(ctx, func(conn *pgx.Conn) (bool, error) {
-		defer rollback(ctx, conn)
-		batch := new(pgx.Batch)
-		batch.Queue(beginStatement)
-		queue(batch)
-		return commitBatch(ctx, conn, batch, i)
-	})
+	return c.withRetries(ctx, func(conn *pgx.Conn) (bool, error) { return sendTransaction(ctx, conn, i, queue) })
+}
+
+// sendTransaction sends the statements that queue adds, between BEGIN and COMMIT.
+func sendTransaction(ctx context.Context, conn *pgx.Conn, i intent, queue func(*pgx.Batch)) (again bool, err error) {
+	defer rollback(ctx, conn)
+	batch := new(pgx.Batch)
+	batch.Queue(beginStatement)
+	queue(batch)
+	return commitBatch(ctx, conn, batch, i)
 }
 
 // quickTrip is like roundTrip, for frequent statements that are right at each isolation level, and only fail more often at a higher one. If the
@@ -46,28 +49,26 @@ func (c *poolConn) roundTrip(ctx context.Context, i intent, queue func(*pgx.Batc
 func (c *poolConn) quickTrip(ctx context.Context, i intent, queue func(*pgx.Batch)) error {
 	const levelKey = "rheo default_transaction_isolation"
 	return c.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
-		batch, known := new(pgx.Batch), conn.PgConn().CustomData()
+		known := conn.PgConn().CustomData()
 		level, isKnown := known[levelKey].(string)
 		if level == "read committed" {
+			batch := new(pgx.Batch)
 			queue(batch)
 			if again, err = sendLast(ctx, conn, batch, i); again {
 				delete(known, levelKey) // you may have changed it
 			}
 			return again, err
 		}
-		defer rollback(ctx, conn)
-		batch.Queue(beginStatement)
-		if !isKnown {
-			batch.Queue("SHOW default_transaction_isolation").QueryRow(func(row pgx.Row) error {
-				err := row.Scan(&level)
-				if err == nil {
-					known[levelKey] = level
-				}
-				return err
-			})
+		again, err = sendTransaction(ctx, conn, i, func(batch *pgx.Batch) {
+			if !isKnown {
+				batch.Queue("SHOW default_transaction_isolation").QueryRow(scanRow(&isKnown, &level))
+			}
+			queue(batch)
+		})
+		if isKnown {
+			known[levelKey] = level
 		}
-		queue(batch)
-		return commitBatch(ctx, conn, batch, i)
+		return again, err
 	})
 }
 
