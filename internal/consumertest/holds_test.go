@@ -142,18 +142,20 @@ func TestKeyThatIsGone(t *testing.T) {
 // If everything fails and there are only a few keys, the events still do not become dead letters.
 func TestOutageWithFewKeys(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
-		b.timing.PollInterval = time.Minute
-		b.appendEach("bad", 100, func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint(i / 30)} })
-		c, run := b.startCustomers()
-		b.pass(time.Hour)
-		c.isDown.Store(false)
-		b.appendEach("good", 1, withKeys("up", 1)) // it succeeds before a hold ends
-		b.pass(time.Minute)
-		run.stop()
-		b.expectLag(0)
-		expectEqual(t, "dead letters", b.deadLetters(), nil)
-	})
+	for _, good := range []int{0, 1} { // events that succeed before a hold ends
+		withGroup(t, func(b *testbed) {
+			b.timing.PollInterval = time.Minute
+			b.appendEach("bad", 100, func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint(i / 30)} })
+			c, run := b.startCustomers()
+			b.pass(time.Hour)
+			c.isDown.Store(false)
+			b.appendEach("good", good, withKeys("up", 1))
+			b.pass(time.Minute)
+			run.stop()
+			b.expectLag(0)
+			expectEqual(t, "dead letters", b.deadLetters(), nil)
+		})
+	}
 }
 
 // Neither the tries nor the end of a pause or a hold make an event due for which the handler has asked for a delay.

@@ -15,9 +15,10 @@ import (
 
 // Administrators use these settings to protect a server from careless statements.
 func TestSafetyModes(t *testing.T) {
-	all := map[string]int{"sql_select_limit=20&sql_safe_updates=1&sql_auto_is_null=1&unique_checks=0": 20}
+	const usual = "sql_select_limit=20&sql_safe_updates=1&sql_auto_is_null=1&unique_checks=0"
+	all := map[string]int{usual: 20}
 	if os.Getenv("RHEO_TEST_MYSQLD") == "" { // with so low limits, MySQL does not even show its settings
-		all["sql_select_limit=20&sql_safe_updates=1&max_join_size=1"], all["sql_select_limit=3"] = 20, 3
+		all[usual+"&max_join_size=1"], all["sql_select_limit=3"] = 20, 3
 	}
 	for modes, limit := range all {
 		p := newProcess(t, newDatabase(t)+"?"+modes, nil)
