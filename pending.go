@@ -38,7 +38,7 @@ func (g *Group) Pending(ctx context.Context) iter.Seq2[PendingEvent, error] {
 // pendingPage is how many events one call asks of the store.
 const pendingPage = 500
 
-// pendingEvents begins with the given partition.
+// pendingEvents returns the events that the group has begun and not finished, from the given partition on.
 func (g *Group) pendingEvents(ctx context.Context, partition int) iter.Seq2[PendingEvent, error] {
 	return func(yield func(PendingEvent, error) bool) {
 		r := store.PendingRequest{Stream: g.stream.name, Group: g.name, AfterPartition: partition, Limit: pendingPage}

@@ -130,7 +130,8 @@ func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 	return nil
 }
 
-// countCached returns how many events a cached ledger has for a fetch at least. IsKnown is false if the partition has events that only a read can find.
+// countCached returns how many events a cached ledger has for a fetch at least. The fetch may lease up to the sequence last, and end is the highest that
+// a read has seen. IsKnown is false if the partition has events that only a read can find.
 func (s *step) countCached(l *ledger.Ledger, last, end int64) (n int64, isKnown bool) {
 	now := s.now.UnixMicro()
 	switch {

@@ -70,7 +70,7 @@ func TestHandlePgxTxNeedsItsLease(t *testing.T) {
 	}
 }
 
-// No trigger checks the lease at this commit. So whoever wants to take the lease must wait for it, and then find the event finished.
+// No trigger checks the lease at this commit. So a call that takes the lease away must wait for it, and then find the event finished.
 func TestHandlePgxTxKeepsItsLeaseUntilTheCommit(t *testing.T) {
 	t.Parallel()
 	e := newEffects(t, 1)

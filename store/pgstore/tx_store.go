@@ -153,8 +153,8 @@ func (t *txStore) noteOne(ctx context.Context, request txAck) (rows []delivery.R
 	return []delivery.Row{{Partition: e.Partition, Cursor: int64(binary.BigEndian.Uint64(result)), Encoded: result[8:]}}, nil
 }
 
-// noteLast is noteOne for the last call before the commit. It reads the ledger under a lock that lasts until then, which costs less than a
-// check at the commit.
+// noteLast notes one event right before the commit, and returns its ledger, or nil as noteOne does. It reads the ledger under a lock that lasts
+// until the commit, which costs less than a check there.
 func (t *txStore) noteLast(ctx context.Context, g *group, e txLease) ([]delivery.Row, error) {
 	if err := t.begin(ctx); err != nil {
 		return nil, err
