@@ -110,7 +110,11 @@ func (e *Engine) FinishTx(ctx context.Context, stream, group string, leases []st
 		ranges[i] = Range{lease.Partition, lease.Sequence, lease.Sequence}
 	}
 	sortRanges(ranges)
-	return e.finishNotes(ctx, stream, group, slices.Compact(ranges))
+	var joined []Range
+	for _, r := range slices.Compact(ranges) {
+		joined = extendRanges(joined, r)
+	}
+	return e.finishNotes(ctx, stream, group, joined)
 }
 
 // FinishNotes moves all notes of the partitions into their ledgers. The partitions are ascending. Call it before you describe a group.

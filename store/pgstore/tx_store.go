@@ -166,7 +166,11 @@ func (t *txStore) noteLast(ctx context.Context, g *group, e txLease) ([]delivery
 		return nil
 	})
 	batch.Queue(t.sql("tx_ack_ledger"), g.id, e.Partition).QueryRow(scanRow(&found, &ledgerRow.Cursor, &ledgerRow.Encoded))
-	if err := t.ending.SendBatch(ctx, batch).Close(); err != nil || !isNoted || !found {
+	err := t.ending.SendBatch(ctx, batch).Close()
+	if isDuplicate(err, t.names.prefix+"acked_pkey") {
+		return []delivery.Row{{Partition: e.Partition}}, nil // a ledger without the lease
+	}
+	if err != nil || !isNoted || !found {
 		return nil, t.txError(ctx, err)
 	}
 	return []delivery.Row{ledgerRow}, nil
