@@ -21,13 +21,14 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	if err := t.pool.checkEncoding(events...); err != nil {
 		return nil, 0, err
 	}
-	channel := t.announceCommit(r.Stream)
+	traffic := t.trafficOf(r.Stream)
+	channel := t.announceCommit(r.Stream, traffic)
 	var isStored bool
-	if len(events) == 1 && channel == "" {
-		isStored, err = t.appendOne(ctx, r, &events[0])
+	if location := traffic.location.Load(); len(events) == 1 && channel == "" && location != nil {
+		isStored, err = t.appendOne(ctx, r, &events[0], *location)
 	}
 	if err == nil && !isStored {
-		err = t.appendAll(ctx, r, events, channel)
+		err = t.appendAll(ctx, r, events, channel, traffic)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -36,7 +37,7 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 }
 
 // appendOne is the usual case in a busy stream, and costs little more than a plain insert. If it stores nothing, appendAll finds out why.
-func (t *txStore) appendOne(ctx context.Context, r store.AppendRequest, e *rheo.Event) (isStored bool, err error) {
+func (t *txStore) appendOne(ctx context.Context, r store.AppendRequest, e *rheo.Event, location string) (isStored bool, err error) {
 	metadata, err := encodeMetadata(e)
 	if err != nil {
 		return false, err
@@ -48,7 +49,8 @@ func (t *txStore) appendOne(ctx context.Context, r store.AppendRequest, e *rheo.
 	if r.NewIDs {
 		statement = t.sql("tx_append_new")
 	}
-	rows, err := t.querier.exec(ctx, statement, r.Stream, r.Partitions, e.Timestamp, e.Partition, e.ID, e.Key, e.Type, metadata, string(e.Payload))
+	rows, err := t.querier.exec(ctx, statement, location, r.Stream, r.Partitions,
+		e.Timestamp, e.Partition, e.ID, e.Key, e.Type, metadata, string(e.Payload))
 	return rows > 0, t.txError(ctx, err)
 }
 
@@ -72,7 +74,7 @@ type txEvent struct {
 	Payload   string            `json:"payload"`
 }
 
-func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events []rheo.Event, channel string) error {
+func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events []rheo.Event, channel string, traffic *txTraffic) error {
 	request := txAppend{r.Stream, r.Partitions, r.NewIDs, channel, make([]txEvent, len(events))}
 	for i := range events {
 		e := &events[i]
@@ -80,10 +82,10 @@ func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events [
 	}
 	var found, conflict bool
 	var partition int
-	var id string
+	var location, id string
 	err := t.runStatement(ctx, "tx_append", request, func(row row) error {
 		found = true
-		return row.Scan(&conflict, &partition, &id, new(bool))
+		return row.Scan(&location, &conflict, &partition, &id, new(bool))
 	})
 	switch {
 	case err != nil:
@@ -93,6 +95,7 @@ func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events [
 	case conflict:
 		return fmt.Errorf("%w: partition %d has another event with the ID %q; give each event an ID of its own", rheo.ErrConflict, partition, id)
 	}
+	traffic.location.Store(&location)
 	return nil
 }
 
@@ -100,18 +103,23 @@ func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events [
 type txTraffic struct {
 	pace     storekit.Pace
 	hintedAt atomic.Pointer[time.Time]
+	location atomic.Pointer[string] // where appendAll has found the row of the stream; to look there costs less than to use an index
+}
+
+func (p *pgStore) trafficOf(stream string) *txTraffic {
+	found, ok := p.traffic.Load(stream)
+	if !ok {
+		found, _ = p.traffic.LoadOrStore(stream, new(txTraffic))
+	}
+	return found.(*txTraffic)
 }
 
 // announceCommit makes the movers look for the events that a transaction is about to append. In a quiet stream, it returns the channel that
 // the transaction must notify. PostgreSQL commits such transactions one after the other, so in a busy stream it returns "". Then the movers
 // get a hint from outside the transaction from time to time, and keep looking.
-func (p *pgStore) announceCommit(stream string) (channel string) {
+func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (channel string) {
 	const hintInterval = 100 * time.Millisecond
-	found, ok := p.traffic.Load(stream)
-	if !ok {
-		found, _ = p.traffic.LoadOrStore(stream, new(txTraffic))
-	}
-	traffic, now := found.(*txTraffic), time.Now()
+	now := time.Now()
 	isBusy, hintedAt := traffic.pace.Add(now), traffic.hintedAt.Load()
 	switch {
 	case p.options.WithoutNotify:

@@ -1,6 +1,6 @@
 -- The transaction must have its ID before the events get their serials; see raise_moved.
 WITH request AS MATERIALIZED (
-    SELECT s.id AS stream_id, r.*
+    SELECT s.id AS stream_id, s.ctid::text AS location, r.*
     FROM jsonb_to_record($1::text::jsonb) AS r(stream text, partitions integer, new_ids boolean, channel text, events jsonb)
     JOIN {streams} s ON s.name = r.stream AND r.partitions IN (0, s.partitions)
     WHERE pg_current_xact_id() IS NOT NULL
@@ -20,7 +20,7 @@ WITH request AS MATERIALIZED (
     WHERE NOT EXISTS (SELECT FROM conflict)
     ORDER BY i.number
 )
-SELECT c.id IS NOT NULL, coalesce(c.partition, 0), coalesce(c.id, ''),
+SELECT r.location, c.id IS NOT NULL, coalesce(c.partition, 0), coalesce(c.id, ''),
        r.channel <> '' AND c.id IS NULL AND pg_notify(r.channel, 'p:' || r.stream) IS NULL
 FROM request r
 LEFT JOIN conflict c ON true
