@@ -77,27 +77,12 @@ func (s *stream) combinerFor(events []*rheo.Event) *storekit.Combiner[*appendCal
 }
 
 // appendCalls appends the events of all calls in one transaction. Only a call that runs alone can expect sequences.
-func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*appendCall) (err error) {
-	// The events of committed transactions come first. The statements below cannot look for them: they would wait for open transactions.
-	if err := s.mover.MoveAll(ctx); err != nil {
-		return err
-	}
+func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*appendCall) error {
 	all := &appendCall{expected: calls[0].expected}
 	for _, c := range calls {
 		all.events = append(all.events, c.events...)
 	}
-	mustCheck := len(all.expected) > 0 || s.checkDuplicatesFirst.Add(-1) >= 0
-	if !mustCheck {
-		err = m.runTransaction(ctx, anyLevel, func(q *session) error { return s.appendNew(ctx, q, all) })
-		if mustCheck = errorCode(err) == codeDuplicate; mustCheck {
-			const checks = 32 // a program that repeats one append often repeats the next ones, too
-			s.checkDuplicatesFirst.Store(checks)
-		}
-	}
-	if mustCheck {
-		err = m.runTransaction(ctx, anyLevel, func(q *session) error { return s.appendAfterCheck(ctx, q, all) })
-	}
-	if err != nil {
+	if err := m.writeAfterPending(ctx, s, all); err != nil {
 		return err
 	}
 	for _, c := range calls {
@@ -109,6 +94,43 @@ func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*append
 		}
 	}
 	return nil
+}
+
+// repeats is the number of appends that expect pending events or duplicates after one has met some. A program often goes on as it began.
+const repeats = 32
+
+// writeAfterPending adds the events to the log, after those of all transactions that have committed before.
+func (m *mysqlStore) writeAfterPending(ctx context.Context, s *stream, c *appendCall) error {
+	if s.movePendingFirst.Add(-1) < 0 {
+		look := m.lookForPending(ctx, s)
+		if err := m.writeCall(ctx, s, c, look); look() == nil {
+			return err
+		}
+		s.movePendingFirst.Store(repeats)
+	}
+	if err := s.mover.MoveAll(ctx); err != nil {
+		return err
+	}
+	return m.writeCall(ctx, s, c, func() error { return nil })
+}
+
+// writeCall adds the events to the log. It commits only if mayCommit returns nil.
+func (m *mysqlStore) writeCall(ctx context.Context, s *stream, c *appendCall, mayCommit func() error) error {
+	run := func(write func(context.Context, *session, *appendCall) error) error {
+		return m.runTransaction(ctx, anyLevel, func(q *session) error {
+			if err := write(ctx, q, c); err != nil {
+				return err
+			}
+			return mayCommit()
+		})
+	}
+	if len(c.expected) == 0 && s.checkDuplicatesFirst.Add(-1) < 0 {
+		if err := run(s.appendNew); errorCode(err) != codeDuplicate {
+			return err
+		}
+		s.checkDuplicatesFirst.Store(repeats)
+	}
+	return run(s.appendAfterCheck)
 }
 
 // appendNew assumes that the log has none of the IDs. Otherwise its unique index refuses the events.

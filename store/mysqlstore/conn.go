@@ -160,9 +160,14 @@ func (m *mysqlStore) withConn(ctx context.Context, tag string, run func(*session
 	if err != nil {
 		return storeError(ctx, err, reading)
 	}
+	return m.useConn(ctx, conn, tag, run)
+}
+
+// useConn calls run with a connection, and gives that back to the pool.
+func (m *mysqlStore) useConn(ctx context.Context, conn *sql.Conn, tag string, run func(*session) error) error {
 	defer func() { _ = conn.Close() }() // it fails only if the connection is closed already
 	q := &session{store: m, conn: conn, tag: tag}
-	err = run(q)
+	err := run(q)
 	if q.isBroken || needsOtherServer(err) {
 		storekit.DiscardConn(conn)
 	}

@@ -30,6 +30,7 @@ type stream struct {
 	appended     []atomic.Int64                    // see [delivery.Options]
 	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
 	checkDuplicatesFirst atomic.Int64
+	movePendingFirst     atomic.Int64          // the number of appends that move pending events before they write
 	lastKept             atomic.Pointer[place] // after which removeKept continues
 }
 

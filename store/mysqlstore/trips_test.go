@@ -24,7 +24,9 @@ func TestRoundTrips(t *testing.T) {
 		_, err := p.tryFetch(1)
 		noError(t, err)
 	}
-	fetchNothing() // finds the group
+	busy := beginTx(t, p.db)
+	fetchNothing() // finds the group, and opens the second connection of an append
+	noError(t, busy.Rollback())
 	var leases []store.Lease
 	checkTrips("fetch nothing", 1, fetchNothing)
 	checkTrips("append", 5, func() { p.appendTo(make([]int, 100)...) })

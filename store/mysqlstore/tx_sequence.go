@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -23,6 +25,34 @@ type pendingMove struct {
 func (m *mysqlStore) newMover(s *stream) *storekit.Mover {
 	move := &pendingMove{store: m, stream: s, limit: 128}
 	return storekit.NewMover(&m.life, m.watcher.hubs.Stream(s.name), move.step)
+}
+
+var errPending = errors.New("the stream may have pending events")
+
+// lookForPending asks whether the stream has pending events, and returns a function that waits for the answer: nil or errPending. Call it at least
+// once. The question has a connection before lookForPending returns, so you can wait for the answer while you hold another one.
+//
+// So an append need not wait for the answer before it writes. Its own statements cannot ask, because they would wait for open transactions.
+func (m *mysqlStore) lookForPending(ctx context.Context, s *stream) func() error {
+	conn, err := m.db.Conn(ctx)
+	if err != nil {
+		return func() error { return errPending } // the mover gets the error, too
+	}
+	answer := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the caller may hold locks
+		defer cancel()
+		var found []int64
+		err := m.useConn(ctx, conn, "", func(q *session) (err error) {
+			found, err = queryRows(ctx, q, scanNumber, "newest-pending", s.id)
+			return err
+		})
+		if err != nil || len(found) > 0 {
+			err = errPending
+		}
+		answer <- err
+	}()
+	return sync.OnceValue(func() error { return <-answer })
 }
 
 // pendingBatch is the oldest pending events of a stream.
