@@ -98,6 +98,7 @@ func TestErrorsTellTheTruth(t *testing.T) {
 	} {
 		for cut, succeeded := 0, false; !succeeded; cut++ {
 			p, proxy = newProxiedProcess(t, dsn)
+			p.db.SetMaxOpenConns(1) // so that the round trips of an append come one after the other
 			p.useStream(fmt.Sprint(name, cut), false)
 			p.appendTo(0, 0)
 			leases, before := p.fetchLeases(1), describeState()

@@ -60,3 +60,11 @@ func TestAppendYieldsToPendingEvents(t *testing.T) {
 		}
 	}
 }
+
+func TestAppendStoresNothingIfItCannotLookForPendingEvents(t *testing.T) {
+	p := newProcess(t, newDatabase(t), nil)
+	execSQL(t, p.db, "DROP TABLE rheo_pending")
+	_, err := p.tryAppend(t.Context(), 0)
+	checkError(t, err, rheo.ErrRefused, "rheo_pending")
+	checkEqual(t, "events", queryValue[int64](t, p.db, "SELECT COUNT(*) FROM rheo_events"), 0)
+}
