@@ -1,5 +1,5 @@
 -- This is tx_append_one for an ID that Rheo has just made. PostgreSQL prepares a call of has_conflict even if it is never reached.
 INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload, new_id)
-SELECT s.id, $4::timestamptz, $5::integer, $6::text, $7::text, $8::text, $9::jsonb, $10::jsonb, true
+SELECT s.id, $4::timestamptz, $5::integer, $6::text, $7::text, $8::text, $9::text::jsonb, $10::jsonb, true
 FROM {streams} s
-WHERE s.ctid = $1::tid AND s.name = $2::text AND s.partitions = $3::integer AND pg_current_xact_id() IS NOT NULL
+WHERE s.ctid = $1::tid AND s.name = $2::text AND $3::integer IN (0, s.partitions) AND pg_current_xact_id() IS NOT NULL

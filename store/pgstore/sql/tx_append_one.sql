@@ -1,6 +1,6 @@
 -- The transaction must have its ID before the event gets its serial; see raise_moved.
 INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload)
-SELECT s.id, $4::timestamptz, $5::integer, $6::text, $7::text, $8::text, $9::jsonb, $10::jsonb
+SELECT s.id, $4::timestamptz, $5::integer, $6::text, $7::text, $8::text, $9::text::jsonb, $10::jsonb
 FROM {streams} s
-WHERE s.ctid = $1::tid AND s.name = $2::text AND s.partitions = $3::integer AND pg_current_xact_id() IS NOT NULL
+WHERE s.ctid = $1::tid AND s.name = $2::text AND $3::integer IN (0, s.partitions) AND pg_current_xact_id() IS NOT NULL
   AND NOT {has_conflict}(s.id, $5::integer, $6::text, $7::text, $8::text, $10::jsonb)
