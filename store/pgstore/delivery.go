@@ -219,10 +219,10 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, checks bo
 	written := make(map[int]*bool, len(w.Changes))
 	for _, c := range w.Changes {
 		written[c.Partition] = &c.Written
-		if checks {
-			g.queueChange(batch, "ledger_update_unlocked", g.group.id, w.Ordered, c, w.Config, c.Passed, g.group.stream.id)
+		if leases := g.group.listLeases(c); checks {
+			g.queueChange(batch, "ledger_update_unlocked", g.group.id, w.Ordered, c, leases, w.Config, c.Passed, g.group.stream.id)
 		} else {
-			g.queueChange(batch, "ledger_update", g.group.id, w.Ordered, c)
+			g.queueChange(batch, "ledger_update", g.group.id, w.Ordered, c, leases)
 		}
 	}
 	g.queueEvents(batch, w.Leased, func(partition int) bool { return *written[partition] })
@@ -230,14 +230,14 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, checks bo
 
 // queueChange queues a statement that writes a ledger, and statements for its notes, waiting rows and dead letters. Notes and revived dead letters
 // come only with locked ledgers.
-func (p *pgStore) queueChange(batch *pgx.Batch, statement string, group int64, isOrdered bool, c *delivery.Change, more ...any) {
+func (p *pgStore) queueChange(batch *pgx.Batch, statement string, group int64, isOrdered bool, c *delivery.Change, leases string, more ...any) {
 	l := c.Ledger
 	encoded, _ := l.MarshalBinary() // it never fails
 	held := int64(math.MinInt64)
 	if isOrdered {
 		held = l.Held()
 	}
-	arguments := []any{group, c.Partition, c.Version, c.NewVersion, l.Cursor(), l.Frontier(), l.Due(), held, encoded}
+	arguments := []any{group, c.Partition, c.Version, c.NewVersion, l.Cursor(), l.Frontier(), l.Due(), held, encoded, leases}
 	batch.Queue(p.sql(statement), append(arguments, more...)...).QueryRow(scanRow(&c.Written, nil))
 	p.queueRemoveNotes(batch, c.Notes)
 	p.queueWaiting(batch, group, c)

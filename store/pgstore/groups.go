@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -22,6 +23,8 @@ type group struct {
 	stream   *stream
 	name     string
 	delivery *delivery.Group
+	// listsLeases is true if this process fills the column leases of the ledgers. Only the commits of [HandlePgxTx] need it.
+	listsLeases atomic.Bool
 }
 
 type groupKey struct{ stream, group string }

@@ -1,13 +1,18 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"errors"
+	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -27,11 +32,73 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 // HandlePgxTx is like [HandleSQLTx], for a transaction of pgx.
 func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
-		return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-			if err := handle(ctx, tx, d, payload); err != nil {
-				return err
-			}
-			return rheo.AckTx(ctx, userTx{querier: pgxQuerier{tx}, ending: tx}, d)
-		})
+		var end handlerEnd
+		commit, err := end.prepareCommit(ctx, d)
+		if err != nil {
+			return err
+		}
+		if end.tx, err = pool.BeginTx(ctx, pgx.TxOptions{CommitQuery: commit}); err != nil {
+			return err
+		}
+		defer func() { _ = end.tx.Rollback(ctx) }() // does nothing after the commit
+		if err := handle(ctx, end.tx, d, payload); err != nil {
+			return err
+		}
+		return cmp.Or(rheo.AckTx(ctx, &end, d), end.doubt)
 	})
+}
+
+// handlerEnd is the store for the last call in the transaction of [HandlePgxTx]. Its Settle notes the event and commits, in one round trip.
+type handlerEnd struct {
+	*txStore
+	tx    pgx.Tx
+	doubt error // the commit has got no answer
+}
+
+var errNotBegun = errors.New("the transaction has not begun")
+
+// Bind implements [rheo.Tx]. Before the transaction begins, it only remembers the store.
+func (h *handlerEnd) Bind(s rheo.Store) (rheo.Store, error) {
+	bound, err := userTx{}.Bind(s)
+	if err != nil {
+		return nil, err
+	}
+	if h.txStore = bound.(*txStore); h.tx == nil {
+		return nil, errNotBegun
+	}
+	return h, nil
+}
+
+// prepareCommit returns the statements that end the transaction. Pgx wants them at its beginning, and without parameters.
+func (h *handlerEnd) prepareCommit(ctx context.Context, d *rheo.Delivery) (string, error) {
+	if err := rheo.AckTx(ctx, h, d); !errors.Is(err, errNotBegun) { // only this call tells the store of a delivery
+		return "", err
+	}
+	g, err := h.findGroup(ctx, d.Stream, d.Group)
+	if err != nil {
+		return "", err
+	}
+	g.listsLeases.Store(true)
+	partition, ref, err := storekit.ParseLease(&d.Lease, g.stream.partitions)
+	if err != nil {
+		return "", err
+	}
+	const unchecked = -1 // see check_acked
+	return fmt.Sprintf("%s (%d, %d, %d, %d, %d); COMMIT", h.sql("tx_ack_unchecked"), g.id, partition, ref.Sequence, int64(ref.Claim), unchecked), nil
+}
+
+// Settle implements [rheo.Store]. If nobody knows whether the commit has happened, it succeeds, as AckTx does before such a commit.
+func (h *handlerEnd) Settle(ctx context.Context, _ store.SettleRequest) ([]error, error) {
+	var server *pgconn.PgError
+	switch err := h.tx.Commit(ctx); {
+	case errors.Is(err, pgx.ErrTxClosed):
+		return nil, h.txError(ctx, err)
+	case !errors.As(err, &server) || closesConnection(server):
+		h.doubt = err
+		return []error{nil}, nil
+	case server.ConstraintName == h.names.prefix+"check_acked", isDuplicate(err, h.names.prefix+"acked_pkey"):
+		return []error{storekit.ErrLeaseLost}, nil
+	default:
+		return nil, h.txError(ctx, err)
+	}
 }

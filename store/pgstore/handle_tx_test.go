@@ -2,7 +2,8 @@ package pgstore_test
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -17,7 +18,7 @@ import (
 type beforeCommit func()
 
 func (run beforeCommit) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
-	if q.SQL == "commit" {
+	if strings.HasSuffix(q.SQL, "COMMIT") {
 		run()
 	}
 	return ctx
@@ -45,13 +46,15 @@ func (e effects) newHandler(adjust func(*pgxpool.Config)) rheo.Handler {
 	})
 }
 
+var handlerPools = map[string]func(*pgxpool.Config){
+	"defaults":        func(*pgxpool.Config) {},
+	"simple protocol": useSimpleProtocol,
+	"serializable":    func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["default_transaction_isolation"] = "serializable" },
+}
+
 func TestHandlePgxTxNeedsItsLease(t *testing.T) {
 	t.Parallel()
-	for name, adjust := range map[string]func(*pgxpool.Config){
-		"defaults":        nil,
-		"simple protocol": useSimpleProtocol,
-		"serializable":    func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["default_transaction_isolation"] = "serializable" },
-	} {
+	for name, adjust := range handlerPools {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := newEffects(t, 1)
@@ -70,44 +73,69 @@ func TestHandlePgxTxNeedsItsLease(t *testing.T) {
 	}
 }
 
-// No trigger checks the lease at this commit. So a call that takes the lease away must wait for it, and then find the event finished.
-func TestHandlePgxTxKeepsItsLeaseUntilTheCommit(t *testing.T) {
+// A process that stops before its commit holds up nobody, and cannot commit when it goes on.
+func TestHandlePgxTxStopsBeforeTheCommit(t *testing.T) {
 	t.Parallel()
-	e := newEffects(t, 1)
-	delivery, taken := e.receiveOne(), make(chan error, 1)
-	handle := e.newHandler(func(c *pgxpool.Config) {
-		c.ConnConfig.Tracer = beforeCommit(func() {
-			go func() { taken <- e.settle(t.Context(), store.Settlement{Outcome: store.Retry, InTx: true}, delivery) }()
-			waitUntil(t, "the retry waits or ends", func() bool { return len(taken) > 0 || e.hasWaitingSession() })
+	for name, adjust := range handlerPools {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e := newEffects(t, 1)
+			handle := e.newHandler(func(c *pgxpool.Config) {
+				adjust(c)
+				c.ConnConfig.Tracer = beforeCommit(func() {
+					ctx, cancel := context.WithTimeout(t.Context(), patience)
+					defer cancel()
+					if err := e.store.Seek(ctx, "orders", "g", []int64{0}); err != nil {
+						t.Error(err)
+					}
+				})
+			})
+			if err := handle(t.Context(), e.receiveOne()); err == nil {
+				t.Error("the transaction has committed without its lease")
+			}
+			commit(t, e.mustHandle(t, e.mustFetch(t, "orders", "g", 1)[0]))
+			e.check(t, 1)
 		})
-	})
-	err := handle(t.Context(), delivery)
-	takeErr := <-taken
-	// On a very slow machine, the server ends the transaction before its commit. Then the lease can be taken.
-	if (err == nil) != errors.Is(takeErr, rheo.ErrStaleLease) || err != nil && takeErr != nil {
-		t.Errorf("the handler returned %v, and the retry %v", err, takeErr)
-	}
-	if err == nil {
-		e.check(t, 1)
 	}
 }
 
-// A process that stops before its commit must not hold up the group for long.
-func TestHandlePgxTxStopsBeforeTheCommit(t *testing.T) {
+// The column leases must have each lease of the ledger, and no other.
+func TestHandlePgxTxFindsItsLeaseWithoutDecoding(t *testing.T) {
 	t.Parallel()
-	e := newEffects(t, 1)
-	handle := e.newHandler(func(c *pgxpool.Config) {
-		c.ConnConfig.Tracer = beforeCommit(func() {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
-			defer cancel()
-			if err := e.store.Seek(ctx, "orders", "g", []int64{0}); err != nil {
-				t.Error(err)
-			}
-		})
-	})
-	if err := handle(t.Context(), e.receiveOne()); err == nil {
-		t.Error("the transaction has committed without its lease")
+	const fetches, each = 12, 3
+	e := newEffects(t, 1+fetches*each)
+	handle := e.newHandler(nil)
+	if err := handle(t.Context(), e.receiveOne()); err != nil { // from now on the process fills the column
+		t.Fatal(err)
 	}
-	commit(t, e.mustHandle(t, e.mustFetch(t, "orders", "g", 1)[0]))
-	e.check(t, 1)
+	receiver := rheo.NewReceiver(e.Stream("orders").Group("g"), nil)
+	defer func() { _ = receiver.Close() }()
+	var held, lost []*rheo.Delivery
+	for range fetches {
+		deliveries, err := receiver.Receive(t.Context(), each)
+		if err == nil {
+			err = e.settle(t.Context(), store.Settlement{Outcome: store.Reject}, deliveries[1])
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		held, lost = append(held, deliveries[0], deliveries[2]), append(lost, deliveries[1])
+	}
+	for _, d := range lost {
+		checkError(t, "a lost lease between two others", handle(t.Context(), d), rheo.ErrStaleLease)
+	}
+	runSQL(t, e.url, "ALTER FUNCTION rheo_ledger_runs RENAME TO missing")
+	for _, d := range held[1:] {
+		if err := handle(t.Context(), d); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runSQL(t, e.url, "ALTER FUNCTION missing RENAME TO rheo_ledger_runs")
+
+	before := queryValue[string](t, e.pool, "SELECT leases::text FROM rheo_ledgers")
+	if err := e.settle(t.Context(), store.Settlement{Outcome: store.Reject}, held[0]); err != nil {
+		t.Fatal(err)
+	}
+	runSQL(t, e.url, fmt.Sprintf("UPDATE rheo_ledgers SET leases = '%s'", before))
+	checkError(t, "a lease that an older version has ended", handle(t.Context(), held[0]), rheo.ErrStaleLease)
 }

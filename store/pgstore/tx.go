@@ -48,8 +48,7 @@ type SQLExecutor interface {
 // userTx is a transaction of yours.
 type userTx struct {
 	querier querier
-	err     error  // why it cannot be used
-	ending  pgx.Tx // the same transaction, if Rheo commits it right after the call
+	err     error // why it cannot be used
 }
 
 // Bind implements [rheo.Tx].
@@ -61,7 +60,7 @@ func (t userTx) Bind(s rheo.Store) (rheo.Store, error) {
 	if t.err != nil {
 		return nil, t.err
 	}
-	return &txStore{pgStore: own.store, querier: t.querier, ending: t.ending}, nil
+	return &txStore{pgStore: own.store, querier: t.querier}, nil
 }
 
 // querier runs one statement in a transaction. Its parameters are single values, because the drivers of database/sql treat

@@ -3,11 +3,14 @@ package pgstore
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/ledger"
 )
 
 // Your transactions do not change the ledgers, so that they need not wait for each other. They note the events that they acknowledge, and
@@ -84,4 +87,18 @@ func (p *pgStore) readGroups(ctx context.Context, s *stream, names []string, que
 			}
 		}
 	}
+}
+
+// listLeases returns the column leases of a changed ledger, or "". Migration 16 has its format.
+func (g *group) listLeases(c *delivery.Change) string {
+	if !g.listsLeases.Load() {
+		return ""
+	}
+	var ranges []string
+	for run := range c.Ledger.All() {
+		if base := (c.NewVersion ^ int64(run.Claim)) >> 2; run.State == ledger.Leased {
+			ranges = append(ranges, fmt.Sprintf("[%d,%d]", base+run.From, base+run.To))
+		}
+	}
+	return "{" + strings.Join(ranges, ",") + "}"
 }

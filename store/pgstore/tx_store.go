@@ -25,7 +25,6 @@ import (
 type txStore struct {
 	*pgStore
 	querier querier
-	ending  pgx.Tx // see userTx
 }
 
 // runStatement runs the statement in the file sql/NAME.sql. Its parameter is the request as JSON.
@@ -142,38 +141,12 @@ func (t *txStore) noteOne(ctx context.Context, request txAck) (rows []delivery.R
 		return nil, nil
 	}
 	e := request.Events[0]
-	if t.ending != nil {
-		return t.noteLast(ctx, g.(*group), e)
-	}
 	var result []byte
 	err = t.runQuery(ctx, t.sql("tx_ack_one"), func(row row) error { return row.Scan(&result) }, g.(*group).id, e.Partition, e.Sequence, e.Claim)
 	if err != nil || result == nil {
 		return nil, err
 	}
 	return []delivery.Row{{Partition: e.Partition, Cursor: int64(binary.BigEndian.Uint64(result)), Encoded: result[8:]}}, nil
-}
-
-// noteLast notes one event right before the commit, and returns its ledger, or nil as noteOne does. It reads the ledger under a lock that lasts
-// until the commit, which costs less than a check there.
-func (t *txStore) noteLast(ctx context.Context, g *group, e txLease) ([]delivery.Row, error) {
-	if err := t.begin(ctx); err != nil {
-		return nil, err
-	}
-	var isNoted, found bool
-	ledgerRow, batch := delivery.Row{Partition: e.Partition}, new(pgx.Batch)
-	batch.Queue(t.sql("tx_ack_last"), g.id, e.Partition, e.Sequence, e.Claim).Exec(func(tag pgconn.CommandTag) error {
-		isNoted = tag.RowsAffected() > 0
-		return nil
-	})
-	batch.Queue(t.sql("tx_ack_ledger"), g.id, e.Partition).QueryRow(scanRow(&found, &ledgerRow.Cursor, &ledgerRow.Encoded))
-	err := t.ending.SendBatch(ctx, batch).Close()
-	if isDuplicate(err, t.names.prefix+"acked_pkey") {
-		return []delivery.Row{{Partition: e.Partition}}, nil // a ledger without the lease
-	}
-	if err != nil || !isNoted || !found {
-		return nil, t.txError(ctx, err)
-	}
-	return []delivery.Row{ledgerRow}, nil
 }
 
 // noteAll notes that the transaction acknowledges the events. It returns their ledgers, with the notes that were there before.

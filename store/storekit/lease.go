@@ -34,13 +34,17 @@ func leasePrefix(b []byte, claim uint64, partition int) []byte {
 	return append(strconv.AppendInt(append(b, '-'), int64(partition), 10), '-')
 }
 
+// ParseLease returns the partition of a lease, and what the ledger needs to find it. If the lease cannot be valid, it returns [rheo.ErrStaleLease].
+func ParseLease(l *store.Lease, partitions int) (partition int, ref ledger.Ref, err error) {
+	return new(leaseParser).parseLease(l, partitions)
+}
+
 // leaseParser reads the leases of one request. Most have the same claim as the one before. The zero value is ready.
 type leaseParser struct {
 	digits string
 	claim  uint64
 }
 
-// parseLease returns the partition of a lease, and what the ledger needs to find it.
 func (lp *leaseParser) parseLease(l *store.Lease, partitions int) (partition int, ref ledger.Ref, err error) {
 	if len(l.ID) < claimDigits+4 || l.ID[claimDigits] != '-' {
 		return 0, ledger.Ref{}, ErrLeaseLost

@@ -1,0 +1,1 @@
+INSERT INTO {acked} (group_id, partition, sequence, claim, taken) VALUES
