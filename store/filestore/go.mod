@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261226113943-4ff3f8552fb6
+	github.com/rheo-go/rheo v0.0.0-20261226134905-da7b925f496b
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20261226113943-4ff3f8552fb6
+	github.com/rheo-go/rheo v0.0.0-20261226134905-da7b925f496b
 	go.uber.org/goleak v1.3.0
 )
 
