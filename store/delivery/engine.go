@@ -51,6 +51,9 @@ type Options struct {
 	// Appended has the last sequence that this process has appended to each partition, or is nil. It spares a fetch the read of the log's end.
 	// Set it only if Swap checks [Change].Passed.
 	Appended []atomic.Int64
+	// Clock says when the last look at the storage is too old for a fetch to rely on. Set it to the Clock in the options of your store.
+	// Default: the clock of the machine.
+	Clock storekit.Clock
 }
 
 // Group is a group with all that this process remembers of it. Keep it as long as the group exists.
@@ -77,6 +80,9 @@ type memory struct {
 
 // NewGroup returns a group that uses the storage.
 func (e *Engine) NewGroup(s Storage, o Options) *Group {
+	if o.Clock == nil {
+		o.Clock = storekit.SystemClock()
+	}
 	m := &memory{options: o, cache: &e.cache, all: make([]int, o.Partitions), partitions: make([]partition, o.Partitions)}
 	for p := range m.partitions {
 		m.all[p], m.partitions[p].turn = p, storekit.NewMutex()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -80,6 +81,30 @@ func TestOwnAppendsNeedNoRead(t *testing.T) {
 		mustFetch(t, p, 2, 0)
 		if slices.ContainsFunc(d.past, func(s state) bool { return s.rows[1].Cursor > 3 }) {
 			t.Error("the cursor has been beyond the end of the log")
+		}
+	})
+}
+
+func TestCacheAgesByTheClockOfTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatabase(rheo.GroupConfig{})
+		p := newProcess(d, "both")
+		d.appendEvents(0, "abcd")
+		d.appendEvents(1, "abcd")
+		countCalls := func() int {
+			before := d.calls
+			mustFetch(t, p, 1, 1)
+			return d.calls - before
+		}
+		countCalls()
+		countCalls()
+		time.Sleep(time.Second) // a slow machine
+		if calls := countCalls(); calls != 1 {
+			t.Errorf("while the clock of the store stands still, a fetch makes %d calls", calls)
+		}
+		d.now = d.now.Add(time.Second)
+		if calls := countCalls(); calls != 2 {
+			t.Errorf("a second after the last look, a fetch makes %d calls", calls)
 		}
 	})
 }

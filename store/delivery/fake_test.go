@@ -236,6 +236,10 @@ var kinds = map[string]func(*database) (delivery.Storage, delivery.Options){
 	},
 }
 
+type clock struct{ d *database }
+
+func (c clock) Now() time.Time { return c.d.now }
+
 // process is an engine with one group.
 type process struct{ *delivery.Engine }
 
@@ -243,7 +247,7 @@ func newProcess(d *database, kind string) process {
 	var g *delivery.Group
 	e := delivery.New(func(context.Context, string, string, bool) (*delivery.Group, error) { return g, nil })
 	storage, o := kinds[kind](d)
-	o.Partitions, o.ID = partitions, "the group"
+	o.Partitions, o.ID, o.Clock = partitions, "the group", clock{d}
 	g = e.NewGroup(storage, o)
 	return process{e}
 }

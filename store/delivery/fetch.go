@@ -3,7 +3,6 @@ package delivery
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -87,7 +86,7 @@ func (f *fetch) newQuery(partitions []int) *Query {
 // claimCached claims events without asking what is due, if the cached ledgers have enough of them.
 func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 	s := &step{config: f.config.Load(), reader: f.storage}
-	if f.swapper == nil || f.request.Alone || f.hasFilter(s.config) || !f.lastLook.MaySkip(time.Now()) {
+	if f.swapper == nil || f.request.Alone || f.hasFilter(s.config) || !f.lastLook.MaySkip(f.options.Clock.Now()) {
 		return nil
 	}
 	if s.now, err = f.storage.Now(ctx); err != nil {
@@ -160,7 +159,7 @@ func (f *fetch) claimDue(ctx context.Context, partitions []int) error {
 		if err != nil || config.pause.IsActive(due.Now) {
 			return err
 		}
-		f.lastLook.Set(time.Now())
+		f.lastLook.Set(f.options.Clock.Now())
 		sortRows(q, due.Rows)
 		for i := range due.Rows {
 			f.checkEnd(&due.Rows[i], began)

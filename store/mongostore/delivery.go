@@ -22,7 +22,9 @@ type groupStorage struct {
 
 func (m *mongoStore) newStorage(g *group) *groupStorage {
 	s := &groupStorage{mongoStore: m, group: g}
-	s.delivery = m.NewGroup(s, delivery.Options{Name: g.name, ID: g.identity, Partitions: g.plan.Partitions, Config: g.encodeConfig(), LateKeys: true})
+	s.delivery = m.NewGroup(s, delivery.Options{
+		Name: g.name, ID: g.identity, Partitions: g.plan.Partitions, Config: g.encodeConfig(), LateKeys: true, Clock: m.options.Clock,
+	})
 	return s
 }
 

@@ -59,6 +59,7 @@ func (m *mysqlStore) newGroup(s *stream, name string, row *groupRow) *group {
 	g := &group{id: row.id, stream: s, name: name}
 	g.delivery = m.NewGroup(&groupStorage{eventSource{s, m.pool}, g}, delivery.Options{
 		Name: name, ID: row.identity(), Partitions: s.partitions, Config: string(row.encoded), LateKeys: true, Appended: s.appended,
+		Clock: m.options.Clock,
 	})
 	return g
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/rheo-go/rheo/internal/testservers"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
+	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/storetest"
 )
 
 // newProxy starts a proxy before the server of the URL.
@@ -28,12 +30,12 @@ func newProxy(t *testing.T, address string) *testservers.Proxy {
 	return testservers.NewProxy(t, u.Host)
 }
 
-// newDatabaseBehindProxy opens a store with a single connection, which goes through a proxy.
-func newDatabaseBehindProxy(t *testing.T, mode pgx.QueryExecMode) (*database, *testservers.Proxy) {
+// newDatabaseBehindProxy opens a store with a single connection, which goes through a proxy. The clock may be nil.
+func newDatabaseBehindProxy(t *testing.T, mode pgx.QueryExecMode, clock storekit.Clock) (*database, *testservers.Proxy) {
 	t.Helper()
 	address := testservers.Postgres(t).Database(t)
 	proxy := newProxy(t, address)
-	d := openDatabase(t, proxy.URL(t, address), pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) {
+	d := openDatabase(t, proxy.URL(t, address), pgstore.Options{WithoutNotify: true, Clock: clock}, func(c *pgxpool.Config) {
 		c.MaxConns = 1
 		c.ConnConfig.DefaultQueryExecMode = mode
 		c.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
@@ -44,7 +46,7 @@ func newDatabaseBehindProxy(t *testing.T, mode pgx.QueryExecMode) (*database, *t
 
 func TestRoundTrips(t *testing.T) {
 	t.Parallel()
-	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeCacheStatement)
+	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeCacheStatement, storetest.NewClock())
 	ctx := t.Context()
 	orders := d.createStream(t, "orders", 4, "g", "filtered")
 	customers := d.createStream(t, "customers", 1)
@@ -163,23 +165,18 @@ func TestRoundTrips(t *testing.T) {
 	}
 }
 
-// A fetch of events that this process knows of takes one round trip. This lasts only for a short time after the last look at the
-// database, so a slow machine may need several tries.
+// A fetch of events that this process knows of takes one round trip, for a short time after the last look at the database.
 func TestRoundTripsOfCachedFetch(t *testing.T) {
 	t.Parallel()
-	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeCacheStatement)
+	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeCacheStatement, storetest.NewClock())
 	orders := d.createStream(t, "orders", 1, "g")
-	waitUntil(t, "a fetch takes one round trip", func() bool {
-		events := numberedEvents(20)
-		for i := range events {
-			events[i].Key = rand.Text()
-		}
-		if _, err := orders.Append(t.Context(), events...); err != nil {
-			t.Fatal(err)
-		}
-		d.mustFetch(t, "orders", "g", 10)
-		before := proxy.Trips()
-		d.mustFetch(t, "orders", "g", 10)
-		return proxy.Trips()-before == 1
-	})
+	if _, err := orders.Append(t.Context(), numberedEvents(20)...); err != nil {
+		t.Fatal(err)
+	}
+	d.mustFetch(t, "orders", "g", 10)
+	before := proxy.Trips()
+	d.mustFetch(t, "orders", "g", 10)
+	if trips := proxy.Trips() - before; trips != 1 {
+		t.Errorf("the fetch took %d round trips", trips)
+	}
 }

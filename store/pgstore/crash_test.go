@@ -238,7 +238,7 @@ func TestDumpAndRestore(t *testing.T) {
 
 func TestLostConnection(t *testing.T) {
 	t.Parallel()
-	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeExec) // it prepares nothing, so each call sends its statements at once
+	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeExec, nil) // it prepares nothing, so each call sends its statements at once
 	ctx := t.Context()
 	orders := d.createStream(t, "orders", 1, "g")
 	if _, err := orders.Append(ctx, numberedEvents(10)...); err != nil {

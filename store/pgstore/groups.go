@@ -104,6 +104,7 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 	}
 	g.delivery = p.NewGroup(&groupStorage{p, g}, delivery.Options{
 		Name: name, ID: storekit.Identity(createdAt, g.id), Partitions: s.partitions, Config: string(encoded), LateKeys: true, Appended: s.appended,
+		Clock: p.options.Clock,
 	})
 	if cached, loaded := p.groups.LoadOrStore(key, g); loaded && cached.(*group).stream == s {
 		return cached.(*group), nil

@@ -253,7 +253,7 @@ func (s *cutScene) repairCall(action store.RepairAction) func(context.Context) e
 // after it. Only ErrAmbiguous may stand for a change: all other errors say that there was none.
 func TestErrorsTellTheTruth(t *testing.T) {
 	t.Parallel()
-	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeExec)
+	d, proxy := newDatabaseBehindProxy(t, pgx.QueryExecModeExec, nil)
 	s := &cutScene{database: d, t: t, other: openDatabase(t, d.directURL, pgstore.Options{WithoutNotify: true}, nil)}
 	for name, prepare := range cutCalls {
 		for _, afterRequest := range []bool{false, true} {
