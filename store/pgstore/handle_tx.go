@@ -33,7 +33,7 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
 		var end handlerEnd
-		commit, err := end.prepareCommit(ctx, d)
+		commit, err := end.commitStatements(ctx, d)
 		if err != nil {
 			return err
 		}
@@ -69,8 +69,8 @@ func (h *handlerEnd) Bind(s rheo.Store) (rheo.Store, error) {
 	return h, nil
 }
 
-// prepareCommit returns the statements that end the transaction. Pgx wants them at its beginning, and without parameters.
-func (h *handlerEnd) prepareCommit(ctx context.Context, d *rheo.Delivery) (string, error) {
+// commitStatements returns the statements that end the transaction. Pgx wants them at its beginning, and without parameters.
+func (h *handlerEnd) commitStatements(ctx context.Context, d *rheo.Delivery) (string, error) {
 	if err := rheo.AckTx(ctx, h, d); !errors.Is(err, errNotBegun) { // only this call tells the store of a delivery
 		return "", err
 	}
