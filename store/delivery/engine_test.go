@@ -64,25 +64,23 @@ func TestShorterLogIsReportedOnce(t *testing.T) {
 }
 
 func TestOwnAppendsNeedNoRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := newDatabase(rheo.GroupConfig{})
-		p := newProcess(d, "appender")
-		d.appendEvents(0, "a")
-		d.appendEvents(1, "a")
-		mustFetch(t, p, 2, 2)
-		d.appendEvents(1, "bc")
-		before := d.calls
-		mustFetch(t, p, 2, 2)
-		if calls := d.calls - before; calls != 1 {
-			t.Errorf("the fetch has made %d calls", calls)
-		}
-		d.appendEvents(1, "de")
-		d.goBack(1)
-		mustFetch(t, p, 2, 0)
-		if slices.ContainsFunc(d.past, func(s state) bool { return s.rows[1].Cursor > 3 }) {
-			t.Error("the cursor has been beyond the end of the log")
-		}
-	})
+	d := newDatabase(rheo.GroupConfig{})
+	p := newProcess(d, "appender")
+	d.appendEvents(0, "a")
+	d.appendEvents(1, "a")
+	mustFetch(t, p, 2, 2)
+	d.appendEvents(1, "bc")
+	before := d.calls
+	mustFetch(t, p, 2, 2)
+	if calls := d.calls - before; calls != 1 {
+		t.Errorf("the fetch has made %d calls", calls)
+	}
+	d.appendEvents(1, "de")
+	d.goBack(1)
+	mustFetch(t, p, 2, 0)
+	if slices.ContainsFunc(d.past, func(s state) bool { return s.rows[1].Cursor > 3 }) {
+		t.Error("the cursor has been beyond the end of the log")
+	}
 }
 
 func TestCacheAgesByTheClockOfTheStore(t *testing.T) {
@@ -111,24 +109,22 @@ func TestCacheAgesByTheClockOfTheStore(t *testing.T) {
 
 // While a fetch reads a ledger, a second one writes it, and a third one only looks at it.
 func TestFetchesOfOneProcessHaveNoConflict(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := newDatabase(rheo.GroupConfig{})
-		p := newProcess(d, "both")
-		d.appendEvents(0, "abc")
-		d.afterLoad = func() {
-			mustFetch(t, p, 1, 1)
-			r := store.FetchRequest{Max: 10, LeaseDuration: leaseDuration, Partitions: []int{0}}
-			d.faultAt, d.fault = d.calls+1, faults["fails"]
-			if _, _, err := p.Fetch(t.Context(), r); !errors.Is(err, errBefore) {
-				t.Fatalf("the third fetch returns %v", err)
-			}
-			d.calls, d.faultAt = 0, 0
-		}
+	d := newDatabase(rheo.GroupConfig{})
+	p := newProcess(d, "both")
+	d.appendEvents(0, "abc")
+	d.afterLoad = func() {
 		mustFetch(t, p, 1, 1)
-		if d.calls != 1 {
-			t.Errorf("the first fetch has made %d calls after its read", d.calls)
+		r := store.FetchRequest{Max: 10, LeaseDuration: leaseDuration, Partitions: []int{0}}
+		d.faultAt, d.fault = d.calls+1, faults["fails"]
+		if _, _, err := p.Fetch(t.Context(), r); !errors.Is(err, errBefore) {
+			t.Fatalf("the third fetch returns %v", err)
 		}
-	})
+		d.calls, d.faultAt = 0, 0
+	}
+	mustFetch(t, p, 1, 1)
+	if d.calls != 1 {
+		t.Errorf("the first fetch has made %d calls after its read", d.calls)
+	}
 }
 
 // The second read must not mistake its own limit in bytes for the end of the events.
