@@ -33,9 +33,7 @@ func noteEvents(ctx context.Context, tx *sql.Tx, ids ...string) ([]bool, error) 
 // TestInbox uses package inbox on PostgreSQL: it knows an event if and only if a transaction that noted it has committed.
 func TestInbox(t *testing.T) {
 	t.Parallel()
-	for name, adjust := range map[string]func(*pgxpool.Config){
-		"prepared statements": nil, "simple protocol": useSimpleProtocol, "no prepared statements": useNoPreparedStatements,
-	} {
+	for name, adjust := range queryModes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ctx := t.Context()

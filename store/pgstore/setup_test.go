@@ -48,6 +48,11 @@ func useNoPreparedStatements(c *pgxpool.Config) {
 	c.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
 }
 
+// queryModes has the ways in which a pool can send its statements.
+var queryModes = map[string]func(*pgxpool.Config){
+	"prepared statements": nil, "simple protocol": useSimpleProtocol, "no prepared statements": useNoPreparedStatements,
+}
+
 // prefixes counts the prefixes that tests use in shared databases.
 var prefixes atomic.Int64
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -27,9 +26,7 @@ func (c *plainInserts) Exec(ctx context.Context, sql string, args ...any) (pgcon
 // AppendTx remembers where the row of its stream is. That row can move, and another stream can take its place.
 func TestAppendTxFollowsTheRowOfItsStream(t *testing.T) {
 	t.Parallel()
-	for name, adjust := range map[string]func(*pgxpool.Config){
-		"defaults": nil, "simple protocol": useSimpleProtocol, "no prepared statements": useNoPreparedStatements,
-	} {
+	for name, adjust := range queryModes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := openDatabase(t, newDatabase(t, pgstore.Options{}).url, pgstore.Options{WithoutNotify: true}, adjust)
