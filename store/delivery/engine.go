@@ -51,7 +51,7 @@ type Options struct {
 	// Appended has the last sequence that this process has appended to each partition, or is nil. It spares a fetch the read of the log's end.
 	// Set it only if Swap checks [Change].Passed.
 	Appended []atomic.Int64
-	// Clock says when the last look at the storage is too old for a fetch to rely on. Set it to the Clock in the options of your store.
+	// Clock measures how long fetches have relied on cached ledgers. If your store has a clock for tests, pass it here.
 	// Default: the clock of the machine.
 	Clock storekit.Clock
 }

@@ -89,7 +89,7 @@ func (p *pgStore) readGroups(ctx context.Context, s *stream, names []string, que
 	}
 }
 
-// listLeases returns the column leases of a changed ledger, or "". Migration 16 has its format.
+// listLeases encodes the leases of a changed ledger for its column "leases", or returns "" if nobody needs them. Migration 16 has the format.
 func (g *group) listLeases(c *delivery.Change) string {
 	if !g.listsLeases.Load() {
 		return ""

@@ -106,6 +106,7 @@ type txTraffic struct {
 	location atomic.Pointer[string] // where appendAll has found the row of the stream; to look there costs less than to use an index
 }
 
+// trafficOf returns the [txTraffic] of a stream. The first call creates it.
 func (p *pgStore) trafficOf(stream string) *txTraffic {
 	found, ok := p.traffic.Load(stream)
 	if !ok {
