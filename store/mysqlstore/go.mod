@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/rheo-go/rheo v0.0.0-20261226154626-aac7866e226a
+	github.com/rheo-go/rheo v0.0.0-20261226163511-e76f8348bcd3
 	go.uber.org/goleak v1.3.0
 )
 
