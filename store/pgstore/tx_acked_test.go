@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/rowstest"
 	"github.com/rheo-go/rheo/internal/testservers"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -341,4 +342,26 @@ func TestAcknowledgedEventIsRemoved(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The commit must decode a ledger that has waiting rows, because somebody has taken another lease away after AckTx.
+func TestCommitWhileManyWait(t *testing.T) {
+	t.Parallel()
+	e := newEffects(t, rowstest.Events+2)
+	for _, d := range e.mustFetch(t, "orders", "g", rowstest.Events) {
+		if err := e.settle(t.Context(), store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: d.ID}, d); err != nil {
+			t.Fatal(err)
+		}
+	}
+	deliveries := e.mustFetch(t, "orders", "g", 2)
+	if e.queryNumber(t, "SELECT count(*) FROM rheo_waiting") == 0 {
+		t.Fatal("no event waits in a row")
+	}
+	kept := e.mustHandle(t, deliveries[0])
+	lost := e.mustHandle(t, deliveries[1])
+	if err := e.settle(t.Context(), store.Settlement{Outcome: store.Retry, InTx: true}, deliveries[1]); err != nil {
+		t.Fatal(err)
+	}
+	commit(t, kept)
+	checkLost(t, lost.Commit(t.Context()))
 }

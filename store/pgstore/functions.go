@@ -1,0 +1,32 @@
+package pgstore
+
+import (
+	"io/fs"
+	"strings"
+)
+
+// A migration never changes, so the migrations hold several old texts of a function. The folder sql/functions has the present one: for
+// example, sql/functions/append.sql is rheo_append. To change a function, edit its file, and copy the statements into a new migration.
+// TestMigrationsLeadToFunctions fails until both agree.
+
+// function is a function or procedure in the database.
+type function struct {
+	name string // without the prefix
+	// sql replaces the function in a schema that has all migrations. The function keeps its owner and its privileges. If the prefix names no
+	// schema, the schema of the tables must be the first of search_path.
+	sql string
+}
+
+// allFunctions returns the present text of each function.
+func (n names) allFunctions() []function {
+	files, err := fs.ReadDir(sqlFiles, "sql/functions")
+	if err != nil {
+		panic(err) // the folder is embedded
+	}
+	var all []function
+	for _, file := range files {
+		name := strings.TrimSuffix(file.Name(), ".sql")
+		all = append(all, function{name: name, sql: n.fillNames(readSQL("functions/" + name))})
+	}
+	return all
+}

@@ -1,0 +1,33 @@
+-- ack_events notes events that the present transaction acknowledges. It returns the ledgers, in which the caller checks the leases, and the
+-- events that were noted before. The ledgers must be read last: if another transaction has acknowledged an event, either its note is still
+-- there, or the ledger no longer has the lease.
+CREATE OR REPLACE FUNCTION {ack_events}(of_stream text, of_group text, events jsonb) RETURNS json LANGUAGE plpgsql
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    of_id    bigint;
+    wanted   integer[] := ARRAY(SELECT DISTINCT e.partition FROM jsonb_to_recordset(events) AS e(partition integer));
+    repeated json;
+BEGIN
+    SELECT g.id INTO of_id FROM {streams} s JOIN {groups} g ON g.stream_id = s.id WHERE s.name = of_stream AND g.name = of_group;
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
+        -- At its commit, such a transaction does not see what has changed since it began. So nobody may change the ledgers.
+        PERFORM FROM {ledgers} l WHERE l.group_id = of_id AND l.partition = ANY (wanted) ORDER BY l.partition FOR UPDATE;
+    END IF;
+    WITH added AS (
+        INSERT INTO {acked} (group_id, partition, sequence, claim, taken)
+        SELECT l.group_id, l.partition, e.sequence, e.claim, l.taken
+        FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)
+        JOIN {ledgers} l ON l.group_id = of_id AND l.partition = e.partition
+        ORDER BY e.partition, e.sequence
+        ON CONFLICT DO NOTHING -- waits for a transaction that has noted the same event
+        RETURNING partition, sequence, claim
+    )
+    SELECT json_agg(e) INTO repeated
+    FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)
+    WHERE (e.partition, e.sequence, e.claim) NOT IN (SELECT a.partition, a.sequence, a.claim FROM added a);
+    RETURN json_build_object('repeated', repeated, 'ledgers', (
+        SELECT json_agg(json_build_object('partition', l.partition, 'cursor', l.cursor, 'ledger', encode(l.ledger, 'base64')))
+        FROM {ledgers} l WHERE l.group_id = of_id AND l.partition = ANY (wanted)));
+END $$;
+
+CALL {set_search_path}($n${ack_events}$n$);

@@ -1,0 +1,8 @@
+-- waiting_rows returns the first rows of a set that end at a sequence or later.
+CREATE OR REPLACE FUNCTION {waiting_rows}(of_set bigint, start bigint, most bigint) RETURNS SETOF {waiting} LANGUAGE plpgsql STABLE STRICT ROWS 10
+SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    RETURN QUERY SELECT * FROM {waiting} w WHERE w.set_id = of_set AND w.last >= start ORDER BY w.last LIMIT most;
+END $$;
+
+CALL {set_search_path}($n${waiting_rows}$n$);
