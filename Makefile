@@ -105,9 +105,9 @@ demo: ## take the tour on real events
 	@go run ./cmd/rheo/tour
 
 .PHONY: api
-api: ## compare the exported API, the commands and the flags with the last release
+api: ## compare the exported API, the commands, the flags and the migrations with the last release
 	@bash .ci/api check
-	@go test -vet=off -run '^TestReleasedFlags$$' ./cmd/rheo/internal/cli
+	@go test -vet=off -run '^TestReleased(Flags|Migrations)$$' ./cmd/rheo/internal/cli ./internal/archtest
 
 .PHONY: pins
 pins: ## let the modules require each other at HEAD, so that main installs from git; adds a commit

@@ -56,6 +56,10 @@ func TestReleasedData(t *testing.T) {
 type savedByProgram struct {
 	Lease    store.Lease
 	Position rheo.Position
+	// HasMails is false in the data of a release that has no waiting rows.
+	HasMails bool
+	// Later is when the last scheduled events are due. It is zero if the release or the store has no scheduled events.
+	Later time.Time
 }
 
 const (
@@ -128,7 +132,12 @@ func writeReleasedData(t *testing.T, d dumpedStore, dir string) {
 	t.Helper()
 	opened, closeStore := d.open()
 	s, client := openReleased(t, opened)
-	saved := savedByProgram{Position: s.writeVisits(client)}
+	saved := savedByProgram{Position: s.writeVisits(client), HasMails: true}
+	if _, ok := opened.(rheo.Scheduler); ok {
+		saved.Later = time.Now().UTC().Truncate(time.Hour).AddDate(store.MaxScheduleYears-1, 0, 0)
+		s.writeScheduled(client, saved.Later, d.url, dir)
+	}
+	s.writeWaiting(client)
 	leases := s.writeOrders(client)
 	saved.Lease = leases[6]
 	text, err := json.Marshal(saved)
@@ -205,6 +214,12 @@ func checkReleasedData(t *testing.T, d dumpedStore, dir string) {
 	s.checkBilling(saved.Lease)
 	s.checkOrders()
 	s.checkVisits(saved.Position)
+	if saved.HasMails {
+		s.checkWaiting(client)
+	}
+	if !saved.Later.IsZero() {
+		s.checkScheduled(client, saved.Later, d.url, dir)
+	}
 	if d.url != "" {
 		value(client.EnsureStream(t.Context(), "imported", nil))(t)
 		(&shellOf{t: t, store: d.url}).ok("import", "imported", filepath.Join(dir, exportFile))
