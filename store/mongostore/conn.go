@@ -106,7 +106,7 @@ func (m *mongoStore) runHello(ctx context.Context) (*helloReply, error) {
 	if err != nil {
 		return nil, m.readError(ctx, err)
 	}
-	m.clock.set(sent.Add(time.Since(sent)/2), reply.LocalTime.UTC())
+	m.clock.AddSample(sent, reply.LocalTime.UnixMicro())
 	m.server.last.Store(reply)
 	return reply, nil
 }

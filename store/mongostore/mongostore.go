@@ -114,6 +114,7 @@ func New(database *mongo.Database, options *Options) *Store {
 	if m.err == nil {
 		m.database, m.collections = database, collectionsOf(database, m.options.Prefix)
 	}
+	m.clock.Override = m.options.Clock
 	m.settings = storekit.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
 	return &Store{backend: m, mongo: m}
 }
@@ -139,7 +140,7 @@ type mongoStore struct {
 	database    *mongo.Database
 	collections collections
 	server      serverInfo
-	clock       serverClock
+	clock       storekit.DatabaseClock
 	schema      schemaState
 	settings    storekit.SettingsCheck
 	life        storekit.Lifetime

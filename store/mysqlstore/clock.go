@@ -15,17 +15,15 @@ func (m *mysqlStore) nowInSQL() any {
 
 // databaseTime returns the time of the database. It asks the database only if the last answer is too old.
 func (m *mysqlStore) databaseTime(ctx context.Context) (time.Time, error) {
-	if now, ok := m.clock.CachedTime(); ok {
-		return now, nil
-	}
-	return m.readTime(ctx, m.pool)
+	return m.clock.Now(ctx, m.askForTime)
 }
 
-// readTime asks the database for its time.
-func (m *mysqlStore) readTime(ctx context.Context, q *session) (time.Time, error) {
-	micros, err := queryRows(ctx, q, scanNumber, "now", m.nowInSQL())
+func (m *mysqlStore) askForTime(ctx context.Context) error {
+	sent := time.Now()
+	micros, err := queryRows(ctx, m.pool, scanNumber, "now", m.nowInSQL())
 	if err != nil {
-		return time.Time{}, err
+		return err
 	}
-	return m.clock.AddSample(time.Now(), micros[0]), nil
+	m.clock.AddSample(sent, micros[0])
+	return nil
 }

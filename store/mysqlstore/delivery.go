@@ -66,13 +66,14 @@ func (g *group) readSnapshot(
 		now        int64
 		config     string
 	}
+	sent := time.Now()
 	rows, err := queryRows(ctx, from, func(rows *sql.Rows, r *row) error {
 		return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.isSelected, &r.now, &r.config, &hasPending)
 	}, "due-ledgers", g.stream.id, g.id, from.store.nowInSQL(), condition, maxBytes)
 	for i := range rows {
 		r := &rows[i]
 		if r.Partition == 0 {
-			s.Now, s.Config = from.store.clock.AddSample(time.Now(), r.now), r.config
+			s.Now, s.Config = from.store.clock.AddSample(sent, r.now), r.config
 		}
 		if _, isWanted := slices.BinarySearch(q.Partitions, r.Partition); isWanted && r.isSelected {
 			r.IsOmitted = r.Encoded == nil

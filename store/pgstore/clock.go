@@ -9,9 +9,10 @@ import (
 
 // databaseTime returns the time of the database. It asks the database only if the last sample is too old.
 func (p *pgStore) databaseTime(ctx context.Context) (time.Time, error) {
-	if now, ok := p.clock.CachedTime(); ok {
-		return now, nil
-	}
+	return p.clock.Now(ctx, p.askForTime)
+}
+
+func (p *pgStore) askForTime(ctx context.Context) error {
 	var sent time.Time
 	var micros int64
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
@@ -19,7 +20,8 @@ func (p *pgStore) databaseTime(ctx context.Context) (time.Time, error) {
 		batch.Queue(p.sql("now")).QueryRow(func(row pgx.Row) error { return row.Scan(&micros) })
 	})
 	if err != nil {
-		return time.Time{}, err
+		return err
 	}
-	return p.clock.AddSample(sent, micros), nil
+	p.clock.AddSample(sent, micros)
+	return nil
 }

@@ -1,7 +1,8 @@
 package storekit
 
 import (
-	"sync/atomic"
+	"context"
+	"sync"
 	"time"
 )
 
@@ -19,20 +20,26 @@ func (systemClock) Now() time.Time { return time.Now() }
 
 // DatabaseClock returns the time of the database. It adds the time since the last answer that had the database's time, so it
 // never compares the clocks of two machines. The zero value is ready. It is safe for concurrent use.
+//
+// Nobody knows when the database has read its clock between a question and the answer. If the answer "12:00:00" arrives after 9 seconds,
+// the time is between 12:00:00 and 12:00:09. So an answer changes the clock only if the clock is outside of these limits, and then as
+// little as possible.
 type DatabaseClock struct {
 	// Override replaces the clock of the database, for the conformance suite. Optional.
 	Override Clock
-	last     atomic.Pointer[clockSample]
+
+	mu        sync.Mutex
+	database  time.Time // the time of the database at the moment here
+	here      time.Time // with its monotonic reading; zero until the first answer
+	trustedAt time.Time // when the clock was last known to be right
 }
 
-// clockSample is the time of the database at one moment of this process.
-type clockSample struct {
-	database time.Time
-	here     time.Time // with its monotonic reading
-}
-
-// maxSampleAge keeps small what the two clocks drift apart, and what a failover to another server changes.
-const maxSampleAge = 10 * time.Second
+const (
+	// maxSampleAge keeps small what the two clocks drift apart, and what a failover to another server changes.
+	maxSampleAge = 10 * time.Second
+	// maxSampleDelay is the longest that an answer may take to show that the clock is right. The clock is wrong by no more than that.
+	maxSampleDelay = 250 * time.Millisecond
+)
 
 // NowParameter returns the time for a statement, in microseconds since 1970. It is nil if the database must use its own clock.
 func (c *DatabaseClock) NowParameter() *int64 {
@@ -43,22 +50,59 @@ func (c *DatabaseClock) NowParameter() *int64 {
 	return &now
 }
 
-// AddSample stores the time of an answer, in microseconds since 1970. Sent is when the statement was sent.
+// AddSample corrects the clock by the time of an answer, in microseconds since 1970, and returns that time. Sent is when the statement was sent.
 func (c *DatabaseClock) AddSample(sent time.Time, micros int64) time.Time {
-	now := time.UnixMicro(micros).UTC()
-	c.last.Store(&clockSample{database: now, here: sent.Add(time.Since(sent) / 2)})
-	return now
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	received := time.Now()
+	delay := received.Sub(sent)
+	earliest := time.UnixMicro(micros).UTC()
+	latest := earliest.Add(delay)
+	switch expected := c.timeAt(received); {
+	case c.here.IsZero() || expected.Before(earliest):
+		c.database = earliest
+	case expected.After(latest):
+		c.database = latest
+	default:
+		c.database = expected
+	}
+	c.here = received
+	if delay <= maxSampleDelay {
+		c.trustedAt = received
+	}
+	return earliest
 }
 
-// CachedTime returns the time if the last sample is young enough.
+// CachedTime returns the time, and whether an answer has recently shown that it is right.
 func (c *DatabaseClock) CachedTime() (now time.Time, ok bool) {
 	if c.Override != nil {
 		return c.Override.Now().UTC().Truncate(time.Microsecond), true
 	}
-	last := c.last.Load()
-	if last == nil {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.here.IsZero() {
 		return time.Time{}, false
 	}
-	age := time.Since(last.here)
-	return last.database.Add(age).Truncate(time.Microsecond), age < maxSampleAge
+	return c.timeAt(time.Now()).Truncate(time.Microsecond), time.Since(c.trustedAt) < maxSampleAge
 }
+
+// Now returns the time, in whole microseconds. If CachedTime does not have it, Now calls ask, which must read the time of the database and pass it to
+// AddSample. After a slow answer it asks once more. If that answer is slow, too, the database is far away, and the clock is as right as it can be.
+func (c *DatabaseClock) Now(ctx context.Context, ask func(context.Context) error) (time.Time, error) {
+	const maxQuestions = 2
+	for range maxQuestions {
+		if now, ok := c.CachedTime(); ok {
+			return now, nil
+		}
+		if err := ask(ctx); err != nil {
+			return time.Time{}, err
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.trustedAt = c.here
+	return c.timeAt(time.Now()).Truncate(time.Microsecond), nil
+}
+
+// timeAt returns the time of the database at a moment of this process.
+func (c *DatabaseClock) timeAt(moment time.Time) time.Time { return c.database.Add(moment.Sub(c.here)) }
