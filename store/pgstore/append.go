@@ -167,7 +167,7 @@ func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent
 	}
 	err := p.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) { p.queueWrite(batch, s, w, yields) })
 	switch {
-	case isDuplicate(err, p.names.prefix+"events_id"):
+	case hasCode(err, codeUnique): // the index of IDs has another name in a table that was rebuilt or partitioned
 		const checks = 32 // a program that repeats one append often repeats the next ones, too
 		s.checkDuplicatesFirst.Store(checks)
 	case err != nil:
@@ -215,7 +215,7 @@ func (p *pgStore) appendAfterCheck(
 		}
 		added := events
 		if source != nil {
-			added = source.take(batch, events)
+			added = source.take(batch, s, events)
 		}
 		added, err := withoutExisting(added, existing)
 		if err != nil {

@@ -162,7 +162,7 @@ func (p *pgStore) AppendScheduled(ctx context.Context, name string, events []rhe
 					return err
 				}
 				yields = false
-			case isDuplicate(err, p.names.prefix+"events_id") && !source.checksIDs:
+			case hasCode(err, codeUnique) && !source.checksIDs:
 				source.checksIDs = true
 			default:
 				return err
@@ -200,14 +200,17 @@ func (c *scheduledSource) queueLock(batch *pgx.Batch, s *stream) {
 }
 
 // take returns those of the events whose rows are locked, and queues their removal.
-func (c *scheduledSource) take(batch *pgx.Batch, events []*newEvent) (taken []*newEvent) {
-	var locations []string
+func (c *scheduledSource) take(batch *pgx.Batch, s *stream, events []*newEvent) (taken []*newEvent) {
+	var locations, versions []string
 	for _, e := range events {
-		if location, ok := c.locations[c.events[e.row].Version]; ok {
-			taken, locations = append(taken, e), append(locations, location)
+		version := c.events[e.row].Version
+		if location, ok := c.locations[version]; ok {
+			taken = append(taken, e)
+			locations = append(locations, location)
+			versions = append(versions, version)
 		}
 	}
-	batch.Queue(c.store.sql("scheduled_remove_locked"), locations)
+	batch.Queue(c.store.sql("scheduled_remove_locked"), locations, s.id, versions)
 	c.taken = len(taken)
 	return taken
 }

@@ -3,13 +3,16 @@ package pgstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -189,4 +192,10 @@ func (p *pgStore) missingMigrations(ctx context.Context, q queryRower) (missing 
 func (p *pgStore) relationExists(ctx context.Context, q queryRower, name string) (exists bool, err error) {
 	err = q.QueryRow(ctx, "SELECT to_regclass($1::text) IS NOT NULL FROM pg_catalog.pg_class LIMIT 1", p.names.quoteName(name)).Scan(&exists)
 	return exists, err
+}
+
+// hasCode reports whether the server has sent an error with one of these codes.
+func hasCode(err error, codes ...string) bool {
+	var server *pgconn.PgError
+	return errors.As(err, &server) && slices.Contains(codes, server.Code)
 }

@@ -1,8 +1,13 @@
-DELETE FROM {rejected} WHERE ctid = ANY (ARRAY(
-    SELECT d.location
+-- In a partitioned table, other rows have the same ctid. "+ 0" and IS TRUE keep PostgreSQL from using an index to tell them apart.
+WITH found AS MATERIALIZED (
+    SELECT d.location, d.sequence
     FROM unnest($3::bigint[], $4::bigint[]) AS r(first, last)
     CROSS JOIN LATERAL (
-        SELECT d.ctid AS location FROM {rejected} d
+        SELECT d.ctid AS location, d.sequence FROM {rejected} d
         WHERE d.group_id = $1::bigint AND d.partition = $2::integer AND d.sequence BETWEEN r.first AND r.last
         OFFSET 0
-    ) d))
+    ) d
+)
+DELETE FROM {rejected}
+WHERE ctid = ANY (ARRAY(SELECT f.location FROM found f))
+  AND group_id + 0 = $1::bigint AND partition + 0 = $2::integer AND (sequence IN (SELECT f.sequence FROM found f)) IS TRUE

@@ -1,8 +1,9 @@
+-- See deleted_events.
 WITH page AS MATERIALIZED (
     SELECT e.ctid AS location, e.partition, e.sequence FROM {rejected} e
     WHERE e.group_id = $1::bigint AND (e.partition, e.sequence) > ($2::integer, $3::bigint)
     ORDER BY e.partition, e.sequence LIMIT $4::bigint
 ), removed AS (
-    DELETE FROM {rejected} WHERE ctid = ANY (ARRAY(SELECT p.location FROM page p))
+    DELETE FROM {rejected} WHERE ctid = ANY (ARRAY(SELECT p.location FROM page p)) AND group_id + 0 = $1::bigint
 )
 SELECT p.partition, p.sequence FROM page p ORDER BY p.partition DESC, p.sequence DESC LIMIT 1

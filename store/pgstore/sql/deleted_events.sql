@@ -1,8 +1,9 @@
+-- In a partitioned table, rows of other streams have the same ctid. "+ 0" keeps PostgreSQL from using an index for that condition.
 WITH page AS MATERIALIZED (
     SELECT e.ctid AS location, e.partition, e.sequence FROM {events} e
     WHERE e.stream_id = $1::bigint AND (e.partition, e.sequence) > ($2::integer, $3::bigint)
     ORDER BY e.partition, e.sequence LIMIT $4::bigint
 ), removed AS (
-    DELETE FROM {events} WHERE ctid = ANY (ARRAY(SELECT p.location FROM page p))
+    DELETE FROM {events} WHERE ctid = ANY (ARRAY(SELECT p.location FROM page p)) AND stream_id + 0 = $1::bigint
 )
 SELECT p.partition, p.sequence FROM page p ORDER BY p.partition DESC, p.sequence DESC LIMIT 1

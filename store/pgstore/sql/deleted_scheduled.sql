@@ -9,3 +9,4 @@ WITH RECURSIVE used(id) AS (
 DELETE FROM {scheduled} WHERE ctid = ANY (ARRAY(
     SELECT w.ctid FROM gone g CROSS JOIN LATERAL (SELECT w.ctid FROM {scheduled} w WHERE w.stream_id = g.id FOR UPDATE SKIP LOCKED) w
     LIMIT $1::bigint))
+  AND stream_id + 0 = ANY (ARRAY(SELECT g.id FROM gone g)) -- see deleted_events
