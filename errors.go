@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 
+	"github.com/rheo-go/rheo/internal/excerpt"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -103,7 +105,12 @@ func isLost(err error) bool {
 	return false
 }
 
-// invalidf returns an ErrInvalid that names the field and the rule it breaks.
+// invalidf returns an ErrInvalid that names the field and the rule it breaks. Of a long text among the arguments, it shows the beginning.
 func invalidf(field, format string, args ...any) error {
-	return fmt.Errorf("%w: %s %s", ErrInvalid, field, fmt.Sprintf(format, args...))
+	for i, arg := range args {
+		if value := reflect.ValueOf(arg); value.Kind() == reflect.String {
+			args[i] = excerpt.Of(value.String())
+		}
+	}
+	return fmt.Errorf("%w: %s %s", ErrInvalid, excerpt.Of(field), fmt.Sprintf(format, args...))
 }

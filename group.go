@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/excerpt"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -258,5 +259,5 @@ func (g *Group) wrapError(operation string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("rheo: %s group %q of stream %q: %w", operation, g.name, g.stream.name, err)
+	return fmt.Errorf("rheo: %s group %q of stream %q: %w", operation, excerpt.Of(g.name), excerpt.Of(g.stream.name), err)
 }

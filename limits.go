@@ -78,7 +78,7 @@ func checkMetadata(metadata map[string]string) error {
 
 func checkPayload(payload json.RawMessage, limit int) error {
 	if message, failed := bytes.CutPrefix(payload, []byte(notJSON)); failed {
-		return invalidf("payload", "cannot be encoded: %s", message)
+		return invalidf("payload", "cannot be encoded: %s", string(message))
 	}
 	if len(payload) > limit {
 		return invalidf("payload", "has %d bytes, the limit is %d", len(payload), limit)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/excerpt"
 	"github.com/rheo-go/rheo/internal/phash2"
 	"github.com/rheo-go/rheo/store"
 )
@@ -183,5 +184,5 @@ func (s *Stream) wrapError(operation string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("rheo: %s stream %q: %w", operation, s.name, err)
+	return fmt.Errorf("rheo: %s stream %q: %w", operation, excerpt.Of(s.name), err)
 }

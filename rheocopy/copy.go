@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/excerpt"
 	"github.com/rheo-go/rheo/internal/phash2"
 	"github.com/rheo-go/rheo/store"
 )
@@ -128,7 +129,7 @@ func (c *copier) wrapError(operation string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("rheo: %s stream %q: %w", operation, c.from.name, err)
+	return fmt.Errorf("rheo: %s stream %q: %w", operation, excerpt.Of(c.from.name), err)
 }
 
 // catchUp copies the events that the source has now.

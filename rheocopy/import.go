@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/excerpt"
 )
 
 // ImportOptions has the settings of [Import].
@@ -62,7 +63,7 @@ func decodeLine(text []byte) (l line, err error) {
 		return l, fmt.Errorf("%w: the line is not valid UTF-8", rheo.ErrInvalid)
 	}
 	if err := json.Unmarshal(text, &l); err != nil {
-		return l, fmt.Errorf(notExported+": %w", rheo.ErrInvalid, err)
+		return l, fmt.Errorf(notExported+": %s", rheo.ErrInvalid, excerpt.Of(err.Error()))
 	}
 	switch {
 	case l.Event != nil && l.ID != "" && l.Payload != nil:

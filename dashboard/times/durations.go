@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/excerpt"
 )
 
 const day = 24 * time.Hour
@@ -48,7 +50,7 @@ func ParseDuration(s string) (time.Duration, error) {
 	}
 	d, ok := addUnits(clockDuration.ReplaceAllString(text, "${1}h${2}m${3}s"))
 	if !ok {
-		return 0, fmt.Errorf("%q is not a duration; write 30s, 5m, 12h, 7d or 4w", s)
+		return 0, fmt.Errorf("%q is not a duration; write 30s, 5m, 12h, 7d or 4w", excerpt.Of(s))
 	}
 	if isNegative {
 		return -d, nil

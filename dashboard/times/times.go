@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/excerpt"
 )
 
 // Reader is the reader for all points in time. It reads RFC 3339, what Rheo, Go, PostgreSQL, MySQL and spreadsheets print, and
@@ -46,9 +48,9 @@ func (r Reader) ParseNear(s string, now time.Time, isAhead bool) (time.Time, err
 	case err != nil || isAgo && isIn || isClock || decimal.MatchString(text):
 		t, err := r.Parse(text)
 		if errors.Is(err, errNoTime) {
-			err = fmt.Errorf("%q is not a time; write 2018-02-01T12:00:00Z, 2018-02-01, or a duration such as 24h or 7d", s)
+			err = fmt.Errorf("%q is not a time; write 2018-02-01T12:00:00Z, 2018-02-01, or a duration such as 24h or 7d", excerpt.Of(s))
 		} else if err != nil {
-			err = fmt.Errorf("%q %w", s, err)
+			err = fmt.Errorf("%q %w", excerpt.Of(s), err)
 		}
 		return t, err
 	case isIn || isAhead && !isAgo:
