@@ -25,7 +25,8 @@ const appendHelp = `Appends the content of FILE, or of standard input. An event'
   json      each element of an array; without --format, an array on one line
             is one event, unless only its elements have the paths
   csv, tsv  each row, as an object with the names of the header; its values are
-            text, except for --number
+            text, except for --number. A file named .csv or .tsv is a table,
+            unless its lines are JSON objects or arrays
 
 The input may be compressed with gzip. --id, --key, --type and --time say where
 the payload has these fields, for example at properties.net or items.0.name. If

@@ -18,7 +18,10 @@ var (
 // If that is in doubt, it returns an error and its line.
 func (t *table) skipTitle() (line int, err error) {
 	width := len(t.sample[len(t.sample)-1].cells)
-	isComment := func(r row) bool { return strings.HasPrefix(r.cells[0], "#") && len(r.cells) != width }
+	isComment := func(r row) bool {
+		isPowerShellType := r.line == 1 && len(t.sample) > 1 && strings.HasPrefix(r.cells[0], "#TYPE ")
+		return isPowerShellType || strings.HasPrefix(r.cells[0], "#") && len(r.cells) != width
+	}
 	columns := 0
 	for _, r := range t.sample {
 		if !isComment(r) {

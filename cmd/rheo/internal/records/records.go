@@ -166,8 +166,23 @@ func (r *Reader) findFormat(h *head) string {
 			}
 		}
 	}
-	if _, rows := findSeparator(h.text); valid == len(h.lines) || !isNamedTable && (objects > 0 || rows < 2) {
+	if isNamedTable {
+		return findNamedFormat(extension, first, valid == len(h.lines))
+	}
+	if _, rows := findSeparator(h.text); objects > 0 || rows < 2 {
 		return Lines
+	}
+	return CSV
+}
+
+// findNamedFormat decides about a file that is named .csv or .tsv. It is not enough that its lines are JSON: so are the lines of a
+// table with one column in quotes.
+func findNamedFormat(extension string, firstLine []byte, areLinesJSON bool) string {
+	switch {
+	case areLinesJSON && (firstLine[0] == '{' || firstLine[0] == '['):
+		return Lines
+	case extension == TSV && !bytes.ContainsAny(firstLine, ",;|"): // the commas in the cells of a single column separate nothing
+		return TSV
 	}
 	return CSV
 }

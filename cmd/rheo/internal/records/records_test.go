@@ -3,6 +3,7 @@ package records
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"encoding/binary"
 	"encoding/csv"
@@ -75,7 +76,12 @@ func TestSameRecordsHoweverSaved(t *testing.T) {
 			"UTF-16": encodeUTF16(byteOrderMark+crlf, binary.LittleEndian), "UTF-16 without a mark": encodeUTF16(text, binary.BigEndian),
 			"UTF-16 in gzip": compress(encodeUTF16(byteOrderMark+text, binary.BigEndian)),
 		} {
-			if got, said := readAll(file, Options{}); got != clean || strings.HasPrefix(said, "error") {
+			want := clean
+			if isTable := !strings.Contains(text, "{"); isTable { // the cell has the line break of its file
+				lineBreak := map[string]string{"mark": `\r\n`, "UTF-16": `\r\n`, "CR": `\r`}[way]
+				want = strings.Replace(clean, `\n`, cmp.Or(lineBreak, `\n`), 1)
+			}
+			if got, said := readAll(file, Options{}); got != want || strings.HasPrefix(said, "error") {
 				t.Errorf("%s, %s:\n%s%s", name, way, got, said)
 			}
 		}
@@ -102,7 +108,16 @@ func TestWhatIsReadAndSaid(t *testing.T) {
 		{`[1,{"id":1}]`, Options{HasFields: hasID}, `1 {"id":1}`, ""},
 		{`[{"x":1}]`, Options{HasFields: hasID}, `[{"x":1}]`, "one event"},
 		{`[]`, Options{HasFields: hasID}, "", ""},
-		{"\"id\"\n\"a\"\n", Options{Name: "x.csv"}, `"id" "a"`, ""},
+		{"\"id\"\r\n\"a\"\r\n", Options{Name: "x.csv"}, `{"id":"a"}`, ""},
+		{"\"id\"\n17\n", Options{Name: "x.csv.gz"}, `{"id":"17"}`, `--number "id"`},
+		{"\"id\"\n\"a\"\n", Options{}, `"id" "a"`, ""},
+		{"\"id\"\n\"a\"\n", Options{Name: "x.csv", Format: Lines}, `"id" "a"`, ""},
+		{"{\"a\":1,\"b\":2}\n[1,2]\n", Options{Name: "x.csv"}, `{"a":1,"b":2} [1,2]`, ""},
+		{"#TYPE User\r\n\"id\"\r\n\"a\"\r\n", Options{Name: "x.csv"}, `{"id":"a"}`, "header is in line 2"},
+		{"name\nDoe,John\nRoe,Jane\n", Options{Name: "x.tsv"}, `{"name":"Doe,John"} {"name":"Roe,Jane"}`, ""},
+		{"id,k\r\na,\"x\r\ny\nz\r\"\r\n", Options{}, `{"id":"a","k":"x\r\ny\nz\r"}`, ""},
+		{"id,k\r\na,\"x\r\ny\nz\r\"\r\nb,\"c", Options{}, "", "error in 6: a quote"},
+		{"k,$(reboot)\na,1\n", Options{}, `{"k":"a","$(reboot)":"1"}`, "--number COLUMN."},
 		{"\"Title\"\nid,k\na,b\n", Options{Name: "x.CSV"}, `{"id":"a","k":"b"}`, "header is in line 2"},
 		{"id\na\n", Options{Name: "x.csv"}, `{"id":"a"}`, ""},
 		{",k\n0,b\n", Options{}, `{"column_1":"0","k":"b"}`, "--number"},
@@ -150,10 +165,10 @@ func FuzzAnyFile(f *testing.F) {
 	f.Add(compress(clean))
 	f.Add("[1,2]\n\"a,b\"\n 3 ")
 	f.Fuzz(func(t *testing.T, file string) {
-		got, said := readAll(file, Options{Name: "x.csv"})
-		if !utf8.ValidString(got) {
+		if got, _ := readAll(file, Options{Name: "x.csv"}); !utf8.ValidString(got) {
 			t.Errorf("not UTF-8: %q", got)
 		}
+		got, said := readAll(file, Options{})
 		var lines strings.Builder
 		for line := range strings.Lines(file) {
 			if line = strings.TrimSpace(line); line != "" {
@@ -194,10 +209,10 @@ func FuzzArray(f *testing.F) {
 
 // FuzzCells reads what package csv writes.
 func FuzzCells(f *testing.F) {
-	f.Add("a,\"b\"", " c\nd")
+	f.Add("a,\"b\"", " c\nd\r\n")
 	f.Fuzz(func(t *testing.T, a, b string) {
 		both := a + "x" + b
-		if !utf8.ValidString(both) || len(both) > 100 || strings.ContainsAny(both, "\r\ufeff`") || a+b == "" || strings.HasSuffix(a, " ") || strings.HasSuffix(b, " ") {
+		if !utf8.ValidString(both) || len(both) > 100 || strings.ContainsAny(both, "\ufeff`") || a+b == "" || strings.HasSuffix(a, " ") || strings.HasSuffix(b, " ") {
 			return
 		}
 		var file strings.Builder

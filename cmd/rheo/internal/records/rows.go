@@ -70,9 +70,10 @@ func (r *rowReader) readCell() (cell string, end byte, err error) {
 	}
 }
 
+// readQuoted returns the rest of a cell in quotes. Its line breaks stay as they are.
 func (r *rowReader) readQuoted() (cell string, end byte, err error) {
 	for {
-		c, err := r.readByte()
+		c, err := r.countByte(r.text.readExactByte())
 		if errors.Is(err, io.EOF) {
 			err = errors.New("a quote in this CSV row is never closed; is the file cut off?")
 		}
@@ -94,8 +95,10 @@ func (r *rowReader) readQuoted() (cell string, end byte, err error) {
 	}
 }
 
-func (r *rowReader) readByte() (byte, error) {
-	c, err := r.text.readByte()
+func (r *rowReader) readByte() (byte, error) { return r.countByte(r.text.readByte()) }
+
+// countByte passes on the result of a read, unless the row has become too large.
+func (r *rowReader) countByte(c byte, err error) (byte, error) {
 	r.left--
 	if c == r.separator {
 		r.left -= 4 // what a cell needs at least as JSON; this also limits the number of cells

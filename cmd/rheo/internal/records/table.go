@@ -164,7 +164,7 @@ func (t *table) nameColumns() error {
 	for _, name := range t.Numbers {
 		i, ok := seen[name]
 		if !ok {
-			return fmt.Errorf("--number %s: there is no such column, only %s", name, strings.Join(cells[:t.needed], ", "))
+			return fmt.Errorf("--number %s: there is no such column, only %s", name, bytes.Join(t.names[:t.needed], []byte(", ")))
 		}
 		t.isNumber[i] = true
 	}
@@ -224,11 +224,18 @@ func appendString(to []byte, s string) []byte {
 	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
 }
 
+// harmlessName matches a name in double quotes that people can copy into a shell. "$(reboot)" is not one.
+var harmlessName = regexp.MustCompile(`^"[\pL\pN _.()/#-]{1,80}"$`)
+
 // noteNumbers tells a person about --number, if a column may need it.
 func (t *table) noteNumbers() {
 	for i := 0; i < t.needed && len(t.Numbers) == 0; i++ {
 		if hasNumbers(t.sample, i) {
-			t.reader.addNote("The cells of a table are text. To store a column as numbers, add a flag such as --number %s.", t.names[i])
+			example := "COLUMN"
+			if harmlessName.Match(t.names[i]) {
+				example = string(t.names[i])
+			}
+			t.reader.addNote("The cells of a table are text. To store a column as numbers, add a flag such as --number %s.", example)
 			return
 		}
 	}

@@ -191,3 +191,16 @@ func (t *text) readByte() (byte, error) {
 		}
 	}
 }
+
+// readExactByte is like readByte, but leaves line ends as they are.
+func (t *text) readExactByte() (byte, error) {
+	c, err := t.in.ReadByte()
+	if err != nil {
+		return 0, err
+	}
+	if c == '\r' || c == '\n' && t.previous != '\r' {
+		t.line++
+	}
+	t.previous = c
+	return c, nil
+}
