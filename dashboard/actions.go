@@ -149,12 +149,12 @@ func (v *view) offer(name string, s selection, chosen ...failure) offer {
 // It returns "" if no short command concerns these events and no others.
 func (v *view) actionCommand(name string, s selection, chosen []failure) string {
 	const few, most = 3, 2 * lettersOnPage
-	words := []string{name, s.Stream, s.Group}
+	var words []string
 	flags, hasFlags := s.flags()
 	switch {
 	case actions[name].concerns == nil:
 	case len(chosen) > few && hasFlags && !v.searchesShownPayload(&s.Search):
-		words = append(words, flags...)
+		words = flags
 	case len(chosen) > most || len(chosen) == 0:
 		return ""
 	default:
@@ -162,7 +162,7 @@ func (v *view) actionCommand(name string, s selection, chosen []failure) string 
 			words = append(words, "--id", chosen[i].ID)
 		}
 	}
-	return v.Command(words...)
+	return v.Command(name, []string{s.Stream, s.Group}, words...)
 }
 
 // serveAction carries out an action, and then shows a page that says what has happened.

@@ -73,4 +73,16 @@ func TestFormatCommand(t *testing.T) {
 	if got, want := formatCommand("redrive", "a-b", "it's; rm -rf /", ""), `redrive a-b 'it'\''s; rm -rf /' ''`; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
+	v := &view{Dashboard: &Dashboard{options: Options{Command: "rheo"}}}
+	for want, got := range map[string]string{
+		`rheo cancel s n --key -k`:                    v.Command("cancel", []string{"s", "n"}, "--key", "-k"),
+		`rheo cancel --key k -- s --store=memory:`:    v.Command("cancel", []string{"s", "--store=memory:"}, "--key", "k"),
+		`rheo tail '=ls' --key 'a'\\''\''b'`:          v.Command("tail", []string{"=ls"}, "--key", `a\'b`),
+		`rheo tail s --key $'\033[201~\047\015ls'`:    v.Command("tail", []string{"s"}, "--key", "\x1b[201~'\rls"),
+		`rheo tail s --key $'a\342\200\256b\134\012'`: v.Command("tail", []string{"s"}, "--key", "a\u202eb\\\n"),
+	} {
+		if got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
 }

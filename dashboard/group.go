@@ -81,7 +81,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	}
 	page.Actions = append(page.Actions, v.offerPause(g), offer{
 		Label: "Replay…", URL: "replay?" + id.query().Encode(), Why: "To deliver events again, for example those of the last hour",
-		Command: v.Command("replay", id.Stream, id.Group, "--since", "1h"), CanClick: true, IsPage: true,
+		Command: v.Command("replay", []string{id.Stream, id.Group}, "--since", "1h"), CanClick: true, IsPage: true,
 	})
 	return page, nil
 }

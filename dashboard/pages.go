@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -129,7 +128,8 @@ func (d *Dashboard) servePage(w http.ResponseWriter, r *http.Request, p page) {
 type errorPage struct{ Title, Text string }
 
 func describeError(err error) errorPage {
-	text := strings.TrimPrefix(err.Error(), "rheo: ")
+	const most = 1000 // an error may repeat what somebody has typed
+	text := shorten(strings.TrimPrefix(err.Error(), "rheo: "), most)
 	switch {
 	case errors.Is(err, rheo.ErrNotFound):
 		return errorPage{"There is nothing here", text}
@@ -199,22 +199,4 @@ func serveFile(w http.ResponseWriter, r *http.Request, name string) {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}
 	http.ServeFileFS(w, r, staticFiles, "static/"+name)
-}
-
-// Command returns the command that does the same in a shell.
-func (v *view) Command(words ...string) string {
-	return v.options.Command + " " + formatCommand(words...)
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// formatCommand returns the words as a shell needs them.
-func formatCommand(words ...string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		if quoted[i] = word; !plainWord.MatchString(word) {
-			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(quoted, " ")
 }

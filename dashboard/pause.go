@@ -20,7 +20,7 @@ func (v *view) offerPause(g *rheo.GroupInfo) offer {
 	q := groupID{g.Stream, g.Name}.query()
 	q.Set("action", a.Name)
 	return offer{
-		Label: a.Verb + "…", URL: "confirm?" + q.Encode(), Why: a.Verb + " the group", Command: v.Command("group", a.Name, g.Stream, g.Name),
+		Label: a.Verb + "…", URL: "confirm?" + q.Encode(), Why: a.Verb + " the group", Command: v.Command("group "+a.Name, []string{g.Stream, g.Name}),
 		IsMain: a.Name == resume, CanClick: v.User != "",
 	}
 }
@@ -34,7 +34,7 @@ func (v *view) confirmPause(ctx context.Context, a action, id groupID) (*confirm
 	return &confirmPage{
 		Title: a.Verb + " " + id.Group + "?", Text: countVerb(g.Unfinished, "event", "is", "are") + " unfinished. " + fmt.Sprintf(a.Explain, id.Group),
 		Button: a.Verb, URL: a.Name + "?" + id.query().Encode(), IsPause: a.Name == pause,
-		Command: v.Command("group", a.Name, id.Stream, id.Group), Back: selection{groupID: id}.returnURL(a),
+		Command: v.Command("group "+a.Name, []string{id.Stream, id.Group}), Back: selection{groupID: id}.returnURL(a),
 	}, nil
 }
 

@@ -33,7 +33,7 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	if page.Search.IsEmpty() {
 		page.Search.Since = "1h"
 	}
-	page.Command = v.Command(append([]string{"replay", id.Stream, id.Group}, page.Search.flags()...)...)
+	page.Command = v.Command("replay", []string{id.Stream, id.Group}, page.Search.flags()...)
 	// The group gets the events that were counted, and not those that come until the person has decided.
 	fixed := page.Search.withFixedTimes()
 	fixed.Before = cmp.Or(fixed.Before, time.Now().UTC().Format(time.RFC3339Nano))

@@ -105,14 +105,17 @@ func (d *Dashboard) readScheduled(ctx context.Context, page *scheduledPage, skip
 // confirmCancel returns the question before a scheduled event is cancelled.
 func (v *view) confirmCancel(a action, s *selection) *confirmPage {
 	name, key := v.Query.Get("name"), s.Search.Key
-	q, command, what := s.query(), []string{cancel, s.Stream, name}, strconv.Quote(name)
+	q := s.query()
 	q.Set("name", name)
+	what := strconv.Quote(name)
+	var flags []string
 	if key != "" {
-		command, what = append(command, "--key", key), what+" of the key "+strconv.Quote(key)
+		what += " of the key " + strconv.Quote(key)
+		flags = []string{"--key", key}
 	}
 	return &confirmPage{
 		Title: "Cancel this scheduled event?", Text: fmt.Sprintf(a.Explain, what), Button: "Cancel the event", Dismiss: "Keep it", IsFinal: true,
-		URL: cancel + "?" + q.Encode(), Command: v.Command(command...), Back: s.returnURL(a),
+		URL: cancel + "?" + q.Encode(), Command: v.Command(cancel, []string{s.Stream, name}, flags...), Back: s.returnURL(a),
 	}
 }
 

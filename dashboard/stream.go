@@ -99,7 +99,7 @@ func (v *view) searchCommand(page *streamPage) string {
 	if v.searchesShownPayload(&page.Search) {
 		return ""
 	}
-	return v.Command(append([]string{name, page.Title}, page.Search.flags()...)...)
+	return v.Command(name, []string{page.Title}, page.Search.flags()...)
 }
 
 // query returns the search and the columns as the URL has them.

@@ -88,8 +88,8 @@ func checkQueryFlags(s *shellOf) {
 		}
 	}
 	table := s.ok("query", "quakes", "--where", "payload.properties.mag >= 6.4")
-	if n := strings.Count(table, "\n"); n != 4 {
-		t.Errorf("%d lines, want two for the titles and two for the event:\n%s", n, table)
+	if n := strings.Count(table, "\n"); n != 2 {
+		t.Errorf("%d lines, want one for the titles and one for the event:\n%s", n, table)
 	}
 	contains(t, table, "PARTITION  SEQUENCE  TIME", "2018-02-06 15:50:42Z", "earthquake", "us1000chhc")
 }

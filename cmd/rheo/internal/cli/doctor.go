@@ -92,14 +92,14 @@ func (d *doctor) printFinding(f database.Finding) error {
 	if f.Level == database.Problem {
 		level = strings.ToUpper(level)
 	}
-	return d.app.printResult(f, "%s", formatFinding(fmt.Sprintf("%-7s  %-12s  ", level, f.Check), f))
+	return d.app.printResult(f, "%s", d.app.formatFinding(fmt.Sprintf("%-7s  %-12s  ", level, f.Check), f))
 }
 
 // formatFinding returns the lines of a finding. Its command keeps its lines, so that it can be copied.
-func formatFinding(label string, f database.Finding) string {
-	lines := []string{wrapAfter(label, f.Text)}
+func (a *app) formatFinding(label string, f database.Finding) string {
+	lines := []string{a.formatAfter(label, f.Text)}
 	if f.Advice != "" {
-		lines = append(lines, wrapAfter(strings.Repeat(" ", len(label)), f.Advice))
+		lines = append(lines, a.formatAfter(strings.Repeat(" ", len(label)), f.Advice))
 	}
 	indent := len(label) + 2
 	for line := range strings.SplitSeq(f.Command, "\n") { // a long command begins further left
@@ -109,6 +109,14 @@ func formatFinding(label string, f database.Finding) string {
 		lines = append(lines, strings.Repeat(" ", indent)+formatText(strings.TrimSpace(line)))
 	}
 	return strings.Join(lines, "\n")
+}
+
+// formatAfter returns the label and the text. In a pipe they are one line, so that grep for the label shows the whole text.
+func (a *app) formatAfter(label, text string) string {
+	if a.width == 0 {
+		return label + strings.TrimSpace(formatText(text))
+	}
+	return wrapAfter(label, text)
 }
 
 // wrapAfter returns the label, and the text in a column beside it that fits every terminal.

@@ -79,12 +79,13 @@ func TestDoctor(t *testing.T) {
 
 		_, advised, _ := strings.Cut(found.expect(database.Note, "retention", "n has 1 event and no limit").Command, quoteWord(s.store))
 		s.ok(strings.Fields(advised)...)
-		r := s.run("doctor", "--strict")
+		r := s.runInTerminal("doctor", "--strict")
 		if r.code != exitFailed || strings.Contains(r.stdout, "no limit") {
 			s.t.Errorf("exit %d\n%s", r.code, r.stdout)
 		}
+		contains(s.t, s.run("doctor").stdout, letters.Text+"\n") // in a pipe, a finding is one line
 		for line := range strings.SplitSeq(r.stdout, "\n") {
-			if utf8.RuneCountInString(line) > 80 && !strings.Contains(line, "rheo --store") {
+			if utf8.RuneCountInString(line) > 80 && !strings.Contains(line, s.store) {
 				s.t.Errorf("too long: %s", line)
 			}
 		}

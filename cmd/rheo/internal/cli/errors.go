@@ -39,7 +39,7 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 		if ok {
 			err = usage
 		}
-		a.printNote("rheo: %s\nSee %s --help.", a.hidePasswords(err.Error()), cmd.CommandPath())
+		a.printNote("rheo: %s\nSee %s --help.", shortenMessage(a.hidePasswords(err.Error())), cmd.CommandPath())
 		return exitUsage
 	}
 	if errors.Is(context.Cause(ctx), errInterrupted) && errors.Is(err, context.Canceled) {
@@ -53,8 +53,32 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 }
 
 func (a *app) printError(err error) {
-	text := a.hidePasswords(strings.TrimPrefix(err.Error(), "rheo: "))
+	text := shortenMessage(a.hidePasswords(strings.TrimPrefix(err.Error(), "rheo: ")))
 	a.printNote("rheo: %s", strings.ReplaceAll(text, "\n\t", "\n")) // drivers indent details, and indented lines are not wrapped
+}
+
+// messagePart matches a text in quotes, or else a word.
+var messagePart = regexp.MustCompile(`"(?:\\.|[^"\\\n])*"|\S+`)
+
+// shortenMessage keeps a message readable if it repeats a huge input, as those of flags, files and drivers do. Hide passwords first, because
+// nobody would find a part of one.
+func shortenMessage(text string) string {
+	const longestPart, shownPart, longestMessage = 400, 100, 2000
+	text = messagePart.ReplaceAllStringFunc(text, func(part string) string {
+		if len(part) > longestPart {
+			return cutMiddle(part, shownPart)
+		}
+		return part
+	})
+	if len(text) > longestMessage {
+		return cutMiddle(text, longestMessage/2)
+	}
+	return text
+}
+
+// cutMiddle keeps so many bytes of a longer text: its beginning says what has failed, and its end why.
+func cutMiddle(text string, size int) string {
+	return strings.ToValidUTF8(text[:size/2]+"…"+text[len(text)-size/2:], "")
 }
 
 // explainNotFound says which streams or groups exist, because a name that does not exist is often a typing error.
@@ -112,23 +136,4 @@ func listNames(names []string) string {
 		return fmt.Sprintf("; there are %d others, such as %s", len(names), strings.Join(names[:most], ", "))
 	}
 	return ", only " + strings.Join(names, ", ")
-}
-
-// formatCommand returns a command that works on the same store.
-func (a *app) formatCommand(words ...string) string {
-	command := "rheo "
-	if a.storeFlag != "" {
-		command += "--store " + quoteWord(a.hidePasswords(a.storeFlag)) + " "
-	}
-	return command + strings.Join(words, " ")
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// quoteWord returns the word as a shell needs it.
-func quoteWord(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

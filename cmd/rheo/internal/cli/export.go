@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -18,24 +17,32 @@ import (
 const exportHelp = `Writes the events of a stream to FILE, or to standard output if FILE is -. Each
 event is a line of JSON, and the file is compressed with gzip, whatever its
 name. Further lines have only the field "scheduled" with a scheduled event, or
-"erased" with the ID of an erased one. FILE appears when it is complete. "rheo
-import" reads it.
+"erased" with the ID of an erased one. "rheo import" reads the file.
+
+FILE changes only when the export is complete. It keeps its mode and owner, and
+a new one follows your umask. FILE may be a link or a named pipe.
 
 ` + filterHelp
+
+var errExportToTerminal = usagef("the output is for a file; name one instead of the terminal, or redirect the output")
 
 func (a *app) newExportCommand() *cobra.Command {
 	var options rheocopy.ExportOptions
 	var isPlain bool
 	cmd := a.newCommand("export STREAM FILE|- [flags]", "Write events to a compressed file", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
-			if args[1] == "-" && isTerminal(a.stdout) {
-				return usagef("the output is for a file; name one instead of -, or redirect the output")
+			file := args[1]
+			if a.isStdout(file) {
+				file = "-" // so that no summary follows the events
+			}
+			if file == "-" && isTerminal(a.stdout) {
+				return errExportToTerminal
 			}
 			options.Logger = a.newLogger()
 			return a.withStore(ctx, func(c *connection) error {
 				var r rheocopy.Result
 				bar := a.showProgress("exporting", 0, nil)
-				err := a.writeOutput(args[1], !isPlain, func(w io.Writer) (err error) {
+				err := a.writeOutput(ctx, file, !isPlain, func(w io.Writer) (err error) {
 					r, err = rheocopy.Export(ctx, c.store, args[0], w, &options)
 					return err
 				})
@@ -43,14 +50,14 @@ func (a *app) newExportCommand() *cobra.Command {
 				if err == nil && r.Events == 0 {
 					a.explainNoMatch(ctx, c.Stream(args[0]), options.Filter)
 				}
-				if err != nil || args[1] == "-" {
+				if err != nil || file == "-" {
 					return err
 				}
-				if !isPlain && !strings.EqualFold(filepath.Ext(args[1]), ".gz") {
-					a.printNote("%s has lines of JSON and is compressed with gzip, despite its name. For plain lines, add --plain.", args[1])
+				if !isPlain && !strings.EqualFold(filepath.Ext(file), ".gz") {
+					a.printNote("%s has lines of JSON and is compressed with gzip, despite its name. For plain lines, add --plain.", file)
 				}
-				return a.printResult(exportResult{args[0], args[1], r.Events, r.Scheduled, r.Erased},
-					"exported %s of stream %s to %s", describeCounts(&r), args[0], args[1])
+				return a.printResult(exportResult{args[0], file, r.Events, r.Scheduled, r.Erased},
+					"exported %s of stream %s to %s", describeCounts(&r), args[0], file)
 			})
 		})
 	cmd.Long = exportHelp
@@ -70,23 +77,17 @@ type exportResult struct {
 	Erased    int64  `json:"erased,omitzero"`
 }
 
-// writeOutput writes to a temporary file beside the wanted one, so that an export that fails leaves the old file as it was.
-func (a *app) writeOutput(name string, compress bool, write func(io.Writer) error) (err error) {
+// writeOutput writes lines of JSON to a file, or to standard output if the name is "-".
+func (a *app) writeOutput(ctx context.Context, name string, compress bool, write func(io.Writer) error) error {
 	if name == "-" {
 		return writeBuffered(a.stdout, compress, write)
 	}
-	file, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".part-")
-	if err != nil {
-		return err
-	}
-	err = errors.Join(writeBuffered(file, compress, write), file.Chmod(0o644), file.Sync(), file.Close())
-	if err == nil {
-		err = os.Rename(file.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(file.Name()))
-	}
-	return nil
+	return writeOutputFile(ctx, name, func(file io.Writer) error {
+		if isTerminal(file) {
+			return errExportToTerminal
+		}
+		return writeBuffered(file, compress, write)
+	})
 }
 
 func writeBuffered(to io.Writer, compress bool, write func(io.Writer) error) error {

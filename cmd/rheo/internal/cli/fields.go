@@ -166,7 +166,7 @@ func suggestPath(document any, p path, where string) string {
 	if len(fields) == 0 {
 		return "; " + where + " has no fields"
 	}
-	text := "; " + where + " has " + strings.Join(fields[:min(len(fields), most)], ", ")
+	text := "; " + where + " has " + formatText(shortenMessage(strings.Join(fields[:min(len(fields), most)], ", ")))
 	if len(fields) > most {
 		text += fmt.Sprintf(" and %d more", len(fields)-most)
 	}
@@ -174,7 +174,7 @@ func suggestPath(document any, p path, where string) string {
 		p = p[1:]
 	}
 	if nearest, ok := findNearest(p.String(), fields); ok {
-		text += " (did you mean " + quoteWord(nearest) + "?)"
+		text += " (did you mean " + shortenMessage(quoteWord(nearest)) + "?)"
 	}
 	return text
 }

@@ -54,7 +54,7 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 		line += " [" + strings.Join(rest, ", ") + "]"
 	}
 	// The error of a driver may quote the URL with its password.
-	_, err := fmt.Fprintln(h.app.stderr, wrapLines(h.app.hidePasswords(line), h.app.noteWidth))
+	_, err := fmt.Fprintln(h.app.stderr, wrapLines(shortenMessage(h.app.hidePasswords(line)), h.app.noteWidth))
 	return err
 }
 

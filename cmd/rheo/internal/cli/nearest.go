@@ -6,17 +6,24 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/rheo-go/rheo/store"
 )
 
 // findNearest returns the name that was probably meant: about one character in three may be wrong, or the end may be missing.
 func findNearest(typed string, names []string) (nearest string, ok bool) {
+	if len(typed) > store.MaxNameBytes { // the work grows with the square of the length
+		return "", false
+	}
 	typed = strings.ToLower(typed)
 	letters := []rune(typed)
 	most := min(len(letters)/3, 3)
 	fewest := most + 1
 	for _, name := range names {
 		lower := strings.ToLower(name)
-		typos := countTypos(letters, []rune(lower))
+		other := []rune(lower)
+		other = other[:min(len(other), len(letters)+most+1)] // a longer name has too many typos anyway
+		typos := countTypos(letters, other)
 		if most > 0 && strings.HasPrefix(lower, typed) {
 			typos = min(typos, most)
 		}

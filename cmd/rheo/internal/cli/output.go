@@ -119,41 +119,42 @@ func (a *app) suggest(purpose, command string, args []string, flags ...string) {
 	a.printNote("%s: %s", purpose, command)
 }
 
-// eventPrinter prints events as they come. With --json, each is one line of JSON. Otherwise each has two lines, so that it fits a
-// terminal: the first has what is short, the second the ID and the payload.
+// eventPrinter prints events as they come. With --json, each is one line of JSON. On a terminal each has two lines, so that it
+// fits. In a pipe each is one line, so that grep for a key also shows the ID and the payload.
 type eventPrinter struct {
 	app    *app
 	w      io.Writer
 	titled bool
 }
 
+// eventRow has the cells of an event, or their titles.
+type eventRow struct {
+	first                    string // the first columns, which differ between commands
+	eventType, key, id, text string
+}
+
+// These format the first columns.
 const (
-	eventFormat      = "%9s  %8s  %-20s  %-16s  %s"
-	deadLetterFormat = "%9s  %8s  %-20s  %8s  %-16s  %s"
+	eventFormat      = "%9s  %8s  %-20s"
+	deadLetterFormat = "%9s  %8s  %-20s  %8s"
 )
 
 func (p *eventPrinter) printEvent(e *rheo.Event) error {
 	if p.app.json {
 		return writeJSON(p.w, e)
 	}
-	return p.printLines(
-		fmt.Sprintf(eventFormat, "PARTITION", "SEQUENCE", "TIME", "TYPE", "KEY"), "    ID  PAYLOAD",
-		fmt.Sprintf(eventFormat, strconv.Itoa(e.Partition), strconv.FormatInt(e.Sequence, 10), formatTime(e.Timestamp),
-			formatText(e.Type), formatText(e.Key)),
-		"    "+e.ID+"  "+formatText(string(e.Payload)),
-	)
+	titles := eventRow{fmt.Sprintf(eventFormat, "PARTITION", "SEQUENCE", "TIME"), "TYPE", "KEY", "ID", "PAYLOAD"}
+	first := fmt.Sprintf(eventFormat, strconv.Itoa(e.Partition), strconv.FormatInt(e.Sequence, 10), formatTime(e.Timestamp))
+	return p.printRow(titles, eventRow{first, e.Type, e.Key, e.ID, string(e.Payload)})
 }
 
 func (p *eventPrinter) printDeadLetter(d *rheo.DeadLetter) error {
 	if p.app.json {
 		return writeJSON(p.w, d)
 	}
-	return p.printLines(
-		fmt.Sprintf(deadLetterFormat, "PARTITION", "SEQUENCE", "FAILED", "ATTEMPTS", "TYPE", "KEY"), "    ID  REASON",
-		fmt.Sprintf(deadLetterFormat, strconv.Itoa(d.Partition), strconv.FormatInt(d.Sequence, 10), formatTime(d.FailedAt),
-			strconv.Itoa(d.Attempts), formatText(d.Type), formatText(d.Key)),
-		"    "+d.ID+"  "+formatText(d.Reason),
-	)
+	titles := eventRow{fmt.Sprintf(deadLetterFormat, "PARTITION", "SEQUENCE", "FAILED", "ATTEMPTS"), "TYPE", "KEY", "ID", "REASON"}
+	first := fmt.Sprintf(deadLetterFormat, strconv.Itoa(d.Partition), strconv.FormatInt(d.Sequence, 10), formatTime(d.FailedAt), strconv.Itoa(d.Attempts))
+	return p.printRow(titles, eventRow{first, d.Type, d.Key, d.ID, d.Reason})
 }
 
 // printEvents prints events until there are limit of them, or all if it is 0. Things names them for a person, if there are none.
@@ -180,15 +181,24 @@ func printEvents[T any](
 	return nil
 }
 
-// printLines prints the titles before the first event.
-func (p *eventPrinter) printLines(title1, title2, line1, line2 string) error {
-	text := p.app.cutLine(line1) + "\n" + p.app.cutLine(line2) + "\n"
+// printRow prints the titles before the first event.
+func (p *eventPrinter) printRow(titles, row eventRow) error {
+	text := p.formatRow(row)
 	if !p.titled {
 		p.titled = true
-		text = title1 + "\n" + title2 + "\n" + text
+		text = p.formatRow(titles) + text
 	}
 	_, err := io.WriteString(p.w, text)
 	return outputError(err)
+}
+
+func (p *eventPrinter) formatRow(row eventRow) string {
+	short := fmt.Sprintf("%s  %-16s  %-16s", row.first, formatText(row.eventType), formatText(row.key))
+	if p.app.width == 0 {
+		return fmt.Sprintf("%s  %-36s  %s\n", short, formatText(row.id), formatText(row.text)) // a generated ID has 36 characters
+	}
+	long := "    " + formatText(row.id) + "  " + formatText(row.text)
+	return p.app.cutLine(short) + "\n" + p.app.cutLine(long) + "\n"
 }
 
 // noteNothing tells a person that there is nothing to print.
@@ -255,6 +265,10 @@ func formatText(s string) string {
 	if s == "" {
 		return "-"
 	}
+	return replaceUnprintable(s)
+}
+
+func replaceUnprintable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if !strconv.IsPrint(r) {
 			return ' '

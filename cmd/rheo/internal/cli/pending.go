@@ -77,12 +77,9 @@ func (p *eventPrinter) printPending(e *rheo.PendingEvent, limitsKeys bool) error
 	if limitsKeys && e.Key != "" && waitsForTurn(e) {
 		next, why = "in turn", "waits behind its key"
 	}
-	return p.printLines(
-		fmt.Sprintf(deadLetterFormat, "PARTITION", "SEQUENCE", "NEXT ATTEMPT", "FAILED", "TYPE", "KEY"), "    ID  REASON",
-		fmt.Sprintf(deadLetterFormat, strconv.Itoa(e.Partition), strconv.FormatInt(e.Sequence, 10), next,
-			strconv.Itoa(e.Attempts), formatText(e.Type), formatText(e.Key)),
-		"    "+e.ID+"  "+why,
-	)
+	titles := eventRow{fmt.Sprintf(deadLetterFormat, "PARTITION", "SEQUENCE", "NEXT ATTEMPT", "FAILED"), "TYPE", "KEY", "ID", "REASON"}
+	first := fmt.Sprintf(deadLetterFormat, strconv.Itoa(e.Partition), strconv.FormatInt(e.Sequence, 10), next, strconv.Itoa(e.Attempts))
+	return p.printRow(titles, eventRow{first, e.Type, e.Key, e.ID, why})
 }
 
 func formatNextAttempt(e *rheo.PendingEvent) string {

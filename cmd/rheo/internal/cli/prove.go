@@ -136,7 +136,7 @@ func (p *proofPrinter) printResult(r prove.Result) error {
 	for i := range r.Findings {
 		r.Findings[i].Text = p.app.hidePasswords(r.Findings[i].Text)
 	}
-	text := formatResult(&r)
+	text := p.app.formatResult(&r)
 	if r.Outcome == prove.Broken || r.Outcome == prove.Warning {
 		p.repeat = append(p.repeat, text)
 	}
@@ -149,19 +149,19 @@ func (p *proofPrinter) printResult(r prove.Result) error {
 	return p.app.printResult(r, "%s", text)
 }
 
-func formatResult(r *prove.Result) string {
+func (a *app) formatResult(r *prove.Result) string {
 	outcome := string(r.Outcome)
 	if r.Outcome == prove.Broken {
 		outcome = strings.ToUpper(outcome)
 	}
 	label := fmt.Sprintf("  %-7s  ", outcome)
 	indent := strings.Repeat(" ", len(label)+2)
-	lines := []string{wrapAfter(label, r.Promise)}
+	lines := []string{a.formatAfter(label, r.Promise)}
 	for line := range strings.Lines(r.Detail) {
-		lines = append(lines, wrapAfter(indent, fmt.Sprintf("%.600s", line))) // --json has all of it
+		lines = append(lines, a.formatAfter(indent, fmt.Sprintf("%.600s", line))) // --json has all of it
 	}
 	for _, f := range r.Findings {
-		lines = append(lines, formatFinding(indent, f))
+		lines = append(lines, a.formatFinding(indent, f))
 	}
 	return strings.Join(lines, "\n")
 }

@@ -84,7 +84,7 @@ func (s *shellOf) checkProofFinds(texts ...string) {
 		s.t.Fatalf("exit %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	contains(s.t, fmt.Sprint(broken), texts...)
-	s.t.Log("\n" + formatResult(&broken[0]))
+	s.t.Log("\n" + (&app{width: terminalWidth}).formatResult(&broken[0]))
 }
 
 const (

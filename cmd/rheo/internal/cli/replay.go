@@ -19,7 +19,7 @@ func (a *app) newReplayCommand() *cobra.Command {
 	var filter rheo.Filter
 	advice := func(args []string) string {
 		return "--since or --where; to start over from the beginning:\n  " +
-			a.formatCommand("group seek", quoteWord(args[0]), quoteWord(args[1]), "beginning --confirm")
+			a.formatCommand("group seek", quoteWord(args[0]), quoteWord(args[1]), "beginning", "--confirm")
 	}
 	cmd := a.newFilterCommand("replay STREAM GROUP FILTER...", "Deliver events to a group again", cobra.ExactArgs(2), &filter, advice,
 		func(ctx context.Context, args []string) error {

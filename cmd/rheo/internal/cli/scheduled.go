@@ -57,7 +57,7 @@ func (p *eventPrinter) printScheduled(e *rheo.ScheduledEvent) error {
 	if p.app.json {
 		return writeJSON(p.w, e)
 	}
-	const format = "%-20s  %-13s  %-16s  %s"
+	const format = "%-20s  %-13s"
 	left := time.Until(e.At)
 	wait := "in " + formatDuration(left)
 	switch {
@@ -66,11 +66,9 @@ func (p *eventPrinter) printScheduled(e *rheo.ScheduledEvent) error {
 	case left > 2*day:
 		wait = "in " + formatDuration(left.Round(day))
 	}
-	return p.printLines(
-		fmt.Sprintf(format, "DUE", "", "TYPE", "KEY"), "    NAME  PAYLOAD",
-		fmt.Sprintf(format, formatTime(e.At), wait, formatText(e.Type), formatText(e.Key)),
-		"    "+e.Name+"  "+formatText(string(e.Payload)),
-	)
+	titles := eventRow{fmt.Sprintf(format, "DUE", ""), "TYPE", "KEY", "NAME", "PAYLOAD"}
+	first := fmt.Sprintf(format, formatTime(e.At), wait)
+	return p.printRow(titles, eventRow{first, e.Type, e.Key, e.Name, string(e.Payload)})
 }
 
 const cancelHelp = `Removes a scheduled event, so that it is never appended. "rheo scheduled" shows

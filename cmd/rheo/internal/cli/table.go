@@ -22,10 +22,16 @@ func newTable(headings ...string) *table {
 	return t
 }
 
-func (t *table) add(cells ...string) { t.rows = append(t.rows, cells) }
+func (t *table) add(cells ...string) {
+	row := make([]string, len(cells))
+	for i, cell := range cells {
+		row[i] = replaceUnprintable(cell)
+	}
+	t.rows = append(t.rows, row)
+}
 
 // printTable prints a table so that it fits the terminal. It cuts only the last column, and only if that has text. If a name is too
-// long for its column, the row continues on the next line.
+// long for its column, the row continues on the next line. In a pipe, each row is one line, and nothing is cut.
 func (a *app) printTable(t *table) error {
 	widths, gap := t.fitColumns(a.width)
 	var text strings.Builder

@@ -14,12 +14,18 @@ import (
 // terminalWidth is the width that everybody's terminal has.
 const terminalWidth = 80
 
-// findTerminal returns the descriptor of an input or output, if it is a terminal.
-func findTerminal(stream any) (fd int, ok bool) {
+// findFile returns the file behind an input or output, if it has one.
+func findFile(stream any) (file *os.File, ok bool) {
 	if s, ok := stream.(*sharedWriter); ok {
 		stream = s.w
 	}
-	file, ok := stream.(*os.File)
+	file, ok = stream.(*os.File)
+	return file, ok
+}
+
+// findTerminal returns the descriptor of an input or output, if it is a terminal.
+func findTerminal(stream any) (fd int, ok bool) {
+	file, ok := findFile(stream)
 	if !ok {
 		return 0, false
 	}

@@ -158,3 +158,46 @@ func TestScreenNeverScrolls(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// runInTerminal runs a command as if its output had 80 columns.
+func (s *shellOf) runInTerminal(args ...string) result {
+	var stdout, stderr strings.Builder
+	a := &app{
+		stdin: strings.NewReader(s.stdin), stdout: &sharedWriter{w: &stdout}, stderr: &sharedWriter{w: &stderr},
+		stores: storeKinds, width: terminalWidth, noteWidth: terminalWidth,
+	}
+	code := a.run(s.t.Context(), s.args(args))
+	return result{code, stdout.String(), stderr.String()}
+}
+
+func TestErrorsDoNotRepeatHugeInput(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.createOne(t)
+	for _, huge := range []string{strings.Repeat("ä", 10_000), strings.Repeat("a b\n", 5000)} {
+		for _, c := range []struct{ command, stdin, want string }{
+			{"HUGE", "", "has no command"},
+			{"lag --HUGE", "", "unknown flag"},
+			{"stream create HUGE", "", "must have 1 to 255"},
+			{"group info n HUGE", "", "must have 1 to 255"},
+			{"query n --limit HUGE", "", "--limit"},
+			{"query n --since HUGE", "", "is not a time"},
+			{"query n --where HUGE", "", "--where"},
+			{"erase HUGE", "", "say which events"},
+			{"append n HUGE", "", "open"},
+			{"append n --id id", `{HUGE:1}`, "nothing was appended"},
+			{"append n --number n", "k,n\na,HUGE\n", "nothing was appended"},
+			{"import n -", `{"timestamp":HUGE}`, "no event that was exported"},
+		} {
+			args := strings.Fields(c.command)
+			for i := range args {
+				args[i] = strings.Replace(args[i], "HUGE", huge, 1)
+			}
+			s.stdin = strings.Replace(c.stdin, "HUGE", string(rheo.JSON(huge)), 1)
+			r := s.run(args...)
+			if r.code == exitDone || len(r.stderr) > 1200 || !strings.Contains(r.stderr, c.want) {
+				t.Errorf("%s: exit %d, %d bytes: %.1200q", c.command, r.code, len(r.stderr), r.stderr)
+			}
+		}
+	}
+}

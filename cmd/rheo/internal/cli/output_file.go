@@ -1,0 +1,124 @@
+package cli
+
+// A file that we write gets what it would get from "> FILE" in a shell: a new one has the mode that the umask allows, an old one keeps its
+// mode and owner, a link stays a link, and a pipe gets the data. Unlike in a shell, a regular file changes only when its new content is
+// complete. So an export that fails leaves the export of the night before as it was.
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// isStdout reports whether the name of a file means standard output, as "-" and /dev/stdout do.
+func (a *app) isStdout(name string) bool {
+	if name == "-" {
+		return true
+	}
+	stdout, ok := findFile(a.stdout)
+	if !ok {
+		return false
+	}
+	stdoutInfo, stdoutErr := stdout.Stat()
+	info, err := os.Stat(name)
+	return stdoutErr == nil && err == nil && os.SameFile(stdoutInfo, info)
+}
+
+// writeOutputFile gives the file with this name the content that write produces.
+func writeOutputFile(ctx context.Context, name string, write func(io.Writer) error) error {
+	old, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return writeRegularFile(name, nil, write)
+	case err != nil:
+		return err
+	case old.IsDir():
+		return fmt.Errorf("%s is a directory; name a file in it", name)
+	case old.Mode().IsRegular():
+		return writeRegularFile(name, old, write)
+	}
+	file, err := openPipe(ctx, name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(write(file), file.Close())
+}
+
+// openPipe opens a named pipe or a device. That waits for a reader, so it happens in a goroutine. If ctx ends first, the goroutine stays
+// until the process ends.
+func openPipe(ctx context.Context, name string) (*os.File, error) {
+	var file *os.File
+	opened := make(chan error, 1)
+	go func() {
+		var err error
+		file, err = os.OpenFile(name, os.O_WRONLY, 0)
+		opened <- err
+	}()
+	select {
+	case err := <-opened:
+		return file, err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// writeRegularFile writes a temporary file beside the wanted one, and then puts it in its place. Old is nil if there is no file yet.
+func writeRegularFile(name string, old fs.FileInfo, write func(io.Writer) error) error {
+	target := followLinks(name)
+	mode := fs.FileMode(0o666) // the umask applies
+	if old != nil {
+		mode = 0o600 // until it has the owner of the old file
+	}
+	temporary, err := os.OpenFile(target+".part-"+rand.Text()[:8], os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	err = write(temporary)
+	canRename := old == nil || adoptOwner(temporary, old) && temporary.Chmod(old.Mode().Perm()) == nil
+	if err := errors.Join(err, temporary.Sync(), temporary.Close()); err != nil {
+		return errors.Join(err, os.Remove(temporary.Name()))
+	}
+	if canRename && os.Rename(temporary.Name(), target) == nil {
+		return nil
+	}
+	// The old file must stay: it has hard links, belongs to somebody else, or is mounted into a container.
+	if err := copyFile(temporary.Name(), name); err != nil {
+		return fmt.Errorf("%w; the complete output is in %s", err, temporary.Name())
+	}
+	return os.Remove(temporary.Name())
+}
+
+// followLinks returns the name to which symbolic links lead. Unlike with [filepath.EvalSymlinks], that file need not exist.
+func followLinks(name string) string {
+	const mostLinks = 255
+	for range mostLinks {
+		next, err := os.Readlink(name)
+		if err != nil {
+			break
+		}
+		if !filepath.IsAbs(next) {
+			dir, _ := filepath.Split(name)
+			next = dir + next // filepath.Join would remove "..", which is wrong after a link to a directory
+		}
+		name = next
+	}
+	return name
+}
+
+func copyFile(from, to string) error {
+	source, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	target, err := os.Create(to)
+	if err != nil {
+		return errors.Join(err, source.Close())
+	}
+	_, err = io.Copy(target, source)
+	return errors.Join(err, target.Sync(), target.Close(), source.Close())
+}
