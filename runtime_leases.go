@@ -22,6 +22,7 @@ type heldLease struct {
 	lease    store.Lease   // the run's own copy
 	event    observe.Event // what logs and observers say of the event
 	batch    *orderedBatch // nil if order does not matter
+	index    int           // of the lease in its batch
 	since    time.Time     // when it was fetched
 	size     int           // of the event, in bytes
 
@@ -40,6 +41,8 @@ type heldLease struct {
 	hasCompany atomic.Bool
 	// isAmbiguous is true after a settlement whose outcome is unknown. If the store has settled the lease, it no longer knows it.
 	isAmbiguous atomic.Bool
+	// isFinishing is true once the settler has an acknowledgement or a rejection for the lease, and isFinished once the store has it.
+	isFinishing, isFinished atomic.Bool
 
 	mu     sync.Mutex
 	state  leaseState

@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 )
 
@@ -19,8 +20,9 @@ type orderedBatch struct {
 
 func newOrderedBatch(leases []*heldLease) *orderedBatch {
 	b := &orderedBatch{leases: leases, left: len(leases)}
-	for _, l := range leases {
+	for i, l := range leases {
 		l.batch = b
+		l.index = i
 	}
 	return b
 }
@@ -68,4 +70,34 @@ func (b *orderedBatch) removeOne() (last bool) {
 		b.leases = nil
 	}
 	return last
+}
+
+// earlierLeases returns the leases before this one in its ordered batch.
+func (l *heldLease) earlierLeases() []*heldLease {
+	leases := l.batch.remainingLeases()
+	return leases[:min(l.index, len(leases))]
+}
+
+// settlesAfter returns the field After of a [store.Settlement]: the event before this one, if the settler has been told to finish it. The
+// caller of a receiver may settle in any order.
+func (l *heldLease) settlesAfter() int64 {
+	earlier := l.earlierLeases()
+	if n := len(earlier); n > 0 && earlier[n-1].isFinishing.Load() {
+		return earlier[n-1].event.Sequence
+	}
+	return 0
+}
+
+// commitsAfter is like settlesAfter, for a transaction. That does not wait for the settler, so it passes over the events that the settler has yet
+// to store.
+func (l *heldLease) commitsAfter() int64 {
+	for _, earlier := range slices.Backward(l.earlierLeases()) {
+		if earlier.ackedTx.Load() || earlier.isFinished.Load() {
+			return earlier.event.Sequence
+		}
+		if !earlier.isFinishing.Load() {
+			break
+		}
+	}
+	return 0
 }

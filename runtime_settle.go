@@ -3,6 +3,7 @@ package rheo
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -33,6 +34,7 @@ type settler struct {
 type pendingSettle struct {
 	lease    *heldLease
 	decision decision
+	after    int64 // see store.Settlement
 	isSecond bool  // the store has refused the first settlement
 	err      error // what the store has returned
 
@@ -108,6 +110,12 @@ func (s *settler) submitBatch(batch ...pendingSettle) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for i := range batch {
+		batch[i].after = batch[i].lease.settlesAfter()
+		if !batch[i].decision.comesAgain() {
+			batch[i].lease.isFinishing.Store(true)
+		}
+	}
 	s.waiting = append(s.waiting, batch...)
 	trySend(s.wake)
 }
@@ -199,7 +207,7 @@ func (s *settler) settleBatch(ctx context.Context, batch []pendingSettle) {
 		switch {
 		case isTemporary(p.err) && ctx.Err() == nil:
 			failed = append(failed, *p)
-		case isRefusal(p.err) && !p.isSecond:
+		case (isRefusal(p.err) || errors.Is(p.err, store.ErrEarlierOpen)) && !p.isSecond:
 			p.lease.failBatch()
 			refused = append(refused, p.releaseInstead())
 		default:
@@ -222,6 +230,7 @@ func (s *settler) finishLeases(ctx context.Context, done []pendingSettle) {
 		leases[i] = p.lease
 		switch {
 		case p.err == nil:
+			p.lease.isFinished.Store(!p.decision.comesAgain())
 			s.recordSettled(ctx, p)
 			continue
 		case isLost(p.err):
@@ -312,7 +321,7 @@ func (s *settler) callStore(ctx context.Context, batch []pendingSettle) {
 		p := &batch[i]
 		request.Settlements[i] = store.Settlement{
 			Lease: p.lease.lease, Outcome: p.decision.outcome, Delay: p.decision.delay, Reason: p.decision.reason,
-			InTx: p.lease.isInTx.Load(),
+			InTx: p.lease.isInTx.Load(), After: p.after,
 		}
 	}
 	limited, end := s.calls.limitTime(ctx, maxCallTime)
@@ -332,6 +341,8 @@ func (s *settler) callStore(ctx context.Context, batch []pendingSettle) {
 func (p *pendingSettle) setError(err error) {
 	l := p.lease
 	switch {
+	case errors.Is(err, store.ErrEarlierOpen): // the store still has the lease
+		p.err = err
 	case isLost(err) && l.ackedTx.Load(): // the transaction was committed, although the handler returned an error
 		p.err, p.decision = nil, decision{outcome: store.Acknowledge}
 	case isLost(err) && l.isAmbiguous.Load():

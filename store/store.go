@@ -59,6 +59,10 @@ type Lease struct {
 // rheo.ErrStaleLease: consumers treat both alike, and metrics tell them apart.
 var ErrReceiptMismatch = errors.New("receipt mismatch")
 
+// ErrEarlierOpen means that a settlement does not count, because its event After is not finished; see [Settlement]. A store wraps it
+// together with rheo.ErrStaleLease. The lease stays, so a repeated request gets the same answer. The consumer then releases the event.
+var ErrEarlierOpen = errors.New("an earlier event of its key or partition is not finished")
+
 // ErrOtherLast means that the last event of a partition is not the one that an append expects. A store wraps it together with rheo.ErrConflict.
 var ErrOtherLast = errors.New("there are other events")
 
@@ -193,6 +197,10 @@ type Settlement struct {
 	// InTx is true if rheo.AckTx was called for the lease. Its transaction may have committed, and may even still be open. If the store
 	// can settle the lease, that transaction must not commit any more.
 	InTx bool
+	// After is the sequence of an earlier event that the same fetch has leased, and that must be finished before this one. It is 0 if there is
+	// none. The caller has finished that event, or does so in this request. If it is open nevertheless, the database has lost its settlement,
+	// or its lease was lost. The store then changes nothing for this event, and returns [ErrEarlierOpen]. A release ignores After.
+	After int64 `json:",omitzero"`
 }
 
 // Outcome is the result of handling an event.

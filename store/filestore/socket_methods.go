@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -176,6 +177,13 @@ func (j *joinedStore) Renew(ctx context.Context, r store.RenewRequest) ([]error,
 
 func (j *joinedStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	out, err := j.callOwner(ctx, &request{Method: "Settle", Settle: r})
+	if errors.Is(err, rheo.ErrUnsupported) { // the owner has an older version, which does not know the field After
+		r.Settlements = slices.Clone(r.Settlements)
+		for i := range r.Settlements {
+			r.Settlements[i].After = 0
+		}
+		out, err = j.callOwner(ctx, &request{Method: "Settle", Settle: r})
+	}
 	return out.LeaseErrors, err
 }
 

@@ -112,13 +112,19 @@ func (l *Ledger) All() iter.Seq[Run] {
 }
 
 // IsOpen reports whether the event was offered and is not finished.
-func (l *Ledger) IsOpen(sequence int64) bool {
+func (l *Ledger) IsOpen(sequence int64) bool { return l.findRun(sequence) != nil }
+
+// findRun returns the run that has the event, or nil.
+func (l *Ledger) findRun(sequence int64) *Run {
 	i := l.runs.findChunk(sequence)
 	if i == len(l.runs.chunks) {
-		return false
+		return nil
 	}
 	c := &l.runs.chunks[i]
-	return c.runs[c.findRun(sequence)].From <= sequence
+	if run := &c.runs[c.findRun(sequence)]; run.From <= sequence {
+		return run
+	}
+	return nil
 }
 
 // OpenIn returns the open events from first to last, ascending. The ledger must not be changed meanwhile.

@@ -45,17 +45,20 @@ type Settlement struct {
 	Outcome   Outcome
 	NotBefore int64  // Nack and Release; 0 is at once
 	Reason    string // Nack and Reject
+	After     int64  // an earlier event that must be finished first, or 0; Release ignores it
 }
 
 // Settled is the result of a batch of settlements.
 type Settled struct {
 	Held []bool // by the index in the batch: whether the lease was held, and so is settled
 	Dead []Dead // ascending; neighbours with the same attempts and reason are one entry
+	// Early has the indexes of the items that have changed nothing because their event After is open. Their leases stay.
+	Early []int
 }
 
 // Settle settles each delivery that is still leased under the claim of its item, even if the lease has expired. It reports the
 // other items as not held, and ignores them. An item is also not held if an earlier item has settled its delivery, or if its
-// outcome is unknown.
+// outcome is unknown, or if it is early; see [Settled].
 //
 // A Nack of attempt maxAttempts or above rejects, with the same reason; if
 // maxAttempts is below 1 there is no bound.
@@ -63,12 +66,14 @@ type Settled struct {
 // The batch may be in any order, and is fastest ascending. Items next to each
 // other with the same claim and outcome cost little more than one.
 func (l *Ledger) Settle(batch []Settlement, maxAttempts int) Settled {
+	order := sortIndexes(len(batch), func(i int) int64 { return batch[i].Sequence })
+	early := l.findEarly(batch, order)
 	s := settleBatch{
 		edit:        l.runs.newEditor(),
-		batch:       batch,
-		order:       sortIndexes(len(batch), func(i int) int64 { return batch[i].Sequence }),
+		batch:       withoutItems(batch, early),
+		order:       order,
 		maxAttempts: maxAttempts,
-		Settled:     Settled{Held: make([]bool, len(batch))},
+		Settled:     Settled{Held: make([]bool, len(batch)), Early: early},
 	}
 	for i := 0; i < len(batch); {
 		i = s.settleFrom(i)

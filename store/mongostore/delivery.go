@@ -115,6 +115,9 @@ func (g *groupStorage) loadAll(ctx context.Context, q *delivery.Query) (delivery
 	if err != nil {
 		return s, err
 	}
+	if err := g.removeNeedlessNotes(ctx, documents); err != nil && q.Reopens { // for other steps, they do no harm
+		return s, err
+	}
 	for _, d := range documents {
 		row := g.newRow(d)
 		if ranges := delivery.RangesIn(q.Dead, d.Partition); len(ranges) > 0 {

@@ -82,13 +82,17 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	}
 	// The snapshot of the transaction is too old for this, and so can be what a majority has.
 	latest := t.mongo.collections.ledgers.Clone(options.Collection().SetReadConcern(readconcern.Local()))
-	documents, err := t.mongo.readLedgersIn(outside, latest, g, settle.Partitions(), nil)
+	earlier := listEarlier(r.Settlements)
+	documents, err := t.mongo.readLedgersIn(outside, latest, g, settle.Partitions(), earlier)
 	if err != nil {
 		return nil, err
 	}
 	for _, d := range documents {
 		l, err := d.decodeLedger()
 		if err != nil {
+			return nil, err
+		}
+		if err := t.finishEarlier(inTx, g, d, l, earlier); err != nil {
 			return nil, err
 		}
 		for _, ref := range settle.Refs(d.Partition) {
@@ -108,6 +112,47 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 		_, err = t.mongo.collections.ledgers.DeleteMany(inTx, withID(slices.Collect(maps.Keys(unused))))
 	}
 	return results, t.convertError(inTx, err)
+}
+
+// listEarlier returns the events that the settlements follow, apart from those that they settle themselves.
+func listEarlier(settlements []store.Settlement) (earlier []delivery.Range) {
+	isSettled := make(map[delivery.Range]bool, len(settlements))
+	for _, s := range settlements {
+		isSettled[delivery.Range{Partition: s.Lease.Partition, From: s.Lease.Sequence, To: s.Lease.Sequence}] = true
+	}
+	for _, s := range settlements {
+		if event := (delivery.Range{Partition: s.Lease.Partition, From: s.After, To: s.After}); s.After != 0 && !isSettled[event] {
+			earlier = append(earlier, event)
+		}
+	}
+	return earlier
+}
+
+// finishEarlier finishes those of the earlier events in l that have a note. Usually the note came with the ledger. Otherwise only the
+// transaction sees it: it has written the note itself, or somebody has deleted the note just after the ledger was read.
+func (t *txStore) finishEarlier(inTx context.Context, g *group, d *ledgerDocument, l *ledger.Ledger, earlier []delivery.Range) error {
+	finish := func(notes []note) {
+		for _, n := range notes {
+			l.Finish([]ledger.Range{{From: n.Sequence, To: n.Sequence}})
+		}
+	}
+	finish(d.notes)
+	var ids []string
+	for _, event := range earlier {
+		if event.Partition == d.Partition && l.IsOpen(event.From) {
+			ids = append(ids, noteID(g, d.Partition, event.From))
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	var notes []note
+	cursor, err := t.mongo.collections.ledgers.Find(inTx, withID(ids))
+	if err == nil {
+		err = cursor.All(inTx, &notes)
+	}
+	finish(notes)
+	return t.convertError(inTx, err)
 }
 
 // insertNotes returns the IDs of the notes that are new. It uses upserts, because an insert of a duplicate would end the transaction.
@@ -134,27 +179,71 @@ func (t *txStore) insertNotes(ctx context.Context, g *group, settle *storekit.Se
 	return isNew, nil
 }
 
-// usableNotes returns the notes whose event is leased, each with the present lease, and those whose event is finished. If an event waits, its
-// transaction has committed after it lost the lease. That note stays until the next lease.
+// usableNotes returns the notes whose event is leased, each with the present lease. If an event waits or is a dead letter, its transaction has
+// committed after it lost the lease. That note stays until the next lease.
 func (d *ledgerDocument) usableNotes() (notes []delivery.Note) {
 	if len(d.notes) == 0 {
 		return nil
 	}
-	var runs []ledger.Run
-	if l, err := d.decodeLedger(); err == nil { // only Seek goes on with a damaged ledger, and it forgets everything
-		runs = slices.Collect(l.All())
+	l, err := d.decodeLedger()
+	if err != nil { // only Seek goes on with a damaged ledger
+		return nil
 	}
+	runs := slices.Collect(l.All())
 	for _, n := range d.notes {
-		usable := delivery.Note{Ref: ledger.Ref{Sequence: n.Sequence}, Location: strconv.FormatInt(n.Token, 10)}
 		i, _ := slices.BinarySearchFunc(runs, n.Sequence, func(r ledger.Run, sequence int64) int { return cmp.Compare(r.To, sequence) })
-		if i < len(runs) && runs[i].From <= n.Sequence {
-			if usable.Claim = runs[i].Claim; runs[i].State != ledger.Leased {
-				continue
-			}
+		if i < len(runs) && runs[i].From <= n.Sequence && runs[i].State == ledger.Leased {
+			notes = append(notes, n.withClaim(runs[i].Claim))
 		}
-		notes = append(notes, usable)
 	}
 	return notes
+}
+
+func (n note) withClaim(claim uint64) delivery.Note {
+	return delivery.Note{Ref: ledger.Ref{Sequence: n.Sequence, Claim: claim}, Location: strconv.FormatInt(n.Token, 10)}
+}
+
+// findNeedlessNotes returns the notes whose event cannot come again without a replay: it is not in the ledger, not in a waiting row, and no
+// dead letter. Such notes are rare. They are left if a process ends before it has deleted them, or if a transaction commits late.
+func (g *groupStorage) findNeedlessNotes(ctx context.Context, d *ledgerDocument) (needless []delivery.Note, err error) {
+	if len(d.notes) == 0 {
+		return nil, nil
+	}
+	l, err := d.decodeLedger()
+	if err != nil { // only Seek goes on with a damaged ledger, and it forgets everything
+		l = ledger.New(math.MaxInt64)
+	}
+	u := newLedgerUpdate(d, l)
+	for _, n := range d.notes {
+		if n.Sequence > l.Cursor() || l.IsOpen(n.Sequence) {
+			continue
+		}
+		event := []store.Range{{From: n.Sequence, To: n.Sequence}}
+		open, err := g.findOpen(ctx, u, event[0])
+		if err != nil {
+			return nil, err
+		}
+		if err := g.loadDeadLetters(ctx, u, event); err != nil {
+			return nil, err
+		}
+		if len(open) == 0 && len(u.deadIn(event)) == 0 {
+			needless = append(needless, n.withClaim(0))
+		}
+	}
+	return needless, nil
+}
+
+// removeNeedlessNotes deletes the notes that findNeedlessNotes returns.
+func (g *groupStorage) removeNeedlessNotes(ctx context.Context, documents []*ledgerDocument) error {
+	var rows []delivery.Row
+	for _, d := range documents {
+		notes, err := g.findNeedlessNotes(ctx, d)
+		if err != nil {
+			return err
+		}
+		rows = append(rows, delivery.Row{Partition: d.Partition, Notes: notes})
+	}
+	return g.removeNotes(ctx, rows)
 }
 
 // removeNotes deletes the notes of rows whose events are finished.
@@ -163,7 +252,7 @@ func (g *groupStorage) removeNotes(ctx context.Context, rows []delivery.Row) err
 	var tokens []int64
 	for _, r := range rows {
 		for _, n := range r.Notes {
-			token, _ := strconv.ParseInt(n.Location, 10, 64) // usableNotes has written it
+			token, _ := strconv.ParseInt(n.Location, 10, 64) // withClaim has written it
 			ids, tokens = append(ids, noteID(g.group, r.Partition, n.Sequence)), append(tokens, token)
 		}
 	}
@@ -187,12 +276,10 @@ func (g *groupStorage) loadForRepair(ctx context.Context, q *delivery.Query) (de
 	if s, err = g.loadAll(ctx, q); err != nil {
 		return s, err
 	}
-	finished := slices.Clone(s.Rows)
 	for i := range s.Rows {
-		finished[i].Notes = slices.DeleteFunc(finished[i].Notes, func(n delivery.Note) bool { return n.Claim != 0 })
 		s.Rows[i].Notes = nil
 	}
-	return s, g.removeNotes(ctx, finished)
+	return s, nil
 }
 
 // finishNotesOf moves the notes of ledgers that were just read into them. If that fails, for example for a user who may only read, a later call does it.

@@ -108,9 +108,14 @@ func (p *partitionLeases) eachRun(alike func(a, b int) bool, f func(first, last 
 	}
 }
 
-// loseLeases sets the results of leases that a script has reported as lost, by their places.
+// loseLeases sets the results of leases that a script has reported as lost, by their places. A negative place means that the
+// lease is held, but an earlier event is open.
 func (p *partitionLeases) loseLeases(reply any, results []error) {
 	for _, place := range leadingIntegers(reply) {
+		if place < 0 {
+			results[p.leases[-place-1].item] = storekit.ErrEarlierOpen
+			continue
+		}
 		results[p.leases[place-1].item] = storekit.ErrLeaseLost
 	}
 }

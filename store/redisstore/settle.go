@@ -2,6 +2,8 @@ package redisstore
 
 import (
 	"context"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/rheo-go/rheo/store"
@@ -36,12 +38,29 @@ func newSettleCall(g *group, p *partitionLeases, testTime string, settlements []
 		x, y := &settlements[a], &settlements[b]
 		return x.Outcome == y.Outcome && x.Delay == y.Delay && x.Reason == y.Reason
 	}
+	rest := p.leases
 	p.eachRun(alike, func(first, last heldLease) {
 		s := &settlements[first.item]
-		args = append(args, first.token, first.sequence, last.sequence, string(s.Outcome), ceilMillis(s.Delay), s.Reason)
+		run := rest[:last.sequence-first.sequence+1]
+		rest = rest[len(run):]
+		args = append(args, first.token, first.sequence, last.sequence, string(s.Outcome), ceilMillis(s.Delay), s.Reason, formatAfters(run, settlements))
 	})
 	k := &g.keys[p.partition]
 	return newCall(settleScript, []string{k.log, k.state, k.reasons, k.dead, k.batches, k.strikes}, args...)
+}
+
+// formatAfters returns the field After for each lease of a run, with spaces between them. It returns "" if none of them counts.
+func formatAfters(run []heldLease, settlements []store.Settlement) string {
+	hasAfter := func(l heldLease) bool { return settlements[l.item].After != 0 }
+	if settlements[run[0].item].Outcome == store.Release || !slices.ContainsFunc(run, hasAfter) {
+		return ""
+	}
+	var text []byte
+	for _, l := range run {
+		text = strconv.AppendInt(text, settlements[l.item].After, 10)
+		text = append(text, ' ')
+	}
+	return string(text)
 }
 
 // Renew implements [rheo.Store].

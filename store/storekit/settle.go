@@ -1,9 +1,11 @@
 package storekit
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 )
@@ -54,7 +56,7 @@ func (s *Settle) findPart(partition, capacity int) *settlePart {
 }
 
 func ledgerSettlement(s *store.Settlement, ref ledger.Ref, now time.Time) ledger.Settlement {
-	out := ledger.Settlement{Ref: ref, Reason: s.Reason}
+	out := ledger.Settlement{Ref: ref, Reason: s.Reason, After: s.After}
 	if s.Delay > 0 {
 		out.NotBefore = now.Add(s.Delay).UnixMicro()
 	}
@@ -104,8 +106,14 @@ func (s *Settle) Apply(partition int, l *ledger.Ledger, maxAttempts int) (dead [
 			s.results[part.items[i]] = ErrLeaseLost
 		}
 	}
+	for _, i := range settled.Early {
+		s.results[part.items[i]] = ErrEarlierOpen
+	}
 	return settled.Dead, changed
 }
+
+// ErrEarlierOpen is the result of a settlement whose event After is open; see [store.Settlement].
+var ErrEarlierOpen = fmt.Errorf("%w: %w; both will be delivered again", rheo.ErrStaleLease, store.ErrEarlierOpen)
 
 // Results returns the result for each settlement of the request.
 func (s *Settle) Results() []error { return s.results }

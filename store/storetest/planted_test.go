@@ -16,6 +16,7 @@ var plantedBugs = map[string]string{
 	"delayed events starve new ones":                     "fairness/many delayed events leave a share for new events",
 	"delayed events come by their sequence":              "fairness/many delayed events come in the order in which they became due",
 	"the filter of the caller counts":                    "filters/only the stored filter passes events",
+	"a later event is finished before an open one":       "ordering/a settlement does not count while the event before it is open",
 	"deleted events are not counted":                     "missing/events that somebody has deleted count as missed",
 	"a sequence is missing":                              "log/a reader that follows concurrent writers sees no gaps",
 	"the last sequence is too high":                      "log/a reader that follows concurrent writers sees no gaps",

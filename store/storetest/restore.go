@@ -12,6 +12,8 @@ func restoreCases() []testCase {
 		{name: "the database goes back in time", run: databaseGoesBack},
 		{name: "the database goes back in time under a filter", run: filterGoesBack},
 		{name: "processes keep the order of keys after the database has gone back", needs: []ability{shared}, run: keysGoBack},
+		{name: "the last event of a key is handled last", run: func(s *subject) { lastEventAfterRestore(s, rheo.OrderingKey) }},
+		{name: "the last event of an ordered partition is handled last", run: func(s *subject) { lastEventAfterRestore(s, rheo.OrderingPartition) }},
 	})
 }
 

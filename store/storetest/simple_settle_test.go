@@ -7,6 +7,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 func (b *simpleStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
@@ -16,7 +17,7 @@ func (b *simpleStore) Settle(ctx context.Context, r store.SettleRequest) ([]erro
 	}
 	defer b.mu.Unlock()
 	results := make([]error, len(r.Settlements))
-	for i := range r.Settlements {
+	for _, i := range settlingOrder(r.Settlements) {
 		settlement := &r.Settlements[i]
 		e, at, err := b.findLeased(g, &settlement.Lease, string(settlement.Outcome))
 		if err != nil {
@@ -24,6 +25,10 @@ func (b *simpleStore) Settle(ctx context.Context, r store.SettleRequest) ([]erro
 			if b.has("a lost lease ends the batch") {
 				break
 			}
+			continue
+		}
+		if g.isEarly(settlement) && !b.has("a later event is finished before an open one") {
+			results[i] = storekit.ErrEarlierOpen
 			continue
 		}
 		if b.has("only one partition is settled") && at.partition != r.Settlements[0].Lease.Partition {
@@ -44,6 +49,21 @@ func (b *simpleStore) Settle(ctx context.Context, r store.SettleRequest) ([]erro
 		b.wake(r.Stream)
 	}
 	return results, nil
+}
+
+// settlingOrder returns the indexes of the settlements. Each comes after the one that it follows.
+func settlingOrder(settlements []store.Settlement) []int {
+	order := make([]int, len(settlements))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(settlements[a].After, settlements[b].After) })
+	return order
+}
+
+func (g *simpleGroup) isEarly(s *store.Settlement) bool {
+	earlier := g.events[place{s.Lease.Partition, s.After}]
+	return earlier != nil && !earlier.dead && s.Outcome != store.Release
 }
 
 func errorLength(err error) int {

@@ -170,7 +170,7 @@ func allGroups() []group {
 		{"fencing", fencingCases()},
 		{"settle", settleCases()},
 		{"frontier", frontierCases()},
-		{"ordering", orderingCases()},
+		{"ordering", append(orderingCases(), lastEventCases()...)},
 		{"keys", keyCases()},
 		{"reordering", reorderingCases()},
 		{"fairness", fairnessCases()},
@@ -193,6 +193,6 @@ func allGroups() []group {
 		{"due", dueCases()},
 		{"durability", append(durabilityCases(), durableScheduleCase(), durableWaitingCase())},
 		{"sharing", append(sharingCases(), sharedScheduleCase())},
-		{"transactions", append(transactionCases(), scheduleTxCases()...)},
+		{"transactions", slices.Concat(transactionCases(), scheduleTxCases(), lateCommitCases())},
 	}
 }

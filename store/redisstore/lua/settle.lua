@@ -1,8 +1,8 @@
 -- Ends leases in one partition.
 -- KEYS: log, group, reasons, dead letters, untouched batches, strikes
--- ARGV: group, time in tests; then, for each run of leases that end alike, token, first and last sequence, outcome, delay in ms
---       and reason
--- Returns which leases are lost: their places, counted through all runs.
+-- ARGV: group, time in tests; then, for each run of leases that end alike, token, first and last sequence, outcome, delay in ms,
+--       reason, and for each of its events the sequence that must be finished before it or 0, or '' if there are none
+-- Returns which leases are lost: their places, counted through all runs. The place is negative if an earlier event is open.
 --
 -- An untouched batch is a lease of several new events in a row, of which nothing has changed since the fetch. The hash of
 -- untouched batches has its token, and its first and last sequence. To acknowledge the beginning of such a batch, the script
@@ -10,7 +10,7 @@
 local log, state, reasons, dead, batches, strikes = unpack(KEYS)
 local group = ARGV[1]
 local now = current_time(ARGV[2])
-local FIRST_RUN, RUN_ARGUMENTS = 3, 6
+local FIRST_RUN, RUN_ARGUMENTS = 3, 7
 
 local saved = call('HMGET', state, 'position', 'attempts', 'waits')
 if not saved[1] then
@@ -48,6 +48,25 @@ local function find_held(token, first, last)
   lose_until(last + 1)
   places = places + last - first + 1
   return sequences, attempts
+end
+
+-- remove_early takes the result of find_held, and leaves out the events that follow an open one. Package ledger explains why.
+local function remove_early(sequences, attempts, first, last, afters, finishes)
+  local after_of, kept, kept_attempts, finished = {}, {}, {}, {}
+  for after in string.gmatch(afters, '%d+') do
+    after_of[#after_of + 1] = tonumber(after)
+  end
+  for i, sequence in ipairs(sequences) do
+    local after = after_of[sequence - first + 1]
+    if after == 0 or finished[after] or #call('XPENDING', log, group, after, after, 1) == 0 then
+      kept[#kept + 1] = sequence
+      kept_attempts[#kept] = attempts[i]
+      finished[sequence] = finishes
+    else
+      lost[#lost + 1] = -(places - (last - sequence))
+    end
+  end
+  return kept, kept_attempts
 end
 
 -- acknowledge_untouched acknowledges events if they are the beginning of an untouched batch, and returns whether they were.
@@ -150,11 +169,15 @@ local function release_events(sequences, attempts, delay)
   end
 end
 
-local function settle_run(token, first, last, outcome, delay, reason)
-  if outcome == 'acknowledge' and last > first and acknowledge_untouched(token, first, last) then
+local function settle_run(token, first, last, outcome, delay, reason, afters)
+  local may_be_untouched = outcome == 'acknowledge' and last > first and (afters == '' or find_frontier(log, group, position) >= first - 1)
+  if may_be_untouched and acknowledge_untouched(token, first, last) then
     return
   end
   local sequences, attempts = find_held(tonumber(token), first, last)
+  if afters ~= '' then
+    sequences, attempts = remove_early(sequences, attempts, first, last, afters, outcome ~= 'retry')
+  end
   if #sequences > 0 then
     call('HDEL', batches, token)
   end
@@ -172,8 +195,8 @@ local function settle_run(token, first, last, outcome, delay, reason)
 end
 
 for i = FIRST_RUN, #ARGV, RUN_ARGUMENTS do
-  local token, first, last, outcome, delay, reason = unpack(ARGV, i, i + RUN_ARGUMENTS - 1)
-  settle_run(token, tonumber(first), tonumber(last), outcome, tonumber(delay), reason)
+  local token, first, last, outcome, delay, reason, afters = unpack(ARGV, i, i + RUN_ARGUMENTS - 1)
+  settle_run(token, tonumber(first), tonumber(last), outcome, tonumber(delay), reason, afters)
 end
 if has_retried and waits > now and has_many_waiting(log, group) then
   waits = 0 -- so that the next fetch parks them

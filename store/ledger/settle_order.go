@@ -1,0 +1,62 @@
+package ledger
+
+import (
+	"slices"
+	"sort"
+)
+
+// One fetch may lease several events of a key, and its consumer settles them one after the other. If the database goes back in time
+// meanwhile, it may keep the leases and lose an acknowledgement:
+//
+//	fetch 1 and 2, acknowledge 1, [the database loses that], acknowledge 2
+//
+// Event 1 will come again. If event 2 were finished, the older event would be the last one handled. So a settlement names the event that
+// it follows, and counts only if that event is finished.
+
+// findEarly returns the indexes of the items that hold their lease, but follow an event that is open and that the batch does not finish.
+// Order is the result of sortIndexes.
+func (l *Ledger) findEarly(batch []Settlement, order []int) (early []int) {
+	if !slices.ContainsFunc(batch, func(s Settlement) bool { return s.After != 0 }) {
+		return nil
+	}
+	var finished []Range // by the items so far
+	var settled int64    // the sequence of the last item that counts
+	var run *Run
+	for i := range batch {
+		at := indexAt(order, i)
+		item := &batch[at]
+		if run == nil || item.Sequence > run.To {
+			run = l.findRun(item.Sequence)
+		}
+		if run == nil || run.State != Leased || run.Claim != item.Claim || item.Sequence == settled {
+			continue
+		}
+		if item.After != 0 && item.Outcome != Release && !inRanges(finished, item.After) && l.IsOpen(item.After) {
+			early = append(early, at)
+			continue
+		}
+		settled = item.Sequence
+		if item.Outcome == Ack || item.Outcome == Reject {
+			finished = ExtendRanges(finished, item.Sequence)
+		}
+	}
+	return early
+}
+
+// inRanges reports whether one of the ranges has the sequence. They are ascending.
+func inRanges(ranges []Range, sequence int64) bool {
+	i := sort.Search(len(ranges), func(i int) bool { return ranges[i].To >= sequence })
+	return i < len(ranges) && ranges[i].From <= sequence
+}
+
+// withoutItems returns a batch in which the items with these indexes have no outcome, so that they change nothing.
+func withoutItems(batch []Settlement, indexes []int) []Settlement {
+	if len(indexes) == 0 {
+		return batch
+	}
+	batch = slices.Clone(batch)
+	for _, i := range indexes {
+		batch[i].Outcome = 0
+	}
+	return batch
+}

@@ -1,0 +1,67 @@
+package storetest
+
+import (
+	"errors"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// In these cases a process stops between AckTx and its commit, for longer than its lease. Another process takes the event over. A store may
+// refuse the late commit or accept it. In both cases the event has one effect.
+func lateCommitCases() []testCase {
+	return addNeed(transactions, []testCase{
+		{name: "a late commit has one effect if its event waits for a retry", run: func(s *subject) { commitLate(s, store.Retry) }},
+		{name: "a late commit has one effect if its event is redriven", run: func(s *subject) { commitLate(s, store.Reject) }},
+	})
+}
+
+// commitLate lets the other process settle the event with the outcome before the commit.
+func commitLate(s *subject, outcome store.Outcome) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	late := s.beginTx()
+	s.noError(s.settleTx(late, store.Acknowledge, s.fetchNext("g", 1)...)[0])
+	if !s.config.OneWriter && s.takesOverDuringTx() {
+		s.expireLeases()
+		s.settleAll(store.Settlement{Outcome: outcome, Delay: time.Hour, Reason: "down"}, s.fetchNext("g", 1))
+		s.fillPartition(0, 100)
+		s.failAll(100)
+		s.fillPartition(0, 1)
+		s.ack(s.fetchNext("g", 102)...) // this fetch moves the events that wait into rows
+	}
+	effects := 0
+	if late.Commit() == nil {
+		effects++
+	}
+	s.groupInfo("g") // a store may tidy up here
+	s.repair("g", store.Redrive, nil)
+	s.repair("g", store.RetryNow, nil)
+	for _, d := range s.fetchEvents("g", 200) {
+		if d.Sequence > 1 {
+			s.ack(d)
+		} else if s.commitAck(d) {
+			effects++
+		}
+	}
+	equal(s, "transactions that have committed", effects, 1)
+	equal(s, "lag", s.groupLag("g"), 0)
+}
+
+// takesOverDuringTx reports whether a fetch can take over an event that an open transaction has acknowledged. Other stores lock the ledger.
+func (s *subject) takesOverDuringTx() bool { return hasInterface[store.TxFinisher](s.store) }
+
+// commitAck acknowledges an event in a transaction, as a consumer does, and reports whether it has committed.
+func (s *subject) commitAck(d *rheo.Delivery) bool {
+	s.Helper()
+	tx := s.beginTx()
+	err := s.settleTx(tx, store.Acknowledge, d)[0]
+	if errors.Is(err, rheo.ErrStaleLease) {
+		s.noError(tx.Rollback())
+		s.settle("g", store.Settlement{Lease: d.Lease, Outcome: store.Retry, InTx: true})
+		return false
+	}
+	s.noError(errors.Join(err, tx.Commit()))
+	return true
+}
