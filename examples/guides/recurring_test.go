@@ -3,7 +3,10 @@ package guides
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"log/slog"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +17,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheotest"
+	"github.com/rheo-go/rheo/store/memstore"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
@@ -56,16 +60,20 @@ func reindexSoon(ctx context.Context, products *rheo.Stream, productID string) e
 	return err
 }
 
-func publishHourly(ctx context.Context, reports *rheo.Stream) error {
-	return reports.Repeat(ctx, "hourly", rheo.Every(time.Hour), rheo.Event{Type: "report.due"})
-}
-
-func publishWeekly(ctx context.Context, reports *rheo.Stream) error {
-	mondays, err := cron.ParseStandard("CRON_TZ=Europe/Berlin 0 9 * * MON")
+func publishNightly(ctx context.Context, reports *rheo.Stream) error {
+	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		return err
 	}
-	return reports.Repeat(ctx, "weekly", mondays, rheo.Event{Type: "report.due"})
+	return reports.Repeat(ctx, "nightly", rheo.Daily(2, 30, berlin), rheo.Event{Type: "report.due"})
+}
+
+func publishOnWorkdays(ctx context.Context, reports *rheo.Stream) error {
+	workdays, err := cron.ParseStandard("CRON_TZ=Europe/Berlin 0 9 * * MON-FRI")
+	if err != nil {
+		return err
+	}
+	return reports.Repeat(ctx, "workdays", workdays, rheo.Event{Type: "report.due"})
 }
 
 // openShop returns a database with the tables of the examples, and a client with the streams.
@@ -139,18 +147,36 @@ func TestDebounce(t *testing.T) {
 
 func TestRecurringReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := rheotest.New(t, "hourly", "weekly")
-		time.Sleep(time.Until(time.Date(2000, time.March, 20, 0, 0, 0, 0, time.UTC))) // summer time begins on the 26th
-		hours, days := endAfter(t, 150*time.Minute), endAfter(t, 8*24*time.Hour)
+		client := rheotest.New(t, "nightly", "workdays")
+		time.Sleep(time.Until(time.Date(2000, time.March, 24, 6, 0, 0, 0, time.UTC))) // summer time begins on Sunday, the 26th
+		ctx := endAfter(t, 80*time.Hour)
 		var processes sync.WaitGroup
 		for range 3 {
-			processes.Go(func() { expect(t, publishHourly(hours, client.Stream("hourly")), "<nil>") })
-			processes.Go(func() { expect(t, publishWeekly(days, client.Stream("weekly")), "<nil>") })
+			processes.Go(func() { expect(t, publishNightly(ctx, client.Stream("nightly")), "<nil>") })
+			processes.Go(func() { expect(t, publishOnWorkdays(ctx, client.Stream("workdays")), "<nil>") })
 		}
 		processes.Wait()
-		expect(t, listIDs(t, client.Stream("hourly")), "[hourly/2000-03-20T01:00:00Z hourly/2000-03-20T02:00:00Z]")
-		expect(t, listIDs(t, client.Stream("weekly")), "[weekly/2000-03-20T08:00:00Z weekly/2000-03-27T07:00:00Z]")
+		expect(t, listIDs(t, client.Stream("nightly")), "[nightly/2000-03-25T01:30:00Z nightly/2000-03-26T01:30:00Z nightly/2000-03-27T00:30:00Z]")
+		expect(t, listIDs(t, client.Stream("workdays")), "[workdays/2000-03-24T08:00:00Z workdays/2000-03-27T07:00:00Z]")
 	})
+}
+
+func TestCronWithoutAZone(t *testing.T) {
+	for text, warns := range map[string]string{
+		"0 9 * * *": "true", "CRON_TZ=Local 0 9 * * *": "true", "0 * * * MON": "true", "0 */2 * * *": "true", "@monthly": "true",
+		"CRON_TZ=UTC 0 9 * * *": "false", "CRON_TZ=Asia/Kolkata 0 9 * * *": "false", "*/5 * * * *": "false", "@every 1h": "false",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			client := rheo.New(memstore.New(nil), &rheo.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			reports, err := client.EnsureStream(t.Context(), "reports", nil)
+			must(t, err)
+			times, err := cron.ParseStandard(text)
+			must(t, err)
+			must(t, reports.Repeat(endAfter(t, time.Second), "report", times, rheo.Event{}))
+			expect(t, fmt.Sprint(text, ": ", strings.Contains(log.String(), "no time zone")), text+": "+warns)
+		})
+	}
 }
 
 // The guide says what this library does with a time of day that is missing, or comes twice.

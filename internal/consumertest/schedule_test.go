@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -72,22 +71,6 @@ func (b *scheduleBed) loggedIDs() (ids []string) {
 		ids = append(ids, strings.Replace(e.ID, "/2000-01-01T", " ", 1))
 	}
 	return ids
-}
-
-// repeat runs Repeat in a process of its own, until stop is called.
-func (b *scheduleBed) repeat(times rheo.Recurrence) (stop func()) {
-	ctx, cancel := context.WithCancel(b.t.Context())
-	var ended sync.WaitGroup
-	ended.Go(func() {
-		if err := b.newProcessClient().Stream("stream").Repeat(ctx, "tick", times, rheo.Event{}); err != nil {
-			b.t.Error(err)
-		}
-	})
-	synctest.Wait()
-	return func() {
-		cancel()
-		ended.Wait()
-	}
 }
 
 func succeed(context.Context, *rheo.Delivery) error { return nil }
@@ -183,79 +166,5 @@ func TestStoreWithoutSchedulerStoresNothing(t *testing.T) {
 			}
 		}
 		b.expectLag(0)
-	})
-}
-
-// nextFunc is a [rheo.Recurrence].
-type nextFunc func(time.Time) time.Time
-
-func (f nextFunc) Next(t time.Time) time.Time { return f(t) }
-
-func TestRepeatAppendsEachTimeOnce(t *testing.T) {
-	for name, times := range map[string]rheo.Recurrence{
-		"Every": rheo.Every(time.Hour), "an hour after any time": nextFunc(func(t time.Time) time.Time { return t.Add(time.Hour) }),
-	} {
-		t.Run(name, func(t *testing.T) {
-			withScheduler(t, func(b *scheduleBed) {
-				for range 3 {
-					passTime(25 * time.Minute)
-					b.t.Cleanup(b.repeat(times))
-				}
-				passTime(105 * time.Minute)
-				expectEqual(t, "log", b.loggedIDs(), []string{"tick 01:00:00Z", "tick 02:00:00Z", "tick 03:00:00Z"})
-			})
-		})
-	}
-}
-
-func TestRepeatAppendsOneOfTheMissedTimes(t *testing.T) {
-	withScheduler(t, func(b *scheduleBed) {
-		b.repeat(rheo.Every(time.Hour))()
-		passTime(210 * time.Minute)
-		defer b.repeat(rheo.Every(time.Hour))()
-		expectEqual(t, "log after no process has run", b.loggedIDs(), []string{"tick 01:00:00Z"})
-		b.scheduler.failure.Store(&rheo.ErrUnavailable)
-		passTime(100 * time.Minute)
-		b.scheduler.failure.Store(nil)
-		passTime(time.Hour)
-		expectEqual(t, "log after an outage", b.loggedIDs(), []string{"tick 01:00:00Z", "tick 04:00:00Z", "tick 06:00:00Z"})
-		expectEqual(t, "warnings", b.logs.at(slog.LevelWarn, ""), []string{"cannot schedule a recurring event; trying again"})
-	})
-}
-
-func TestRepeatWithNewTimesReplacesTheWaitingEvent(t *testing.T) {
-	withScheduler(t, func(b *scheduleBed) {
-		b.repeat(rheo.Every(time.Hour))()
-		defer b.repeat(rheo.Every(2 * time.Hour))()
-		passTime(2 * time.Hour)
-		expectEqual(t, "log", b.loggedIDs(), []string{"tick 02:00:00Z"})
-	})
-}
-
-func TestRepeatEnds(t *testing.T) {
-	withScheduler(t, func(b *scheduleBed) {
-		only := time.Now().Add(time.Hour)
-		b.must(b.stream.Repeat(b.t.Context(), "tick", nextFunc(func(t time.Time) (next time.Time) {
-			if t.Before(only) {
-				next = only
-			}
-			return next
-		}), rheo.Event{}))
-		expectEqual(t, "log", b.loggedIDs(), []string{"tick 01:00:00Z"})
-		jitter := time.Duration(0)
-		for want, err := range map[string]error{
-			"must not be nil": b.stream.Repeat(b.t.Context(), "tick", nil, rheo.Event{}),
-			"must advance":    b.stream.Repeat(b.t.Context(), "tick", rheo.Every(0), rheo.Event{}),
-			"must have no ID": b.stream.Repeat(b.t.Context(), "tick", rheo.Every(time.Hour), rheo.Event{ID: "a"}),
-			"name has 0":      b.stream.Repeat(b.t.Context(), "", rheo.Every(time.Hour), rheo.Event{}),
-			"would not agree": b.stream.Repeat(b.t.Context(), "tick", nextFunc(func(t time.Time) time.Time {
-				jitter += time.Minute
-				return t.Add(jitter)
-			}), rheo.Event{}),
-		} {
-			if !errors.Is(err, rheo.ErrInvalid) || !strings.Contains(err.Error(), want) {
-				t.Errorf("got %v, want %q", err, want)
-			}
-		}
 	})
 }

@@ -23,6 +23,7 @@ func scheduleCases() []testCase {
 		{name: "a scheduled event is either cancelled or appended", run: func(s *subject) { cancelRacesAppend(s, s.stream) }},
 		{name: "Erase removes scheduled events", run: scheduledAreErased},
 		{name: "scheduled events end with their stream", run: scheduledEndWithStream},
+		{name: "Repeat gives each key an event at each time, once", run: repeatForEachKey},
 	})
 }
 
@@ -364,6 +365,53 @@ func scheduledEndWithStream(s *subject) {
 		equal(s, "partition in the new stream", e.Partition, partition)
 	}
 	s.checkScheduled("e", "f", "g")
+}
+
+// timeList is a [rheo.Recurrence] that ends.
+type timeList []time.Time
+
+// Next implements [rheo.Recurrence].
+func (l timeList) Next(t time.Time) time.Time {
+	for _, next := range l {
+		if next.After(t) {
+			return next
+		}
+	}
+	return time.Time{}
+}
+
+func repeatForEachKey(s *subject) {
+	s.createStream(2) // so some keys share a partition
+	keys := []string{"", "alice", "Alice", "bob\n", strings.Repeat("🔑", store.MaxKeyBytes/4)}
+	name := strings.Repeat("ñ", 110)
+	times := timeList{s.timeAfter(50 * time.Millisecond), s.timeAfter(100 * time.Millisecond)}
+	repeats := 2 * len(keys)
+	var ended atomic.Int32
+	s.runTogether(repeats+1, func(i int) error {
+		if i < repeats {
+			defer ended.Add(1)
+			return s.stream.Repeat(s.Context(), name, times, rheo.Event{Key: keys[i%len(keys)]})
+		}
+		defer s.clock.Advance(time.Second)
+		for ended.Load() == 0 { // until each key has a Repeat that runs
+			info, err := s.stream.ScheduleInfo(s.Context())
+			if err != nil || info.Waiting == int64(len(keys)) {
+				return err
+			}
+		}
+		return nil
+	})
+	s.appendDueAfter(0)
+	s.checkScheduled()
+	logged, err := rheo.Collect(s.stream.Query(s.Context(), rheo.Filter{}, nil))
+	s.noError(err)
+	byKey := make(map[string]timeList)
+	for i := range logged {
+		byKey[logged[i].Key] = append(byKey[logged[i].Key], logged[i].Timestamp)
+	}
+	for i, key := range keys {
+		equal(s, fmt.Sprint("times of key ", i), fmt.Sprint(byKey[key]), fmt.Sprint(times))
+	}
 }
 
 func scheduledAfterRestart(s *subject) {

@@ -1,0 +1,382 @@
+package rheo
+
+// This file keeps the promise of Repeat: while a process runs it, each of its times gets one event.
+//
+// Each process appends its own times, and relies on no other. The ID of an event names its time, so the log stores "report" at 8:00 once,
+// however many processes append it. A process looks for the ID first, and appends what is missing. The log can also lack an ID because
+// retention has removed the event, or lose it because the database goes back. Sequences tell these cases apart.
+//
+// The scheduled event with the name of the call is only for the time that passes while no process runs.
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// Repeat appends an event at each of the times. While it runs, each of its times gets one event, however many processes call it with the
+// same name and key. If the store cannot be reached or the process stalls, the events come late. If another process has other times, each
+// gets its own, and the log says so. Repeat returns nil when ctx ends or there are no more times.
+//
+// The timestamp of each event is its planned time, and its ID is the name and this time, such as "report/2030-01-07T08:00:00Z". So leave
+// both empty. If the event has a key, the ID ends with a hash of the key.
+//
+// The next event also waits as a scheduled event with the name. If nothing runs at its time, it is appended late, as soon as Repeat or a
+// consumer of the stream runs. Further times at which no Repeat ran are skipped. If you no longer call Repeat, the waiting event still
+// comes, unless you cancel it.
+//
+// If times only adds a duration to any time, as "@every 1h" of cron libraries does, Repeat uses [Every], so that all processes agree. A
+// cron schedule without a time zone runs in UTC, and Repeat logs a warning.
+func (s *Stream) Repeat(ctx context.Context, name string, times Recurrence, event Event) error {
+	r, err := newRepetition(s, name, times, event)
+	if err == nil {
+		err = r.run(ctx)
+	}
+	return s.wrapError("repeat an event in", err)
+}
+
+// repetition is a call of Repeat. Its times are those of the store's clock.
+type repetition struct {
+	stream   *Stream
+	name     string
+	times    Recurrence
+	event    Event
+	logger   *slog.Logger
+	calledAt time.Time // by the clock of this machine
+
+	streamID  string
+	partition int          // of all events of the call
+	passed    time.Time    // all times up to here have been added to open
+	open      []time.Time  // the times that have passed, and whose events this process has not seen in the log yet
+	logged    []loggedTime // the latest times whose events it has seen there
+	earliest  int64        // the event of an open time cannot have a lower sequence
+
+	scheduled    time.Time // the time of the event that this process has left waiting
+	mayBeOverdue bool      // the waiting event may be one of a missed time, so it must be appended before it is replaced
+	warnedAt     time.Time // when the log last said that the waiting event was replaced
+	hasEnded     bool
+}
+
+// loggedTime is a time, and the sequence of its event.
+type loggedTime struct {
+	at       time.Time
+	sequence int64
+}
+
+const (
+	timesPerAppend = 100
+	maxLoggedTimes = 1000 // so many events come again after the database has gone back
+	checkedTimes   = 10   // so many of them are looked up to notice that
+)
+
+func newRepetition(s *Stream, name string, times Recurrence, event Event) (*repetition, error) {
+	if event.ID != "" || !event.Timestamp.IsZero() {
+		return nil, invalidf("event", "must have no ID and no timestamp, because each time gets its own")
+	}
+	times, err := agreeOnTimes(times)
+	if err := cmp.Or(err, checkName("name", name)); err != nil {
+		return nil, err
+	}
+	logger := s.client.logger.With(slog.String("stream", s.name), slog.String("name", name))
+	return &repetition{stream: s, name: name, times: times, event: event, logger: logger, calledAt: time.Now(), mayBeOverdue: true}, nil
+}
+
+func (r *repetition) run(ctx context.Context) error {
+	if lacksZone(r.times) {
+		r.logger.WarnContext(ctx, "the times of a recurring event have no time zone, so they count in UTC; name a zone, as in CRON_TZ=Europe/Berlin")
+	}
+	failures := failureLog{logger: r.logger, message: "cannot schedule a recurring event; trying again"}
+	hasWorked := false
+	for !r.hasEnded && ctx.Err() == nil {
+		wait, err := r.runOnce(ctx)
+		switch {
+		case err == nil:
+			hasWorked = true
+		case errors.Is(err, ErrConflict): // another version has just appended a time, with another content
+			err = nil
+			wait = minDueWait
+		case isTemporary(err), hasWorked && errors.Is(err, ErrRefused):
+			wait = idleDueWait
+		default:
+			return err
+		}
+		failures.note(ctx, err)
+		waitUnlessEnded(wait, ctx.Done())
+	}
+	return nil
+}
+
+// runOnce appends the times that have passed, and schedules the next one. It returns how long to wait before the next call.
+func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
+	// The stream is read before the clock, so its events were there before each time that is still to come.
+	info, err := r.stream.readInfo(store.AllowPending(ctx), r.stream.client.store)
+	if err != nil {
+		return 0, err
+	}
+	due, err := r.stream.findDue(ctx)
+	if err != nil {
+		return 0, err
+	}
+	readAt := time.Now()
+	r.noteStart(&info, due.now)
+	if err := r.reopenLostTimes(ctx, due.scheduler, info.Last[r.partition]); err != nil {
+		return 0, err
+	}
+	next, err := r.openPassedTimes(due.now)
+	if err != nil {
+		return 0, err
+	}
+	if err := r.appendOpenTimes(ctx, due.scheduler, info.First[r.partition]); err != nil {
+		return 0, err
+	}
+	switch {
+	case next.IsZero():
+		_, err := r.stream.AppendDue(ctx) // leaves nothing waiting
+		r.hasEnded = err == nil
+		return 0, err
+	case !next.After(due.now): // more times have passed than one append takes
+		return 0, nil
+	}
+	r.earliest = info.Last[r.partition] + 1
+	nextOnMachine := readAt.Add(next.Sub(due.now))
+	if err := r.keepScheduled(ctx, due.scheduler, next, time.Until(nextOnMachine)); err != nil {
+		return 0, err
+	}
+	return waitBefore(time.Until(nextOnMachine)), nil
+}
+
+// waitBefore returns how long to wait if the next time is so far away.
+func waitBefore(left time.Duration) time.Duration {
+	// One more look shortly before the time keeps repetition.earliest recent, however short the retention is.
+	const lead = 400 * time.Millisecond
+	if left > 2*lead {
+		left -= lead
+	}
+	return min(left, time.Hour) // the clocks may drift apart, and this machine may be suspended
+}
+
+// noteStart sets where the call begins: at the first answer of the store, and again if the name has been given to a new stream.
+func (r *repetition) noteStart(info *StreamInfo, now time.Time) {
+	r.partition = partitionOf(cmp.Or(r.event.Key, r.name), info.Config.Partitions)
+	switch {
+	case r.passed.IsZero():
+		r.passed = now.Add(-time.Since(r.calledAt).Truncate(time.Second)) // the store may have been down at first
+	case info.ID == r.streamID:
+		return
+	}
+	r.streamID = info.ID
+	r.earliest = info.Last[r.partition] + 1
+	r.logged = nil
+}
+
+// openPassedTimes adds the times up to now to the open ones. It returns the first time that it has not added, or zero if there is none.
+func (r *repetition) openPassedTimes(now time.Time) (next time.Time, err error) {
+	for {
+		next = r.times.Next(r.passed.UTC())
+		switch {
+		case next.IsZero():
+			return next, nil
+		case !next.After(r.passed):
+			return next, invalidf("times", "must advance, but Next(%s) is %s", r.passed.Format(time.RFC3339Nano), next.Format(time.RFC3339Nano))
+		case next.After(now), len(r.open) >= timesPerAppend:
+			return next, nil
+		}
+		r.open = append(r.open, next)
+		r.passed = next
+	}
+}
+
+// appendOpenTimes appends the events that the log lacks. First is the sequence of the first event that retention has left.
+func (r *repetition) appendOpenTimes(ctx context.Context, scheduler Scheduler, first int64) error {
+	for len(r.open) > 0 {
+		times := r.open[:min(len(r.open), timesPerAppend)]
+		sequences, err := r.findSequences(ctx, scheduler, times)
+		if err != nil {
+			return err
+		}
+		var missing []Event
+		for _, at := range times {
+			if e := r.eventAt(at); sequences[e.ID] == 0 {
+				missing = append(missing, e)
+			}
+		}
+		if len(missing) > 0 && first > r.earliest {
+			r.logger.WarnContext(ctx, "times of a recurring event are skipped: they are so late that retention may have removed their events",
+				slog.Int("count", len(missing)), slog.Time("first", missing[0].Timestamp))
+			r.mayBeOverdue = true
+		} else if len(missing) > 0 {
+			stored, err := r.stream.appendEvents(ctx, r.partition, missing)
+			if err != nil {
+				return err
+			}
+			for i := range stored {
+				sequences[stored[i].ID] = stored[i].Sequence
+			}
+		}
+		for _, at := range times {
+			if sequence := sequences[r.idAt(at)]; sequence > 0 {
+				r.logged = append(r.logged, loggedTime{at: at, sequence: sequence})
+			}
+		}
+		r.logged = r.logged[max(0, len(r.logged)-maxLoggedTimes):]
+		r.open = r.open[len(times):]
+	}
+	return nil
+}
+
+// reopenLostTimes opens the times again whose events the database has lost by going back. Last is the sequence of the last event.
+func (r *repetition) reopenLostTimes(ctx context.Context, scheduler Scheduler, last int64) error {
+	older := r.logged[:max(0, len(r.logged)-checkedTimes)]
+	kept, lost, err := r.checkLogged(ctx, scheduler, r.logged[len(older):], last)
+	if err != nil {
+		return err
+	}
+	if len(lost) == 0 {
+		r.logged = append(older, kept...) //nolint:gocritic // older is the beginning of r.logged
+		return nil
+	}
+	kept, lost, err = r.checkLogged(ctx, scheduler, r.logged, last)
+	if err != nil {
+		return err
+	}
+	r.logger.WarnContext(ctx, "the database has lost recurring events; appending them again", slog.Int("count", len(lost)))
+	r.logged = kept
+	r.open = append(lost, r.open...) //nolint:gocritic // the lost times are the earlier ones
+	r.scheduled = time.Time{}
+	r.mayBeOverdue = true
+	return nil
+}
+
+// checkLogged returns the times whose events are where they were, and those that are lost. It leaves out those whose IDs the log has
+// forgotten, for example by retention.
+func (r *repetition) checkLogged(
+	ctx context.Context, scheduler Scheduler, logged []loggedTime, last int64,
+) (kept []loggedTime, lost []time.Time, err error) {
+	times := make([]time.Time, len(logged))
+	for i := range logged {
+		times[i] = logged[i].at
+	}
+	sequences, err := r.findSequences(ctx, scheduler, times)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, l := range logged {
+		id := r.idAt(l.at)
+		switch {
+		case sequences[id] == l.sequence:
+			kept = append(kept, l)
+		case l.sequence > last:
+			lost = append(lost, l.at)
+		default:
+			atSequence := store.Predicate{Field: "sequence", Op: ">=", Values: []any{jsonNumber(int(l.sequence))}}
+			other, err := r.stream.findOne(store.AllowPending(ctx), r.partition, l.sequence, false, atSequence)
+			if err != nil {
+				return nil, nil, err
+			}
+			if other != nil && other.ID != id {
+				lost = append(lost, l.at)
+			}
+		}
+	}
+	return kept, lost, nil
+}
+
+// keepScheduled makes sure that the event of the next time waits in the store. That time is so far away as left says.
+func (r *repetition) keepScheduled(ctx context.Context, scheduler Scheduler, next time.Time, left time.Duration) error {
+	if next.Equal(r.scheduled) {
+		waits, err := r.stillWaits(ctx, scheduler)
+		if waits || err != nil {
+			return err
+		}
+	}
+	if r.mayBeOverdue {
+		// A store cannot find a scheduled event by its name, so this appends all that are due. They must not delay the next time.
+		limited, cancel := context.WithTimeout(ctx, max(left, idleDueWait))
+		defer cancel()
+		_, err := r.stream.AppendDue(limited)
+		if limited.Err() != nil {
+			return nil //nolint:nilerr // the next call goes on with them
+		}
+		if err != nil {
+			return err
+		}
+		r.mayBeOverdue = false
+	}
+	waiting := ScheduledEvent{At: next, Name: r.name, Event: r.eventAt(next)}
+	scheduled, err := r.stream.scheduleIn(ctx, r.stream.client.ownStore, "", []ScheduledEvent{waiting})
+	if errors.Is(err, ErrConflict) { // the log has this time already
+		return nil
+	}
+	if err == nil && scheduled[0].Sequence == 0 {
+		r.scheduled = next
+	}
+	return err
+}
+
+// stillWaits reports whether the store still has the event that this process has scheduled. If another one has replaced it, it logs that.
+func (r *repetition) stillWaits(ctx context.Context, scheduler Scheduler) (bool, error) {
+	const limit = 20 // thousands of keys may wait for the same time, and each of them has a Repeat that reads this page
+	page, err := scheduler.Scheduled(ctx, store.ScheduledRequest{
+		Stream: r.stream.name, AfterTime: storedTime(r.scheduled), Until: r.scheduled.Add(time.Microsecond), Limit: limit, Bytes: scheduledPageBytes,
+	})
+	if err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(page, func(e ScheduledEvent) bool { return e.Key == r.event.Key && e.Name == r.name }) {
+		return true, nil
+	}
+	if len(page) == limit || time.Since(r.warnedAt) < oneDay {
+		return false, nil
+	}
+	due, err := r.stream.findDue(ctx)
+	if err == nil && due.now.Before(r.scheduled) { // otherwise it may just have been appended
+		r.logger.WarnContext(ctx, "the waiting event of Repeat was replaced or cancelled; if another version has other times, each gets its own events",
+			slog.Time("next", r.scheduled))
+		r.warnedAt = time.Now()
+	}
+	return false, err
+}
+
+// findSequences returns the sequences of the events that the log has of these times, by their IDs.
+func (r *repetition) findSequences(ctx context.Context, scheduler Scheduler, times []time.Time) (map[string]int64, error) {
+	events := make([]ScheduledEvent, len(times))
+	for i, at := range times {
+		events[i].Event = Event{ID: r.idAt(at), Partition: r.partition}
+	}
+	found, err := r.stream.findLogged(ctx, scheduler, events)
+	sequences := make(map[string]int64, len(times))
+	for id := range found {
+		sequences[id.id] = found[id].Sequence
+	}
+	return sequences, err
+}
+
+func (r *repetition) eventAt(at time.Time) Event {
+	e := r.event
+	e.ID = r.idAt(at)
+	e.Timestamp = at
+	return e
+}
+
+// idAt returns the ID of the event of a time. Processes of all releases must agree on it.
+func (r *repetition) idAt(at time.Time) string {
+	suffix := "/" + at.UTC().Format(time.RFC3339Nano)
+	if r.event.Key == "" {
+		return r.name + suffix
+	}
+	// The key itself may be too long for an ID, and Erase would leave it there. The hash also covers a name that must be cut.
+	hash := sha256.Sum256([]byte(r.name + "\x00" + r.event.Key))
+	suffix += fmt.Sprintf("/%x", hash[:12])
+	name := r.name[:min(len(r.name), store.MaxNameBytes-len(suffix))]
+	return strings.ToValidUTF8(name, "") + suffix
+}
