@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -76,6 +77,16 @@ func ackTx(ctx context.Context, tx Tx, deliveries []*Delivery) error {
 		d.held.ackedTx.Store(true)
 	}
 	return nil
+}
+
+func init() {
+	storehook.StoreOf = func(delivery any) (any, error) {
+		d := delivery.(*Delivery)
+		if d == nil || d.held == nil {
+			return nil, invalidf("delivery", "has no lease; pass a delivery that your handler or Receive got")
+		}
+		return d.held.run.group.stream.client.ownStore, nil
+	}
 }
 
 // inboxTx is a transaction on another database than the store, see package inbox. The store cannot acknowledge in it. So the

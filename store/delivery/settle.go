@@ -114,17 +114,17 @@ func (e *Engine) FinishTx(ctx context.Context, stream, group string, leases []st
 	for _, r := range slices.Compact(ranges) {
 		joined = extendRanges(joined, r)
 	}
-	return e.finishNotes(ctx, stream, group, joined)
+	return e.finishNotes(ctx, stream, group, Query{Notes: joined})
 }
 
 // FinishNotes moves all notes of the partitions into their ledgers. The partitions are ascending. Call it before you describe a group.
+// This counts as taking leases away, because their handlers may still be running, and try a second transaction.
 func (e *Engine) FinishNotes(ctx context.Context, stream, group string, partitions []int) error {
-	return e.finishNotes(ctx, stream, group, allOf(partitions))
+	return e.finishNotes(ctx, stream, group, Query{Notes: allOf(partitions), TakesLeases: true})
 }
 
-func (e *Engine) finishNotes(ctx context.Context, stream, group string, ranges []Range) error {
-	q := Query{Notes: ranges}
-	for _, r := range ranges {
+func (e *Engine) finishNotes(ctx context.Context, stream, group string, q Query) error {
+	for _, r := range q.Notes {
 		q.Partitions = append(q.Partitions, r.Partition)
 	}
 	q.Partitions = slices.Compact(q.Partitions)

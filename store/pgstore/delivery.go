@@ -103,6 +103,11 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		if w != nil {
 			g.queueWrite(batch, w, false)
 		}
+		if q.TakesLeases {
+			if err := g.queueAllSurvivors(batch, r.Rows, w); err != nil {
+				return false, err
+			}
+		}
 		return commitBatch(ctx, conn, batch, writing)
 	})
 	g.wakeAfter(w, err)
@@ -239,7 +244,7 @@ func (p *pgStore) queueChange(batch *pgx.Batch, statement string, group int64, i
 	}
 	arguments := []any{group, c.Partition, c.Version, c.NewVersion, l.Cursor(), l.Frontier(), l.Due(), held, encoded, leases}
 	batch.Queue(p.sql(statement), append(arguments, more...)...).QueryRow(scanRow(&c.Written, nil))
-	p.queueRemoveNotes(batch, c.Notes)
+	p.queueRemoveNotes(batch, group, c.Partition, c.Notes)
 	p.queueWaiting(batch, group, c)
 	if n := len(c.Revived); n > 0 {
 		first, last := make([]int64, n), make([]int64, n)

@@ -97,6 +97,7 @@ func (p *pgStore) queueFinish(ctx context.Context, batch *pgx.Batch, rows waitin
 			p.queueChange(batch, "ledger_update", l.group, l.isOrdered, c, "")
 			p.queueTake(batch, l.group, []int{l.Partition})
 			batch.Queue(p.sql("erase_acked"), l.group, l.Partition, slices.Collect(storekit.EachIn(ranges[l.Partition])))
+			p.queueSurvivors(batch, l.group, l.Partition, c.Ledger)
 		}
 	}
 	return nil

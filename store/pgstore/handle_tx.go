@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -32,20 +33,49 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 // HandlePgxTx is like [HandleSQLTx], for a transaction of pgx.
 func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
-		var end handlerEnd
-		commit, err := end.commitStatements(ctx, d)
+		own, err := storeOf(d)
 		if err != nil {
 			return err
 		}
-		if end.tx, err = pool.BeginTx(ctx, pgx.TxOptions{CommitQuery: commit}); err != nil {
+		commit, err := own.commitStatements(ctx, d)
+		if err != nil {
 			return err
 		}
-		defer func() { _ = end.tx.Rollback(ctx) }() // does nothing after the commit
-		if err := handle(ctx, end.tx, d, payload); err != nil {
+		tx, err := pool.BeginTx(ctx, pgx.TxOptions{CommitQuery: commit})
+		if err != nil {
 			return err
 		}
-		return cmp.Or(rheo.AckTx(ctx, &end, d), end.doubt)
+		defer func() { _ = tx.Rollback(ctx) }() // does nothing after the commit
+		if err := handle(ctx, tx, d, payload); err != nil {
+			return err
+		}
+		end := &handlerEnd{txStore: &txStore{pgStore: own}, tx: tx}
+		return cmp.Or(rheo.AckTx(ctx, end, d), end.doubt)
 	})
+}
+
+// storeOf returns the store that a delivery has come from.
+func storeOf(d *rheo.Delivery) (*pgStore, error) {
+	s, err := storehook.StoreOf(d)
+	if err != nil {
+		return nil, err
+	}
+	return ownStore(s.(rheo.Store))
+}
+
+// commitStatements returns the statements that note the event and commit. Pgx wants them at the beginning of a transaction, and without parameters.
+func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (string, error) {
+	g, err := p.findGroup(ctx, d.Stream, d.Group)
+	if err != nil {
+		return "", err
+	}
+	g.listsLeases.Store(true)
+	partition, ref, err := storekit.ParseLease(&d.Lease, g.stream.partitions)
+	if err != nil {
+		return "", err
+	}
+	const unchecked = -2 // see check_acked
+	return fmt.Sprintf("%s (%d, %d, %d, %d, %d); COMMIT", p.sql("tx_ack_unchecked"), g.id, partition, ref.Sequence, int64(ref.Claim), unchecked), nil
 }
 
 // handlerEnd is the store for the last call in the transaction of [HandlePgxTx]. Its Settle notes the event and commits, in one round trip.
@@ -55,37 +85,8 @@ type handlerEnd struct {
 	doubt error // the commit has got no answer
 }
 
-var errNotBegun = errors.New("the transaction has not begun")
-
-// Bind implements [rheo.Tx]. Before the transaction begins, it only remembers the store.
-func (h *handlerEnd) Bind(s rheo.Store) (rheo.Store, error) {
-	bound, err := userTx{}.Bind(s)
-	if err != nil {
-		return nil, err
-	}
-	if h.txStore = bound.(*txStore); h.tx == nil {
-		return nil, errNotBegun
-	}
-	return h, nil
-}
-
-// commitStatements returns the statements that end the transaction. Pgx wants them at its beginning, and without parameters.
-func (h *handlerEnd) commitStatements(ctx context.Context, d *rheo.Delivery) (string, error) {
-	if err := rheo.AckTx(ctx, h, d); !errors.Is(err, errNotBegun) { // only this call tells the store of a delivery
-		return "", err
-	}
-	g, err := h.findGroup(ctx, d.Stream, d.Group)
-	if err != nil {
-		return "", err
-	}
-	g.listsLeases.Store(true)
-	partition, ref, err := storekit.ParseLease(&d.Lease, g.stream.partitions)
-	if err != nil {
-		return "", err
-	}
-	const unchecked = -1 // see check_acked
-	return fmt.Sprintf("%s (%d, %d, %d, %d, %d); COMMIT", h.sql("tx_ack_unchecked"), g.id, partition, ref.Sequence, int64(ref.Claim), unchecked), nil
-}
+// Bind implements [rheo.Tx].
+func (h *handlerEnd) Bind(rheo.Store) (rheo.Store, error) { return h, nil }
 
 // Settle implements [rheo.Store]. If nobody knows whether the commit has happened, it succeeds, as AckTx does before such a commit.
 func (h *handlerEnd) Settle(ctx context.Context, _ store.SettleRequest) ([]error, error) {

@@ -30,7 +30,9 @@ func (s sqlPool) withConn(ctx context.Context, run func(*pgx.Conn) error) (err e
 		if conn, err = unwrapConn(inner); err != nil {
 			return err
 		}
-		if err = run(conn); isReadOnly(err) || conn.IsClosed() {
+		err = run(conn)
+		// After ctx has ended, pgx sends no rollback. The transaction would keep its locks until somebody uses the connection again.
+		if isReadOnly(err) || conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
 			return driver.ErrBadConn // makes the pool close it
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/rheo-go/rheo"
@@ -85,4 +86,37 @@ func TestOnePoolOfDatabaseSQL(t *testing.T) {
 	_, s = openSQL(t, wrappedConnector{connector, func(c driver.Conn) driver.Conn { return foreignConn{c} }})
 	checkError(t, "another driver", s.Ping(ctx), rheo.ErrInvalid, "foreignConn", `the driver "pgx"`)
 	checkError(t, "no pool", pgstore.NewSQL(nil, nil).Ping(ctx), rheo.ErrInvalid, "pool")
+}
+
+// cancelInTx is a tracer that ends a context as soon as a round trip leaves a transaction open.
+type cancelInTx struct {
+	beforeCommit
+	cancel context.CancelFunc
+}
+
+func (cancelInTx) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
+	return ctx
+}
+
+func (cancelInTx) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
+
+func (c cancelInTx) TraceBatchEnd(_ context.Context, conn *pgx.Conn, _ pgx.TraceBatchEndData) {
+	if conn.PgConn().TxStatus() == 'T' {
+		c.cancel()
+	}
+}
+
+func TestCancelledCallLeavesNoTransactionInThePool(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{})
+	d.createStream(t, "orders", 1, "g")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	config := d.pool.Config().ConnConfig
+	config.Tracer = cancelInTx{beforeCommit: func() {}, cancel: cancel}
+	db, s := openSQL(t, stdlib.GetConnector(*config))
+	checkError(t, "a cancelled call", s.Seek(ctx, "orders", "g", []int64{0}), context.Canceled)
+	if n := db.Stats().OpenConnections; n != 0 {
+		t.Errorf("the pool has kept %d connections with an open transaction", n)
+	}
 }

@@ -18,8 +18,8 @@ import (
 // that append to the same stream do not wait for it. If two open transactions append events with the same ID, only one event is
 // stored, usually that of the first commit. If the other event has another key, type or payload, Rheo logs a warning.
 //
-// AckTx locks nothing that others need, either. If another consumer gets the event before the commit, the commit fails. If the isolation
-// level is not READ COMMITTED, others that use the same group and partition wait from AckTx to the commit. So call it last then.
+// AckTx locks nothing that others need, either. If another consumer gets the event before the commit, the commit fails. This holds at each
+// isolation level. At REPEATABLE READ or SERIALIZABLE, begin the transaction after you have got the event, or it cannot see the lease.
 func PgxTx(tx pgx.Tx) rheo.Tx {
 	var err error
 	if tx == nil {
@@ -53,14 +53,23 @@ type userTx struct {
 
 // Bind implements [rheo.Tx].
 func (t userTx) Bind(s rheo.Store) (rheo.Store, error) {
-	own, ok := s.(*Store)
-	if !ok {
-		return nil, fmt.Errorf("%w: a transaction of PostgreSQL needs a store of package pgstore, not %T", rheo.ErrUnsupported, s)
+	own, err := ownStore(s)
+	if err != nil {
+		return nil, err
 	}
 	if t.err != nil {
 		return nil, t.err
 	}
-	return &txStore{pgStore: own.store, querier: t.querier}, nil
+	return &txStore{pgStore: own, querier: t.querier}, nil
+}
+
+// ownStore refuses a store of another package.
+func ownStore(s rheo.Store) (*pgStore, error) {
+	own, ok := s.(*Store)
+	if !ok {
+		return nil, fmt.Errorf("%w: a transaction of PostgreSQL needs a store of package pgstore, not %T", rheo.ErrUnsupported, s)
+	}
+	return own.store, nil
 }
 
 // querier runs one statement in a transaction. Its parameters are single values, because the drivers of database/sql treat

@@ -22,7 +22,7 @@ import (
 // If a lease is taken away before the commit, the commit fails. docs/design/transactions.md has the whole protocol.
 
 // queueTake queues a statement for a change that may take leases away. The ledgers must be locked. The statement waits until no transaction is
-// just committing, and keeps others from doing so.
+// just committing, and keeps others from doing so. [pgStore.queueSurvivors] must follow.
 func (p *pgStore) queueTake(batch *pgx.Batch, group int64, partitions []int) {
 	batch.Queue(p.sql("ledger_take"), group, partitions, p.names.quoteName("acked"))
 }
@@ -47,15 +47,17 @@ func (g *groupStorage) queueNotes(batch *pgx.Batch, ranges []delivery.Range, r *
 	})
 }
 
-func (p *pgStore) queueRemoveNotes(batch *pgx.Batch, notes []delivery.Note) {
+func (p *pgStore) queueRemoveNotes(batch *pgx.Batch, group int64, partition int, notes []delivery.Note) {
 	if len(notes) == 0 {
 		return
 	}
 	locations := make([]string, len(notes))
+	sequences := make([]int64, len(notes))
 	for i := range notes {
 		locations[i] = notes[i].Location
+		sequences[i] = notes[i].Sequence
 	}
-	batch.Queue(p.sql("acked_remove"), locations)
+	batch.Queue(p.sql("acked_remove"), locations, group, partition, sequences)
 }
 
 // readGroups is like readStream, for statements that read ledgers of groups. If names is nil, these are all groups of the stream.
@@ -89,7 +91,7 @@ func (p *pgStore) readGroups(ctx context.Context, s *stream, names []string, que
 	}
 }
 
-// listLeases encodes the leases of a changed ledger for its column "leases", or returns "" if nobody needs them. Migration 16 has the format.
+// listLeases encodes the leases of a changed ledger for its column "leases", or returns "" if nobody needs them. The function has_lease has the format.
 func (g *group) listLeases(c *delivery.Change) string {
 	if !g.listsLeases.Load() {
 		return ""

@@ -1,17 +1,22 @@
 -- ack_event does what ack_events does, for the usual case and at half the cost. It returns the cursor in 8 bytes, and then the ledger. If
 -- the group is missing or the event was noted before, it changes nothing and returns null.
+--
+-- While an old snapshot is open, the index has many versions of a ledger, and the present one is usually last. BETWEEN and ORDER BY make the
+-- search begin there.
 CREATE OR REPLACE FUNCTION {ack_event}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint) RETURNS bytea LANGUAGE plpgsql
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     result bytea;
 BEGIN
     IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
-        PERFORM FROM {ledgers} l WHERE l.group_id = of_group AND l.partition = in_partition FOR UPDATE;
+        PERFORM WHERE {note_in_snapshot}(
+            of_group, jsonb_build_array(jsonb_build_object('partition', in_partition, 'sequence', with_sequence, 'claim', with_claim)));
+    ELSE
+        INSERT INTO {acked} (group_id, partition, sequence, claim, taken)
+        SELECT of_group, in_partition, with_sequence, with_claim, l.taken FROM {ledgers} l
+        WHERE l.group_id = of_group AND l.partition BETWEEN in_partition AND in_partition ORDER BY l.partition DESC LIMIT 1
+        ON CONFLICT DO NOTHING;
     END IF;
-    INSERT INTO {acked} (group_id, partition, sequence, claim, taken)
-    SELECT of_group, in_partition, with_sequence, with_claim, l.taken FROM {ledgers} l
-    WHERE l.group_id = of_group AND l.partition BETWEEN in_partition AND in_partition ORDER BY l.partition DESC LIMIT 1
-    ON CONFLICT DO NOTHING;
     IF FOUND THEN
         SELECT int8send(l.cursor) || l.ledger INTO result FROM {ledgers} l
         WHERE l.group_id = of_group AND l.partition BETWEEN in_partition AND in_partition ORDER BY l.partition DESC LIMIT 1;

@@ -10,21 +10,23 @@ DECLARE
 BEGIN
     SELECT g.id INTO of_id FROM {streams} s JOIN {groups} g ON g.stream_id = s.id WHERE s.name = of_stream AND g.name = of_group;
     IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
-        -- At its commit, such a transaction does not see what has changed since it began. So nobody may change the ledgers.
-        PERFORM FROM {ledgers} l WHERE l.group_id = of_id AND l.partition = ANY (wanted) ORDER BY l.partition FOR UPDATE;
-    END IF;
-    WITH added AS (
-        INSERT INTO {acked} (group_id, partition, sequence, claim, taken)
-        SELECT l.group_id, l.partition, e.sequence, e.claim, l.taken
+        IF NOT {note_in_snapshot}(of_id, events) THEN
+            repeated := events; -- so the caller finds that their leases have ended
+        END IF;
+    ELSE
+        WITH added AS (
+            INSERT INTO {acked} (group_id, partition, sequence, claim, taken)
+            SELECT l.group_id, l.partition, e.sequence, e.claim, l.taken
+            FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)
+            JOIN {ledgers} l ON l.group_id = of_id AND l.partition = e.partition
+            ORDER BY e.partition, e.sequence
+            ON CONFLICT DO NOTHING -- waits for a transaction that has noted the same event
+            RETURNING partition, sequence, claim
+        )
+        SELECT json_agg(e) INTO repeated
         FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)
-        JOIN {ledgers} l ON l.group_id = of_id AND l.partition = e.partition
-        ORDER BY e.partition, e.sequence
-        ON CONFLICT DO NOTHING -- waits for a transaction that has noted the same event
-        RETURNING partition, sequence, claim
-    )
-    SELECT json_agg(e) INTO repeated
-    FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)
-    WHERE (e.partition, e.sequence, e.claim) NOT IN (SELECT a.partition, a.sequence, a.claim FROM added a);
+        WHERE (e.partition, e.sequence, e.claim) NOT IN (SELECT a.partition, a.sequence, a.claim FROM added a);
+    END IF;
     RETURN json_build_object('repeated', repeated, 'ledgers', (
         SELECT json_agg(json_build_object('partition', l.partition, 'cursor', l.cursor, 'ledger', encode(l.ledger, 'base64')))
         FROM {ledgers} l WHERE l.group_id = of_id AND l.partition = ANY (wanted)));

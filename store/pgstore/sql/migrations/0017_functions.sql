@@ -1,34 +1,209 @@
--- A commit finds its lease also in a ledger with waiting rows, and no function finds a row by its ctid alone.
+-- Handlers commit at every isolation level, and also while events wait in rows. No function finds a row by its ctid alone.
 -- The folder "functions" has the present text of each function, with its comment.
+
+-- Calls that change a ledger use the notes next, so the locks come in this order. LOCK alone would need a transaction block.
+DO $$ BEGIN
+    LOCK TABLE {ledgers} IN EXCLUSIVE MODE;
+END $$;
+
+-- The leases that a ledger had after the last change of its counter taken. One more row has the sequence 0, and the counter as its claim.
+CREATE TABLE {survivors} (
+    group_id  bigint  NOT NULL,
+    sequence  bigint  NOT NULL,
+    claim     bigint  NOT NULL,
+    partition integer NOT NULL,
+    PRIMARY KEY (group_id, partition, sequence, claim)
+) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 500, autovacuum_vacuum_cost_delay = 0);
+
+INSERT INTO {survivors} (group_id, partition, sequence, claim) SELECT l.group_id, l.partition, 0, l.taken FROM {ledgers} l;
+
+-- Each role may do with the new table what it may do with the ledgers or the notes.
+DO $$
+DECLARE
+    given record;
+BEGIN
+    FOR given IN
+        SELECT a.privilege_type, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS role
+        FROM pg_class c, aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) a
+        WHERE c.oid IN ($n${ledgers}$n$::regclass, $n${acked}$n$::regclass)
+    LOOP
+        EXECUTE format('GRANT %s ON %s TO %s', given.privilege_type, $n${survivors}$n$, given.role);
+    END LOOP;
+END $$;
+
+CREATE OR REPLACE FUNCTION {reset_survivors}() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    DELETE FROM {survivors} s WHERE s.group_id = coalesce(NEW.group_id, OLD.group_id) AND s.partition = coalesce(NEW.partition, OLD.partition);
+    IF TG_OP <> 'DELETE' THEN
+        INSERT INTO {survivors} (group_id, partition, sequence, claim) VALUES (NEW.group_id, NEW.partition, 0, NEW.taken);
+    END IF;
+    RETURN NULL;
+END $$;
+
+CALL {set_search_path}($n${reset_survivors}$n$);
+
+CREATE TRIGGER {=reset_survivors} AFTER INSERT OR DELETE OR UPDATE OF taken ON {ledgers} FOR EACH ROW EXECUTE FUNCTION {reset_survivors}();
+
+CREATE OR REPLACE FUNCTION {take_with_note}() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    UPDATE {ledgers} l SET taken = l.taken + 1 WHERE l.group_id = OLD.group_id AND l.partition = OLD.partition;
+    RETURN NULL;
+END $$;
+
+CALL {set_search_path}($n${take_with_note}$n$);
+
+CREATE TRIGGER {=take_with_note} AFTER DELETE ON {acked}
+FOR EACH ROW WHEN (OLD.taken < -1 AND current_setting('rheo.knows_survivors', true) IS DISTINCT FROM 'on') EXECUTE FUNCTION {take_with_note}();
+
+CREATE OR REPLACE FUNCTION {has_survivor}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO {survivors} (group_id, partition, sequence, claim) VALUES (of_group, in_partition, with_sequence, with_claim);
+    RAISE no_data_found; -- takes the row back
+EXCEPTION
+    WHEN unique_violation THEN RETURN true;
+    WHEN no_data_found THEN RETURN false;
+END $$;
+
+CALL {set_search_path}($n${has_survivor}$n$);
+
+CREATE OR REPLACE FUNCTION {is_untaken}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
+RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    seen bigint;
+BEGIN
+    SELECT l.taken INTO seen FROM {ledgers} l
+    WHERE l.group_id = of_group AND l.partition BETWEEN in_partition AND in_partition ORDER BY l.partition DESC LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    RETURN {has_survivor}(of_group, in_partition, 0, seen) OR {has_survivor}(of_group, in_partition, with_sequence, with_claim);
+END $$;
+
+CALL {set_search_path}($n${is_untaken}$n$);
+
+CREATE OR REPLACE FUNCTION {has_lease}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
+RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    seen {ledgers};
+BEGIN
+    SELECT * INTO seen FROM {ledgers} l
+    WHERE l.group_id = of_group AND l.partition BETWEEN in_partition AND in_partition ORDER BY l.partition DESC LIMIT 1;
+    IF seen.leases @> (((seen.version # with_claim) >> 2) + with_sequence) THEN
+        RETURN true;
+    END IF;
+    RETURN EXISTS (
+        SELECT FROM {ledger_runs}(({split_ledger}(seen.ledger)).runs) r
+        WHERE with_sequence BETWEEN r.from_sequence AND r.to_sequence AND r.claim = lpad(to_hex(with_claim), 16, '0'));
+END $$;
+
+CALL {set_search_path}($n${has_lease}$n$);
+
+CREATE OR REPLACE FUNCTION {note_in_snapshot}(of_group bigint, events jsonb) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+    IF EXISTS (SELECT FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)
+               WHERE NOT {is_untaken}(of_group, e.partition, e.sequence, e.claim)) THEN
+        RETURN false;
+    END IF;
+    INSERT INTO {acked} (group_id, partition, sequence, claim, taken) -- waits for a transaction that has noted the same event
+    SELECT DISTINCT of_group, e.partition, e.sequence, e.claim, -3
+    FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)
+    ORDER BY e.partition, e.sequence;
+    RETURN true;
+EXCEPTION WHEN unique_violation THEN
+    RETURN false;
+END $$;
+
+CALL {set_search_path}($n${note_in_snapshot}$n$);
+
+CREATE OR REPLACE FUNCTION {ack_event}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint) RETURNS bytea LANGUAGE plpgsql
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    result bytea;
+BEGIN
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
+        PERFORM WHERE {note_in_snapshot}(
+            of_group, jsonb_build_array(jsonb_build_object('partition', in_partition, 'sequence', with_sequence, 'claim', with_claim)));
+    ELSE
+        INSERT INTO {acked} (group_id, partition, sequence, claim, taken)
+        SELECT of_group, in_partition, with_sequence, with_claim, l.taken FROM {ledgers} l
+        WHERE l.group_id = of_group AND l.partition BETWEEN in_partition AND in_partition ORDER BY l.partition DESC LIMIT 1
+        ON CONFLICT DO NOTHING;
+    END IF;
+    IF FOUND THEN
+        SELECT int8send(l.cursor) || l.ledger INTO result FROM {ledgers} l
+        WHERE l.group_id = of_group AND l.partition BETWEEN in_partition AND in_partition ORDER BY l.partition DESC LIMIT 1;
+    END IF;
+    RETURN result;
+END $$;
+
+CALL {set_search_path}($n${ack_event}$n$);
+
+CREATE OR REPLACE FUNCTION {ack_events}(of_stream text, of_group text, events jsonb) RETURNS json LANGUAGE plpgsql
+SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    of_id    bigint;
+    wanted   integer[] := ARRAY(SELECT DISTINCT e.partition FROM jsonb_to_recordset(events) AS e(partition integer));
+    repeated json;
+BEGIN
+    SELECT g.id INTO of_id FROM {streams} s JOIN {groups} g ON g.stream_id = s.id WHERE s.name = of_stream AND g.name = of_group;
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
+        IF NOT {note_in_snapshot}(of_id, events) THEN
+            repeated := events; -- so the caller finds that their leases have ended
+        END IF;
+    ELSE
+        WITH added AS (
+            INSERT INTO {acked} (group_id, partition, sequence, claim, taken)
+            SELECT l.group_id, l.partition, e.sequence, e.claim, l.taken
+            FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)
+            JOIN {ledgers} l ON l.group_id = of_id AND l.partition = e.partition
+            ORDER BY e.partition, e.sequence
+            ON CONFLICT DO NOTHING -- waits for a transaction that has noted the same event
+            RETURNING partition, sequence, claim
+        )
+        SELECT json_agg(e) INTO repeated
+        FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)
+        WHERE (e.partition, e.sequence, e.claim) NOT IN (SELECT a.partition, a.sequence, a.claim FROM added a);
+    END IF;
+    RETURN json_build_object('repeated', repeated, 'ledgers', (
+        SELECT json_agg(json_build_object('partition', l.partition, 'cursor', l.cursor, 'ledger', encode(l.ledger, 'base64')))
+        FROM {ledgers} l WHERE l.group_id = of_id AND l.partition = ANY (wanted)));
+END $$;
+
+CALL {set_search_path}($n${ack_events}$n$);
 
 DO $do$
 DECLARE
-    ledgers text := (pg_identify_object('pg_class'::regclass, $n${ledgers}$n$::regclass, 0)).identity;
-    runs    text := regexp_replace((pg_identify_object('pg_proc'::regclass, $n${ledger_runs}$n$::regproc, 0)).identity, '[(][^(]*$', '');
-    split   text := regexp_replace((pg_identify_object('pg_proc'::regclass, $n${split_ledger}$n$::regproc, 0)).identity, '[(][^(]*$', '');
+    ledgers    text := (pg_identify_object('pg_class'::regclass, $n${ledgers}$n$::regclass, 0)).identity;
+    acked      text := (pg_identify_object('pg_class'::regclass, $n${acked}$n$::regclass, 0)).identity;
+    has_lease  text := regexp_replace((pg_identify_object('pg_proc'::regclass, $n${has_lease}$n$::regproc, 0)).identity, '[(][^(]*$', '');
+    is_untaken text := regexp_replace((pg_identify_object('pg_proc'::regclass, $n${is_untaken}$n$::regproc, 0)).identity, '[(][^(]*$', '');
 BEGIN
 EXECUTE $name$CREATE OR REPLACE FUNCTION {check_acked}()$name$ || format($body$ RETURNS trigger LANGUAGE plpgsql
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
-    IF NEW.taken < 0 AND current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN -- see ack_events
-        PERFORM FROM %1$s l WHERE l.group_id = NEW.group_id AND l.partition = NEW.partition FOR UPDATE;
+    IF NEW.taken < 0 AND current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
+        IF NEW.taken = -1 THEN -- the trigger take_with_note does not protect this note, so the ledger must not have changed at all
+            PERFORM FROM %1$s l WHERE l.group_id = NEW.group_id AND l.partition = NEW.partition FOR UPDATE;
+        END IF;
+        PERFORM pg_advisory_xact_lock_shared(%2$L::regclass::integer, NEW.group_id::integer);
+        IF %4$s(NEW.group_id, NEW.partition, NEW.sequence, NEW.claim)
+           AND (NEW.taken = -3 OR %3$s(NEW.group_id, NEW.partition, NEW.sequence, NEW.claim)) THEN
+            RETURN NULL;
+        END IF;
+    ELSE
+        PERFORM pg_advisory_xact_lock_shared(%2$L::regclass::integer, NEW.group_id::integer);
+        IF (SELECT l.taken = NEW.taken OR l.leases @> (((l.version # NEW.claim) >> 2) + NEW.sequence) FROM %1$s l
+            WHERE l.group_id = NEW.group_id AND l.partition BETWEEN NEW.partition AND NEW.partition ORDER BY l.partition DESC LIMIT 1) THEN
+            RETURN NULL; -- this is the usual case, so PostgreSQL seldom has to plan and run what follows
+        END IF;
+        IF %3$s(NEW.group_id, NEW.partition, NEW.sequence, NEW.claim) THEN
+            RETURN NULL;
+        END IF;
     END IF;
-    PERFORM pg_advisory_xact_lock_shared(TG_RELID::integer, NEW.group_id::integer);
-    IF (SELECT l.taken = NEW.taken OR l.leases @> (((l.version # NEW.claim) >> 2) + NEW.sequence) FROM %1$s l
-        WHERE l.group_id = NEW.group_id AND l.partition BETWEEN NEW.partition AND NEW.partition ORDER BY l.partition DESC LIMIT 1) THEN
-        RETURN NULL; -- this is the usual case, so PostgreSQL seldom has to plan and run what follows
-    END IF;
-    IF NOT EXISTS (
-        SELECT FROM %1$s l
-        CROSS JOIN LATERAL %2$s((%3$s(l.ledger)).runs) r
-        WHERE l.group_id = NEW.group_id AND l.partition = NEW.partition
-          AND NEW.sequence BETWEEN r.from_sequence AND r.to_sequence AND r.claim = lpad(to_hex(NEW.claim), 16, '0')
-    ) THEN
-        RAISE EXCEPTION 'the lease of event %% in partition %% was lost before the commit', NEW.sequence, NEW.partition
-        USING ERRCODE = 'serialization_failure', CONSTRAINT = TG_NAME, HINT = 'Return the error from the handler. The event is delivered again.';
-    END IF;
-    RETURN NULL;
-END $$ $body$, ledgers, runs, split);
+    RAISE EXCEPTION 'the lease of event %% in partition %% was lost before the commit', NEW.sequence, NEW.partition
+    USING ERRCODE = 'serialization_failure', CONSTRAINT = TG_NAME, HINT = 'Return the error from the handler. The event is delivered again.';
+END $$ $body$, ledgers, acked, has_lease, is_untaken);
 END $do$;
 
 CREATE OR REPLACE FUNCTION {move_pending}(

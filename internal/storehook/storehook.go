@@ -1,0 +1,6 @@
+// Package storehook gives the stores of this project what package rheo knows and does not export. For example, pgstore.HandlePgxTx gets only a
+// delivery, and needs its store before the transaction begins. Package rheo sets the variables, so its types cannot be named here.
+package storehook
+
+// StoreOf returns the rheo.Store that a *rheo.Delivery has come from. If no consumer or receiver has got the delivery, the error is rheo.ErrInvalid.
+var StoreOf func(delivery any) (store any, err error)

@@ -1,0 +1,12 @@
+-- has_survivor reports whether the table survivors has a row now, whatever the snapshot of the transaction shows. It changes nothing.
+CREATE OR REPLACE FUNCTION {has_survivor}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO {survivors} (group_id, partition, sequence, claim) VALUES (of_group, in_partition, with_sequence, with_claim);
+    RAISE no_data_found; -- takes the row back
+EXCEPTION
+    WHEN unique_violation THEN RETURN true;
+    WHEN no_data_found THEN RETURN false;
+END $$;
+
+CALL {set_search_path}($n${has_survivor}$n$);
