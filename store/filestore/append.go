@@ -39,6 +39,8 @@ func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []
 		var err error
 		if len(a.parts) > 0 {
 			err = d.committer.commit(ctx, a.size, a.stageEvents)
+		} else {
+			err = d.db.checkName(rheo.ErrRefused) // the file has all events already
 		}
 		if errors.Is(err, errStoredMeanwhile) {
 			continue // now the event can be compared

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/filename"
 	"go.etcd.io/bbolt"
 )
 
@@ -24,6 +25,7 @@ type database struct {
 	path string
 	bolt *bbolt.DB
 	file *os.File // bbolt's own
+	name *filename.Name
 	// commit is (*bbolt.Tx).Commit, except in tests.
 	commit func(*bbolt.Tx) error
 	// stopReason says why nothing more is written. It is nil if all is well.
@@ -74,6 +76,13 @@ func openBolt(path string, flag int) (db *database, err error) {
 			return f, err
 		},
 	})
+	if err != nil {
+		return db, err
+	}
+	db.name, err = filename.Remember(path)
+	if err != nil {
+		_ = db.bolt.Close() // the first error says more
+	}
 	return db, err
 }
 
@@ -109,6 +118,16 @@ func (db *database) checkWritable() error {
 	return nil
 }
 
+// checkName returns an error of this kind if the file has lost its name. Then it also stops all writes, and with them all fetches.
+func (db *database) checkName(kind error) error {
+	lost := db.name.Check()
+	if lost == nil {
+		return nil
+	}
+	lost = fmt.Errorf("%w, so what is written now would be lost; stop the process, put the file back or restore a backup, and start again", lost)
+	return fmt.Errorf("%w: %w", kind, db.stopWrites(lost))
+}
+
 // view runs f in a read transaction. F must be short and must not wait for a commit: a transaction that reads can keep the file
 // from growing. The caller has to add to an error where the damage is.
 func (db *database) view(f func(*bbolt.Tx) error) (err error) {
@@ -133,6 +152,9 @@ func (db *database) readLastTx() (id int, err error) {
 // update runs f in a write transaction, and commits it if f reports a change. If the error is not [rheo.ErrAmbiguous], nothing
 // was changed.
 func (db *database) update(f func(*bbolt.Tx) (changed bool, err error)) (err error) {
+	if err := db.checkName(rheo.ErrRefused); err != nil {
+		return err
+	}
 	if err := db.checkWritable(); err != nil {
 		return err
 	}
@@ -155,7 +177,7 @@ func (db *database) update(f func(*bbolt.Tx) (changed bool, err error)) (err err
 	if err := db.commit(tx); err != nil {
 		return db.explainFailedCommit(id, err)
 	}
-	return nil
+	return db.checkName(rheo.ErrAmbiguous) // somebody may put the file back
 }
 
 // explainFailedCommit finds out what a failed commit has changed. bbolt first writes the new pages, where nothing refers to them.

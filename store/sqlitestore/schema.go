@@ -68,6 +68,11 @@ func (s *sqliteStore) ensureSchema(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var path string
+	if _, err := s.session.queryRow(ctx, "file", []any{&path}); err != nil {
+		return err
+	}
+	s.files.remember(path)
 	if version.Latest >= len(migrations) {
 		return s.checkVersion(version)
 	}

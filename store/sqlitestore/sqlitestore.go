@@ -111,12 +111,14 @@ func New(db *sql.DB, options *Options) *Store {
 		err = fmt.Errorf("%w: the *sql.DB must not be nil", rheo.ErrInvalid)
 	}
 	texts, life := newStatements(o.Prefix), new(storekit.Lifetime)
+	files := new(databaseFiles)
 	s := &sqliteStore{
 		options: o,
 		err:     err,
 		life:    life,
 		session: &session{queryer: db, texts: texts, prepares: true, lockTimeout: math.MaxInt64},
-		write:   newWriter(db, texts, life).write,
+		write:   newWriter(db, texts, life, files).write,
+		files:   files,
 		watcher: &watcher{db: db, texts: texts, life: life, interval: o.WatchInterval},
 	}
 	s.Engine = delivery.New(s.findDelivery)
@@ -152,6 +154,7 @@ type sqliteStore struct {
 	err      error // what is wrong with the arguments of New; each call returns it
 	life     *storekit.Lifetime
 	watcher  *watcher
+	files    *databaseFiles
 	settings *storekit.SettingsCheck // nil for a transaction
 	orphans  waiting.Orphans
 
@@ -226,5 +229,9 @@ func (s *sqliteStore) openCatalog(ctx context.Context) (*catalog, error) {
 			return known, checkSameFile(known.file, c.file)
 		}
 	}
-	return c, s.checkSchema(ctx)
+	if err := s.checkSchema(ctx); err != nil {
+		return nil, err
+	}
+	s.files.remember(c.file)
+	return c, nil
 }

@@ -62,34 +62,38 @@ func (s *sqliteStore) inTx(tx SQLExecutor) *sqliteStore {
 		life:    s.life,
 		watcher: s.watcher,
 		session: session,
-		write:   session.writeInTx,
+		files:   s.files,
 		pool:    s,
 	}
+	inTx.write = inTx.writeInTx
 	inTx.Engine = delivery.New(inTx.findDelivery)
 	return inTx
 }
 
 // writeInTx calls change in your transaction. If change fails, it leaves nothing of it behind.
-func (s *session) writeInTx(ctx context.Context, change func(ctx context.Context, tx *transaction) error) error {
-	if err := s.checkTxIsOpen(ctx); err != nil {
+func (s *sqliteStore) writeInTx(ctx context.Context, change func(ctx context.Context, tx *transaction) error) error {
+	if err := s.session.checkTxIsOpen(ctx); err != nil {
 		return err
 	}
-	if _, err := s.exec(ctx, "savepoint"); err != nil {
+	if _, err := s.session.exec(ctx, "savepoint"); err != nil {
 		return err
 	}
-	tx := newTransaction(s, nil)
+	tx := newTransaction(s.session, nil)
 	err := change(ctx, tx)
 	if err == nil {
 		err = tx.save(ctx)
 	}
+	if err == nil {
+		err = s.files.check(ctx, s.session, rheo.ErrRefused)
+	}
 	ctx = context.WithoutCancel(ctx) // the savepoint must end, even if the context has
 	if err == nil {
-		_, err = s.exec(ctx, "release")
+		_, err = s.session.exec(ctx, "release")
 	}
 	if err != nil {
 		// If these fail, SQLite has rolled back the whole transaction, and your commit returns an error.
-		_, _ = s.exec(ctx, "rollback-to")
-		_, _ = s.exec(ctx, "release")
+		_, _ = s.session.exec(ctx, "rollback-to")
+		_, _ = s.session.exec(ctx, "release")
 	}
 	return err
 }

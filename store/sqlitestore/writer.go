@@ -22,6 +22,7 @@ type writer struct {
 	db    *sql.DB
 	texts statements
 	life  *storekit.Lifetime
+	files *databaseFiles
 
 	mu      sync.Mutex
 	waiting []*writeCall
@@ -50,13 +51,16 @@ type batch struct {
 	committing chan struct{} // closed when the commit begins
 }
 
-func newWriter(db *sql.DB, texts statements, life *storekit.Lifetime) *writer {
-	return &writer{db: db, texts: texts, life: life, ledgers: make(ledgerCache), arrived: make(chan struct{}, 1)}
+func newWriter(db *sql.DB, texts statements, life *storekit.Lifetime, files *databaseFiles) *writer {
+	return &writer{db: db, texts: texts, life: life, files: files, ledgers: make(ledgerCache), arrived: make(chan struct{}, 1)}
 }
 
 // write calls change in a transaction, on another goroutine, and returns when the transaction is committed. If the transaction
 // was rolled back because of another call, write calls change again in a new one.
 func (w *writer) write(ctx context.Context, change func(ctx context.Context, tx *transaction) error) error {
+	if err := w.files.checkNotLost(); err != nil {
+		return err
+	}
 	call := &writeCall{ctx: ctx, change: change, done: make(chan struct{})}
 	w.addCall(call)
 	select {

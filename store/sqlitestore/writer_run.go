@@ -146,12 +146,24 @@ func (w *writer) runTransaction(ctx context.Context, s *session) (clean bool) {
 		return true
 	}
 	if err == nil {
+		err = w.checkFiles(ctx, s, committed)
+	}
+	if err == nil {
 		tx.finishCommit()
 	}
 	for _, call := range b.calls {
 		call.finish(err)
 	}
 	return clean
+}
+
+// checkFiles returns an error if a transaction has ended in a file that has lost its name. That also matters if it has written nothing: a
+// repeated append finds its events there.
+func (w *writer) checkFiles(ctx context.Context, s *session, committed bool) error {
+	if committed {
+		return w.files.check(ctx, s, rheo.ErrAmbiguous) // somebody may put the file back
+	}
+	return w.files.check(ctx, s, rheo.ErrRefused)
 }
 
 // yieldLock waits a moment now and then while other processes write, so that they get the write lock. Without a pause between two

@@ -14,3 +14,6 @@ SELECT coalesce(d.file, ''), j.journal_mode, e.encoding FROM pragma_database_lis
 
 -- name: any-stream
 SELECT 1 FROM {streams} LIMIT 1;
+
+-- name: journal-mode
+PRAGMA journal_mode;
