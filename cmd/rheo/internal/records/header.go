@@ -12,6 +12,8 @@ var (
 	dataCell = regexp.MustCompile(`^[+-]?\d[\d.,]*$|^\d{4}-\d\d-\d\d|^\d\d?[./]\d\d?[./]\d{4}`)
 	year     = regexp.MustCompile(`^(19|20)\d\d$`)
 	noValue  = regexp.MustCompile(`(?i)^(|-|\?|n/?a|nan|null|none|\\N)$`)
+	// directive matches the first cell of a line that Excel or PowerShell has above the header.
+	directive = regexp.MustCompile(`^sep=$|^#TYPE `)
 )
 
 // skipTitle removes the rows above the header from the sample. The header is the first row that fills more than half of the columns.
@@ -19,8 +21,8 @@ var (
 func (t *table) skipTitle() (line int, err error) {
 	width := len(t.sample[len(t.sample)-1].cells)
 	isComment := func(r row) bool {
-		isPowerShellType := r.line == 1 && len(t.sample) > 1 && strings.HasPrefix(r.cells[0], "#TYPE ")
-		return isPowerShellType || strings.HasPrefix(r.cells[0], "#") && len(r.cells) != width
+		isDirective := r.line == 1 && len(t.sample) > 1 && directive.MatchString(r.cells[0])
+		return isDirective || strings.HasPrefix(r.cells[0], "#") && len(r.cells) != width
 	}
 	columns := 0
 	for _, r := range t.sample {
@@ -37,7 +39,7 @@ func (t *table) skipTitle() (line int, err error) {
 			return header.line, fmt.Errorf("a CSV file needs a header, and %q does not look like the name of a column; add a header, or name its line with --header-line", cell)
 		}
 	}
-	if len(below) > 0 && (looksLikeNames(below[0], below[1:]) || columns == 1 && below[0].line > header.line+1) {
+	if len(below) > 0 && (looksLikeNames(below[0], below[1:]) || columns == 1 && mayBeTitle(header, below[0])) {
 		return below[0].line, fmt.Errorf("both line %d and this line look like the header of this CSV; remove a title or a row of units, or name the header with --header-line", header.line)
 	}
 	if at > 0 {
@@ -45,6 +47,11 @@ func (t *table) skipTitle() (line int, err error) {
 	}
 	t.sample = t.sample[at:]
 	return 0, nil
+}
+
+// mayBeTitle is for a table with one column, where a title is as wide as the header.
+func mayBeTitle(r, next row) bool {
+	return next.line > r.line+1 || strings.HasPrefix(r.cells[0], "#")
 }
 
 // isIndexHeader reports whether the row names all columns but the first.

@@ -114,6 +114,8 @@ func TestWhatIsReadAndSaid(t *testing.T) {
 		{"\"id\"\n\"a\"\n", Options{Name: "x.csv", Format: Lines}, `"id" "a"`, ""},
 		{"{\"a\":1,\"b\":2}\n[1,2]\n", Options{Name: "x.csv"}, `{"a":1,"b":2} [1,2]`, ""},
 		{"#TYPE User\r\n\"id\"\r\n\"a\"\r\n", Options{Name: "x.csv"}, `{"id":"a"}`, "header is in line 2"},
+		{"sep=;\n\"id\"\n\"a\"\n", Options{Name: "x.csv"}, `{"id":"a"}`, "header is in line 2"},
+		{"# by us\n\"id\"\n\"a\"\n", Options{Name: "x.csv"}, "", "error in 2: both line 1 and this line"},
 		{"name\nDoe,John\nRoe,Jane\n", Options{Name: "x.tsv"}, `{"name":"Doe,John"} {"name":"Roe,Jane"}`, ""},
 		{"id,k\r\na,\"x\r\ny\nz\r\"\r\n", Options{}, `{"id":"a","k":"x\r\ny\nz\r"}`, ""},
 		{"id,k\r\na,\"x\r\ny\nz\r\"\r\nb,\"c", Options{}, "", "error in 6: a quote"},
