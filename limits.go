@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/rheo-go/rheo/internal/jsonscan"
@@ -31,11 +30,31 @@ func checkName(field, name string) error {
 		return invalidf(field, "must be valid UTF-8")
 	}
 	for _, r := range name {
-		if !unicode.IsPrint(r) {
+		if isHidden(r) {
 			return invalidf(field, "holds %U, must be printable characters", r)
 		}
 	}
 	return nil
+}
+
+// hiddenCharacters are the ranges that no name may hold: controls, formats, separators, spaces other than U+0020, and private characters. The list
+// is fixed, so that each version of Go accepts the same names, also those with characters of a newer Unicode. The SQL function name_problem of
+// PostgreSQL has the same list.
+var hiddenCharacters = []struct{ first, last rune }{
+	{0x0000, 0x001F}, {0x007F, 0x00A0}, {0x00AD, 0x00AD}, {0x0600, 0x0605}, {0x061C, 0x061C}, {0x06DD, 0x06DD}, {0x070F, 0x070F},
+	{0x0890, 0x0891}, {0x08E2, 0x08E2}, {0x1680, 0x1680}, {0x180E, 0x180E}, {0x2000, 0x200F}, {0x2028, 0x202F}, {0x205F, 0x206F},
+	{0x3000, 0x3000}, {0xE000, 0xF8FF}, {0xFDD0, 0xFDEF}, {0xFEFF, 0xFEFF}, {0xFFF0, 0xFFFB}, {0xFFFE, 0xFFFF},
+	{0x110BD, 0x110BD}, {0x110CD, 0x110CD}, {0x13430, 0x1343F}, {0x1BCA0, 0x1BCA3}, {0x1D173, 0x1D17A},
+	{0x40000, 0xE00FF}, {0xE01F0, 0x10FFFF},
+}
+
+func isHidden(r rune) bool {
+	for _, hidden := range hiddenCharacters {
+		if r <= hidden.last {
+			return r >= hidden.first
+		}
+	}
+	return false
 }
 
 func isPrintableASCII(s string) bool {

@@ -9,7 +9,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo"
@@ -136,6 +139,7 @@ func TestRoleThatMayOnlyAppend(t *testing.T) {
 		}
 	}
 	checkDenied("SELECT rheo_append('orders')")
+	checkDenied("SELECT rheo_cancel('orders', name => 'expiry')")
 	runSQL(t, d.url, "GRANT EXECUTE ON FUNCTION rheo_append TO "+role)
 	id := queryValue[string](t, pool, "SELECT rheo_append('orders')")
 	checkDenied("SELECT * FROM rheo_pending")
@@ -156,5 +160,136 @@ func TestMigrationPassesRightsOn(t *testing.T) {
 	d := openDatabase(t, strings.Replace(url, "postgres@", role+"@", 1), pgstore.Options{WithoutNotify: true}, nil)
 	d.createStream(t, "orders", 1, "g")
 	queryValue[int](t, d.pool, "SELECT count(rheo_append('orders')) FROM generate_series(1, 100)")
-	d.mustFetch(t, "orders", "g", 100)
+	tx, err := d.pool.BeginTx(t.Context(), pgx.TxOptions{IsoLevel: pgx.RepeatableRead})
+	if err == nil {
+		err = effects{d, t}.ackTx(t.Context(), tx, d.mustFetch(t, "orders", "g", 100)[0])
+	}
+	if err != nil {
+		t.Error(err)
+	}
+	commit(t, tx)
+	queryValue[bool](t, d.pool, "SELECT rheo_cancel('orders', name => 'expiry') FROM rheo_due")
+}
+
+// Each export must be importable, so both sides refuse the same characters. Earlier versions have stored all that unicode.IsPrint accepts.
+func TestSQLAndGoAcceptTheSameNames(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+	orders := d.createStream(t, "orders", 1)
+	var characters []rune
+	for r := rune(1); r <= unicode.MaxRune; r++ {
+		// Above U+20000, all refused ranges begin and end at multiples of 16.
+		if utf8.ValidRune(r) && (r < 0x20000 || r%16 == 0 || r%16 == 15) {
+			characters = append(characters, r)
+		}
+	}
+	inSQL := queryValue[[]bool](t, d.pool, "SELECT array_agg(rheo_name_problem('type', chr(r)) IS NULL) FROM unnest($1::integer[]) r", characters)
+	for i, r := range characters {
+		// The payload is checked after the type, and keeps the event from being stored.
+		_, err := orders.Append(t.Context(), rheo.Event{Type: string(r), Payload: []byte("?")})
+		inGo := strings.Contains(err.Error(), "payload")
+		if inGo != inSQL[i] || !inGo && unicode.IsPrint(r) {
+			t.Fatalf("%U: accepted by SQL %v, accepted by Go %v, printable %v", r, inSQL[i], inGo, unicode.IsPrint(r))
+		}
+	}
+}
+
+// PostgreSQL cannot prepare a transaction that has notified. Notifications arrive in the order of their commits.
+func TestSettingTurnsNotificationsOff(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{})
+	ctx := t.Context()
+	listener, err := pgx.Connect(ctx, d.url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = listener.Close(ctx) }()
+	streams := map[string]*rheo.Stream{"off": d.createStream(t, "off", 1), "on": d.createStream(t, "on", 1)}
+	channel := queryValue[string](t, d.pool, "SELECT 'rheo_' || 'rheo_pending'::regclass::oid")
+	if _, err := listener.Exec(ctx, "LISTEN rheo_wake; LISTEN "+channel); err != nil {
+		t.Fatal(err)
+	}
+	for _, setting := range []string{"off", "on"} {
+		tx := begin(t, d.pool)
+		_, err := tx.Exec(ctx, "SELECT set_config('rheo.notify', $1, true), rheo_append($1)", setting)
+		if err := errors.Join(err, streams[setting].AppendTx(ctx, pgstore.PgxTx(tx), rheo.Event{})); err != nil {
+			t.Fatal(err)
+		}
+		commit(t, tx)
+	}
+	for range 2 {
+		if got, err := listener.WaitForNotification(ctx); err != nil || got.Payload != "p:on" {
+			t.Fatalf("got the notification %+v, %v; want p:on", got, err)
+		}
+	}
+	if n := len(d.ids(t, "off", 0)); n != 2 {
+		t.Errorf("%d events were appended without a notification, want 2", n)
+	}
+}
+
+func TestCancelWithSQL(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+	ctx := t.Context()
+	orders := d.createStream(t, "orders", 8)
+	later := time.Now().Add(time.Hour)
+	_, err := orders.Schedule(ctx,
+		rheo.ScheduledEvent{At: later, Name: "expiry", Event: rheo.Event{Key: "o-1"}},
+		rheo.ScheduledEvent{At: later, Name: "expiry", Event: rheo.Event{Key: "o-2"}},
+		rheo.ScheduledEvent{At: later, Event: rheo.Event{Key: "o-3", ID: "logged"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	runSQL(t, d.url, "SELECT rheo_append('orders', key => 'o-3', id => 'logged')")
+	runSQL(t, d.url, "BEGIN; SELECT rheo_cancel('orders', 'o-1', 'expiry'); ROLLBACK")
+	for _, c := range []struct {
+		arguments string
+		want      bool
+	}{
+		{"key => 'o-1', name => 'expiry'", true},
+		{"key => 'o-1', name => 'expiry'", false},
+		{"name => 'expiry'", false},
+		{"key => 'o-3', name => 'logged'", false},
+		{"name => rheo_append('orders', at => now())", true},
+	} {
+		if got := queryValue[bool](t, d.pool, "SELECT rheo_cancel('orders', "+c.arguments+")"); got != c.want {
+			t.Errorf("%s: got %v, want %v", c.arguments, got, c.want)
+		}
+	}
+	if left := queryValue[string](t, d.pool, "SELECT string_agg(key, ' ') FROM rheo_scheduled"); left != "o-2" {
+		t.Errorf("the events of %s still wait, want o-2", left)
+	}
+	for _, c := range []struct{ stream, key, name string }{{"nowhere", "", "a"}, {"orders", "o-2", ""}, {"orders", strings.Repeat("x", 1025), "a"}} {
+		_, inGo := d.Stream(c.stream).Cancel(ctx, c.key, c.name)
+		_, err := d.pool.Exec(ctx, "SELECT rheo_cancel($1, $2, $3)", c.stream, c.key, c.name)
+		var inSQL *pgconn.PgError
+		if !errors.As(err, &inSQL) || !strings.HasPrefix(fmt.Sprint(inGo), inSQL.Message) {
+			t.Errorf("Go says %v\nSQL says %v", inGo, err)
+		}
+	}
+}
+
+// A trigger for each row schedules one name again and again. Only a change writes the row, and the ID is always that of the waiting event.
+func TestSchedulingTheSameAgainWritesNothing(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+	d.createStream(t, "orders", 1)
+	tx := begin(t, d.pool)
+	defer func() { _ = tx.Rollback(t.Context()) }()
+	calls := []string{
+		"at => now()", "at => now(), type => 'a'", "at => now(), payload => '1'", "at => now(), payload => '1.0'", "at => now()",
+		`at => now(), metadata => '{"a": "b"}'`, "at => now()", "at => now(), id => 'own'", "at => now()", "at => now() + interval '1 hour'",
+	}
+	for replaced, arguments := range calls {
+		var ids []string
+		var waiting string
+		var updates int
+		err := tx.QueryRow(t.Context(), "SELECT array_agg(DISTINCT rheo_append('orders', name => 'reindex', "+arguments+")) FROM generate_series(1, 5)").Scan(&ids)
+		if err == nil {
+			err = tx.QueryRow(t.Context(), "SELECT id, pg_stat_get_xact_tuples_updated(tableoid) FROM rheo_scheduled").Scan(&waiting, &updates)
+		}
+		if err != nil || len(ids) != 1 || ids[0] != waiting || updates != replaced {
+			t.Fatalf("%s: got the IDs %v, %s waits after %d updates, %v; want %d updates", arguments, ids, waiting, updates, err, replaced)
+		}
+	}
 }

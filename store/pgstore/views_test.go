@@ -174,3 +174,22 @@ func TestViewsAfterTrim(t *testing.T) {
 		"4 5 in flight 1")
 	check("rheo_dead_letters", `SELECT array_agg(concat_ws(' ', "group", sequence, id, payload)) FROM rheo_dead_letters`, `early 2 b {"a": [1]}`)
 }
+
+// Without a consumer, nothing appends a scheduled event. So an autoscaler must see it in a view.
+func TestDueView(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
+	orders := d.createStream(t, "orders", 2)
+	d.createStream(t, "quiet", 1)
+	runSQL(t, d.url, "SELECT rheo_append('orders', at => due) FROM unnest(ARRAY[to_timestamp(7), now(), now() + interval '1 hour']) due")
+	const query = "SELECT string_agg(concat_ws(' ', stream, events, extract(epoch FROM oldest)::bigint), ', ' ORDER BY stream) FROM rheo_due"
+	if got := queryValue[string](t, d.pool, query); got != "orders 2 7, quiet 0" {
+		t.Errorf("the view has %s", got)
+	}
+	if _, err := orders.AppendDue(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := queryValue[string](t, d.pool, query); got != "orders 0, quiet 0" {
+		t.Errorf("after AppendDue, the view has %s", got)
+	}
+}

@@ -21,6 +21,6 @@ WITH request AS MATERIALIZED (
     ORDER BY i.number
 )
 SELECT r.location, c.id IS NOT NULL, coalesce(c.partition, 0), coalesce(c.id, ''),
-       r.channel <> '' AND c.id IS NULL AND pg_notify(r.channel, 'p:' || r.stream) IS NULL
+       CASE WHEN r.channel <> '' AND c.id IS NULL AND {may_notify}() THEN pg_notify(r.channel, 'p:' || r.stream) IS NULL ELSE false END
 FROM request r
 LEFT JOIN conflict c ON true

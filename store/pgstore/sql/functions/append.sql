@@ -16,6 +16,7 @@ DECLARE
     notified     text;
     version      text;
     given        jsonb;
+    repeated     text;
 BEGIN
     IF is_new OR is_later THEN -- a UUIDv7 with twelve bits for the time within the millisecond
         version := encode(overlay(uuid_send(gen_random_uuid()) PLACING int8send((micros / 1000 << 16) + 28672 + micros % 1000 * 4096 / 1000) FROM 1), 'hex')::uuid;
@@ -45,6 +46,10 @@ BEGIN
             'conflict: partition %s has another event with the ID "%s"; give each event an ID of its own', in_partition, id);
     END IF;
     IF is_later THEN
+        repeated := {find_repeated}(target.id, key, name, CASE WHEN NOT is_new THEN id END, at, type, metadata, payload);
+        IF repeated IS NOT NULL THEN
+            RETURN repeated;
+        END IF;
         given := jsonb_build_array(jsonb_build_object('due', at, 'partition', in_partition, 'version', version, 'name', name, 'id', id,
             'key', key, 'type', type, 'metadata', metadata, 'payload', payload::text));
         IF is_new OR json_typeof({find_ids}(target.id, given)) = 'null' THEN
@@ -57,7 +62,7 @@ BEGIN
     -- Transactions that notify commit one after the other. Consumers keep looking for a while after a notification, so a connection sends
     -- at most one in 50ms for each stream.
     notified := 'rheo.notified_' || target.id;
-    IF abs(micros - coalesce(nullif(current_setting(notified, true), ''), '0')::bigint) >= 50000 THEN
+    IF abs(micros - coalesce(nullif(current_setting(notified, true), ''), '0')::bigint) >= 50000 AND {may_notify}() THEN
         PERFORM pg_notify('rheo_' || $n${pending}$n$::regclass::oid, 'p:' || stream), set_config(notified, micros::text, false);
     END IF;
     RETURN id;

@@ -21,13 +21,13 @@ BEGIN
         IF NEW.taken = -1 THEN -- the trigger take_with_note does not protect this note, so the ledger must not have changed at all
             PERFORM FROM %1$s l WHERE l.group_id = NEW.group_id AND l.partition = NEW.partition FOR UPDATE;
         END IF;
-        PERFORM pg_advisory_xact_lock_shared(%2$L::regclass::integer, NEW.group_id::integer);
+        PERFORM pg_advisory_xact_lock_shared($n$%2$s$n$::regclass::integer, NEW.group_id::integer);
         IF %4$s(NEW.group_id, NEW.partition, NEW.sequence, NEW.claim)
            AND (NEW.taken = -3 OR %3$s(NEW.group_id, NEW.partition, NEW.sequence, NEW.claim)) THEN
             RETURN NULL;
         END IF;
     ELSE
-        PERFORM pg_advisory_xact_lock_shared(%2$L::regclass::integer, NEW.group_id::integer);
+        PERFORM pg_advisory_xact_lock_shared($n$%2$s$n$::regclass::integer, NEW.group_id::integer);
         IF (SELECT l.taken = NEW.taken OR l.leases @> (((l.version # NEW.claim) >> 2) + NEW.sequence) FROM %1$s l
             WHERE l.group_id = NEW.group_id AND l.partition BETWEEN NEW.partition AND NEW.partition ORDER BY l.partition DESC LIMIT 1) THEN
             RETURN NULL; -- this is the usual case, so PostgreSQL seldom has to plan and run what follows

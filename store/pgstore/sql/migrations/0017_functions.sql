@@ -1,4 +1,5 @@
 -- Handlers commit at every isolation level, and also while events wait in rows. No function finds a row by its ctid alone.
+-- SQL can cancel scheduled events, count those that are due, and append without a notification.
 -- The folder "functions" has the present text of each function, with its comment.
 
 -- Calls that change a ledger use the notes next, so the locks come in this order. LOCK alone would need a transaction block.
@@ -186,13 +187,13 @@ BEGIN
         IF NEW.taken = -1 THEN -- the trigger take_with_note does not protect this note, so the ledger must not have changed at all
             PERFORM FROM %1$s l WHERE l.group_id = NEW.group_id AND l.partition = NEW.partition FOR UPDATE;
         END IF;
-        PERFORM pg_advisory_xact_lock_shared(%2$L::regclass::integer, NEW.group_id::integer);
+        PERFORM pg_advisory_xact_lock_shared($n$%2$s$n$::regclass::integer, NEW.group_id::integer);
         IF %4$s(NEW.group_id, NEW.partition, NEW.sequence, NEW.claim)
            AND (NEW.taken = -3 OR %3$s(NEW.group_id, NEW.partition, NEW.sequence, NEW.claim)) THEN
             RETURN NULL;
         END IF;
     ELSE
-        PERFORM pg_advisory_xact_lock_shared(%2$L::regclass::integer, NEW.group_id::integer);
+        PERFORM pg_advisory_xact_lock_shared($n$%2$s$n$::regclass::integer, NEW.group_id::integer);
         IF (SELECT l.taken = NEW.taken OR l.leases @> (((l.version # NEW.claim) >> 2) + NEW.sequence) FROM %1$s l
             WHERE l.group_id = NEW.group_id AND l.partition BETWEEN NEW.partition AND NEW.partition ORDER BY l.partition DESC LIMIT 1) THEN
             RETURN NULL; -- this is the usual case, so PostgreSQL seldom has to plan and run what follows
@@ -302,5 +303,156 @@ BEGIN
 END $$;
 
 CALL {set_search_path}($n${change_waiting}$n$);
+
+CREATE OR REPLACE FUNCTION {may_notify}() RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT coalesce(nullif(current_setting('rheo.notify', true), '')::boolean, true)
+$$;
+
+CREATE OR REPLACE FUNCTION {find_repeated}(
+    of_stream bigint, with_key text, with_name text, with_id text, with_due timestamptz, with_type text, with_metadata jsonb, with_payload jsonb
+) RETURNS text LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    IF current_setting('transaction_isolation') = 'serializable' THEN
+        RETURN NULL;
+    END IF;
+    RETURN (
+        SELECT w.id FROM {scheduled} w
+        WHERE w.stream_id = of_stream AND w.key = with_key AND w.name = with_name AND w.xmin = xid(pg_current_xact_id_if_assigned())
+          AND w.id = coalesce(with_id, w.version) AND w.ts IS NULL
+          AND (w.due, w.type, w.metadata, w.payload::text) IS NOT DISTINCT FROM (with_due, with_type, with_metadata, with_payload::text));
+END $$;
+
+CALL {set_search_path}($n${find_repeated}$n$);
+
+CREATE OR REPLACE FUNCTION {append}(
+    stream text, type text DEFAULT NULL, key text DEFAULT NULL, payload jsonb DEFAULT NULL, id text DEFAULT NULL, metadata jsonb DEFAULT NULL,
+    at timestamptz DEFAULT '-infinity', name text DEFAULT NULL
+) RETURNS text LANGUAGE plpgsql SECURITY DEFINER AS $$
+DECLARE
+    called       constant timestamptz := clock_timestamp();
+    micros       constant bigint := extract(epoch FROM called) * 1000000;
+    is_new       constant boolean := coalesce(id, '') = '';
+    is_later     constant boolean := at IS DISTINCT FROM '-infinity' OR name IS NOT NULL;
+    failure      constant text := format('rheo: append to stream "%s": ', stream);
+    problem      text;
+    target       record;
+    in_partition integer;
+    notified     text;
+    version      text;
+    given        jsonb;
+    repeated     text;
+BEGIN
+    IF is_new OR is_later THEN -- a UUIDv7 with twelve bits for the time within the millisecond
+        version := encode(overlay(uuid_send(gen_random_uuid()) PLACING int8send((micros / 1000 << 16) + 28672 + micros % 1000 * 4096 / 1000) FROM 1), 'hex')::uuid;
+        id := CASE WHEN is_new THEN version ELSE id END;
+    END IF;
+    name := coalesce(nullif(name, ''), id);
+    key := coalesce(key, '');
+    type := coalesce(type, '');
+    payload := coalesce(payload, 'null');
+    metadata := nullif(nullif(metadata, 'null'), jsonb_build_object());
+    problem := coalesce({name_problem}('stream name', coalesce(stream, '')), {event_problem}(id, key, type, metadata, payload), CASE
+        WHEN NOT is_later THEN NULL
+        WHEN at IS NULL OR at = '-infinity' THEN 'time is missing; set at'
+        WHEN at < 'epoch' THEN format('time is %s, must not be before 1970', at)
+        WHEN at > called + interval '10 years' THEN format('time is %s, must be at most 10 years ahead', at)
+        ELSE {name_problem}('name', name) END);
+    IF problem IS NOT NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = failure || 'invalid: ' || problem;
+    END IF;
+    SELECT s.id, s.partitions INTO target FROM {streams} s WHERE s.name = stream;
+    IF NOT FOUND THEN
+        RAISE undefined_object USING MESSAGE = failure || 'not found: the stream does not exist; create it with EnsureStream';
+    END IF;
+    in_partition := {partition_of}(convert_to(CASE key WHEN '' THEN name ELSE key END, 'UTF8'), target.partitions);
+    IF NOT is_new AND {has_conflict}(target.id, in_partition, id, key, type, payload) THEN
+        RAISE unique_violation USING MESSAGE = failure || format(
+            'conflict: partition %s has another event with the ID "%s"; give each event an ID of its own', in_partition, id);
+    END IF;
+    IF is_later THEN
+        repeated := {find_repeated}(target.id, key, name, CASE WHEN NOT is_new THEN id END, at, type, metadata, payload);
+        IF repeated IS NOT NULL THEN
+            RETURN repeated;
+        END IF;
+        given := jsonb_build_array(jsonb_build_object('due', at, 'partition', in_partition, 'version', version, 'name', name, 'id', id,
+            'key', key, 'type', type, 'metadata', metadata, 'payload', payload::text));
+        IF is_new OR json_typeof({find_ids}(target.id, given)) = 'null' THEN
+            PERFORM {schedule}(target.id, given);
+        END IF;
+        RETURN id;
+    END IF;
+    INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload, new_id)
+    SELECT target.id, called, in_partition, id, key, type, metadata, payload, is_new WHERE pg_current_xact_id() IS NOT NULL;
+    -- Transactions that notify commit one after the other. Consumers keep looking for a while after a notification, so a connection sends
+    -- at most one in 50ms for each stream.
+    notified := 'rheo.notified_' || target.id;
+    IF abs(micros - coalesce(nullif(current_setting(notified, true), ''), '0')::bigint) >= 50000 AND {may_notify}() THEN
+        PERFORM pg_notify('rheo_' || $n${pending}$n$::regclass::oid, 'p:' || stream), set_config(notified, micros::text, false);
+    END IF;
+    RETURN id;
+END $$;
+
+CALL {set_search_path}($n${append}$n$);
+
+CREATE OR REPLACE FUNCTION {cancel}(stream text, key text DEFAULT NULL, name text DEFAULT NULL) RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER AS $$
+DECLARE
+    failure constant text := format('rheo: cancel an event of stream "%s": ', stream);
+    problem text;
+    target  record;
+    removed text;
+    logged  json;
+BEGIN
+    key := coalesce(key, '');
+    problem := coalesce(
+        {name_problem}('stream name', coalesce(stream, '')), {event_problem}(NULL, key, NULL, NULL, NULL), {name_problem}('name', coalesce(name, '')));
+    IF problem IS NOT NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = failure || 'invalid: ' || problem;
+    END IF;
+    SELECT s.id, s.partitions INTO target FROM {streams} s WHERE s.name = stream;
+    IF NOT FOUND THEN
+        RAISE undefined_object USING MESSAGE = failure || 'not found: the stream does not exist; create it with EnsureStream';
+    END IF;
+    removed := {unschedule}(target.id, jsonb_build_array(jsonb_build_object('key', key, 'name', name, 'version', ''))) ->> 0;
+    IF removed IS NULL THEN
+        RETURN false;
+    END IF;
+    -- An event waits and is in the log, too, if it was scheduled again at the moment when it was appended.
+    logged := {find_ids}(target.id, jsonb_build_array(jsonb_build_object(
+        'id', removed, 'partition', {partition_of}(convert_to(coalesce(nullif(key, ''), name), 'UTF8'), target.partitions))));
+    RETURN json_typeof(logged) = 'null';
+END $$;
+
+CALL {set_search_path}($n${cancel}$n$);
+
+-- The scheduled events of each stream that are due, and that no process has appended yet.
+CREATE VIEW {due} AS
+SELECT s.name AS stream, d.events, d.oldest
+FROM {streams} s
+CROSS JOIN LATERAL (
+    SELECT count(*) AS events, min(w.due) AS oldest FROM {scheduled} w
+    WHERE w.stream_id = s.id AND w.due > '-infinity' AND w.due <= statement_timestamp()
+) d
+WHERE s.name IS NOT NULL;
+
+-- Each role that may call append may call cancel, and each that may read the view lag may read the new one.
+REVOKE EXECUTE ON FUNCTION {cancel} FROM PUBLIC;
+DO $$
+DECLARE
+    role text;
+BEGIN
+    FOR role IN
+        SELECT a.grantee::regrole::text FROM pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
+        WHERE p.oid = $n${append}$n$::regproc AND a.grantee <> 0
+    LOOP
+        EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', $n${cancel}$n$, role);
+    END LOOP;
+    FOR role IN
+        SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
+        FROM pg_class c, aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) a
+        WHERE c.oid = $n${lag}$n$::regclass AND a.privilege_type = 'SELECT'
+    LOOP
+        EXECUTE format('GRANT SELECT ON %s TO %s', $n${due}$n$, role);
+    END LOOP;
+END $$;
 
 INSERT INTO {migrations} (version) VALUES (-17);
