@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/excerpt"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
@@ -41,6 +43,10 @@ type GroupConfig struct {
 	// the new one applies to the events that the group has not passed yet. You can replace a filter, but not remove it: to get all events
 	// again, set the condition sequence > 0. Default: all events.
 	Filter Filter `json:"filter,omitzero"`
+	// Revision lets [Stream.EnsureGroup] apply these settings only once. Begin with 1, and raise it whenever you change a setting. A call
+	// with the stored revision or a lower one changes nothing, so an old process that restarts undoes neither a deploy nor an operator. If its
+	// settings differ, it logs a warning. Default: 0, with which the call applies its settings and keeps the stored revision.
+	Revision int `json:"revision,omitempty"`
 }
 
 // Ordering says which events of a group may be handled at the same time.
@@ -69,6 +75,8 @@ type GroupInfo struct {
 	CreatedAt time.Time   `json:"created_at"`
 	// ID tells the group from all others that have had its name, or will have it. It is empty if the store has no such IDs.
 	ID string `json:"id,omitempty"`
+	// LastChange is the last change of Config. It is nil if there was none, or if the store or the process that made it keeps no such record.
+	LastChange *ConfigChange `json:"last_change,omitempty"`
 	// Unfinished is the number of events that the group still has to handle. It includes InFlight and Retrying.
 	Unfinished int64 `json:"unfinished"`
 	// InFlight is the number of events that a consumer works on now.
@@ -93,6 +101,8 @@ type GroupInfo struct {
 	PausedUntil time.Time `json:"paused_until,omitzero"`
 	// Idle is the time since a consumer of the group last reported that it runs. While one runs, it is at most a few minutes.
 	Idle time.Duration `json:"idle"`
+	// HasConsumers is true if a consumer has reported in the last two minutes. A store that is not part of Rheo may leave it false.
+	HasConsumers bool `json:"has_consumers,omitempty"`
 	// Lag is the sum of the partitions' lag.
 	Lag int64 `json:"lag"`
 	// Partitions has the details.
@@ -152,7 +162,38 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err != nil {
 		return err
 	}
-	return g.stream.client.store.EnsureGroup(ctx, g.stream.name, g.name, c, after)
+	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
+		return g.stream.client.store.EnsureGroup(ctx, g.stream.name, g.name, c, after)
+	})
+	if result != nil {
+		logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c))
+	}
+	return err
+}
+
+// changeConfig makes a call that may change the configuration, and logs what it changes.
+func (g *Group) changeConfig(ctx context.Context, call func(context.Context) error) (*changes.Result[GroupConfig], error) {
+	read := func(ctx context.Context) (GroupConfig, error) {
+		info, err := g.readInfo(ctx)
+		return info.Config, err
+	}
+	return configCall[GroupConfig]{client: g.stream.client, logger: g.newLogger(), call: call, read: read, findLosses: findGroupLosses}.run(ctx)
+}
+
+// listIgnored returns the settings of wanted that the group does not have, and that a higher Revision would change.
+func listIgnored(stored, wanted GroupConfig) []changes.Setting {
+	wanted.Start = stored.Start
+	if wanted.MaxRetryDelay != 0 {
+		wanted.MaxRetryDelay = max(wanted.MaxRetryDelay, cmp.Or(wanted.MinRetryDelay, stored.MinRetryDelay))
+	}
+	if wanted.Filter.covers(&stored.Filter) && stored.Filter.covers(&wanted.Filter) {
+		wanted.Filter = stored.Filter
+	}
+	return changes.ListWanted(stored, wanted)
+}
+
+func (g *Group) newLogger() *slog.Logger {
+	return g.stream.client.logger.With(slog.String("stream", g.stream.name), slog.String("group", g.name))
 }
 
 func (c *GroupConfig) checkLimits() error {
@@ -174,6 +215,9 @@ func (c *GroupConfig) checkLimits() error {
 	}
 	if c.MaxRetryDelay < 0 || c.MaxRetryDelay > store.MaxDelay {
 		return invalidf("GroupConfig.MaxRetryDelay", "is %v, must be 0 to %v", c.MaxRetryDelay, store.MaxDelay)
+	}
+	if err := checkRange("GroupConfig.Revision", int64(c.Revision), 0, maxRevision); err != nil {
+		return err
 	}
 	_, err := c.Filter.parse()
 	return err
@@ -204,11 +248,14 @@ func (g *Group) storeOrdering(ctx context.Context, ordering Ordering) error {
 		return fmt.Errorf("%w: the store %T cannot change the ordering of a group; create a new group", ErrUnsupported, c.ownStore)
 	}
 	call := func(ctx context.Context) error { return reorderer.SetOrdering(ctx, g.stream.name, g.name, ordering) }
-	if c.observer == nil {
-		return call(ctx)
-	}
-	operation := observe.Operation{Name: "store.set_ordering", Stream: g.stream.name, Group: g.name}
-	_, err := observeCall(ctx, &observedStore{observer: c.observer}, operation, noResult(call), nil)
+	_, err := g.changeConfig(ctx, func(ctx context.Context) error {
+		if c.observer == nil {
+			return call(ctx)
+		}
+		operation := observe.Operation{Name: "store.set_ordering", Stream: g.stream.name, Group: g.name}
+		_, err := observeCall(ctx, &observedStore{observer: c.observer}, operation, noResult(call), nil)
+		return err
+	})
 	return err
 }
 

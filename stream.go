@@ -3,8 +3,10 @@ package rheo
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/excerpt"
 	"github.com/rheo-go/rheo/internal/phash2"
 	"github.com/rheo-go/rheo/store"
@@ -37,6 +39,10 @@ type StreamConfig struct {
 	// IndexKeys keeps an index by key. Then a query for up to 100 keys, and [Stream.AppendExpecting], read only the events of those keys. Set it
 	// if you load an account or an order from its events. Appends become slower. It cannot be changed later. Default: off.
 	IndexKeys bool `json:"index_keys,omitempty"`
+	// Revision lets [Client.EnsureStream] apply these settings only once. Begin with 1, and raise it whenever you change a setting. A call
+	// with the stored revision or a lower one changes nothing, so an old process that restarts undoes neither a deploy nor an operator. If its
+	// settings differ, it logs a warning. Default: 0, with which the call applies its settings and keeps the stored revision.
+	Revision int `json:"revision,omitempty"`
 }
 
 // StreamInfo describes a stream.
@@ -46,6 +52,8 @@ type StreamInfo struct {
 	CreatedAt time.Time    `json:"created_at"`
 	// ID tells the stream from all others that have had its name, or will have it. It is empty if the store has no such IDs.
 	ID string `json:"id,omitempty"`
+	// LastChange is the last change of Config. It is nil if there was none, or if the store or the process that made it keeps no such record.
+	LastChange *ConfigChange `json:"last_change,omitempty"`
 	// Events is the number of events in the stream.
 	Events int64 `json:"events"`
 	// First and Last hold the sequence of the first and the last event of each partition. If a partition is empty, First is the sequence of
@@ -73,7 +81,23 @@ func (s *Stream) ensureExists(ctx context.Context, config *StreamConfig) error {
 		return err
 	}
 	s.client.partitions.Delete(s.name) // the stream may be a new one
-	return s.client.store.EnsureStream(ctx, s.name, c)
+	logger := s.client.logger.With(slog.String("stream", s.name))
+	result, err := configCall[StreamConfig]{
+		client:     s.client,
+		logger:     logger,
+		call:       func(ctx context.Context) error { return s.client.store.EnsureStream(ctx, s.name, c) },
+		read:       s.readConfig,
+		findLosses: findStreamLosses,
+	}.run(ctx)
+	if result != nil {
+		logIgnored(ctx, logger, revisions{wanted: c.Revision, stored: result.After.Revision}, changes.ListWanted(result.After, c))
+	}
+	return err
+}
+
+func (s *Stream) readConfig(ctx context.Context) (StreamConfig, error) {
+	info, err := s.readInfo(ctx, s.client.store)
+	return info.Config, err
 }
 
 func (c *StreamConfig) checkLimits() error {
@@ -84,7 +108,7 @@ func (c *StreamConfig) checkLimits() error {
 	if c.AbandonedAfter > 0 && c.AbandonedAfter < minAbandoned {
 		return invalidf("StreamConfig.AbandonedAfter", "is %v, must be at least %v", c.AbandonedAfter, minAbandoned)
 	}
-	return nil
+	return checkRange("StreamConfig.Revision", int64(c.Revision), 0, maxRevision)
 }
 
 // Delete removes the stream with its events and groups. Consumers and calls of Tail that still run end with [ErrNotFound], also if you create
@@ -135,7 +159,8 @@ func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 
 // EnsureGroup creates the group if it does not exist, and otherwise changes it to fit config. Call it when your program starts; many processes
 // may do so at the same time. Fields of config that are zero mean the default for a new group, and the present value for an existing one.
-// Running consumers notice a change within a minute or two.
+// It logs each change, and running consumers notice it within a minute or two. To keep an old process from undoing it, set
+// [GroupConfig].Revision.
 //
 // It returns [ErrConflict] if the group exists with another Ordering. Only [Group.SetOrdering] changes that.
 func (s *Stream) EnsureGroup(ctx context.Context, name string, config *GroupConfig) (*Group, error) {

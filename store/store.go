@@ -16,6 +16,9 @@ type Capabilities struct {
 	// Mechanisms are for people who look at a store, not for programs: for example "notifications" or "compare and swap".
 	Mechanisms []string `json:"mechanisms"`
 	Timing     Timing   `json:"timing"`
+	// RecordsChanges is true if the store leaves all changes of settings to package settings, which tells the client what has changed.
+	// Otherwise the client reads the settings before and after a call.
+	RecordsChanges bool `json:"-"`
 }
 
 // Guarantees are the promises that differ between stores.

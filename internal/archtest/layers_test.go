@@ -32,6 +32,7 @@ var layers = map[string]layer{
 	"store/storekit":    kit,
 	"store/delivery":    kit,
 	"store/waiting":     kit,
+	"store/settings":    kit,
 	"store/storetest":   suite,
 	"store/memstore":    store,
 	"store/kvstore":     store,

@@ -40,6 +40,10 @@ func All(where []store.Predicate, e *Event) bool {
 
 func meetsPredicate(p *store.Predicate, e *Event) bool {
 	value, exists := fieldValue(p, e)
+	return meetsValue(p, value, exists)
+}
+
+func meetsValue(p *store.Predicate, value any, exists bool) bool {
 	switch p.Op {
 	case "exists":
 		return exists

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -123,15 +124,11 @@ func (m *memory) useConfig(encoded string) (*config, error) {
 	if known := m.config.Load(); encoded == "" || encoded == known.encoded {
 		return known, nil
 	}
-	var stored storekit.StoredGroup
-	var where []store.Predicate
-	err := json.Unmarshal([]byte(encoded), &stored)
-	if err == nil {
-		stored.GroupConfig, err = storekit.MergeGroupConfig(nil, stored.GroupConfig) // an older version has not written all fields
+	stored, err := settings.DecodeGroup(encoded)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		where, err = stored.Filter.Predicates()
-	}
+	where, err := stored.Filter.Predicates()
 	if err != nil {
 		return nil, fmt.Errorf("%w: cannot decode the configuration of the group: %v", rheo.ErrRefused, err) //nolint:errorlint // an error has one kind
 	}

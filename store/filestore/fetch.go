@@ -48,7 +48,7 @@ func (f *fileStore) fetchWithMissing(ctx context.Context, r store.FetchRequest) 
 	now := d.currentTime()
 	settings := g.settings.Load()
 	stored, err := settings.config.Filter.Predicates()
-	if err != nil || settings.pause.IsActive(now) {
+	if err != nil || settings.config.IsActive(now) {
 		return g, nil, store.FetchReport{}, err
 	}
 	r.Where, r.Max = storekit.FilterOf(r, stored), g.sizes.LimitCount(r)

@@ -184,6 +184,8 @@ func (f *fileStore) Capabilities() store.Capabilities {
 	return store.Capabilities{
 		Guarantees: store.Guarantees{Durable: true, AtomicAppend: true},
 		Mechanisms: []string{"notifications"},
+
+		RecordsChanges: true,
 	}
 }
 

@@ -3,6 +3,8 @@ package filestore
 import (
 	"context"
 	"encoding/binary"
+	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,6 +13,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -31,16 +34,30 @@ type group struct {
 
 // groupSettings has the configuration of a group, and what follows from it.
 type groupSettings struct {
-	config rheo.GroupConfig
-	pause  storekit.Pause
+	config settings.Group
 	plan   storekit.Group
 }
 
-// storedGroup is the configuration of a group in the database.
+// storedGroup is the configuration of a group in the database: one JSON object with the settings and the field seen_at.
 type storedGroup struct {
-	rheo.GroupConfig
-	storekit.Pause
+	config settings.Group
+	seenAt time.Time
+}
+
+type seenField struct {
 	SeenAt time.Time `json:"seen_at"`
+}
+
+func (g storedGroup) MarshalJSON() ([]byte, error) {
+	encoded, err := settings.KeepUnknown(g.config.Document(), seenField{g.seenAt})
+	return []byte(encoded), err
+}
+
+func (g *storedGroup) UnmarshalJSON(encoded []byte) error {
+	var seen seenField
+	err := errors.Join(json.Unmarshal(encoded, &g.config), json.Unmarshal(encoded, &seen))
+	g.seenAt = seen.SeenAt
+	return err
 }
 
 // newGroup returns a group whose progress has no ledgers yet.
@@ -54,9 +71,8 @@ func newGroup(number uint32, s *stream, name string, stored storedGroup, created
 }
 
 func (g *group) setConfig(stored storedGroup) {
-	c := stored.GroupConfig
-	g.settings.Store(&groupSettings{c, stored.Pause, storekit.NewGroup(g.name, len(g.stream.partitions), c)})
-	g.seenAt.Store(stored.SeenAt.UnixMicro())
+	g.settings.Store(&groupSettings{stored.config, storekit.NewGroup(g.name, len(g.stream.partitions), stored.config.GroupConfig)})
+	g.seenAt.Store(stored.seenAt.UnixMicro())
 }
 
 // plan returns what the plans of storekit need.
@@ -99,6 +115,14 @@ func (f *fileStore) EnsureGroup(ctx context.Context, stream, name string, wanted
 	if len(after) != len(s.partitions) {
 		return storekit.ErrNoStream // it had another number of partitions before it was deleted
 	}
+	edit := settings.EnsureGroup(ctx, wanted)
+	if g, err := d.findGroup(stream, name); err == nil && g.checkExists() == nil { // look first, because a commit waits for the disk
+		stored := g.settings.Load().config
+		edited, err := edit(stored)
+		if err != nil || edited.Document() == stored.Document() {
+			return err
+		}
+	}
 	after, now := slices.Clone(after), d.currentTime()
 	return d.committer.commit(ctx, 0, func(b *batch) error {
 		if err := s.checkExists(); err != nil {
@@ -109,13 +133,13 @@ func (f *fileStore) EnsureGroup(ctx context.Context, stream, name string, wanted
 			existing, _ = d.findGroup(stream, name)
 		}
 		if existing == nil || existing.isDeleted.Load() {
-			config, err := storekit.MergeGroupConfig(nil, wanted)
+			config, err := settings.NewGroup(ctx, wanted)
 			if err != nil {
 				return err
 			}
-			return b.createGroup(s, name, storedGroup{GroupConfig: config, SeenAt: now}, after)
+			return b.createGroup(s, name, storedGroup{config: config, seenAt: now}, after)
 		}
-		return b.changeGroup(existing, wanted)
+		return b.editGroup(existing, edit)
 	})
 }
 
@@ -124,7 +148,7 @@ func (b *batch) createGroup(s *stream, name string, config storedGroup, after []
 	if err != nil {
 		return b.failAll(err)
 	}
-	g := newGroup(number, s, name, config, config.SeenAt)
+	g := newGroup(number, s, name, config, config.seenAt)
 	if err := b.writeGroup(g, config); err != nil {
 		return err
 	}
@@ -136,13 +160,14 @@ func (b *batch) createGroup(s *stream, name string, config storedGroup, after []
 	return nil
 }
 
-// changeGroup changes the configuration of a group.
-func (b *batch) changeGroup(g *group, wanted rheo.GroupConfig) error {
+// editGroup changes the configuration or the pause of a group.
+func (b *batch) editGroup(g *group, edit settings.GroupEdit) error {
 	stored, err := b.readGroup(g)
 	if err != nil {
 		return err
 	}
-	if stored.GroupConfig, err = storekit.MergeGroupConfig(&stored.GroupConfig, wanted); err != nil {
+	stored.config, err = edit(stored.config)
+	if err != nil {
 		return err
 	}
 	return b.replaceGroup(g, stored)
@@ -176,16 +201,16 @@ func (b *batch) writeGroup(g *group, stored storedGroup) error {
 
 // PauseGroup implements [rheo.Store].
 func (f *fileStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
-	return f.editGroup(ctx, stream, name, func(g *storedGroup) { g.Pause = storekit.NewPause(reason, until) })
+	return f.editGroup(ctx, stream, name, settings.PauseGroup(reason, until))
 }
 
 // SetOrdering implements [rheo.Reorderer].
 func (f *fileStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
-	return f.editGroup(ctx, stream, name, func(g *storedGroup) { g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering) })
+	return f.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering))
 }
 
 // editGroup changes the configuration or the pause of a group, and wakes its consumers.
-func (f *fileStore) editGroup(ctx context.Context, stream, name string, edit func(*storedGroup)) error {
+func (f *fileStore) editGroup(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
 	d, err := f.beginCall(ctx)
 	if err != nil {
 		return err
@@ -199,13 +224,8 @@ func (f *fileStore) editGroup(ctx context.Context, stream, name string, edit fun
 		if err := g.checkExists(); err != nil {
 			return err
 		}
-		stored, err := b.readGroup(g)
-		if err != nil {
-			return err
-		}
-		edit(&stored)
 		b.wakes = append(b.wakes, g.stream.watchers)
-		return b.replaceGroup(g, stored)
+		return b.editGroup(g, edit)
 	})
 }
 
@@ -235,7 +255,7 @@ func (f *fileStore) KeepAlive(ctx context.Context, names []store.GroupName) erro
 			if err != nil {
 				return err
 			}
-			stored.SeenAt = now
+			stored.seenAt = now
 			if err := b.replaceGroup(g, stored); err != nil {
 				return err
 			}
@@ -256,9 +276,7 @@ func decodeGroup(key, checksummed []byte, streams map[uint32]*stream) (*group, e
 	if k.bad || streams[binary.BigEndian.Uint32(streamNumber)] == nil {
 		return nil, errMalformed
 	}
-	// An older release may have written it without settings that exist now. They get their defaults.
-	stored.GroupConfig, err = storekit.MergeGroupConfig(nil, stored.GroupConfig)
-	return newGroup(number, streams[binary.BigEndian.Uint32(streamNumber)], string(k.b), stored, createdAt), err
+	return newGroup(number, streams[binary.BigEndian.Uint32(streamNumber)], string(k.b), stored, createdAt), nil
 }
 
 // Groups implements [rheo.Store].
@@ -291,11 +309,11 @@ func (f *fileStore) Groups(ctx context.Context, stream string, names ...string) 
 
 func (g *group) describeGroup(db *database, now time.Time) (rheo.GroupInfo, error) {
 	info := rheo.GroupInfo{
-		Stream: g.stream.name, Name: g.name, Config: g.settings.Load().config, CreatedAt: g.createdAt, ID: g.identity,
+		Stream: g.stream.name, Name: g.name, CreatedAt: g.createdAt, ID: g.identity,
 		DeadLetters: g.deadLetters.Load(),
 		Idle:        now.Sub(timeOf(g.seenAt.Load())),
 	}
-	g.settings.Load().pause.AddTo(&info, now)
+	g.settings.Load().config.Describe(&info, now)
 	for _, pr := range g.progress {
 		partition := pr.describePartition(now)
 		if partition.Lag > 0 {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -45,12 +46,27 @@ type joinedStore struct {
 }
 
 // Capabilities implements [rheo.Store].
-func (j *joinedStore) Capabilities() store.Capabilities { return j.local.Capabilities() }
+func (j *joinedStore) Capabilities() store.Capabilities {
+	capabilities := j.local.Capabilities()
+	capabilities.RecordsChanges = false // a reply does not say what has changed
+	return capabilities
+}
 
 // Close implements [Store.Close].
 func (j *joinedStore) Close() error {
 	j.life.Close()
 	return j.local.Close()
+}
+
+// sendChange sends a request that may change settings, and tells the owner which process makes the change.
+func (j *joinedStore) sendChange(ctx context.Context, r *request) error {
+	r.Author = settings.FindAuthor(ctx)
+	_, err := j.callOwner(ctx, r)
+	if errors.Is(err, rheo.ErrUnsupported) { // an owner of an earlier release refuses the field
+		r.Author = settings.Author{}
+		_, err = j.callOwner(ctx, r)
+	}
+	return err
 }
 
 func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) {

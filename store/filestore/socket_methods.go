@@ -9,13 +9,14 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
 )
 
 // callMethod makes the call that a request describes.
 func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err error) {
 	switch r.Method {
 	case "EnsureStream":
-		err = f.EnsureStream(ctx, r.Stream, r.StreamConfig)
+		err = f.EnsureStream(settings.WithAuthor(ctx, r.Author), r.Stream, r.StreamConfig)
 	case "DeleteStream":
 		err = f.DeleteStream(ctx, r.Stream)
 	case "Streams":
@@ -33,13 +34,13 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 	case "Erase":
 		out.Count, err = f.Erase(ctx, r.Erase)
 	case "EnsureGroup":
-		err = f.EnsureGroup(ctx, r.Stream, r.Group, r.GroupConfig, r.After)
+		err = f.EnsureGroup(settings.WithAuthor(ctx, r.Author), r.Stream, r.Group, r.GroupConfig, r.After)
 	case "DeleteGroup":
 		err = f.DeleteGroup(ctx, r.Stream, r.Group)
 	case "PauseGroup":
 		err = f.PauseGroup(ctx, r.Stream, r.Group, r.Reason, r.Until)
 	case "SetOrdering":
-		err = f.SetOrdering(ctx, r.Stream, r.Group, r.GroupConfig.Ordering)
+		err = f.SetOrdering(settings.WithAuthor(ctx, r.Author), r.Stream, r.Group, r.GroupConfig.Ordering)
 	case "KeepAlive":
 		err = f.KeepAlive(ctx, r.Groups)
 	case "Groups":
@@ -92,8 +93,7 @@ func (f *fileStore) callScheduler(ctx context.Context, r *request) (out reply, e
 // The following methods implement [rheo.Store] and [rheo.Scheduler]. Each builds the request for its case in callMethod.
 
 func (j *joinedStore) EnsureStream(ctx context.Context, name string, config rheo.StreamConfig) error {
-	_, err := j.callOwner(ctx, &request{Method: "EnsureStream", Stream: name, StreamConfig: config})
-	return err
+	return j.sendChange(ctx, &request{Method: "EnsureStream", Stream: name, StreamConfig: config})
 }
 
 func (j *joinedStore) DeleteStream(ctx context.Context, name string) error {
@@ -132,8 +132,7 @@ func (j *joinedStore) Erase(ctx context.Context, r store.EraseRequest) (int64, e
 }
 
 func (j *joinedStore) EnsureGroup(ctx context.Context, stream, name string, config rheo.GroupConfig, after []int64) error {
-	_, err := j.callOwner(ctx, &request{Method: "EnsureGroup", Stream: stream, Group: name, GroupConfig: config, After: after})
-	return err
+	return j.sendChange(ctx, &request{Method: "EnsureGroup", Stream: stream, Group: name, GroupConfig: config, After: after})
 }
 
 func (j *joinedStore) DeleteGroup(ctx context.Context, stream, name string) error {
@@ -147,8 +146,7 @@ func (j *joinedStore) PauseGroup(ctx context.Context, stream, name, reason strin
 }
 
 func (j *joinedStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
-	_, err := j.callOwner(ctx, &request{Method: "SetOrdering", Stream: stream, Group: name, GroupConfig: rheo.GroupConfig{Ordering: ordering}})
-	return err
+	return j.sendChange(ctx, &request{Method: "SetOrdering", Stream: stream, Group: name, GroupConfig: rheo.GroupConfig{Ordering: ordering}})
 }
 
 func (j *joinedStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {

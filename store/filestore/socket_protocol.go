@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
 )
 
 // The owner of a directory is the process that has opened it. It makes calls for other processes, which connect to its socket.
@@ -47,6 +48,7 @@ type request struct {
 	Groups       []store.GroupName    `json:",omitzero"`
 	StreamConfig rheo.StreamConfig    `json:",omitzero"`
 	GroupConfig  rheo.GroupConfig     `json:",omitzero"`
+	Author       settings.Author      `json:",omitzero"`
 	After        []int64              `json:",omitzero"`
 	AfterLetter  *rheo.DeadLetter     `json:",omitzero"`
 	Limit        int                  `json:",omitzero"`

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 	"go.etcd.io/bbolt"
 )
@@ -67,7 +68,7 @@ type stream struct {
 	number     uint32
 	name       string
 	identity   string
-	config     atomic.Pointer[rheo.StreamConfig]
+	config     atomic.Pointer[settings.Stream]
 	createdAt  time.Time
 	partitions []*partition
 	groups     sync.Map // name → *group
@@ -99,7 +100,7 @@ type partition struct {
 	staged    []*encodedEvents // the events that the next commit adds
 }
 
-func newStream(number uint32, name string, config rheo.StreamConfig, createdAt time.Time, watchers *storekit.Hub) *stream {
+func newStream(number uint32, name string, config settings.Stream, createdAt time.Time, watchers *storekit.Hub) *stream {
 	s := &stream{number: number, name: name, identity: storekit.Identity(createdAt, number), createdAt: createdAt, watchers: watchers}
 	s.config.Store(&config)
 	for n := range config.Partitions {
@@ -139,6 +140,13 @@ func (f *fileStore) EnsureStream(ctx context.Context, name string, wanted rheo.S
 		return err
 	}
 	defer f.endCall()
+	if s, err := d.findStream(name); err == nil && s.checkExists() == nil { // look first, because a commit waits for the disk
+		stored := s.config.Load()
+		edited, err := stored.Ensure(ctx, wanted)
+		if err != nil || edited.Document() == stored.Document() {
+			return err
+		}
+	}
 	now := d.currentTime()
 	return d.committer.commit(ctx, 0, func(b *batch) error {
 		existing := b.streams[name]
@@ -146,17 +154,17 @@ func (f *fileStore) EnsureStream(ctx context.Context, name string, wanted rheo.S
 			existing, _ = d.findStream(name)
 		}
 		if existing == nil || existing.isDeleted.Load() {
-			config, err := storekit.MergeStreamConfig(nil, wanted)
+			config, err := settings.NewStream(ctx, wanted)
 			if err != nil {
 				return err
 			}
 			return b.createStream(name, config, now)
 		}
-		return b.changeStream(existing, wanted)
+		return b.changeStream(ctx, existing, wanted)
 	})
 }
 
-func (b *batch) createStream(name string, config rheo.StreamConfig, now time.Time) error {
+func (b *batch) createStream(name string, config settings.Stream, now time.Time) error {
 	number, err := nextNumber(b.tx)
 	if err != nil {
 		return b.failAll(err)
@@ -175,13 +183,13 @@ func (b *batch) createStream(name string, config rheo.StreamConfig, now time.Tim
 }
 
 // changeStream changes the configuration of a stream. The transaction may have changed it already.
-func (b *batch) changeStream(s *stream, wanted rheo.StreamConfig) error {
-	var config rheo.StreamConfig
+func (b *batch) changeStream(ctx context.Context, s *stream, wanted rheo.StreamConfig) error {
+	var config settings.Stream
 	key := []byte(s.name)
 	if _, _, err := decodeDefinition(streamsBucket, key, b.tx.Bucket(streamsBucket).Get(key), &config); err != nil {
 		return b.failAll(err)
 	}
-	merged, err := storekit.MergeStreamConfig(&config, wanted)
+	merged, err := config.Ensure(ctx, wanted)
 	if err != nil {
 		return err
 	}
@@ -189,7 +197,7 @@ func (b *batch) changeStream(s *stream, wanted rheo.StreamConfig) error {
 	return b.writeStream(s, merged)
 }
 
-func (b *batch) writeStream(s *stream, config rheo.StreamConfig) error {
+func (b *batch) writeStream(s *stream, config settings.Stream) error {
 	key := []byte(s.name)
 	value, err := encodeDefinition(streamsBucket, key, s.number, s.createdAt, config)
 	if err == nil {
@@ -218,7 +226,7 @@ func (p *partition) createBuckets(tx *bbolt.Tx) error {
 }
 
 func decodeStream(key, checksummed []byte, watchers *storekit.Hubs) (*stream, error) {
-	var config rheo.StreamConfig
+	var config settings.Stream
 	number, createdAt, err := decodeDefinition(streamsBucket, key, checksummed, &config)
 	if err != nil {
 		return nil, err
@@ -249,7 +257,8 @@ func (f *fileStore) Streams(ctx context.Context, names ...string) ([]rheo.Stream
 }
 
 func (s *stream) describeStream() rheo.StreamInfo {
-	info := rheo.StreamInfo{Name: s.name, Config: *s.config.Load(), CreatedAt: s.createdAt, ID: s.identity}
+	info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity}
+	s.config.Load().Describe(&info)
 	for _, p := range s.partitions {
 		first, last := p.first.Load(), p.last.Load() // in this order, because first never passes last+1
 		info.First, info.Last = append(info.First, first), append(info.Last, last)

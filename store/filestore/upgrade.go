@@ -49,8 +49,8 @@ func upgradeFormat2(tx *bbolt.Tx, now time.Time) error {
 	}
 	return convertValues(tx, groupsBucket, func(key []byte, f *fields) ([]byte, error) {
 		number, createdAt := uint32(f.readUint()), timeOf(f.readInt())
-		stored := storedGroup{SeenAt: now}
-		err := json.Unmarshal(f.readBytes(uint64(len(f.b))), &stored.GroupConfig)
+		stored := storedGroup{seenAt: now}
+		err := json.Unmarshal(f.readBytes(uint64(len(f.b))), &stored.config)
 		if err != nil {
 			return nil, err
 		}

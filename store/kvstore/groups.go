@@ -7,6 +7,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -16,7 +17,7 @@ type group struct {
 	stream    *stream
 	Name      string
 	Prefix    string
-	Config    rheo.GroupConfig
+	Config    settings.Group
 	Pause     storekit.Pause
 	CreatedAt time.Time
 	SeenAt    time.Time // when a consumer last ran
@@ -39,7 +40,7 @@ func (s *stream) listGroups(names ...string) (groups []*group) {
 	return groups
 }
 
-func (s *stream) putGroup(g *group) { s.tx.putJSON(s.groupsPrefix()+g.Name, g) }
+func (s *stream) putGroup(g *group) { putRecord(s.tx, s.groupsPrefix()+g.Name, g) }
 
 // withGroup calls run with a group, in a transaction.
 func withGroup[T any](ctx context.Context, begin beginFunc, streamName, name string, run func(*group) (T, error)) (T, error) {
@@ -70,26 +71,38 @@ func (k *kvStore) EnsureGroup(ctx context.Context, streamName, name string, want
 			return storekit.ErrNoStream
 		}
 		g, found := s.findGroup(name)
-		existing := &g.Config
-		if !found {
-			g.Prefix, g.CreatedAt, g.SeenAt, existing = newPrefix(s.Prefix), t.now, t.now, nil
-			for p, cursor := range after {
-				g.putLedger(p, ledger.New(max(cursor, s.getBounds(p).First-1)))
-			}
+		if found {
+			return g.editConfig(settings.EnsureGroup(ctx, wanted))
 		}
-		if g.Config, err = storekit.MergeGroupConfig(existing, wanted); err != nil {
+		g.Config, err = settings.NewGroup(ctx, wanted)
+		if err != nil {
 			return err
+		}
+		g.Prefix = newPrefix(s.Prefix)
+		g.CreatedAt = t.now
+		g.SeenAt = t.now
+		for p, cursor := range after {
+			g.putLedger(p, ledger.New(max(cursor, s.getBounds(p).First-1)))
 		}
 		s.putGroup(g)
 		return nil
 	})
 }
 
+func (g *group) editConfig(edit settings.GroupEdit) error {
+	edited, err := edit(g.Config)
+	if err != nil || edited.Document() == g.Config.Document() {
+		return err
+	}
+	g.Config = edited
+	g.stream.putGroup(g)
+	return nil
+}
+
 // SetOrdering implements [rheo.Reorderer].
 func (k *kvStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
 	return k.changeGroup(ctx, stream, name, func(g *group) {
-		g.Config = storekit.WithOrdering(g.Config, ordering)
-		g.stream.putGroup(g)
+		g.tx.noteError(g.editConfig(settings.SetOrdering(ctx, ordering)))
 		for p := range g.stream.Config.Partitions {
 			if l := g.getLedger(p); l.Rows().Count > 0 {
 				l.WakeRows()
@@ -136,7 +149,8 @@ func (k *kvStore) Groups(ctx context.Context, streamName string, names ...string
 
 func (g *group) readInfo() rheo.GroupInfo {
 	s, now := g.stream, g.tx.now
-	info := rheo.GroupInfo{Stream: s.Name, Name: g.Name, Config: g.Config, CreatedAt: g.CreatedAt, ID: g.identity(), Idle: now.Sub(g.SeenAt)}
+	info := rheo.GroupInfo{Stream: s.Name, Name: g.Name, CreatedAt: g.CreatedAt, ID: g.identity(), Idle: now.Sub(g.SeenAt)}
+	g.Config.Describe(&info, now)
 	g.Pause.AddTo(&info, now)
 	for p := range s.Config.Partitions {
 		b := s.getBounds(p)

@@ -94,6 +94,8 @@ func (k *kvStore) Capabilities() store.Capabilities {
 	return store.Capabilities{
 		Guarantees: store.Guarantees{Durable: k.options.Durable, Shared: k.options.Shared, AtomicAppend: true},
 		Mechanisms: []string{"serializable transactions"},
+
+		RecordsChanges: true,
 	}
 }
 

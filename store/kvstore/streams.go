@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -14,7 +15,7 @@ type stream struct {
 	tx        *transaction
 	Name      string
 	Prefix    string
-	Config    rheo.StreamConfig
+	Config    settings.Stream
 	CreatedAt time.Time
 }
 
@@ -24,6 +25,13 @@ type bounds struct{ First, Last int64 }
 func (t *transaction) findStream(name string) (s *stream, found bool) {
 	s = &stream{tx: t, Name: name}
 	return s, t.getJSON(streamsPrefix+name, s)
+}
+
+// putRecord writes a stream or a group. It keeps the fields of the stored record that a later release has added.
+func putRecord[T stream | group](t *transaction, key string, record *T) {
+	encoded, err := settings.KeepUnknown(string(t.getBytes(key)), record)
+	t.noteError(err)
+	t.putBytes(key, []byte(encoded))
 }
 
 // withStream calls run with a stream, in a transaction.
@@ -53,14 +61,18 @@ func (s *stream) identity() string { return storekit.Identity(s.CreatedAt, s.Pre
 func (k *kvStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
 	return k.runUpdate(ctx, func(t *transaction) (err error) {
 		s, found := t.findStream(name)
-		existing := &s.Config
-		if !found {
-			s.Prefix, s.CreatedAt, existing = newPrefix(""), t.now, nil
+		stored := s.Config
+		if found {
+			s.Config, err = stored.Ensure(ctx, wanted)
+		} else {
+			s.Prefix = newPrefix("")
+			s.CreatedAt = t.now
+			s.Config, err = settings.NewStream(ctx, wanted)
 		}
-		if s.Config, err = storekit.MergeStreamConfig(existing, wanted); err != nil {
+		if err != nil || s.Config.Document() == stored.Document() {
 			return err
 		}
-		t.putJSON(streamsPrefix+name, s)
+		putRecord(t, streamsPrefix+name, s)
 		return nil
 	})
 }
@@ -78,7 +90,8 @@ func (k *kvStore) Streams(ctx context.Context, names ...string) ([]rheo.StreamIn
 }
 
 func (s *stream) readInfo() rheo.StreamInfo {
-	info := rheo.StreamInfo{Name: s.Name, Config: s.Config, CreatedAt: s.CreatedAt, ID: s.identity()}
+	info := rheo.StreamInfo{Name: s.Name, CreatedAt: s.CreatedAt, ID: s.identity()}
+	s.Config.Describe(&info)
 	for p := range s.Config.Partitions {
 		b := s.getBounds(p)
 		info.First, info.Last = append(info.First, b.First), append(info.Last, b.Last)

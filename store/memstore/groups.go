@@ -12,6 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
@@ -23,20 +24,15 @@ type group struct {
 	delivery  *delivery.Group
 	progress  []*progress // by partition
 
-	mu      sync.Mutex
-	config  rheo.GroupConfig
-	pause   storekit.Pause
-	encoded string    // config and pause, or "" if they have changed
-	seenAt  time.Time // when a consumer was last heard of
+	mu     sync.Mutex
+	config settings.Group
+	seenAt time.Time // when a consumer was last heard of
 }
 
 func (g *group) encodedConfig() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.encoded == "" {
-		g.encoded = delivery.EncodeConfig(g.config, g.pause)
-	}
-	return g.encoded
+	return g.config.Document()
 }
 
 // progress is the state of a group in one partition.
@@ -54,7 +50,7 @@ func (m *memStore) EnsureGroup(ctx context.Context, stream, name string, wanted 
 	if err != nil {
 		return err
 	}
-	config, err := storekit.MergeGroupConfig(nil, wanted)
+	config, err := settings.NewGroup(ctx, wanted)
 	if err != nil {
 		return err
 	}
@@ -68,17 +64,17 @@ func (m *memStore) EnsureGroup(ctx context.Context, stream, name string, wanted 
 	}
 	g.delivery = m.NewGroup(&groupStorage{m, s, g}, delivery.Options{Name: name, ID: g.identity, Partitions: len(g.progress)})
 	if existing, exists := s.groups.LoadOrStore(name, g); exists {
-		return existing.(*group).changeConfig(wanted)
+		return existing.(*group).editConfig(settings.EnsureGroup(ctx, wanted))
 	}
 	return nil
 }
 
-func (g *group) changeConfig(wanted rheo.GroupConfig) error {
+func (g *group) editConfig(edit settings.GroupEdit) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	merged, err := storekit.MergeGroupConfig(&g.config, wanted)
+	edited, err := edit(g.config)
 	if err == nil {
-		g.config, g.encoded = merged, ""
+		g.config = edited
 	}
 	return err
 }
@@ -89,9 +85,9 @@ func (m *memStore) SetOrdering(ctx context.Context, stream, name string, orderin
 	if err != nil {
 		return err
 	}
-	g.mu.Lock()
-	g.config, g.encoded = storekit.WithOrdering(g.config, ordering), ""
-	g.mu.Unlock()
+	if err := g.editConfig(settings.SetOrdering(ctx, ordering)); err != nil {
+		return err
+	}
 	return m.RewriteLedgers(ctx, stream, name)
 }
 
@@ -112,11 +108,8 @@ func (m *memStore) PauseGroup(ctx context.Context, stream, name, reason string, 
 	if err != nil {
 		return err
 	}
-	g.mu.Lock()
-	g.pause, g.encoded = storekit.NewPause(reason, until), ""
-	g.mu.Unlock()
-	s.watchers.Wake()
-	return nil
+	defer s.watchers.Wake()
+	return g.editConfig(settings.PauseGroup(reason, until))
 }
 
 // KeepAlive implements [rheo.Store].
@@ -155,8 +148,8 @@ func (m *memStore) Groups(ctx context.Context, stream string, names ...string) (
 
 func (s *stream) describeGroup(g *group, now time.Time) rheo.GroupInfo {
 	g.mu.Lock()
-	info := rheo.GroupInfo{Stream: s.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
-	g.pause.AddTo(&info, now)
+	info := rheo.GroupInfo{Stream: s.name, Name: g.name, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
+	g.config.Describe(&info, now)
 	g.mu.Unlock()
 	for p, progress := range g.progress {
 		partition, dead := progress.describePartition(s.partitions[p], now)

@@ -53,6 +53,8 @@ func (m *memStore) Capabilities() store.Capabilities {
 	return store.Capabilities{
 		Guarantees: store.Guarantees{AtomicAppend: true},
 		Mechanisms: []string{"notifications"},
+
+		RecordsChanges: true,
 	}
 }
 

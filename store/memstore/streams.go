@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -22,7 +23,7 @@ type stream struct {
 	schedule   schedule
 
 	mu     sync.Mutex
-	config rheo.StreamConfig
+	config settings.Stream
 }
 
 // EnsureStream implements [rheo.Store].
@@ -30,7 +31,7 @@ func (m *memStore) EnsureStream(ctx context.Context, name string, wanted rheo.St
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	config, err := storekit.MergeStreamConfig(nil, wanted)
+	config, err := settings.NewStream(ctx, wanted)
 	if err != nil {
 		return err
 	}
@@ -40,15 +41,15 @@ func (m *memStore) EnsureStream(ctx context.Context, name string, wanted rheo.St
 		s.partitions = append(s.partitions, newPartition(p, config.IndexKeys))
 	}
 	if existing, exists := m.streams.LoadOrStore(name, s); exists {
-		return existing.(*stream).changeConfig(wanted)
+		return existing.(*stream).changeConfig(ctx, wanted)
 	}
 	return nil
 }
 
-func (s *stream) changeConfig(wanted rheo.StreamConfig) error {
+func (s *stream) changeConfig(ctx context.Context, wanted rheo.StreamConfig) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	merged, err := storekit.MergeStreamConfig(&s.config, wanted)
+	merged, err := s.config.Ensure(ctx, wanted)
 	if err == nil {
 		s.config = merged
 	}
@@ -90,7 +91,8 @@ func (m *memStore) Streams(ctx context.Context, names ...string) ([]rheo.StreamI
 
 func (s *stream) info() rheo.StreamInfo {
 	s.mu.Lock()
-	info := rheo.StreamInfo{Name: s.name, Config: s.config, CreatedAt: s.createdAt, ID: s.identity}
+	info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity}
+	s.config.Describe(&info)
 	s.mu.Unlock()
 	for _, p := range s.partitions {
 		v := p.view()

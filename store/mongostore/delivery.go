@@ -28,7 +28,12 @@ func (m *mongoStore) newStorage(g *group) *groupStorage {
 	return s
 }
 
-func (g *group) encodeConfig() string { return delivery.EncodeConfig(g.config, storekit.Pause{}) }
+// encodeConfig returns what deliveries need. It leaves out the revision, so that releases without one arrive at the same hash.
+func (g *group) encodeConfig() string {
+	config := g.config.GroupConfig
+	config.Revision = 0
+	return delivery.EncodeConfig(config, storekit.Pause{})
+}
 
 // hashConfig returns the value for ledgerDocument.Config.
 func hashConfig(encoded string) int64 {

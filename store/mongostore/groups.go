@@ -2,9 +2,7 @@ package mongostore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -14,6 +12,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -23,7 +22,7 @@ type groupDocument struct {
 	ID        bson.ObjectID `bson:"id"`     // differs from that of an earlier group with the same name
 	Stream    string        `bson:"stream"` // stream.log
 	Group     string        `bson:"group"`
-	Config    string        `bson:"config,omitempty"` // rheo.GroupConfig as JSON
+	Config    string        `bson:"config,omitempty"` // the document of package settings
 	CreatedAt int64         `bson:"created_at"`       // Unix microseconds
 	SeenAt    int64         `bson:"seen_at"`          // when a consumer was last heard of, in Unix microseconds
 	// Starts has, for each of Partitions, the sequence after which the group began.
@@ -35,15 +34,12 @@ type groupDocument struct {
 	Ordering    rheo.Ordering `bson:"ordering,omitempty"`
 }
 
-// decodeConfig returns the configuration. Settings that did not exist yet when the group was created have their defaults.
-func (d *groupDocument) decodeConfig() (rheo.GroupConfig, error) {
-	stored := rheo.GroupConfig{MaxAttempts: d.MaxAttempts, Ordering: d.Ordering}
-	if d.Config != "" {
-		if err := json.Unmarshal([]byte(d.Config), &stored); err != nil {
-			return rheo.GroupConfig{}, fmt.Errorf("%w: cannot decode the configuration of the group: %w", rheo.ErrRefused, err)
-		}
+// decodeConfig returns the settings.
+func (d *groupDocument) decodeConfig() (settings.Group, error) {
+	if d.Config == "" {
+		return settings.DecodeGroup(string(rheo.JSON(rheo.GroupConfig{MaxAttempts: d.MaxAttempts, Ordering: d.Ordering})))
 	}
-	return storekit.MergeGroupConfig(nil, stored)
+	return settings.DecodeGroup(d.Config)
 }
 
 // group is what this process knows about a group.
@@ -52,7 +48,7 @@ type group struct {
 	name       string
 	id         bson.ObjectID
 	identity   string
-	config     rheo.GroupConfig
+	config     settings.Group
 	stored     string // the field config of the document
 	createdAt  time.Time
 	seenAt     time.Time
@@ -85,7 +81,7 @@ func (m *mongoStore) cacheGroup(s *stream, d *groupDocument) (*group, error) {
 	g := &group{
 		stream: s, name: d.Group, id: d.ID, identity: storekit.Identity(time.UnixMicro(d.CreatedAt), d.ID.Hex()), config: config, stored: d.Config,
 		createdAt: time.UnixMicro(d.CreatedAt).UTC(), seenAt: time.UnixMicro(d.SeenAt).UTC(),
-		startAfter: make([]int64, len(s.lasts)), plan: storekit.NewGroup(d.Group, len(s.lasts), config),
+		startAfter: make([]int64, len(s.lasts)), plan: storekit.NewGroup(d.Group, len(s.lasts), config.GroupConfig),
 	}
 	for i, p := range d.Partitions { // a group of an earlier version may have only some; the others begin at 0
 		g.startAfter[p] = d.Starts[i]
@@ -171,11 +167,11 @@ func (m *mongoStore) EnsureGroup(ctx context.Context, stream, name string, wante
 
 // changeGroup changes the configuration of a group. It returns false if another process has changed it first.
 func (m *mongoStore) changeGroup(ctx context.Context, g *group, wanted rheo.GroupConfig) (done bool, err error) {
-	merged, err := storekit.MergeGroupConfig(&g.config, wanted)
-	if err != nil || encodeConfig(merged) == encodeConfig(g.config) {
+	edited, err := settings.EnsureGroup(ctx, wanted)(g.config)
+	if err != nil || edited.Document() == g.config.Document() {
 		return true, err
 	}
-	return m.replaceConfig(ctx, g, merged)
+	return m.replaceConfig(ctx, g, edited.Document())
 }
 
 // SetOrdering implements [rheo.Reorderer].
@@ -186,7 +182,11 @@ func (m *mongoStore) SetOrdering(ctx context.Context, stream, name string, order
 		if err != nil {
 			return err
 		}
-		if done, err := m.replaceConfig(ctx, g, storekit.WithOrdering(g.config, ordering)); done || err != nil {
+		edited, err := settings.SetOrdering(ctx, ordering)(g.config)
+		if err != nil {
+			return err
+		}
+		if done, err := m.replaceConfig(ctx, g, edited.Document()); done || err != nil {
 			m.hubs.Stream(stream).Wake()
 			return err
 		}
@@ -195,12 +195,9 @@ func (m *mongoStore) SetOrdering(ctx context.Context, stream, name string, order
 }
 
 // replaceConfig is like changeGroup, for a whole configuration.
-func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config rheo.GroupConfig) (done bool, err error) {
-	filter := bson.D{{Key: "_id", Value: joinID(g.stream.log, g.name)}, {Key: "id", Value: g.id}, {Key: "config", Value: g.stored}}
-	if g.stored == "" {
-		filter[2].Value = nil // the group is from a version without configurations
-	}
-	result, err := m.collections.groups.UpdateOne(ctx, filter, setFields(bson.E{Key: "config", Value: encodeConfig(config)}))
+func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config string) (done bool, err error) {
+	filter := bson.D{{Key: "_id", Value: joinID(g.stream.log, g.name)}, {Key: "id", Value: g.id}, hasText("config", g.stored)}
+	result, err := m.collections.groups.UpdateOne(ctx, filter, setFields(bson.E{Key: "config", Value: config}))
 	if err != nil {
 		return false, m.writeError(ctx, err)
 	}
@@ -220,7 +217,7 @@ func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config rheo.Gr
 func (m *mongoStore) createGroup(
 	ctx context.Context, s *stream, name string, wanted rheo.GroupConfig, after []int64,
 ) (done bool, err error) {
-	config, err := storekit.MergeGroupConfig(nil, wanted)
+	config, err := settings.NewGroup(ctx, wanted)
 	if err != nil {
 		return false, err
 	}
@@ -229,7 +226,7 @@ func (m *mongoStore) createGroup(
 		return false, err
 	}
 	d := groupDocument{
-		Key: joinID(s.log, name), ID: bson.NewObjectID(), Stream: s.log, Group: name, Config: encodeConfig(config),
+		Key: joinID(s.log, name), ID: bson.NewObjectID(), Stream: s.log, Group: name, Config: config.Document(),
 		CreatedAt: now.UnixMicro(), SeenAt: now.UnixMicro(),
 	}
 	if err := storekit.CheckPartitions(len(after), len(s.lasts)); err != nil {
@@ -368,7 +365,8 @@ func (m *mongoStore) findGroups(ctx context.Context, s *stream, names []string) 
 }
 
 func (m *mongoStore) describeGroup(ctx context.Context, g *group, ledgers []*ledgerDocument, now time.Time) (rheo.GroupInfo, error) {
-	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
+	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
+	g.config.Describe(&info, now)
 	var oldest []eventRange
 	for _, d := range ledgers {
 		c, err := delivery.NewChange(g.storage.newRow(d))

@@ -169,6 +169,8 @@ func (m *mongoStore) Capabilities() store.Capabilities {
 		Guarantees: store.Guarantees{Durable: true, Shared: true},
 		Mechanisms: mechanisms,
 		Timing:     store.Timing{PollInterval: poll},
+
+		RecordsChanges: true,
 	}
 }
 

@@ -3,7 +3,6 @@ package mongostore
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -23,8 +23,9 @@ type streamDocument struct {
 	Name       string `bson:"_id"`
 	Log        string `bson:"log,omitempty"` // see stream.log; if it is empty, it is the name
 	Partitions int    `bson:"partitions"`
-	Config     string `bson:"config,omitempty"` // rheo.StreamConfig as JSON
-	CreatedAt  int64  `bson:"created_at"`       // Unix microseconds
+	Config     string `bson:"config,omitempty"`   // see stream_config.go
+	Settings   string `bson:"settings,omitempty"` // see stream_config.go
+	CreatedAt  int64  `bson:"created_at"`         // Unix microseconds
 	// First has the sequence of the first event of the partitions that have lost some by Trim.
 	First    map[string]int64 `bson:"first,omitempty"`
 	ErasedAt int64            `bson:"erased_at,omitempty"` // when Erase was last called, in Unix microseconds
@@ -45,7 +46,7 @@ type stream struct {
 	// before, a line feed and a random text follow, so that nobody mistakes the events of one stream for those of the other.
 	log       string
 	identity  string
-	config    atomic.Pointer[rheo.StreamConfig]
+	config    atomic.Pointer[streamConfig]
 	createdAt time.Time
 	readAt    atomic.Int64 // when the document was read, in Unix nanoseconds
 	// appends has a queue for each partition, so that a transaction that blocks one does not hold up the others. The last queue is for
@@ -84,13 +85,11 @@ func (m *mongoStore) newStream(d *streamDocument) *stream {
 
 // applyDocument takes over what the document of the stream says.
 func (s *stream) applyDocument(d *streamDocument) error {
-	config := rheo.StreamConfig{Partitions: d.Partitions}
-	if d.Config != "" {
-		if err := json.Unmarshal([]byte(d.Config), &config); err != nil {
-			return fmt.Errorf("%w: cannot decode the configuration of stream %q: %w", rheo.ErrRefused, d.Name, err)
-		}
+	config, err := d.decodeConfig()
+	if err != nil {
+		return fmt.Errorf("stream %q: %w", d.Name, err)
 	}
-	s.config.Store(&config)
+	s.config.Store(config)
 	for p := range s.firsts {
 		first := max(d.First[strconv.Itoa(p)], 1)
 		if first < s.first(p) { // the database has gone back in time
@@ -239,40 +238,12 @@ func (m *mongoStore) EnsureStream(ctx context.Context, name string, wanted rheo.
 	}
 }
 
-// changeStream changes the configuration of a stream. It returns false if another process has changed it first.
-func (m *mongoStore) changeStream(ctx context.Context, s *stream, wanted rheo.StreamConfig) (done bool, err error) {
-	existing := s.config.Load()
-	merged, err := storekit.MergeStreamConfig(existing, wanted)
-	if err != nil || merged == *existing {
-		return true, err
-	}
-	unchanged := bson.A{bson.D{{Key: "config", Value: encodeConfig(existing)}}}
-	if *existing == (rheo.StreamConfig{Partitions: existing.Partitions}) {
-		unchanged = append(unchanged, bson.D{{Key: "config", Value: nil}}) // the stream is from a version without configurations
-	}
-	filter := append(selectStream(s.name, s.log), bson.E{Key: "$or", Value: unchanged})
-	result, err := m.collections.streams.UpdateOne(ctx, filter, setFields(bson.E{Key: "config", Value: encodeConfig(&merged)}))
-	if err != nil {
-		return false, m.writeError(ctx, err)
-	}
-	return result.MatchedCount > 0, nil
-}
-
-// encodeConfig returns the configuration of a stream or a group as JSON.
-func encodeConfig(config any) string {
-	text, err := json.Marshal(config)
-	if err != nil {
-		panic(err) // the client has checked the values of filters
-	}
-	return string(text)
-}
-
 // setFields returns an update that sets fields.
 func setFields(fields ...bson.E) bson.D { return bson.D{{Key: "$set", Value: bson.D(fields)}} }
 
 // createStream creates a stream. If another process creates it at the same time, it compares the configurations.
 func (m *mongoStore) createStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
-	config, err := storekit.MergeStreamConfig(nil, wanted)
+	config, err := settings.NewStream(ctx, wanted)
 	if err != nil {
 		return err
 	}
@@ -283,7 +254,11 @@ func (m *mongoStore) createStream(ctx context.Context, name string, wanted rheo.
 	if err != nil {
 		return err
 	}
-	d := streamDocument{Name: name, Partitions: config.Partitions, Config: encodeConfig(&config), CreatedAt: now.UnixMicro()}
+	d := streamDocument{Name: name, Partitions: config.Partitions, Settings: config.Document(), CreatedAt: now.UnixMicro()}
+	d.Config, err = settings.KeepUnknown("", basicConfigOf(&config))
+	if err != nil {
+		return err
+	}
 	if d.Log, err = m.chooseLog(ctx, name); err != nil {
 		return err
 	}
@@ -354,7 +329,8 @@ func (m *mongoStore) listStreams(ctx context.Context) ([]string, error) {
 }
 
 func (s *stream) info() rheo.StreamInfo {
-	info := rheo.StreamInfo{Name: s.name, Config: *s.config.Load(), CreatedAt: s.createdAt, ID: s.identity}
+	info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity}
+	s.config.Load().decoded.Describe(&info)
 	for p := range s.lasts {
 		first, last := s.first(p), s.last(p)
 		info.First, info.Last = append(info.First, first), append(info.Last, last)

@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -26,7 +27,7 @@ type group struct {
 type groupRow struct {
 	id        int64
 	createdAt int64
-	config    storekit.StoredGroup
+	config    settings.Group
 	encoded   []byte // the configuration
 }
 
@@ -39,7 +40,10 @@ func scanGroup(rows *sql.Rows, r *groupRow) error {
 
 func (r *groupRow) identity() string { return storekit.Identity(time.UnixMicro(r.createdAt), r.id) }
 
-func (r *groupRow) decode() error { return decodeConfig(r.encoded, &r.config) }
+func (r *groupRow) decode() (err error) {
+	r.config, err = settings.DecodeGroup(string(r.encoded))
+	return err
+}
 
 func (s *stream) readGroupRow(ctx context.Context, q *session, name string) (*groupRow, error) {
 	rows, err := queryRows(ctx, q, scanGroup, "find-group", s.id, name)
@@ -49,9 +53,13 @@ func (s *stream) readGroupRow(ctx context.Context, q *session, name string) (*gr
 	return &rows[0], nil
 }
 
-// writeGroupRow writes the configuration. The transaction has locked the stream.
-func (q *session) writeGroupRow(ctx context.Context, row *groupRow) error {
-	_, err := q.exec(ctx, "configure-group", row.id, encodeJSON(row.config), row.config.Pause.Until)
+// editGroupRow changes the configuration or the pause. The transaction has locked the stream.
+func (q *session) editGroupRow(ctx context.Context, row *groupRow, edit settings.GroupEdit) error {
+	edited, err := edit(row.config)
+	if err != nil || edited.Document() == row.config.Document() {
+		return err
+	}
+	_, err = q.exec(ctx, "configure-group", row.id, []byte(edited.Document()), edited.Until)
 	return err
 }
 
@@ -114,15 +122,12 @@ func (m *mysqlStore) EnsureGroup(ctx context.Context, streamName, name string, w
 		if err != nil {
 			return err
 		}
-		if row.config.GroupConfig, err = storekit.MergeGroupConfig(&row.config.GroupConfig, wanted); err != nil {
-			return err
-		}
-		return q.writeGroupRow(ctx, row)
+		return q.editGroupRow(ctx, row, settings.EnsureGroup(ctx, wanted))
 	})
 }
 
 func (s *stream) createGroup(ctx context.Context, q *session, name string, wanted rheo.GroupConfig, after []int64) error {
-	config, err := storekit.MergeGroupConfig(nil, wanted)
+	config, err := settings.NewGroup(ctx, wanted)
 	if err != nil {
 		return err
 	}
@@ -131,7 +136,7 @@ func (s *stream) createGroup(ctx context.Context, q *session, name string, wante
 		return err
 	}
 	id := storekit.RandomVersion()
-	if _, err := q.exec(ctx, "create-group", id, s.id, name, encodeJSON(config), q.store.nowInSQL()); err != nil {
+	if _, err := q.exec(ctx, "create-group", id, s.id, name, []byte(config.Document()), q.store.nowInSQL()); err != nil {
 		return err
 	}
 	ledgers := make([]clause, len(cursors))
@@ -157,12 +162,12 @@ func (s *stream) findCursors(ctx context.Context, q *session, after []int64) ([]
 
 // PauseGroup implements [rheo.Store].
 func (m *mysqlStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
-	return m.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.Pause = storekit.NewPause(reason, until) })
+	return m.editGroup(ctx, stream, name, settings.PauseGroup(reason, until))
 }
 
 // SetOrdering implements [rheo.Reorderer].
 func (m *mysqlStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
-	err := m.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering) })
+	err := m.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering))
 	if err != nil {
 		return err
 	}
@@ -170,7 +175,7 @@ func (m *mysqlStore) SetOrdering(ctx context.Context, stream, name string, order
 }
 
 // editGroup changes the configuration or the pause of a group, and wakes its consumers.
-func (m *mysqlStore) editGroup(ctx context.Context, stream, name string, edit func(*storekit.StoredGroup)) error {
+func (m *mysqlStore) editGroup(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
 	s, err := m.readStream(ctx, stream)
 	if err != nil {
 		return err
@@ -180,8 +185,7 @@ func (m *mysqlStore) editGroup(ctx context.Context, stream, name string, edit fu
 		if err != nil {
 			return err
 		}
-		edit(&row.config)
-		return q.writeGroupRow(ctx, row)
+		return q.editGroupRow(ctx, row, edit)
 	})
 }
 
@@ -269,7 +273,7 @@ func (s *stream) describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 	}
 	now := time.UnixMicro(head.now)
 	info := rheo.GroupInfo{
-		Stream: s.name, Name: head.name, Config: head.group.config.GroupConfig,
+		Stream: s.name, Name: head.name,
 		CreatedAt: time.UnixMicro(head.group.createdAt).UTC(), ID: head.group.identity(), Idle: max(0, now.Sub(time.UnixMicro(head.seenAt))),
 	}
 	for i := range rows {
@@ -285,7 +289,7 @@ func (s *stream) describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 		info.Partitions = append(info.Partitions, partition)
 		info.DeadLetters += r.deadLetters
 	}
-	head.group.config.Pause.AddTo(&info, now)
+	head.group.config.Describe(&info, now)
 	storekit.SumPartitions(&info)
 	return info, nil
 }

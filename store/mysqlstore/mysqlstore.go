@@ -133,5 +133,7 @@ func (m *mysqlStore) Capabilities() store.Capabilities {
 		Guarantees: store.Guarantees{Durable: true, Shared: true, Transactions: true, AtomicAppend: true},
 		Mechanisms: []string{"compare and swap", "polling"},
 		Timing:     store.Timing{PollInterval: m.options.PollInterval},
+
+		RecordsChanges: true,
 	}
 }

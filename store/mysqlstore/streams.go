@@ -6,12 +6,12 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -38,8 +38,7 @@ type stream struct {
 type streamRow struct {
 	id         int64
 	createdAt  int64
-	config     rheo.StreamConfig
-	encoded    []byte // the configuration
+	config     settings.Stream
 	hasPending bool
 }
 
@@ -51,13 +50,14 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 	if q.inTransaction {
 		statement = "find-stream-in-tx"
 	}
+	var document string
 	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *streamRow) error {
-		return rows.Scan(&r.id, &r.createdAt, &r.encoded, &r.hasPending)
+		return rows.Scan(&r.id, &r.createdAt, &document, &r.hasPending)
 	}, statement, name)
 	if err != nil || len(rows) == 0 {
 		return streamRow{}, cmp.Or(err, storekit.ErrNoStream)
 	}
-	err = decodeConfig(rows[0].encoded, &rows[0].config)
+	rows[0].config, err = settings.DecodeStream(document)
 	return rows[0], err
 }
 
@@ -67,13 +67,6 @@ func encodeJSON(value any) []byte {
 		panic(err) // Rheo has checked the values
 	}
 	return encoded
-}
-
-func decodeConfig(encoded []byte, config any) error {
-	if err := json.Unmarshal(encoded, config); err != nil {
-		return fmt.Errorf("%w: cannot decode the configuration: %w", rheo.ErrRefused, err)
-	}
-	return nil
 }
 
 // readStream asks the database for a stream. Afterwards, its log has the events of all transactions that had committed, unless
@@ -182,21 +175,21 @@ func (m *mysqlStore) EnsureStream(ctx context.Context, name string, wanted rheo.
 		if err != nil {
 			return err
 		}
-		merged, err := storekit.MergeStreamConfig(&row.config, wanted)
+		edited, err := row.config.Ensure(ctx, wanted)
 		if err != nil {
 			return err
 		}
-		if merged == row.config {
+		if edited.Document() == row.config.Document() {
 			return m.Confirm(ctx, name)
 		}
-		if n, err := m.pool.exec(ctx, "configure-stream", row.id, row.encoded, encodeJSON(merged)); err != nil || n > 0 {
+		if n, err := m.pool.exec(ctx, "configure-stream", row.id, []byte(row.config.Document()), []byte(edited.Document())); err != nil || n > 0 {
 			return err
 		}
 	}
 }
 
 func (m *mysqlStore) createStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
-	config, err := storekit.MergeStreamConfig(nil, wanted)
+	config, err := settings.NewStream(ctx, wanted)
 	if err != nil {
 		return err
 	}
@@ -206,7 +199,7 @@ func (m *mysqlStore) createStream(ctx context.Context, name string, wanted rheo.
 		partitions[partition] = newRow(id, partition)
 	}
 	return m.runTransaction(ctx, anyLevel, func(q *session) error {
-		if _, err := q.exec(ctx, "create-stream", id, name, encodeJSON(config), m.nowInSQL()); err != nil {
+		if _, err := q.exec(ctx, "create-stream", id, name, []byte(config.Document()), m.nowInSQL()); err != nil {
 			return err
 		}
 		_, err := q.exec(ctx, "create-partitions", commaList(partitions))
@@ -250,9 +243,11 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 		if i == 0 || rows[i-1].name != r.name {
 			info := rheo.StreamInfo{Name: r.name, CreatedAt: time.UnixMicro(r.createdAt).UTC()}
 			info.ID = storekit.Identity(info.CreatedAt, r.id)
-			if err := decodeConfig(r.config, &info.Config); err != nil {
+			config, err := settings.DecodeStream(string(r.config))
+			if err != nil {
 				return nil, nil, err
 			}
+			config.Describe(&info)
 			infos = append(infos, info)
 		}
 		info := &infos[len(infos)-1]

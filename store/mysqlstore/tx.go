@@ -66,7 +66,7 @@ func (t *txStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	for _, name := range names {
 		row, err := t.tx.readStreamRow(ctx, name)
 		if err == nil {
-			infos = append(infos, rheo.StreamInfo{Name: name, Config: row.config})
+			infos = append(infos, rheo.StreamInfo{Name: name, Config: row.config.StreamConfig})
 		} else if !errors.Is(err, storekit.ErrNoStream) {
 			return nil, err
 		}

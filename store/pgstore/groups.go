@@ -2,10 +2,7 @@ package pgstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -38,45 +36,46 @@ func (p *pgStore) ensureGroup(ctx context.Context, s *stream, name string, wante
 	if len(after) != s.partitions {
 		return p.dropStream(s)
 	}
-	config, err := storekit.MergeGroupConfig(nil, wanted)
-	if err != nil {
-		return err
-	}
 	for {
-		var existing storedConfig
-		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("confirm"), s.name)
-			batch.Queue(p.sql("group_create"), s.id, s.name, name, encodeConfig(config), p.clock.NowParameter(), after, storekit.RandomKey())
-			batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&existing.found, &existing.id, &existing.encoded, nil))
-		})
+		config, err := settings.NewGroup(ctx, wanted)
 		if err != nil {
+			return err
+		}
+		var isNew bool
+		var existing storedConfig
+		err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("confirm"), s.name)
+			batch.Queue(p.sql("group_create"), s.id, s.name, name, config.Document(), p.clock.NowParameter(), after, storekit.RandomKey()).
+				Exec(noteInserted(&isNew))
+			p.queueFindConfig(batch, s, name, &existing)
+		})
+		if err != nil || isNew {
 			return err
 		}
 		if !existing.found {
 			return p.dropStream(s)
 		}
-		stored, err := decodeGroupConfig(existing.encoded)
-		if err != nil {
-			return err
-		}
-		merged := stored
-		merged.GroupConfig, err = storekit.MergeGroupConfig(&stored.GroupConfig, wanted)
-		if err != nil || reflect.DeepEqual(merged, stored) {
-			return err
-		}
-		if changed, err := p.changeConfig(ctx, p.sql("group_change"), existing, encodeConfig(merged)); err != nil || changed {
+		if done, err := p.tryEdit(ctx, existing, settings.EnsureGroup(ctx, wanted)); err != nil || done {
 			return err
 		}
 	}
 }
 
-// decodeGroupConfig reads the configuration of a group. Fields that an older version has not written get their defaults.
-func decodeGroupConfig(encoded []byte) (config storekit.StoredGroup, err error) {
-	if err := json.Unmarshal(encoded, &config); err != nil {
-		return config, fmt.Errorf("%w: cannot decode the configuration of the group: %w", rheo.ErrRefused, err)
+func (p *pgStore) queueFindConfig(batch *pgx.Batch, s *stream, name string, config *storedConfig) {
+	batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&config.found, &config.id, &config.encoded, nil))
+}
+
+// tryEdit changes the settings of a group. If somebody else has changed them meanwhile, done is false.
+func (p *pgStore) tryEdit(ctx context.Context, existing storedConfig, edit settings.GroupEdit) (done bool, err error) {
+	stored, err := settings.DecodeGroup(string(existing.encoded))
+	if err != nil {
+		return false, err
 	}
-	config.GroupConfig, err = storekit.MergeGroupConfig(nil, config.GroupConfig)
-	return config, err
+	edited, err := edit(stored)
+	if err != nil {
+		return false, err
+	}
+	return p.changeConfig(ctx, p.sql("group_change"), existing, edited.Document())
 }
 
 // findGroup returns the group. It asks the database only the first time.
@@ -126,29 +125,36 @@ func (p *pgStore) explainMissing(ctx context.Context, s *stream, err error) erro
 
 // PauseGroup implements [rheo.Store].
 func (p *pgStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
-	return p.editGroup(ctx, stream, name, p.sql("group_pause"), encodeConfig(storekit.NewPause(reason, until)))
+	return p.editGroup(ctx, stream, name, settings.PauseGroup(reason, until))
 }
 
 // SetOrdering implements [rheo.Reorderer].
 func (p *pgStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
-	if err := p.editGroup(ctx, stream, name, p.sql("group_order"), string(ordering)); err != nil {
+	if err := p.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering)); err != nil {
 		return err
 	}
 	return p.RewriteLedgers(ctx, stream, name)
 }
 
-// editGroup runs a statement that changes the configuration or the pause of a group, and wakes its consumers.
-func (p *pgStore) editGroup(ctx context.Context, streamName, name, statement, argument string) error {
+// editGroup changes the configuration or the pause of a group, and wakes its consumers.
+func (p *pgStore) editGroup(ctx context.Context, streamName, name string, edit settings.GroupEdit) error {
 	return p.withStream(ctx, streamName, func(s *stream) error {
-		var found bool
-		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-			batch.Queue(statement, s.id, name, argument).QueryRow(scanRow(&found, nil))
-		})
-		if err != nil {
-			return err
-		}
-		if !found {
-			return p.explainMissing(ctx, s, storekit.ErrNoGroup)
+		for done := false; !done; {
+			var existing storedConfig
+			err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+				batch.Queue(p.sql("confirm"), s.name) // an interrupted call may have made the change already
+				p.queueFindConfig(batch, s, name, &existing)
+			})
+			if err != nil {
+				return err
+			}
+			if !existing.found {
+				return p.explainMissing(ctx, s, storekit.ErrNoGroup)
+			}
+			done, err = p.tryEdit(ctx, existing, edit)
+			if err != nil {
+				return err
+			}
 		}
 		p.notifyWatchers(s.name)
 		return nil
@@ -225,16 +231,16 @@ func readGroupInfos(s *stream, infos *[]rheo.GroupInfo) func(pgx.Rows) error {
 		}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
 			if n := len(*infos); n == 0 || (*infos)[n-1].Name != r.name {
-				config, err := decodeGroupConfig(r.config)
+				config, err := settings.DecodeGroup(string(r.config))
 				if err != nil {
 					return err
 				}
 				now := time.UnixMicro(r.now)
 				*infos = append(*infos, rheo.GroupInfo{
-					Stream: s.name, Name: r.name, Config: config.GroupConfig, CreatedAt: r.createdAt.UTC(), Idle: max(0, now.Sub(r.seenAt)),
+					Stream: s.name, Name: r.name, CreatedAt: r.createdAt.UTC(), Idle: max(0, now.Sub(r.seenAt)),
 					ID: storekit.Identity(r.createdAt, r.id),
 				})
-				config.AddTo(&(*infos)[n], now)
+				config.Describe(&(*infos)[n], now)
 			}
 			info := &(*infos)[len(*infos)-1]
 			info.DeadLetters += r.dead

@@ -163,5 +163,7 @@ func (p *pgStore) Capabilities() store.Capabilities {
 		Guarantees: store.Guarantees{Durable: true, Shared: true, Transactions: true, AtomicAppend: true},
 		Mechanisms: mechanisms,
 		Timing:     store.Timing{PollInterval: p.options.PollInterval},
+
+		RecordsChanges: true,
 	}
 }

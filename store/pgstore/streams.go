@@ -2,15 +2,15 @@ package pgstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -39,19 +39,21 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 	if err := p.settings.Run(ctx); err != nil {
 		return err
 	}
-	config, err := storekit.MergeStreamConfig(nil, wanted)
-	if err != nil {
-		return err
-	}
 	for {
+		config, err := settings.NewStream(ctx, wanted)
+		if err != nil {
+			return err
+		}
+		var isNew bool
 		var existing storedConfig
 		var partitions int
-		err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("stream_create"), name, config.Partitions, encodeConfig(config), p.clock.NowParameter(), storekit.RandomKey())
+		err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("stream_create"), name, config.Partitions, config.Document(), p.clock.NowParameter(), storekit.RandomKey()).
+				Exec(noteInserted(&isNew))
 			batch.Queue(p.sql("confirm"), name)
 			batch.Queue(p.sql("stream_find"), name).QueryRow(scanRow(&existing.found, &existing.id, &partitions, &existing.encoded, nil))
 		})
-		if err != nil {
+		if err != nil || isNew {
 			return err
 		}
 		if !existing.found {
@@ -61,13 +63,21 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 		if err != nil {
 			return err
 		}
-		merged, err := storekit.MergeStreamConfig(&stored, wanted)
-		if err != nil || merged == stored {
+		edited, err := stored.Ensure(ctx, wanted)
+		if err != nil {
 			return err
 		}
-		if changed, err := p.changeConfig(ctx, p.sql("stream_change"), existing, encodeConfig(merged)); err != nil || changed {
+		if done, err := p.changeConfig(ctx, p.sql("stream_change"), existing, edited.Document()); err != nil || done {
 			return err
 		}
+	}
+}
+
+// noteInserted returns a function that notes whether a statement has inserted rows.
+func noteInserted(hasInserted *bool) func(pgconn.CommandTag) error {
+	return func(tag pgconn.CommandTag) error {
+		*hasInserted = tag.RowsAffected() > 0
+		return nil
 	}
 }
 
@@ -78,30 +88,22 @@ type storedConfig struct {
 	encoded []byte
 }
 
-// changeConfig replaces a configuration. If somebody else has changed it meanwhile, changed is false.
-func (p *pgStore) changeConfig(ctx context.Context, statement string, existing storedConfig, config string) (changed bool, err error) {
-	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		batch.Queue(statement, existing.id, string(existing.encoded), config).QueryRow(scanRow(&changed, nil))
-	})
-	return changed, err
-}
-
-func encodeConfig(config any) string {
-	encoded, err := json.Marshal(config)
-	if err != nil {
-		panic(err) // Rheo has checked the values
+// changeConfig replaces a configuration, if it differs. If somebody else has changed it meanwhile, done is false.
+func (p *pgStore) changeConfig(ctx context.Context, statement string, existing storedConfig, config string) (done bool, err error) {
+	if config == string(existing.encoded) {
+		return true, nil
 	}
-	return string(encoded)
+	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+		batch.Queue(statement, existing.id, string(existing.encoded), config).QueryRow(scanRow(&done, nil))
+	})
+	return done, err
 }
 
 // decodeStreamConfig reads the configuration of a stream. Older versions have stored only the number of partitions.
-func decodeStreamConfig(encoded []byte, partitions int) (rheo.StreamConfig, error) {
-	var config rheo.StreamConfig
-	if err := json.Unmarshal(encoded, &config); err != nil {
-		return config, fmt.Errorf("%w: cannot decode the configuration of the stream: %w", rheo.ErrRefused, err)
-	}
+func decodeStreamConfig(encoded []byte, partitions int) (settings.Stream, error) {
+	config, err := settings.DecodeStream(string(encoded))
 	config.Partitions = partitions
-	return config, nil
+	return config, err
 }
 
 // findStream returns the stream. It asks the database only the first time.
@@ -211,12 +213,13 @@ func readStreamInfos(infos *[]rheo.StreamInfo, pending *[]string) func(pgx.Rows)
 		var id int64
 		var config []byte
 		var isPending bool
-		_, err := pgx.ForEachRow(rows, []any{&id, &info.Name, &config, &info.CreatedAt, &info.First, &info.Last, &isPending}, func() (err error) {
+		_, err := pgx.ForEachRow(rows, []any{&id, &info.Name, &config, &info.CreatedAt, &info.First, &info.Last, &isPending}, func() error {
 			info.CreatedAt, info.ID, info.Events = info.CreatedAt.UTC(), storekit.Identity(info.CreatedAt, id), 0
 			for partition, last := range info.Last {
 				info.Events += last - info.First[partition] + 1
 			}
-			info.Config, err = decodeStreamConfig(config, len(info.Last))
+			stored, err := decodeStreamConfig(config, len(info.Last))
+			stored.Describe(&info)
 			*infos = append(*infos, info)
 			info.First, info.Last = nil, nil
 			if isPending {

@@ -1,7 +1,6 @@
 package redisstore
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -44,12 +44,17 @@ type groupName struct{ stream, group string }
 
 // groupRecord is a group as Redis keeps it, in JSON.
 type groupRecord struct {
-	Config    rheo.GroupConfig `json:"config"`
-	Starts    []int64          `json:"starts"`     // the sequence after which the group began, by partition
-	CreatedAt int64            `json:"created_at"` // in microseconds
-	Ready     bool             `json:"ready"`      // whether the group exists in all partitions
-	Deletion  string           `json:"deletion,omitempty"`
+	Config    settings.Group `json:"config"`
+	Starts    []int64        `json:"starts"`     // the sequence after which the group began, by partition
+	CreatedAt int64          `json:"created_at"` // in microseconds
+	Ready     bool           `json:"ready"`      // whether the group exists in all partitions
+	Deletion  string         `json:"deletion,omitempty"`
+
+	stored string // the JSON that the record was read from, unless that has the old form
 }
+
+// rewrite returns the record with the stored fields that this release does not know.
+func (r groupRecord) rewrite() json.Marshaler { return rewritten[groupRecord]{r.stored, r} }
 
 // oldGroupRecord has the fields of a groupRecord from before there was Config. Such a group read only some partitions.
 type oldGroupRecord struct {
@@ -68,10 +73,11 @@ func (rs *redisStore) decodeGroupRecord(ctx context.Context, s *stream, encoded 
 		rs.streams.CompareAndDelete(s.name, s)
 		return record, storekit.ErrNoStream
 	}
-	if old.Partitions != nil {
-		record.Config = rheo.GroupConfig{MaxAttempts: old.MaxAttempts, Ordering: old.Ordering}
+	if old.Partitions == nil {
+		record.stored = encoded
+		return record, nil
 	}
-	if old.Partitions != nil && len(old.Partitions) < len(s.partitions) {
+	if len(old.Partitions) < len(s.partitions) {
 		starts, err := rs.readLast(ctx, s.parts())
 		if err != nil {
 			return record, err
@@ -81,7 +87,7 @@ func (rs *redisStore) decodeGroupRecord(ctx context.Context, s *stream, encoded 
 		}
 		record.Starts, record.Ready = starts, false
 	}
-	record.Config, err = storekit.MergeGroupConfig(nil, record.Config) // sets fields that are newer than the record
+	record.Config, err = settings.DecodeGroup(string(rheo.JSON(rheo.GroupConfig{MaxAttempts: old.MaxAttempts, Ordering: old.Ordering})))
 	return record, err
 }
 
@@ -168,7 +174,8 @@ func (rs *redisStore) completeGroup(ctx context.Context, g *group, encoded strin
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
 		k := &g.keys[p]
-		calls[p] = newCall(createGroupScript, []string{k.meta, k.log, k.state}, append(rs.groupArgs(g, g.record.Starts[p]), g.identity, g.filter)...)
+		args := append(rs.groupArgs(g, g.record.Starts[p]), g.identity, g.filter, formatInt(time.UnixMicro(g.record.CreatedAt).UnixMilli()))
+		calls[p] = newCall(createGroupScript, []string{k.meta, k.log, k.state}, args...)
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		err = rs.explainLoss(ctx, g.stream, g.name, err)
@@ -178,13 +185,13 @@ func (rs *redisStore) completeGroup(ctx context.Context, g *group, encoded strin
 		return err
 	}
 	g.record.Ready = true
-	_, err := rs.replaceField(ctx, rs.groupsKey(g.stream.name), g.name, encoded, g.record) // or another process has done it
+	_, err := rs.replaceField(ctx, rs.groupsKey(g.stream.name), g.name, encoded, g.record.rewrite()) // or another process has done it
 	return err
 }
 
 // groupArgs returns the arguments of the scripts that set the group to a position of a partition.
 func (rs *redisStore) groupArgs(g *group, position int64) []any {
-	c := &g.record.Config
+	c := &g.record.Config.GroupConfig
 	return []any{
 		g.name, formatInt(min(position, maxSequence)), formatAttempts(c), formatOrder(c), rs.testTime(),
 	}
@@ -242,9 +249,10 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 	}
 	changes, hasLost := 0, false // changes that were made so far
 	for {
+		var isNew bool
 		record, encoded, err := rs.readGroup(ctx, s, name)
 		if errors.Is(err, storekit.ErrNoGroup) {
-			record, encoded, err = rs.createGroup(ctx, s, name, wanted, after)
+			record, encoded, isNew, err = rs.createGroup(ctx, s, name, wanted, after)
 			changes++
 		}
 		if err != nil {
@@ -260,6 +268,9 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 		if err != nil {
 			return errorAfter(changes, err)
 		}
+		if isNew {
+			return nil
+		}
 		if changed, err := rs.changeGroup(ctx, g, wanted, encoded, hasLost); err != nil || changed {
 			return err
 		}
@@ -270,30 +281,30 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 // createGroup registers a group, and returns its record. If another process was faster, that is the record of the other process.
 func (rs *redisStore) createGroup(
 	ctx context.Context, s *stream, name string, wanted rheo.GroupConfig, after []int64,
-) (record groupRecord, encoded string, err error) {
-	config, err := storekit.MergeGroupConfig(nil, wanted)
+) (record groupRecord, encoded string, isNew bool, err error) {
+	config, err := settings.NewGroup(ctx, wanted)
 	if err != nil {
-		return record, "", err
+		return record, "", false, err
 	}
 	now, err := rs.readTime(ctx)
 	if err != nil {
-		return record, "", err
+		return record, "", false, err
 	}
 	record = groupRecord{Config: config, Starts: after, CreatedAt: now.UnixMicro()}
-	encoded, err = rs.addField(ctx, rs.groupsKey(s.name), name, record)
+	encoded, isNew, err = rs.addField(ctx, rs.groupsKey(s.name), name, record)
 	if err != nil {
-		return record, "", err
+		return record, "", false, err
 	}
 	record, err = rs.decodeGroupRecord(ctx, s, encoded)
-	return record, encoded, err
+	return record, encoded, isNew, err
 }
 
 // changeGroup changes the configuration of a group, if necessary. It returns false if another process has changed the group meanwhile. It
 // changes the partitions first: if the process dies before the end, the next EnsureGroup sees that it must try again. If an earlier
 // try has lost against another process, the partitions may have what that try has written, so it always writes them.
 func (rs *redisStore) changeGroup(ctx context.Context, g *group, wanted rheo.GroupConfig, encoded string, hasLost bool) (bool, error) {
-	config, err := storekit.MergeGroupConfig(&g.record.Config, wanted)
-	if err != nil || !hasLost && isSameConfig(config, g.record.Config) {
+	config, err := settings.EnsureGroup(ctx, wanted)(g.record.Config)
+	if err != nil || !hasLost && config.Document() == g.record.Config.Document() {
 		return true, err
 	}
 	return rs.replaceConfig(ctx, g, config, encoded)
@@ -302,26 +313,35 @@ func (rs *redisStore) changeGroup(ctx context.Context, g *group, wanted rheo.Gro
 // SetOrdering implements [rheo.Reorderer].
 func (rs *redisStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
 	s, err := rs.loadStream(ctx, stream, "")
-	for changed := false; err == nil && !changed; {
-		var record groupRecord
-		var encoded string
-		var g *group
-		if record, encoded, err = rs.readGroup(ctx, s, name); err == nil {
-			g, err = rs.openGroup(ctx, s, name, record, encoded)
+	if err != nil {
+		return err
+	}
+	for {
+		record, encoded, err := rs.readGroup(ctx, s, name)
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			changed, err = rs.replaceConfig(ctx, g, storekit.WithOrdering(record.Config, ordering), encoded)
+		g, err := rs.openGroup(ctx, s, name, record, encoded)
+		if err != nil {
+			return err
+		}
+		config, err := settings.SetOrdering(ctx, ordering)(record.Config)
+		if err != nil {
+			return err
+		}
+		if changed, err := rs.replaceConfig(ctx, g, config, encoded); err != nil || changed {
+			return err
 		}
 	}
-	return err
 }
 
 // replaceConfig is like changeGroup, for a whole configuration.
-func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config rheo.GroupConfig, encoded string) (bool, error) {
+func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config settings.Group, encoded string) (bool, error) {
+	c := &config.GroupConfig
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
 		k := &g.keys[p]
-		calls[p] = newCall(configureScript, []string{k.state, k.log, k.keys}, formatAttempts(&config), formatOrder(&config), digestFilter(&config.Filter), g.name)
+		calls[p] = newCall(configureScript, []string{k.state, k.log, k.keys}, formatAttempts(c), formatOrder(c), digestFilter(&c.Filter), g.name)
 	}
 	if n, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		return false, errorAfter(n, rs.explainLoss(ctx, g.stream, g.name, err))
@@ -329,15 +349,8 @@ func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config rheo.G
 	record := g.record
 	record.Config = config
 	rs.groups.Delete(groupName{g.stream.name, g.name})
-	changed, err := rs.replaceField(ctx, rs.groupsKey(g.stream.name), g.name, encoded, record)
+	changed, err := rs.replaceField(ctx, rs.groupsKey(g.stream.name), g.name, encoded, record.rewrite())
 	return changed, errorAfter(len(calls), err)
-}
-
-// isSameConfig compares the JSON, because the same number in a filter can have several types.
-func isSameConfig(a, b rheo.GroupConfig) bool {
-	textA, errA := json.Marshal(a)
-	textB, errB := json.Marshal(b)
-	return errA == nil && errB == nil && bytes.Equal(textA, textB)
 }
 
 // Groups implements [rheo.Store].
@@ -410,7 +423,7 @@ func (rs *redisStore) KeepAlive(ctx context.Context, groups []store.GroupName) e
 
 func (rs *redisStore) describeGroup(ctx context.Context, g *group) (rheo.GroupInfo, error) {
 	info := rheo.GroupInfo{
-		Stream: g.stream.name, Name: g.name, Config: g.record.Config, CreatedAt: time.UnixMicro(g.record.CreatedAt).UTC(), ID: g.identity,
+		Stream: g.stream.name, Name: g.name, CreatedAt: time.UnixMicro(g.record.CreatedAt).UTC(), ID: g.identity,
 	}
 	testTime := rs.testTime()
 	calls, partitions := make([]*call, len(g.keys)), make([]int, len(g.keys))
@@ -432,6 +445,8 @@ func (rs *redisStore) describeGroup(ctx context.Context, g *group) (rheo.GroupIn
 		info.DeadLetters += n[8]
 		if p == 0 {
 			info.Idle = time.Duration(max(0, n[10])) * time.Millisecond
+			now, _ := c.reply.([]any)[16].(int64)
+			g.record.Config.Describe(&info, time.UnixMilli(now))
 		}
 	}
 	storekit.SumPartitions(&info)

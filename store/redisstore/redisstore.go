@@ -169,6 +169,8 @@ func (rs *redisStore) Capabilities() store.Capabilities {
 		Guarantees: store.Guarantees{Durable: true, Shared: true},
 		Mechanisms: mechanisms,
 		Timing:     store.Timing{PollInterval: rs.options.PollInterval},
+
+		RecordsChanges: true,
 	}
 }
 

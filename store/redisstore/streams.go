@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -31,20 +32,31 @@ type stream struct {
 	identity   string
 	createdAt  time.Time
 	partitions []partitionKeys
-	lasts      []atomic.Int64    // the last sequence of each partition, as a fetch has seen it
-	config     rheo.StreamConfig // as it was when the stream was read
-	deletion   string            // if not empty, the stream is being deleted, and this names the deletion
+	lasts      []atomic.Int64  // the last sequence of each partition, as a fetch has seen it
+	config     settings.Stream // as it was when the stream was read
+	deletion   string          // if not empty, the stream is being deleted, and this names the deletion
 }
 
-// streamRecord is a stream as Redis keeps it, in JSON.
+// streamRecord has the store's own fields of a stream. Redis keeps them in one JSON object with the settings.
 type streamRecord struct {
-	rheo.StreamConfig
 	CreatedAt int64  `json:"created_at"` // in microseconds
 	Deletion  string `json:"deletion,omitempty"`
 }
 
-func (s *stream) record() streamRecord {
-	return streamRecord{s.config, s.createdAt.UnixMicro(), s.deletion}
+// record returns what Redis keeps of the stream.
+func (s *stream) record() json.Marshaler {
+	return rewritten[streamRecord]{s.config.Document(), streamRecord{s.createdAt.UnixMicro(), s.deletion}}
+}
+
+// rewritten is a record whose JSON keeps the other fields of the stored one.
+type rewritten[T streamRecord | groupRecord] struct {
+	stored string
+	record T
+}
+
+func (r rewritten[T]) MarshalJSON() ([]byte, error) {
+	encoded, err := settings.KeepUnknown(r.stored, r.record)
+	return []byte(encoded), err
 }
 
 // EnsureStream implements [rheo.Store]. A new stream is registered after its partitions were created, so that a registered stream
@@ -57,11 +69,12 @@ func (rs *redisStore) EnsureStream(ctx context.Context, name string, wanted rheo
 		return err
 	}
 	for {
+		var isNew bool
 		encoded, err := rs.readField(ctx, rs.streamsKey(), name)
 		if err == nil && encoded == "" {
-			encoded, err = rs.createStream(ctx, name, wanted)
+			encoded, isNew, err = rs.createStream(ctx, name, wanted)
 		}
-		if err != nil {
+		if err != nil || isNew {
 			return err
 		}
 		existing, err := rs.decodeStream(name, encoded)
@@ -74,11 +87,10 @@ func (rs *redisStore) EnsureStream(ctx context.Context, name string, wanted rheo
 			}
 			continue
 		}
-		config, err := storekit.MergeStreamConfig(&existing.config, wanted)
-		if err != nil || config == existing.config {
+		existing.config, err = existing.config.Ensure(ctx, wanted)
+		if err != nil || existing.config.Document() == encoded {
 			return err
 		}
-		existing.config = config
 		if changed, err := rs.replaceField(ctx, rs.streamsKey(), name, encoded, existing.record()); err != nil || changed {
 			return err
 		}
@@ -86,14 +98,14 @@ func (rs *redisStore) EnsureStream(ctx context.Context, name string, wanted rheo
 }
 
 // createStream creates a stream and returns its record. If another process was faster, that is the record of the other process.
-func (rs *redisStore) createStream(ctx context.Context, name string, wanted rheo.StreamConfig) (encoded string, err error) {
-	config, err := storekit.MergeStreamConfig(nil, wanted)
+func (rs *redisStore) createStream(ctx context.Context, name string, wanted rheo.StreamConfig) (encoded string, isNew bool, err error) {
+	config, err := settings.NewStream(ctx, wanted)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	now, err := rs.readTime(ctx)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	calls := make([]*call, config.Partitions)
 	for p := range calls {
@@ -101,10 +113,11 @@ func (rs *redisStore) createStream(ctx context.Context, name string, wanted rheo
 		calls[p] = newCall(createPartitionScript, []string{keys.meta, keys.log, keys.byKey}, rs.testTime(), config.IndexKeys, identityOf(now.UnixMicro()))
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
-		return "", err
+		return "", false, err
 	}
 	rs.streams.Delete(name) // Redis may have lost an earlier stream with this name
-	return rs.addField(ctx, rs.streamsKey(), name, streamRecord{StreamConfig: config, CreatedAt: now.UnixMicro()})
+	created := stream{config: config, createdAt: now}
+	return rs.addField(ctx, rs.streamsKey(), name, created.record())
 }
 
 func (rs *redisStore) decodeStream(name, encoded string) (*stream, error) {
@@ -112,9 +125,13 @@ func (rs *redisStore) decodeStream(name, encoded string) (*stream, error) {
 	if err := json.Unmarshal([]byte(encoded), &record); err != nil {
 		return nil, fmt.Errorf("%w: cannot read the stream in the hash %s: %w", rheo.ErrRefused, rs.streamsKey(), err)
 	}
+	config, err := settings.DecodeStream(encoded)
+	if err != nil {
+		return nil, err
+	}
 	s := &stream{
-		name: name, config: record.StreamConfig, createdAt: time.UnixMicro(record.CreatedAt).UTC(), deletion: record.Deletion,
-		identity: identityOf(record.CreatedAt), partitions: make([]partitionKeys, record.Partitions), lasts: make([]atomic.Int64, record.Partitions),
+		name: name, config: config, createdAt: time.UnixMicro(record.CreatedAt).UTC(), deletion: record.Deletion,
+		identity: identityOf(record.CreatedAt), partitions: make([]partitionKeys, config.Partitions), lasts: make([]atomic.Int64, config.Partitions),
 	}
 	for p := range s.partitions {
 		s.partitions[p] = rs.partitionKeys(name, p)
@@ -185,17 +202,17 @@ func (rs *redisStore) readField(ctx context.Context, key, field string) (string,
 }
 
 // addField adds a field with a record to a hash, and returns the field. If the field exists, it stays as it is.
-func (rs *redisStore) addField(ctx context.Context, key, field string, record any) (string, error) {
+func (rs *redisStore) addField(ctx context.Context, key, field string, record any) (value string, isNew bool, err error) {
 	encoded, err := json.Marshal(record)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	reply, err := rs.runScript(ctx, mayChange, addFieldScript, []string{key}, field, string(encoded))
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
-	value, _ := reply.(string)
-	return value, nil
+	value, _ = reply.(string)
+	return value, value == string(encoded), nil
 }
 
 // replaceField replaces a field of a hash by another record, or removes the field if record is nil. It returns false if the field has changed
@@ -270,7 +287,8 @@ func (rs *redisStore) describeStreams(ctx context.Context, streams ...*stream) (
 	}
 	infos := make([]rheo.StreamInfo, len(streams))
 	for i, s := range streams {
-		info := rheo.StreamInfo{Name: s.name, Config: s.config, CreatedAt: s.createdAt, ID: s.identity}
+		info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity}
+		s.config.Describe(&info)
 		for _, e := range ends[:len(s.partitions)] {
 			info.First, info.Last = append(info.First, e.first), append(info.Last, e.last)
 			info.Events += e.last - e.first + 1

@@ -2,7 +2,6 @@ package sqlitestore
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,20 +12,19 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // group has the columns of a group as they were when its row was read, and what this process remembers of its fetches.
 type group struct {
-	id         int64
-	name       string
-	identity   string
-	stream     *stream
-	config     rheo.GroupConfig
-	pause      storekit.Pause
-	configText string // config and pause, as they are in the database
-	createdAt  time.Time
-	seenAt     time.Time // when a consumer was last heard of
+	id        int64
+	name      string
+	identity  string
+	stream    *stream
+	config    settings.Group
+	createdAt time.Time
+	seenAt    time.Time // when a consumer was last heard of
 
 	openDelivery sync.Once
 	delivery     *delivery.Group
@@ -44,50 +42,39 @@ func (s *sqliteStore) EnsureGroup(ctx context.Context, stream, name string, want
 	if err != nil {
 		return err
 	}
+	edit := settings.EnsureGroup(ctx, wanted)
 	if existing != nil { // look first, because the write lock is expensive
-		if text, err := mergeGroupConfig(existing, wanted); err != nil || text == existing.configText {
+		edited, err := edit(existing.config)
+		if err != nil || edited.Document() == existing.config.Document() {
 			return err
 		}
 	}
-	return s.write(ctx, func(ctx context.Context, tx *transaction) error {
-		existing, err := findGroup(ctx, tx.session, st, name)
+	return s.write(ctx, func(txCtx context.Context, tx *transaction) error { // txCtx lacks the values of ctx
+		existing, err := findGroup(txCtx, tx.session, st, name)
 		if err != nil {
 			return err
 		}
-		if existing == nil {
-			return s.createGroup(ctx, tx, st, name, wanted, after)
+		if existing != nil {
+			return existing.editConfig(txCtx, tx, edit)
 		}
-		text, err := mergeGroupConfig(existing, wanted)
+		config, err := settings.NewGroup(ctx, wanted)
 		if err != nil {
 			return err
 		}
-		_, err = tx.write(ctx, "configure-group", text, existing.id)
-		return err
+		return s.createGroup(txCtx, tx, st, name, config.Document(), after)
 	})
 }
 
-// mergeGroupConfig returns the configuration of a group after EnsureGroup, as the database keeps it. Existing is nil for a new group.
-func mergeGroupConfig(existing *group, wanted rheo.GroupConfig) (string, error) {
-	var config *rheo.GroupConfig
-	var pause storekit.Pause
-	if existing != nil {
-		config, pause = &existing.config, existing.pause
-	}
-	merged, err := storekit.MergeGroupConfig(config, wanted)
-	if err != nil {
-		return "", err
-	}
-	text, err := json.Marshal(storekit.StoredGroup{GroupConfig: merged, Pause: pause})
-	return string(text), err
-}
-
-func (s *sqliteStore) createGroup(
-	ctx context.Context, tx *transaction, st *stream, name string, wanted rheo.GroupConfig, after []int64,
-) error {
-	config, err := mergeGroupConfig(nil, wanted)
+func (g *group) editConfig(ctx context.Context, tx *transaction, edit settings.GroupEdit) error {
+	edited, err := edit(g.config)
 	if err != nil {
 		return err
 	}
+	_, err = tx.write(ctx, "configure-group", edited.Document(), g.id)
+	return err
+}
+
+func (s *sqliteStore) createGroup(ctx context.Context, tx *transaction, st *stream, name, config string, after []int64) (err error) {
 	if err := storekit.CheckPartitions(len(after), st.config.Partitions); err != nil {
 		return err
 	}
@@ -129,21 +116,15 @@ func (s *stream) readGroups(ctx context.Context, from *session, statement string
 	var all []*group
 	var id, createdAt, seenAt int64
 	var name, config string
-	err := from.queryRows(ctx, statement, []any{&id, &name, &config, &createdAt, &seenAt}, func() error {
+	err := from.queryRows(ctx, statement, []any{&id, &name, &config, &createdAt, &seenAt}, func() (err error) {
 		g := &group{
-			id: id, name: name, identity: storekit.Identity(time.UnixMicro(createdAt), id), stream: s, configText: config,
+			id: id, name: name, identity: storekit.Identity(time.UnixMicro(createdAt), id), stream: s,
 			createdAt: time.UnixMicro(createdAt).UTC(), seenAt: time.UnixMicro(seenAt).UTC(),
 		}
-		var stored storekit.StoredGroup
-		if err := json.Unmarshal([]byte(config), &stored); err != nil {
-			return fmt.Errorf("%w: the configuration of group %q in the database is not valid: %w", rheo.ErrRefused, name, err)
+		g.config, err = settings.DecodeGroup(config)
+		if err != nil {
+			return fmt.Errorf("group %q: %w", name, err)
 		}
-		var err error
-		// A group of an earlier version does not have every field.
-		if g.config, err = storekit.MergeGroupConfig(nil, stored.GroupConfig); err != nil {
-			return err
-		}
-		g.pause = stored.Pause
 		all = append(all, g)
 		return nil
 	}, append([]any{s.id}, args...)...)
@@ -200,12 +181,12 @@ func (s *stream) explainNoGroup(ctx context.Context, from *session) error {
 
 // PauseGroup implements [rheo.Store].
 func (s *sqliteStore) PauseGroup(ctx context.Context, stream, name, reason string, until time.Time) error {
-	return s.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.Pause = storekit.NewPause(reason, until) })
+	return s.editGroup(ctx, stream, name, settings.PauseGroup(reason, until))
 }
 
 // SetOrdering implements [rheo.Reorderer].
 func (s *sqliteStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
-	err := s.editGroup(ctx, stream, name, func(g *storekit.StoredGroup) { g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering) })
+	err := s.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering))
 	if err != nil {
 		return err
 	}
@@ -213,7 +194,7 @@ func (s *sqliteStore) SetOrdering(ctx context.Context, stream, name string, orde
 }
 
 // editGroup changes the configuration or the pause of a group, and wakes its consumers.
-func (s *sqliteStore) editGroup(ctx context.Context, stream, name string, edit func(*storekit.StoredGroup)) error {
+func (s *sqliteStore) editGroup(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
 	st, err := s.readStream(ctx, stream)
 	if err != nil {
 		return err
@@ -226,15 +207,8 @@ func (s *sqliteStore) editGroup(ctx context.Context, stream, name string, edit f
 		if g == nil {
 			return storekit.ErrNoGroup
 		}
-		stored := storekit.StoredGroup{GroupConfig: g.config, Pause: g.pause}
-		edit(&stored)
-		text, err := json.Marshal(stored)
-		if err != nil {
-			return err
-		}
 		s.signalAvailable(tx, st)
-		_, err = tx.write(ctx, "configure-group", string(text), g.id)
-		return err
+		return g.editConfig(ctx, tx, edit)
 	})
 }
 
@@ -301,8 +275,8 @@ func (s *sqliteStore) Groups(ctx context.Context, stream string, names ...string
 }
 
 func (g *group) describeGroup(ctx context.Context, from *session, now time.Time) (rheo.GroupInfo, error) {
-	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, Config: g.config, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
-	g.pause.AddTo(&info, now)
+	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
+	g.config.Describe(&info, now)
 	var partition int
 	var cursor, first, last int64
 	var state []byte

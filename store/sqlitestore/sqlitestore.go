@@ -180,6 +180,8 @@ func (s *sqliteStore) Capabilities() store.Capabilities {
 		Guarantees: store.Guarantees{Durable: true, Transactions: true, AtomicAppend: true},
 		Mechanisms: []string{"notifications"},
 		Timing:     store.Timing{PollInterval: s.options.PollInterval},
+
+		RecordsChanges: true,
 	}
 }
 

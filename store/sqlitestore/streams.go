@@ -2,7 +2,6 @@ package sqlitestore
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -18,7 +18,7 @@ import (
 type stream struct {
 	id        int64
 	name      string
-	config    rheo.StreamConfig // as it was when the row was read; only Partitions and IndexKeys never change
+	config    settings.Stream // as it was when the row was read; only Partitions and IndexKeys never change
 	firstLog  int64
 	createdAt time.Time
 
@@ -61,37 +61,30 @@ func (s *sqliteStore) EnsureStream(ctx context.Context, name string, wanted rheo
 		return err
 	}
 	if existing != nil { // look first, because the write lock is expensive
-		if merged, err := storekit.MergeStreamConfig(&existing.config, wanted); err != nil || merged == existing.config {
+		edited, err := existing.config.Ensure(ctx, wanted)
+		if err != nil || edited.Document() == existing.config.Document() {
 			return err
 		}
 	}
-	return s.write(ctx, func(ctx context.Context, tx *transaction) error {
-		existing, err := findStream(ctx, tx.session, name)
+	return s.write(ctx, func(txCtx context.Context, tx *transaction) error { // txCtx lacks the values of ctx
+		existing, err := findStream(txCtx, tx.session, name)
 		if err != nil {
 			return err
 		}
-		if existing != nil {
-			return changeStream(ctx, tx, existing, wanted)
+		if existing == nil {
+			config, err := settings.NewStream(ctx, wanted)
+			if err != nil {
+				return err
+			}
+			return insertStream(txCtx, tx, &stream{name: name, config: config, createdAt: s.now()})
 		}
-		config, err := storekit.MergeStreamConfig(nil, wanted)
+		edited, err := existing.config.Ensure(ctx, wanted)
 		if err != nil {
 			return err
 		}
-		return insertStream(ctx, tx, &stream{name: name, config: config, createdAt: s.now()})
+		_, err = tx.write(txCtx, "configure-stream", edited.Document(), existing.id)
+		return err
 	})
-}
-
-func changeStream(ctx context.Context, tx *transaction, s *stream, wanted rheo.StreamConfig) error {
-	merged, err := storekit.MergeStreamConfig(&s.config, wanted)
-	if err != nil {
-		return err
-	}
-	config, err := json.Marshal(merged)
-	if err != nil {
-		return err
-	}
-	_, err = tx.write(ctx, "configure-stream", string(config), s.id)
-	return err
 }
 
 func insertStream(ctx context.Context, tx *transaction, s *stream) error {
@@ -102,13 +95,9 @@ func insertStream(ctx context.Context, tx *transaction, s *stream) error {
 		return fmt.Errorf("%w: the streams of this database have %d partitions; with %d more they would exceed the limit of %d",
 			rheo.ErrRefused, s.firstLog-1, s.config.Partitions, maxLogs)
 	}
-	config, err := json.Marshal(s.config)
-	if err != nil {
-		return err
-	}
 	tx.changes++
-	_, err = tx.queryRow(ctx, "create-stream", []any{&s.id},
-		s.name, string(config), s.config.Partitions, s.firstLog, s.createdAt.UnixMicro())
+	_, err := tx.queryRow(ctx, "create-stream", []any{&s.id},
+		s.name, s.config.Document(), s.config.Partitions, s.firstLog, s.createdAt.UnixMicro())
 	if err != nil {
 		return err
 	}
@@ -133,13 +122,13 @@ func findStream(ctx context.Context, from *session, name string) (*stream, error
 func readStreams(ctx context.Context, from *session, statement string, args ...any) ([]*stream, error) {
 	var all []*stream
 	var id, firstLog, createdAt int64
-	var name string
-	var config []byte
+	var name, config string
 	var partitions int
-	err := from.queryRows(ctx, statement, []any{&id, &name, &config, &partitions, &firstLog, &createdAt}, func() error {
+	err := from.queryRows(ctx, statement, []any{&id, &name, &config, &partitions, &firstLog, &createdAt}, func() (err error) {
 		s := &stream{id: id, name: name, firstLog: firstLog, createdAt: time.UnixMicro(createdAt).UTC()}
-		if err := json.Unmarshal(config, &s.config); err != nil {
-			return fmt.Errorf("%w: the configuration of stream %q in the database is not valid: %w", rheo.ErrRefused, name, err)
+		s.config, err = settings.DecodeStream(config)
+		if err != nil {
+			return fmt.Errorf("stream %q: %w", name, err)
 		}
 		s.config.Partitions = partitions // streams of earlier versions have no config
 		all = append(all, s)
@@ -229,7 +218,8 @@ func readNamed[T any](names []string, read func(statement string, args ...any) (
 }
 
 func (s *stream) describeStream(ctx context.Context, from *session) (rheo.StreamInfo, error) {
-	info := rheo.StreamInfo{Name: s.name, Config: s.config, CreatedAt: s.createdAt, ID: s.identity()}
+	info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity()}
+	s.config.Describe(&info)
 	ends, err := s.readPartitions(ctx, from)
 	for _, p := range ends {
 		info.First, info.Last = append(info.First, p.first), append(info.Last, p.last)

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/match"
 )
 
 // MergeStreamConfig returns the configuration of a stream after EnsureStream. Existing is nil if the stream is new. Fields of wanted that are
-// zero keep their value. It returns [rheo.ErrConflict] if wanted has another number of partitions, or an index that the stream lacks.
+// zero keep their value, and all do if its Revision is not higher than the existing one. It returns [rheo.ErrConflict] if wanted has another
+// number of partitions, or an index that the stream lacks.
 func MergeStreamConfig(existing *rheo.StreamConfig, wanted rheo.StreamConfig) (rheo.StreamConfig, error) {
 	var merged rheo.StreamConfig
 	if existing == nil {
@@ -23,12 +25,19 @@ func MergeStreamConfig(existing *rheo.StreamConfig, wanted rheo.StreamConfig) (r
 		if err := keepSetting("IndexKeys", existing.IndexKeys, wanted.IndexKeys); err != nil {
 			return merged, err
 		}
+		if isApplied(existing.Revision, wanted.Revision) {
+			return merged, nil
+		}
 	}
+	merged.Revision = max(merged.Revision, wanted.Revision)
 	merged.MaxAge = mergeLimit(merged.MaxAge, wanted.MaxAge)
 	merged.MaxEvents = mergeLimit(merged.MaxEvents, wanted.MaxEvents)
 	merged.AbandonedAfter = mergeLimit(merged.AbandonedAfter, wanted.AbandonedAfter)
 	return merged, nil
 }
+
+// isApplied reports whether the settings of the wanted revision, or of a later one, were applied before.
+func isApplied(existing, wanted int) bool { return wanted > 0 && wanted <= existing }
 
 // mergeLimit returns the new value of a limit. A negative one means that there is no limit, which is stored as 0.
 func mergeLimit[T ~int | ~int64](existing, wanted T) T {
@@ -39,7 +48,8 @@ func mergeLimit[T ~int | ~int64](existing, wanted T) T {
 }
 
 // MergeGroupConfig returns the configuration of a group after EnsureGroup. Existing is nil if the group is new. Fields of wanted that are zero
-// keep their value, and the start position of an existing group does not matter. It returns [rheo.ErrConflict] if wanted has another ordering.
+// keep their value, and all do if its Revision is not higher than the existing one. The start position of an existing group does not matter.
+// It returns [rheo.ErrConflict] if wanted would change the ordering.
 func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo.GroupConfig, error) {
 	merged := rheo.GroupConfig{
 		Start: wanted.Start, Ordering: cmp.Or(wanted.Ordering, rheo.OrderingNone),
@@ -47,11 +57,15 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 	}
 	if existing != nil {
 		merged = *existing
+		if isApplied(existing.Revision, wanted.Revision) {
+			return merged, nil
+		}
 		if wanted.Ordering != "" && wanted.Ordering != existing.Ordering {
 			return merged, fmt.Errorf("%w: the group exists with Ordering %v, not %v; change it with Group.SetOrdering, or leave Ordering out",
 				rheo.ErrConflict, existing.Ordering, wanted.Ordering)
 		}
 	}
+	merged.Revision = max(merged.Revision, wanted.Revision)
 	merged.MaxPerKey = mergeLimit(merged.MaxPerKey, wanted.MaxPerKey)
 	if merged.MaxPerKey > 0 && merged.Ordering != rheo.OrderingNone {
 		return merged, fmt.Errorf("%w: the group exists with Ordering %v, which does not allow MaxPerKey; leave it out, or call Group.SetOrdering", rheo.ErrConflict, merged.Ordering)
@@ -59,10 +73,21 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 	merged.MaxAttempts = cmp.Or(wanted.MaxAttempts, merged.MaxAttempts)
 	merged.MinRetryDelay = cmp.Or(wanted.MinRetryDelay, merged.MinRetryDelay)
 	merged.MaxRetryDelay = max(cmp.Or(wanted.MaxRetryDelay, merged.MaxRetryDelay), merged.MinRetryDelay)
-	if !reflect.ValueOf(wanted.Filter).IsZero() {
+	if existing == nil || isOtherFilter(&existing.Filter, &wanted.Filter) {
 		merged.Filter = wanted.Filter
 	}
 	return merged, nil
+}
+
+// isOtherFilter reports whether wanted is set and selects other events. It is no change if each start lists the same types in another
+// order, or if the database has written a number in another way.
+func isOtherFilter(existing, wanted *rheo.Filter) bool {
+	if reflect.ValueOf(*wanted).IsZero() {
+		return false
+	}
+	a, existingErr := existing.Predicates()
+	b, wantedErr := wanted.Predicates()
+	return existingErr != nil || wantedErr != nil || !match.Same(a, b)
 }
 
 // WithOrdering returns the configuration of a group after SetOrdering.

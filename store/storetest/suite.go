@@ -164,6 +164,7 @@ func allGroups() []group {
 		{"paging", pagingCases()},
 		{"index", indexCases()},
 		{"groups", groupCases()},
+		{"settings", settingsCases()},
 		{"leases", leaseCases()},
 		{"sizes", sizeCases()},
 		{"strikes", strikeCases()},

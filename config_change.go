@@ -1,0 +1,155 @@
+package rheo
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/changes"
+	"github.com/rheo-go/rheo/internal/match"
+	"github.com/rheo-go/rheo/store"
+)
+
+// ConfigChange describes a call that has changed the configuration of a stream or a group.
+type ConfigChange struct {
+	// Time is the time of the call, by the clock of the process.
+	Time time.Time `json:"time"`
+	// Process is the [Options].ProcessName of the client that made the call.
+	Process string `json:"process"`
+	// Settings has each field that changed.
+	Settings []SettingChange `json:"settings"`
+}
+
+// SettingChange describes the change of one field of [StreamConfig] or [GroupConfig]. The values are text for people, such as "7d" or
+// "none". They are cut after 200 characters.
+type SettingChange struct {
+	Name string `json:"name"`
+	Old  string `json:"old"`
+	New  string `json:"new"`
+}
+
+// maxRevision is the largest whole number that all readers of JSON keep exactly.
+const maxRevision = 1<<53 - 1
+
+// configCall is a call to the store that may change a configuration C, which is StreamConfig or GroupConfig.
+type configCall[C any] struct {
+	client *Client
+	logger *slog.Logger // knows the names of the stream and the group
+	call   func(context.Context) error
+	// read returns the stored configuration.
+	read func(context.Context) (C, error)
+	// findLosses returns how the change can lose events, by the name of the setting.
+	findLosses func(before, after *C) map[string]string
+}
+
+// run makes the call, and logs each setting that it changes. The result is nil if it is not known.
+//
+// The stores of this repository report their atomic step to the trace. For any other store, run compares the configuration before and after
+// the call. Then several processes that start together may all log the same change.
+func (c configCall[C]) run(ctx context.Context) (*changes.Result[C], error) {
+	var compared *changes.Result[C]
+	if !c.client.store.Capabilities().RecordsChanges {
+		before, err := c.read(store.AllowPending(ctx))
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return nil, err
+		}
+		compared = &changes.Result[C]{IsNew: err != nil, Before: before}
+	}
+	trace := &changes.Trace[C]{Author: changes.Author{Process: c.client.process, Time: time.Now()}}
+	err := c.call(trace.AddTo(ctx))
+	result := trace.Result()
+	if result != nil && errors.Is(err, ErrAmbiguous) { // the next try will find nothing to change, and log nothing
+		c.logChanges(ctx, "setting may have changed", result)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if result == nil && compared != nil {
+		compared.After, err = c.read(store.AllowPending(ctx))
+		if err != nil {
+			c.logger.LogAttrs(ctx, slog.LevelWarn, "cannot find out whether settings have changed", slog.Any("error", err))
+			return nil, nil //nolint:nilnil // the call itself has worked
+		}
+		result = compared
+	}
+	if result != nil {
+		c.logChanges(ctx, "setting changed", result)
+	}
+	return result, nil
+}
+
+func (c configCall[C]) logChanges(ctx context.Context, message string, result *changes.Result[C]) {
+	if result.IsNew {
+		return
+	}
+	losses := c.findLosses(&result.Before, &result.After)
+	for _, s := range changes.List(result.Before, result.After) {
+		attrs := []slog.Attr{slog.String("setting", s.Name), slog.String("old", s.Old), slog.String("new", s.New)}
+		if loss, canLose := losses[s.Name]; canLose {
+			c.logger.LogAttrs(ctx, slog.LevelWarn, message+"; "+loss, attrs...)
+		} else {
+			c.logger.LogAttrs(ctx, slog.LevelInfo, message, attrs...)
+		}
+	}
+}
+
+func findStreamLosses(before, after *StreamConfig) map[string]string {
+	losses := make(map[string]string)
+	if isLowerLimit(before.MaxAge, after.MaxAge) {
+		losses["MaxAge"] = "events are removed sooner"
+	}
+	if isLowerLimit(before.MaxEvents, after.MaxEvents) {
+		losses["MaxEvents"] = "events are removed sooner"
+	}
+	if isLowerLimit(before.AbandonedAfter, after.AbandonedAfter) {
+		losses["AbandonedAfter"] = "a group without consumers loses events sooner"
+	}
+	return losses
+}
+
+func findGroupLosses(before, after *GroupConfig) map[string]string {
+	losses := make(map[string]string)
+	if isLowerLimit(before.MaxAttempts, after.MaxAttempts) {
+		losses["MaxAttempts"] = "events become dead letters sooner"
+	}
+	if !after.Filter.covers(&before.Filter) {
+		losses["Filter"] = "the group may skip events that the old filter selected"
+	}
+	return losses
+}
+
+// isLowerLimit compares two limits. 0 and -1 mean that there is none.
+func isLowerLimit[T ~int | ~int64](before, after T) bool {
+	return after > 0 && (before <= 0 || after < before)
+}
+
+// covers reports whether f surely selects all events that other selects.
+func (f *Filter) covers(other *Filter) bool {
+	wide, wideErr := f.parse()
+	narrow, narrowErr := other.parse()
+	return wideErr == nil && narrowErr == nil && match.Covers(wide, narrow)
+}
+
+// revisions has the Revision that a program has passed, and the one that the store has after the call.
+type revisions struct{ wanted, stored int }
+
+// logIgnored warns of the settings that a program with a Revision has asked for, and has not got.
+func logIgnored(ctx context.Context, logger *slog.Logger, r revisions, differences []changes.Setting) {
+	if r.wanted == 0 {
+		return
+	}
+	if r.stored < r.wanted {
+		logger.LogAttrs(ctx, slog.LevelWarn, "the store has not kept Revision; the last process that starts decides the settings",
+			slog.Int("revision", r.wanted))
+		return
+	}
+	for _, s := range differences {
+		if s.Name == "Revision" {
+			continue
+		}
+		logger.LogAttrs(ctx, slog.LevelWarn, "setting not applied; to apply it, raise Revision above the stored one",
+			slog.String("setting", s.Name), slog.String("stored", s.Old), slog.String("wanted", s.New),
+			slog.Int("revision", r.wanted), slog.Int("stored_revision", r.stored))
+	}
+}

@@ -1,0 +1,77 @@
+package changes
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+)
+
+// Setting is a field of a configuration with two values, as text for people.
+type Setting struct {
+	Name, Old, New string
+}
+
+// List returns the fields in which two configurations differ. It looks at all fields of the struct C, so a new setting needs no code here.
+func List[C any](before, after C) []Setting {
+	return listFields(before, after, func(reflect.Value) bool { return true })
+}
+
+// ListWanted is like [List], but leaves out the fields of wanted that are zero, because these keep their value.
+func ListWanted[C any](stored, wanted C) []Setting {
+	return listFields(stored, wanted, func(value reflect.Value) bool { return !value.IsZero() })
+}
+
+func listFields[C any](before, after C, counts func(after reflect.Value) bool) []Setting {
+	var list []Setting
+	oldFields := reflect.ValueOf(before)
+	newFields := reflect.ValueOf(after)
+	for i := range newFields.NumField() {
+		s := Setting{
+			Name: newFields.Type().Field(i).Name,
+			Old:  formatValue(oldFields.Field(i)),
+			New:  formatValue(newFields.Field(i)),
+		}
+		if s.Old != s.New && counts(newFields.Field(i)) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// formatValue returns "none" for a limit that is not set, whether it is 0 or -1.
+func formatValue(value reflect.Value) string {
+	const none = "none"
+	switch {
+	case value.Kind() == reflect.Bool:
+		return fmt.Sprint(value)
+	case value.IsZero(), value.CanInt() && value.Int() < 0, value.CanFloat() && value.Float() < 0:
+		return none
+	case value.Type() == reflect.TypeFor[time.Duration]():
+		return formatDuration(time.Duration(value.Int()))
+	case value.Kind() == reflect.String:
+		return value.String()
+	}
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(value.Interface()); err != nil {
+		return fmt.Sprint(value)
+	}
+	return strings.TrimSpace(text.String())
+}
+
+// formatDuration returns 7d, 12h or 1m30s.
+func formatDuration(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	case d%time.Hour == 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d%time.Minute == 0:
+		return strings.TrimSuffix(d.String(), "0s")
+	}
+	return d.String()
+}

@@ -1,0 +1,37 @@
+package settings
+
+import (
+	"context"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
+)
+
+// Author says which process makes a call, and when. The client adds it to the context, and [rheo.ConfigChange] gets it from there. A store
+// needs it only if it sends the call to another process.
+type Author struct {
+	Process string
+	Time    time.Time
+}
+
+// FindAuthor returns the author that ctx carries, or the zero value.
+func FindAuthor(ctx context.Context) Author {
+	if trace := changes.FindTrace[rheo.StreamConfig](ctx); trace != nil {
+		return Author(trace.Author)
+	}
+	if trace := changes.FindTrace[rheo.GroupConfig](ctx); trace != nil {
+		return Author(trace.Author)
+	}
+	return Author{}
+}
+
+// WithAuthor returns a context that carries the author. If that is zero, or if ctx has one already, it returns ctx.
+func WithAuthor(ctx context.Context, author Author) context.Context {
+	if author.Process == "" || FindAuthor(ctx).Process != "" {
+		return ctx
+	}
+	ofStream := &changes.Trace[rheo.StreamConfig]{Author: changes.Author(author)}
+	ofGroup := &changes.Trace[rheo.GroupConfig]{Author: changes.Author(author)}
+	return ofStream.AddTo(ofGroup.AddTo(ctx))
+}

@@ -1,0 +1,107 @@
+// Package settings reads and changes the stored settings of streams and groups, for all stores. You need it only to write a store.
+//
+// Two releases of Rheo run side by side in each deploy. If the older one decoded the settings into its structs and encoded them again, it
+// would erase the settings of the newer one. So a store keeps the settings as one JSON document, and leaves each change to this package:
+//
+//	stored, err := settings.DecodeGroup(document)            // {"max_attempts":25,"future":5}
+//	changed, err := settings.EnsureGroup(ctx, wanted)(stored) // wanted has MaxAttempts 3
+//	changed.Document()                                        // {"max_attempts":3,"future":5,"last_change":{...}}
+//
+// The store writes the new document if it differs, under a lock or on the condition that the old one is still there. If another process was
+// faster, it begins again. So a new setting needs a field in package rheo and a rule in storekit, but no change in any store.
+//
+// Pass the context of the call, because it takes the change back to the client, which logs it. Then set RecordsChanges in your capabilities.
+package settings
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// KeepUnknown returns value as JSON, together with all fields of the stored document that the type T does not know, at any depth.
+func KeepUnknown[T any](document string, value T) (string, error) {
+	encoded, err := json.Marshal(value)
+	if err != nil || document == "" {
+		return string(encoded), err
+	}
+	var decoded T
+	if err := json.Unmarshal([]byte(document), &decoded); err != nil {
+		return "", err
+	}
+	reencoded, err := json.Marshal(decoded)
+	if err != nil {
+		return "", err
+	}
+	stored, storedErr := parseTree(document)
+	known, knownErr := parseTree(string(reencoded))
+	next, nextErr := parseTree(string(encoded))
+	if err := errors.Join(storedErr, knownErr, nextErr); err != nil {
+		return "", err
+	}
+	if reflect.DeepEqual(stored, known) {
+		return string(encoded), nil // with the fields in the order of the struct
+	}
+	encoded, err = json.Marshal(addUnknown(stored, known, next))
+	return string(encoded), err
+}
+
+// parseTree returns JSON as maps, slices and scalars. Numbers keep every digit.
+func parseTree(text string) (tree any, err error) {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber()
+	err = decoder.Decode(&tree)
+	return tree, err
+}
+
+// addUnknown adds to next what stored has and known lacks. Known is stored after it has passed through a struct.
+func addUnknown(stored, known, next any) any {
+	switch stored := stored.(type) {
+	case map[string]any:
+		return addUnknownFields(stored, known, next)
+	case []any:
+		knownList, _ := known.([]any)
+		nextList, _ := next.([]any)
+		for i, element := range nextList { // an element that stays in the list keeps its fields, wherever it moves
+			at := slices.IndexFunc(knownList, func(other any) bool { return isSameObject(element, other) })
+			if at >= 0 && at < len(stored) {
+				nextList[i] = stored[at]
+			}
+		}
+	}
+	return next
+}
+
+func isSameObject(a, b any) bool {
+	_, isObject := a.(map[string]any)
+	return isObject && reflect.DeepEqual(a, b)
+}
+
+func addUnknownFields(stored map[string]any, known, next any) any {
+	knownFields, _ := known.(map[string]any)
+	fields, isObject := next.(map[string]any)
+	if !isObject {
+		fields = make(map[string]any)
+	}
+	for name, value := range stored {
+		knownValue, isKnown := knownFields[name]
+		nextValue, isSet := fields[name]
+		if !isKnown && !isSet {
+			fields[name] = value
+			continue
+		}
+		if merged := addUnknown(value, knownValue, nextValue); merged != nil {
+			fields[name] = merged
+		}
+	}
+	if !isObject && (next != nil || len(fields) == 0) {
+		return next
+	}
+	return fields
+}
+
+// orEmptyObject returns the document of a stream or a group that an early release has stored without one.
+func orEmptyObject(document string) []byte { return []byte(cmp.Or(document, "{}")) }

@@ -1,0 +1,124 @@
+package settings
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Group is the document of a group, and the fields of it that this release knows. A store may keep the pause in another place.
+type Group struct {
+	rheo.GroupConfig
+	storekit.Pause
+	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
+
+	document string
+}
+
+// groupFields is a Group without its methods for JSON.
+type groupFields Group
+
+// DecodeGroup reads the document of a group. Settings that an older release has not written get their defaults.
+func DecodeGroup(document string) (Group, error) {
+	g := Group{document: document}
+	err := json.Unmarshal(orEmptyObject(document), (*groupFields)(&g))
+	if err != nil {
+		return Group{}, fmt.Errorf("%w: cannot decode the configuration of the group: %w", rheo.ErrRefused, err)
+	}
+	g.GroupConfig, err = storekit.MergeGroupConfig(nil, g.GroupConfig)
+	return g, err
+}
+
+// NewGroup returns the settings of a group that EnsureGroup creates. If the store then finds that the group exists, it applies [EnsureGroup].
+func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
+	config, err := storekit.MergeGroupConfig(nil, wanted)
+	if err != nil {
+		return Group{}, err
+	}
+	changes.FindTrace[rheo.GroupConfig](ctx).Report(changes.Result[rheo.GroupConfig]{IsNew: true, After: config})
+	return Group{GroupConfig: config}.encode()
+}
+
+// GroupEdit returns the settings of a group after a call. If nothing changes, they have the same document.
+type GroupEdit func(stored Group) (Group, error)
+
+// EnsureGroup returns what EnsureGroup does to a group that exists.
+func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
+	return func(g Group) (Group, error) {
+		if rewrite := changes.FindRewrite(ctx); rewrite != nil {
+			return DecodeGroup(rewrite(g.document))
+		}
+		config, err := storekit.MergeGroupConfig(&g.GroupConfig, wanted)
+		if err != nil {
+			return Group{}, err
+		}
+		return g.withConfig(ctx, config)
+	}
+}
+
+// SetOrdering returns what SetOrdering does.
+func SetOrdering(ctx context.Context, ordering rheo.Ordering) GroupEdit {
+	return func(g Group) (Group, error) {
+		return g.withConfig(ctx, storekit.WithOrdering(g.GroupConfig, ordering))
+	}
+}
+
+// PauseGroup returns what PauseGroup does.
+func PauseGroup(reason string, until time.Time) GroupEdit {
+	return func(g Group) (Group, error) {
+		pause := storekit.NewPause(reason, until)
+		if pause == g.Pause {
+			return g, nil
+		}
+		g.Pause = pause
+		return g.encode()
+	}
+}
+
+func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig) (Group, error) {
+	trace := changes.FindTrace[rheo.GroupConfig](ctx)
+	trace.Report(changes.Result[rheo.GroupConfig]{Before: g.GroupConfig, After: config})
+	if reflect.DeepEqual(config, g.GroupConfig) {
+		return g, nil
+	}
+	g.LastChange = describeChange(trace, g.GroupConfig, config)
+	g.GroupConfig = config
+	return g.encode()
+}
+
+// encode writes the fields into the document. It reads them back, so that the result shares no list of a filter with the caller.
+func (g Group) encode() (Group, error) {
+	document, err := KeepUnknown(g.document, groupFields(g))
+	if err != nil {
+		return Group{}, fmt.Errorf("%w: cannot encode the configuration of the group: %w", rheo.ErrInvalid, err)
+	}
+	return DecodeGroup(document)
+}
+
+// Document returns the JSON that the store keeps.
+func (g Group) Document() string { return g.document }
+
+// Describe adds the settings and the pause to the description of their group. That has CreatedAt and Idle already, by the same clock as now.
+func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
+	const longestSilence = 2 * time.Minute // consumers report each minute
+	info.Config = g.GroupConfig
+	info.LastChange = cloneChange(g.LastChange)
+	g.AddTo(info, now)
+	hasReported := now.Add(-info.Idle).After(info.CreatedAt) // until the first report, Idle counts from the creation
+	info.HasConsumers = hasReported && info.Idle < longestSilence
+}
+
+// MarshalJSON returns the document, so that a store can keep it in a record of its own.
+func (g Group) MarshalJSON() ([]byte, error) { return orEmptyObject(g.document), nil }
+
+// UnmarshalJSON is like [DecodeGroup].
+func (g *Group) UnmarshalJSON(document []byte) (err error) {
+	*g, err = DecodeGroup(string(document))
+	return err
+}

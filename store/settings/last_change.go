@@ -1,0 +1,40 @@
+package settings
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
+)
+
+// describeChange returns the record of a change. Without a trace, the call does not come from a client and has no author, so the result is nil.
+func describeChange[C any](trace *changes.Trace[C], before, after C) *rheo.ConfigChange {
+	if trace == nil {
+		return nil
+	}
+	change := &rheo.ConfigChange{Time: trace.Author.Time.UTC().Truncate(time.Microsecond), Process: trace.Author.Process}
+	for _, s := range changes.List(before, after) {
+		change.Settings = append(change.Settings, rheo.SettingChange{Name: s.Name, Old: shorten(s.Old), New: shorten(s.New)})
+	}
+	return change
+}
+
+// shorten cuts a long value, such as a filter with many keys, because some stores read the whole document with each fetch.
+func shorten(value string) string {
+	const most = 200
+	if letters := []rune(value); len(letters) > most {
+		return string(letters[:most]) + "..."
+	}
+	return value
+}
+
+// cloneChange returns a copy that the caller of a store owns.
+func cloneChange(change *rheo.ConfigChange) *rheo.ConfigChange {
+	if change == nil || len(change.Settings) == 0 {
+		return nil
+	}
+	clone := *change
+	clone.Settings = slices.Clone(change.Settings)
+	return &clone
+}

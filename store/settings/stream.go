@@ -1,0 +1,88 @@
+package settings
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// Stream is the document of a stream, and the fields of it that this release knows.
+type Stream struct {
+	rheo.StreamConfig
+	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
+
+	document string
+}
+
+// streamFields is a Stream without its methods for JSON.
+type streamFields Stream
+
+// DecodeStream reads the document of a stream.
+func DecodeStream(document string) (Stream, error) {
+	s := Stream{document: document}
+	if err := json.Unmarshal(orEmptyObject(document), (*streamFields)(&s)); err != nil {
+		return Stream{}, fmt.Errorf("%w: cannot decode the configuration of the stream: %w", rheo.ErrRefused, err)
+	}
+	return s, nil
+}
+
+// NewStream returns the settings of a stream that EnsureStream creates. If the store then finds that the stream exists, it calls [Stream.Ensure].
+func NewStream(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
+	config, err := storekit.MergeStreamConfig(nil, wanted)
+	if err != nil {
+		return Stream{}, err
+	}
+	changes.FindTrace[rheo.StreamConfig](ctx).Report(changes.Result[rheo.StreamConfig]{IsNew: true, After: config})
+	return Stream{StreamConfig: config}.encode()
+}
+
+// Ensure returns the settings after EnsureStream. If nothing changes, they have the same document.
+func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
+	if rewrite := changes.FindRewrite(ctx); rewrite != nil {
+		return DecodeStream(rewrite(s.document))
+	}
+	config, err := storekit.MergeStreamConfig(&s.StreamConfig, wanted)
+	if err != nil {
+		return Stream{}, err
+	}
+	trace := changes.FindTrace[rheo.StreamConfig](ctx)
+	trace.Report(changes.Result[rheo.StreamConfig]{Before: s.StreamConfig, After: config})
+	if config == s.StreamConfig {
+		return s, nil
+	}
+	s.LastChange = describeChange(trace, s.StreamConfig, config)
+	s.StreamConfig = config
+	return s.encode()
+}
+
+// encode writes the fields into the document.
+func (s Stream) encode() (Stream, error) {
+	document, err := KeepUnknown(s.document, streamFields(s))
+	if err != nil {
+		return Stream{}, fmt.Errorf("%w: cannot encode the configuration of the stream: %w", rheo.ErrInvalid, err)
+	}
+	s.document = document
+	return s, nil
+}
+
+// Document returns the JSON that the store keeps.
+func (s Stream) Document() string { return s.document }
+
+// Describe adds the settings to the description of their stream.
+func (s Stream) Describe(info *rheo.StreamInfo) {
+	info.Config = s.StreamConfig
+	info.LastChange = cloneChange(s.LastChange)
+}
+
+// MarshalJSON returns the document, so that a store can keep it in a record of its own.
+func (s Stream) MarshalJSON() ([]byte, error) { return orEmptyObject(s.document), nil }
+
+// UnmarshalJSON is like [DecodeStream].
+func (s *Stream) UnmarshalJSON(document []byte) (err error) {
+	*s, err = DecodeStream(string(document))
+	return err
+}

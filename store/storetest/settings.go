@@ -1,0 +1,189 @@
+package storetest
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
+	"github.com/rheo-go/rheo/store"
+)
+
+var recordsChanges = ability{"RecordsChanges", func(s *subject) bool { return s.store.Capabilities().RecordsChanges }}
+
+func settingsCases() []testCase {
+	return []testCase{
+		{name: "a revision of a stream is applied once", run: streamRevisionAppliesOnce},
+		{name: "a revision of a group is applied once", run: groupRevisionAppliesOnce},
+		{name: "the highest revision wins if processes start together", run: highestRevisionWins},
+		{name: "the store keeps the settings of a later release", needs: []ability{recordsChanges}, run: unknownSettingsStay},
+		{name: "the store keeps the last change", needs: []ability{recordsChanges}, run: lastChangeIsKept},
+		{name: "the store tells one process of each change", needs: []ability{recordsChanges}, run: eachChangeIsLoggedOnce},
+		{name: "the store says whether consumers run", needs: []ability{recordsChanges}, run: consumersAreKnown},
+	}
+}
+
+func (s *subject) ensureStream(c rheo.StreamConfig) {
+	s.Helper()
+	_, err := newClient(s.store).EnsureStream(s.Context(), s.stream.Name(), &c)
+	s.noError(err)
+}
+
+func streamRevisionAppliesOnce(s *subject) {
+	s.createStream(1)
+	for _, step := range []struct {
+		what         string
+		wanted, want rheo.StreamConfig
+	}{
+		{"the first deploy", rheo.StreamConfig{MaxEvents: 10, Revision: 1}, rheo.StreamConfig{MaxEvents: 10, Revision: 1}},
+		{"the second deploy", rheo.StreamConfig{MaxEvents: 20, Revision: 2}, rheo.StreamConfig{MaxEvents: 20, Revision: 2}},
+		{"an old process", rheo.StreamConfig{MaxEvents: 10, Revision: 1}, rheo.StreamConfig{MaxEvents: 20, Revision: 2}},
+		{"an operator", rheo.StreamConfig{MaxEvents: 99}, rheo.StreamConfig{MaxEvents: 99, Revision: 2}},
+		{"a restart", rheo.StreamConfig{MaxEvents: 20, Revision: 2}, rheo.StreamConfig{MaxEvents: 99, Revision: 2}},
+		{"the third deploy", rheo.StreamConfig{MaxEvents: 20, Revision: 3}, rheo.StreamConfig{MaxEvents: 20, Revision: 3}},
+	} {
+		s.ensureStream(step.wanted)
+		step.want.Partitions = 1
+		equal(s, "configuration after "+step.what, s.streamInfo().Config, step.want)
+	}
+}
+
+func groupRevisionAppliesOnce(s *subject) {
+	s.createStream(1)
+	old := rheo.GroupConfig{Ordering: rheo.OrderingNone, Filter: rheo.Filter{Types: []string{"placed"}}, Revision: 1}
+	current := rheo.GroupConfig{MaxAttempts: 5, Filter: rheo.Filter{Types: []string{"placed", "refunded"}}, Revision: 2}
+	s.createGroup("g", old)
+	s.createGroup("g", current)
+	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 50}) // an operator
+	want := s.groupInfo("g").Config
+	equal(s, "max attempts", want.MaxAttempts, 50)
+	equal(s, "revision", want.Revision, 2)
+
+	s.createGroup("g", current)
+	s.createGroup("g", old)
+	old.Ordering = rheo.OrderingKey // no conflict, because it is not applied
+	s.createGroup("g", old)
+	equalConfig(s, "configuration after restarts", s.groupInfo("g").Config, want)
+	s.appendEvents(rheo.Event{ID: "refund", Type: "refunded"})
+	equalList(s, "events", s.finishAll("g"), []string{"refund"})
+}
+
+// startTogether lets processes ensure the stream and the group g at the same time, and returns what they log. Each has the limits that fit
+// its revision.
+func (s *subject) startTogether(revisions ...int) string {
+	var log bytes.Buffer
+	logger := slog.New(slog.NewTextHandler(&log, nil))
+	s.runTogether(len(revisions), func(i int) error {
+		revision := revisions[i]
+		client := rheo.New(s.store, &rheo.Options{Logger: logger})
+		stream, err := client.EnsureStream(s.Context(), s.stream.Name(), &rheo.StreamConfig{MaxEvents: int64(100 * revision), Revision: revision})
+		if err != nil {
+			return err
+		}
+		_, err = stream.EnsureGroup(s.Context(), "g", &rheo.GroupConfig{MaxAttempts: revision, Revision: revision})
+		return err
+	})
+	return log.String()
+}
+
+func highestRevisionWins(s *subject) {
+	s.createStream(1)
+	s.startTogether(1, 2, 3, 8, 4, 5, 6, 7)
+	equal(s, "the stream", s.streamInfo().Config, rheo.StreamConfig{Partitions: 1, MaxEvents: 800, Revision: 8})
+	group := s.groupInfo("g").Config
+	equal(s, "revision of the group", group.Revision, 8)
+	equal(s, "max attempts", group.MaxAttempts, 8)
+}
+
+func eachChangeIsLoggedOnce(s *subject) {
+	s.createStream(1)
+	s.startTogether(1)
+	log := s.startTogether(2, 2, 2, 2, 2, 2)
+	equal(s, "changes of the stream in\n"+log, strings.Count(log, "setting=MaxEvents old=100 new=200"), 1)
+	equal(s, "changes of the group in\n"+log, strings.Count(log, "setting=MaxAttempts old=1 new=2"), 1)
+	equal(s, "the log of starts that change nothing", s.startTogether(2, 2), "")
+}
+
+func lastChangeIsKept(s *subject) {
+	s.createStream(1, "g")
+	equal(s, "last change of a new stream", s.streamInfo().LastChange, nil)
+	equal(s, "last change of a new group", s.groupInfo("g").LastChange, nil)
+	for _, process := range []string{"deploy", "restart"} {
+		client := rheo.New(s.store, &rheo.Options{ProcessName: process, Logger: slog.New(slog.DiscardHandler)})
+		stream, err := client.EnsureStream(s.Context(), s.stream.Name(), &rheo.StreamConfig{MaxAge: 48 * time.Hour})
+		s.noError(err)
+		group, err := stream.EnsureGroup(s.Context(), "g", &rheo.GroupConfig{MaxAttempts: 3})
+		s.noError(err)
+		s.noError(group.Pause(s.Context(), process, time.Time{}))
+	}
+	if durable.has(s) && s.config.Reopen != nil {
+		s.reopenStore()
+	}
+	describe := func(c *rheo.ConfigChange) string {
+		if c == nil || c.Time.IsZero() {
+			s.Fatalf("the last change is %+v", c)
+		}
+		return fmt.Sprint(c.Process, c.Settings)
+	}
+	equal(s, "last change of the stream", describe(s.streamInfo().LastChange), "deploy[{MaxAge none 2d}]")
+	equal(s, "last change of the group", describe(s.groupInfo("g").LastChange), "deploy[{MaxAttempts 25 3}]")
+}
+
+// rewriteDocuments passes the stored documents of the stream and of the group g to rewrite, and stores the results.
+func (s *subject) rewriteDocuments(rewrite func(document string) string) {
+	s.Helper()
+	ctx := changes.WithRewrite(s.Context(), rewrite)
+	s.noError(s.store.EnsureStream(ctx, s.stream.Name(), rheo.StreamConfig{}))
+	s.noError(s.store.EnsureGroup(ctx, s.stream.Name(), "g", rheo.GroupConfig{}, []int64{0}))
+}
+
+func unknownSettingsStay(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"placed"}}})
+	const limit = "12345678901234567890" // more digits than a float64 has
+	s.rewriteDocuments(func(document string) string {
+		document = strings.Replace(document, `"types"`, `"in_filter":true,"types"`, 1)
+		return strings.Replace(document, "{", `{"future":{"limit":`+limit+`},`, 1)
+	})
+	group := s.stream.Group("g")
+	check := func(step string, err error) {
+		s.noError(err)
+		var documents string
+		s.rewriteDocuments(func(document string) string {
+			documents += document
+			return document
+		})
+		if strings.Count(documents, limit) != 2 || !strings.Contains(documents, "in_filter") {
+			s.Fatalf("after %s, unknown settings are missing in %s", step, documents)
+		}
+	}
+	ctx := s.Context()
+	s.ensureStream(rheo.StreamConfig{})
+	s.createGroup("g", rheo.GroupConfig{})
+	check("a start", nil)
+	s.ensureStream(rheo.StreamConfig{MaxEvents: 5})
+	s.createGroup("g", rheo.GroupConfig{MaxPerKey: 2, Filter: rheo.Filter{Keys: []string{"ann"}}})
+	check("a change", nil)
+	check("Pause", group.Pause(ctx, "for a test", time.Time{}))
+	check("Resume", group.Resume(ctx))
+	check("SetOrdering", group.SetOrdering(ctx, rheo.OrderingKey))
+	s.clock.Advance(time.Second)
+	check("KeepAlive", s.store.KeepAlive(ctx, []store.GroupName{{Stream: s.stream.Name(), Group: "g"}}))
+	equalConfig(s, "configuration", s.groupInfo("g").Config, rheo.GroupConfig{
+		Ordering: rheo.OrderingKey, MaxAttempts: 25, MinRetryDelay: time.Second, MaxRetryDelay: time.Hour, Filter: rheo.Filter{Keys: []string{"ann"}},
+	})
+}
+
+func consumersAreKnown(s *subject) {
+	s.createStream(1, "g")
+	s.clock.Advance(time.Second)
+	equal(s, "a new group has consumers", s.groupInfo("g").HasConsumers, false)
+	s.noError(s.store.KeepAlive(s.Context(), []store.GroupName{{Stream: s.stream.Name(), Group: "g"}}))
+	s.clock.Advance(time.Minute)
+	equal(s, "a minute after a report, the group has consumers", s.groupInfo("g").HasConsumers, true)
+	s.clock.Advance(2 * time.Minute)
+	equal(s, "three minutes after it, the group has consumers", s.groupInfo("g").HasConsumers, false)
+}
