@@ -1,11 +1,14 @@
 package mysqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
+	"regexp"
 	"strings"
 	"time"
 
@@ -15,6 +18,7 @@ import (
 
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. A migration has several statements,
 // and each of them can run again after an interruption. The last one records that the migration was applied.
+// Let your tool run them with a short lock_wait_timeout. A statement that waits for a lock stops all who come after it.
 //
 // If Options.Prefix is not valid, there are no migrations, and every call of a store with these options says why.
 func Migrations(options *Options) iter.Seq2[string, string] {
@@ -28,15 +32,29 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 // EnsureSchema creates the tables, or brings them up to date. Call it when your program starts, or run the statements of
 // [Migrations] yourself. Many processes may call it at the same time.
 // They take turns. If one of them is killed meanwhile, the others wait for up to 30 seconds.
+//
+// If a long transaction uses a table or view that must change, EnsureSchema logs that and tries again later, while all other transactions
+// go on. At last it repairs or logs what [Store.Inspect] finds.
 func (s *Store) EnsureSchema(ctx context.Context) error {
 	m := s.mysql
 	if err := m.settings.Run(ctx); err != nil {
 		return err
 	}
+	if err := m.changeSchema(ctx, m.findMissingMigrations); err != nil {
+		return err
+	}
+	return m.repairViews(ctx)
+}
+
+// schemaPlan returns the scripts that the database still needs. Each has one or more statements.
+type schemaPlan func(ctx context.Context) (scripts []string, err error)
+
+// changeSchema runs the scripts of a plan, unless another process does so first.
+func (m *mysqlStore) changeSchema(ctx context.Context, plan schemaPlan) error {
 	for {
-		missing, err := m.findMissingMigrations(ctx)
-		if len(missing) > 0 {
-			err = m.applyMigrations(ctx)
+		scripts, err := plan(ctx)
+		if len(scripts) > 0 {
+			err = m.runWithLease(ctx, plan)
 		}
 		if !errors.Is(err, errOtherMigrates) && errorCode(err) != codeInterrupted { // on Galera, a CREATE interrupts others
 			return err
@@ -51,9 +69,9 @@ func (s *Store) EnsureSchema(ctx context.Context) error {
 
 var errOtherMigrates = errors.New("another process is changing the schema")
 
-// applyMigrations applies the missing migrations while it has the lease on the schema. If two nodes of a Galera cluster create the same view at
+// runWithLease runs the scripts of a plan while it has the lease on the schema. If two nodes of a Galera cluster create the same view at
 // once, the whole cluster can hang. The lease is a row, because GET_LOCK does not reach other nodes.
-func (m *mysqlStore) applyMigrations(ctx context.Context) error {
+func (m *mysqlStore) runWithLease(ctx context.Context, plan schemaPlan) error {
 	holder := storekit.RandomVersion()
 	if err := m.createSchemaLease(ctx); err != nil {
 		return err
@@ -62,19 +80,65 @@ func (m *mysqlStore) applyMigrations(ctx context.Context) error {
 		return err
 	}
 	defer func() { _, _ = m.pool.exec(ctx, "end-schema-lease", holder) }() // otherwise it expires
-	missing, err := m.findMissingMigrations(ctx)                           // the last holder may have applied them
-	for _, migration := range missing {
-		for statement := range strings.SplitSeq(strings.TrimSuffix(migration, ";\n"), ";\n") {
-			if err := m.takeSchemaLease(ctx, holder); err != nil {
-				return err
-			}
-			if _, err := m.pool.execStatement(ctx, newClause(statement)); err != nil {
+	scripts, err := plan(ctx)                                              // the last holder may have run them
+	for _, script := range scripts {
+		for _, statement := range splitScript(script) {
+			if err := m.runSchemaStatement(ctx, holder, statement); err != nil {
 				return err
 			}
 		}
 	}
 	return err
 }
+
+func splitScript(script string) []string {
+	return strings.Split(strings.TrimSuffix(script, ";\n"), ";\n")
+}
+
+var errTableBusy = errors.New("the schema was not changed, because another transaction uses it")
+
+// quotedName matches the name of a table or view in a migration.
+var quotedName = regexp.MustCompile("`(\\w+)`")
+
+// runSchemaStatement tries a statement until it gets its locks. While it waits for the lock of a table or view, all later statements on that
+// wait, too. So it waits for one second, and pauses between the attempts.
+func (m *mysqlStore) runSchemaStatement(ctx context.Context, holder int64, statement string) error {
+	const maxPause = 16 * time.Second // less than the lease
+	for pause := time.Second; ; pause = min(2*pause, maxPause) {
+		if err := m.takeSchemaLease(ctx, holder); err != nil {
+			return err
+		}
+		err := m.withRetries(ctx, func(q *session) error { return q.execWithShortWait(ctx, statement) })
+		if !errors.Is(err, errTableBusy) {
+			return err
+		}
+		waitsFor := "a transaction or a dump with a lock on " + quotedName.FindString(statement)
+		m.logger().WarnContext(ctx, "the change of the schema waits for a lock, and will try again", "waits_for", waitsFor)
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %s: %w", errTableBusy, waitsFor, ctx.Err())
+		}
+	}
+}
+
+// execWithShortWait returns errTableBusy if the statement does not get its locks within a second.
+func (q *session) execWithShortWait(ctx context.Context, statement string) error {
+	err := q.controlTransaction(ctx, "limit-lock-wait", reading)
+	if err == nil {
+		_, err = q.execStatement(ctx, newClause(statement))
+	}
+	if q.controlTransaction(ctx, "restore-lock-wait", reading) != nil {
+		q.isBroken = true
+	}
+	if errorCode(err) == codeLockTimeout {
+		return errTableBusy
+	}
+	return err
+}
+
+// logger returns the logger of the options, or the default.
+func (m *mysqlStore) logger() *slog.Logger { return cmp.Or(m.options.Logger, slog.Default()) }
 
 func (m *mysqlStore) createSchemaLease(ctx context.Context) error {
 	_, err := m.pool.exec(ctx, "insert-schema-lease")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,8 @@ import (
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Each migration also records
 // that it was applied, so that [Store.EnsureSchema] does not apply it again. If Options.Prefix is not valid, there are none, and
 // every call of a store with these options says why.
+//
+// Let your tool run them in a transaction with a short lock_timeout. A migration that waits for a lock stops all who come after it.
 func Migrations(options *Options) iter.Seq2[string, string] {
 	var o Options
 	if options != nil {
@@ -67,15 +70,10 @@ func (n names) allMigrations(payloadIndex bool) []migration {
 		all = append(all, migration{version, name, sql})
 	}
 	if payloadIndex {
-		all = append(all, migration{0, "payload_index", n.fillNames(createPayloadIndex)})
+		all = append(all, migration{0, "payload_index", n.fillNames(readSQL("payload_index")) + "\n"})
 	}
 	return all
 }
-
-// createPayloadIndex locks out appends while it runs. To avoid that on a large table, create the index yourself with
-// CONCURRENTLY and the same name.
-const createPayloadIndex = "CREATE INDEX IF NOT EXISTS {=events_payload} ON {events} " +
-	"USING gin (payload jsonb_path_ops, metadata jsonb_path_ops);\n"
 
 func (n names) createMigrationsTable() string {
 	sql := ""
@@ -91,6 +89,9 @@ func (n names) createMigrationsTable() string {
 
 // EnsureSchema creates the tables, or brings them up to date. Call it when your program starts, or run the statements of
 // [Migrations] yourself. Many processes may call it at the same time.
+//
+// If a dump or another long transaction uses a table that must change, EnsureSchema logs that and waits, while all other transactions
+// go on. At last it repairs or logs what [Store.Inspect] finds.
 func (s *Store) EnsureSchema(ctx context.Context) error { return s.store.ensureSchema(ctx) }
 
 func (p *pgStore) ensureSchema(ctx context.Context) error {
@@ -100,49 +101,66 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 	if err := p.settings.Run(ctx); err != nil {
 		return err
 	}
-	return p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
-		missing, err := p.missingMigrations(ctx, conn)
-		if err != nil || len(missing) == 0 {
-			return false, storeError(ctx, err, reading)
-		}
-		return false, storeError(ctx, p.applyMigrations(ctx, conn), writing)
-	})
-}
-
-func (p *pgStore) applyMigrations(ctx context.Context, conn *pgx.Conn) error {
-	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, "SELECT pg_advisory_xact_lock($1::bigint)", p.names.lockKey()); err != nil {
-			return err
-		}
-		missing, err := p.missingMigrations(ctx, tx) // another process may have applied them meanwhile
-		if err != nil {
-			return err
-		}
-		for _, m := range missing {
-			if err := tx.Conn().PgConn().Exec(ctx, m.sql).Close(); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-func (p *pgStore) checkSchema(ctx context.Context) error {
-	if err := p.begin(ctx); err != nil {
-		return err
-	}
-	var missing []migration
-	err := p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
-		missing, err = p.missingMigrations(ctx, conn)
-		return false, storeError(ctx, err, reading)
-	})
+	state, err := p.readSchemaState(ctx)
 	if err != nil {
 		return err
 	}
-	if len(missing) > 0 {
-		return fmt.Errorf("%w: the schema lacks the migration %s; call EnsureSchema or run rheo migrate", rheo.ErrRefused, missing[0].name)
+	if len(state.missing) > 0 {
+		if err := p.changeSchema(ctx, p.planMigrations); err != nil {
+			return err
+		}
 	}
-	return nil
+	if err := p.repairSchema(ctx); err != nil {
+		return err
+	}
+	return p.ensurePayloadIndex(ctx)
+}
+
+// planMigrations is a [schemaPlan] for the missing migrations.
+func (p *pgStore) planMigrations(ctx context.Context, tx pgx.Tx) (steps []string, err error) {
+	state, err := p.querySchemaState(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range state.missing {
+		steps = append(steps, m.sql)
+	}
+	if state.isEmpty && p.options.PayloadIndex { // nobody can wait for a table that is just being created
+		steps = append(steps, p.sql("payload_index"))
+	}
+	return steps, nil
+}
+
+func (p *pgStore) checkSchema(ctx context.Context) error {
+	if err := p.checkMigrations(ctx); err != nil {
+		return err
+	}
+	if p.options.PayloadIndex {
+		state, err := p.readIndexState(ctx)
+		if err != nil {
+			return err
+		}
+		if state == indexMissing {
+			return missingMigrationError("payload_index")
+		}
+	}
+	return p.checkFunctions(ctx)
+}
+
+// checkMigrations returns [rheo.ErrRefused] unless the database has all migrations.
+func (p *pgStore) checkMigrations(ctx context.Context) error {
+	if err := p.begin(ctx); err != nil {
+		return err
+	}
+	state, err := p.readSchemaState(ctx)
+	if err == nil && len(state.missing) > 0 {
+		return missingMigrationError(state.missing[0].name)
+	}
+	return err
+}
+
+func missingMigrationError(name string) error {
+	return fmt.Errorf("%w: the schema lacks the migration %s; call EnsureSchema or run rheo migrate", rheo.ErrRefused, name)
 }
 
 // queryRower is a connection or a transaction.
@@ -150,42 +168,56 @@ type queryRower interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
-// missingMigrations returns the migrations that the database does not have.
-func (p *pgStore) missingMigrations(ctx context.Context, q queryRower) (missing []migration, err error) {
+// schemaState compares the migrations of a database with those of this program. It leaves out the payload index.
+type schemaState struct {
+	missing []migration
+	isEmpty bool // the database has no migration
+	isNewer bool // the database has migrations that this program does not know
+}
+
+func (p *pgStore) readSchemaState(ctx context.Context) (state schemaState, err error) {
+	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+		state, err = p.querySchemaState(ctx, conn)
+		return false, storeError(ctx, err, reading)
+	})
+	return state, err
+}
+
+func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state schemaState, err error) {
 	var current storekit.SchemaVersion
 	hasTables, err := p.relationExists(ctx, q, "streams") // first, because another process may create everything in between
 	if err != nil {
-		return nil, err
+		return state, err
 	}
 	// If the table did not exist, reading it would end the transaction.
-	if exists, err := p.relationExists(ctx, q, "migrations"); err != nil {
-		return nil, err
-	} else if exists {
-		if err := q.QueryRow(ctx, p.sql("schema_version")).Scan(&current.Latest, &current.Required); err != nil {
-			return nil, err
+	hasVersions, err := p.relationExists(ctx, q, "migrations")
+	if err != nil {
+		return state, err
+	}
+	var isHidden bool
+	if hasVersions {
+		err := q.QueryRow(ctx, p.sql("schema_version"), p.names.quoteName("migrations")).Scan(&current.Latest, &current.Required, &isHidden)
+		if err != nil {
+			return state, err
 		}
 	}
-	latest := 0
-	for _, m := range p.names.allMigrations(p.options.PayloadIndex) {
-		exists := m.version <= current.Latest
-		if m.version == 0 { // do not rely on IF NOT EXISTS, which would wait for every append that is under way
-			if exists, err = p.relationExists(ctx, q, "events_payload"); err != nil {
-				return nil, err
-			}
-		}
-		if !exists {
-			missing = append(missing, m)
-		}
-		latest = max(latest, m.version)
+	all := p.names.allMigrations(false)
+	latest := all[len(all)-1].version
+	switch {
+	case isHidden && current.Latest == 0:
+		return state, fmt.Errorf("%w: row-level security hides the rows of %s from this role; turn it off for Rheo's tables, "+
+			"or add a policy that allows all rows", rheo.ErrRefused, p.names.quoteName("migrations"))
+	case hasTables && current.Latest == 0:
+		return state, storekit.LostVersionsError(p.names.quoteName("migrations"), latest)
 	}
-	if hasTables && current.Latest == 0 {
-		return nil, storekit.LostVersionsError(p.names.quoteName("migrations"), latest)
-	}
-	if err := current.Check(latest); err != nil {
-		return nil, err
-	}
-	return missing, nil
+	state.isEmpty = current.Latest == 0
+	state.isNewer = current.Latest > latest
+	state.missing = slices.DeleteFunc(all, func(m migration) bool { return m.version <= current.Latest })
+	return state, current.Check(latest)
 }
+
+// logger returns the logger of the options, or the default.
+func (p *pgStore) logger() *slog.Logger { return cmp.Or(p.options.Logger, slog.Default()) }
 
 // relationExists reports whether the database has the table or index. It reads pg_class so that PostgreSQL notices what other
 // sessions have created: to_regclass alone may remember that there was nothing.

@@ -26,8 +26,9 @@ SELECT bytes FROM $1;
 SELECT part, 0, ts, id, event_key, type, metadata, payload, name, due, version FROM $1;
 
 -- name: next-scheduled
--- The row with the empty name has the present time.
-SELECT s.name, (SELECT w.due FROM {scheduled} w FORCE INDEX (by_due) WHERE w.stream_id = s.id ORDER BY w.due LIMIT 1) FROM {streams} s WHERE s.name IN ($1)
+-- The row with the empty name has the present time. Without stream_id in the ORDER BY, MySQL sorts all events of the stream.
+SELECT s.name, (SELECT w.due FROM {scheduled} w FORCE INDEX (by_due) WHERE w.stream_id = s.id ORDER BY w.stream_id, w.due LIMIT 1)
+FROM {streams} s WHERE s.name IN ($1)
 UNION ALL
 SELECT x'', $2;
 

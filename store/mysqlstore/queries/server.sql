@@ -28,6 +28,19 @@ UPDATE {schema_lease} SET holder = $1, expires_at = $2 + $3 WHERE id = 1 AND (ho
 -- name: end-schema-lease
 UPDATE {schema_lease} SET expires_at = 0 WHERE id = 1 AND holder = $1;
 
+-- name: limit-lock-wait
+SET @rheo_lock_wait_timeout = @@SESSION.lock_wait_timeout, SESSION lock_wait_timeout = 1;
+
+-- name: restore-lock-wait
+SET SESSION lock_wait_timeout = @rheo_lock_wait_timeout;
+
+-- name: view-definitions
+-- A user sees only the views on which it has a privilege, and their definitions only with SHOW VIEW.
+SELECT table_name, view_definition, table_schema FROM information_schema.views WHERE table_schema = DATABASE();
+
+-- name: open-view
+SELECT 1 FROM $1 LIMIT 0;
+
 -- name: clock
 TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6));
 

@@ -4,7 +4,8 @@ WITH counted AS (
     WHERE p.stream_id = $1::bigint AND p.partition = $2::integer AND (
         SELECT w.serial FROM {pending} w
         WHERE w.stream_id = $1::bigint
-          AND w.serial > coalesce((SELECT m.through FROM {moved} m WHERE m.stream_id = $1::bigint ORDER BY m.candidate DESC LIMIT 1), 0)
+          AND w.serial > coalesce((SELECT CASE WHEN m.xmin = xid(m.writer) THEN m.through END
+                                   FROM {moved} m WHERE m.stream_id = $1::bigint ORDER BY m.candidate DESC LIMIT 1), 0)
         ORDER BY w.serial LIMIT 1) IS NULL
     RETURNING p.high, p.indexed_stream
 )

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"regexp"
 	"strconv"
@@ -11,15 +12,20 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 )
 
 const migrateHelp = `Creates what the store needs, such as tables and indexes, or brings it up to
-date. You can run it at any time, and in several processes at once.
+date. You can run it at any time, and in several processes at once. If a dump or
+another long transaction is in the way, it says so and waits, while your service
+goes on. It also repairs what a restore or a renamed schema has broken.
 
 --print changes nothing. It prints the schema for your own migration tool. The
 output is a valid file for goose and for golang-migrate. For an upgrade, add
 --after with the last version that your database has. The number of a version is
-in the comment above its statements.
+in the comment above its statements. If they do not get a lock within a second,
+they fail, so that your service need not wait. Then run them again later.
 
 --index payload also creates an index for the payload and the metadata. It makes
 queries that compare them with = faster, and appends slower: by about a third on
@@ -74,12 +80,13 @@ func (r request) settingsLogger() *slog.Logger {
 	return r.logger
 }
 
-// printAdvice prints which settings of the server can lose events, if the store looks at them.
+// printAdvice prints which settings of the server can lose events, if the store looks at them. A store that inspects its schema
+// has logged them already, together with its repairs.
 func (a *app) printAdvice(ctx context.Context, c *connection) error {
 	adviser, ok := c.store.(interface {
 		Advise(ctx context.Context) ([]string, error)
 	})
-	if !ok {
+	if _, hasLogged := c.store.(database.Inspector); !ok || hasLogged {
 		return nil
 	}
 	advice, err := adviser.Advise(ctx)
@@ -122,7 +129,8 @@ func selectMigrations(script string, after int) (string, error) {
 		}
 		return script, nil
 	}
-	texts, latest := []string{"-- +goose Up"}, 0
+	var texts []string
+	latest := 0
 	for i, title := range titles {
 		if title[2] >= 0 {
 			if latest, _ = strconv.Atoi(script[title[2]:title[3]]); latest <= after { // it has four digits
@@ -133,16 +141,40 @@ func selectMigrations(script string, after int) (string, error) {
 		if i+1 < len(titles) {
 			end = titles[i+1][0]
 		}
-		text := strings.TrimSpace(script[title[0]:end])
-		if dollarQuote.MatchString(text) { // goose would end a statement at each semicolon inside
-			text = "-- +goose StatementBegin\n" + text + "\n-- +goose StatementEnd"
-		}
-		texts = append(texts, text)
+		texts = append(texts, strings.TrimSpace(script[title[0]:end]))
 	}
 	if after < 0 || after > latest {
 		return "", usagef("--after is %d, must be 0 to %d, the last version that this rheo knows", after, latest)
 	}
-	return strings.Join(texts, "\n\n"), nil
+	if isPostgres := dollarQuote.MatchString(script); isPostgres && after > 0 && len(texts) > 0 {
+		texts = []string{fmt.Sprintf(postgresUpgrade, strings.Join(texts, "\n\n"))}
+	}
+	for i, text := range texts {
+		if dollarQuote.MatchString(text) { // goose would end a statement at each semicolon inside
+			texts[i] = "-- +goose StatementBegin\n" + text + "\n-- +goose StatementEnd"
+		}
+	}
+	return strings.Join(append([]string{"-- +goose Up"}, texts...), "\n\n"), nil
+}
+
+// postgresUpgrade makes one statement of several migrations. By default psql commits each statement by itself. Then the limit for locks would
+// not apply, or would leave half a migration.
+const postgresUpgrade = `-- This is one statement, so it changes nothing if it does not get a lock in time.
+DO $upgrade$ BEGIN EXECUTE $migrations$
+
+%s
+
+$migrations$; END $upgrade$;`
+
+// surroundMigrations puts statements before and after each migration.
+func surroundMigrations(before string, migrations iter.Seq2[string, string], after string) iter.Seq2[string, string] {
+	return func(yield func(name, sql string) bool) {
+		for name, sql := range migrations {
+			if !yield(name, before+sql+after) {
+				return
+			}
+		}
+	}
 }
 
 // dollarQuote matches the quotes around the body of a function in PostgreSQL.

@@ -3,8 +3,18 @@
 package cli
 
 import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+	"github.com/rheo-go/rheo/internal/testservers"
 )
 
 func TestPrintAfterAVersion(t *testing.T) {
@@ -26,4 +36,51 @@ func TestPrintAfterAVersion(t *testing.T) {
 	s.createOne(t)
 	s.refused(exitUsage, "the last version", "migrate", "--print", "--after", "999")
 	s.refused(exitUsage, "needs --print", "migrate", "--after", "3")
+}
+
+// By default psql commits each statement by itself, and goes on after an error.
+func TestPrintedUpgradeGivesWayToADump(t *testing.T) {
+	t.Parallel()
+	server := testservers.Postgres(t)
+	s := &shellOf{t: t, store: server.Database(t)}
+	old, _, _ := strings.Cut(s.ok("migrate", "--print"), "-- 0010_")
+	s.psql(old)
+	file := filepath.Join(t.TempDir(), "upgrade.sql")
+	if err := os.WriteFile(file, []byte(s.ok("migrate", "--print", "--after", "9")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	dump, err := pgx.Connect(ctx, s.store)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dump.Close(ctx)
+	if _, err := dump.Exec(ctx, "BEGIN; LOCK TABLE rheo_ledgers IN ACCESS SHARE MODE"); err != nil {
+		t.Fatal(err)
+	}
+	runFile := func() string {
+		output, err := server.Run(ctx, "psql", "-Xq", "-d", s.store, "-f", file)
+		return fmt.Sprint(output, err)
+	}
+	contains(t, runFile(), "lock timeout")
+	if version := askPostgres(t, s.store, "SELECT max(version)::text FROM rheo_migrations")[0]; version != "9" {
+		t.Errorf("the failed upgrade has left version %s", version)
+	}
+	if _, err := dump.Exec(ctx, "COMMIT"); err != nil {
+		t.Fatal(err)
+	}
+	t.Log(runFile())
+	s.createOne(t)
+}
+
+func TestDoctorNamesWhatMigrateRepairs(t *testing.T) {
+	t.Parallel()
+	url := testservers.Postgres(t).Database(t)
+	(&shellOf{t: t, store: url + "&rheo_prefix=live.rheo_"}).ok("migrate")
+	askPostgres(t, url, "ALTER SCHEMA live RENAME TO copy")
+	s := &shellOf{t: t, store: url + "&rheo_prefix=copy.rheo_"}
+	s.runDoctor().expect(database.Problem, "structure", "as after a rename")
+	contains(t, s.run("migrate").stderr, "repaired the schema")
+	s.runDoctor().expect(database.OK, "structure", "")
 }

@@ -32,7 +32,7 @@ func openMySQL(_ context.Context, r request) (rheo.Store, func() error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	options.Logger = r.settingsLogger()
+	options.Logger = r.logger
 	s := mysqlstore.New(db, options)
 	return s, func() error { return errors.Join(s.Close(), db.Close()) }, nil
 }
@@ -107,5 +107,6 @@ func printMySQLSchema(r request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return joinMigrations(mysqlstore.Migrations(options))
+	const limit, reset = "SET SESSION lock_wait_timeout = 1;\n\n", "\nSET SESSION lock_wait_timeout = DEFAULT;\n"
+	return joinMigrations(surroundMigrations(limit, mysqlstore.Migrations(options), reset))
 }

@@ -32,7 +32,7 @@ func openPostgres(ctx context.Context, r request) (rheo.Store, func() error, err
 	if err != nil {
 		return nil, nil, err
 	}
-	options.Logger = r.settingsLogger()
+	options.Logger = r.logger
 	s := pgstore.New(pool, options)
 	return s, func() error {
 		err := s.Close()
@@ -117,5 +117,7 @@ func printPostgresSchema(r request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return joinMigrations(pgstore.Migrations(options))
+	// A plain SET LOCAL would cause a warning outside of a transaction.
+	const limit = "DO $$ BEGIN SET LOCAL lock_timeout = '250ms'; END $$;\n\n"
+	return joinMigrations(surroundMigrations(limit, pgstore.Migrations(options), ""))
 }

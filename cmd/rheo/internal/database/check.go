@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 )
 
 // Level says how serious a finding is.
@@ -119,6 +120,37 @@ func settingsCheck(open func() adviser) Check {
 		return nil
 	}
 	return Check{Name: "settings", Promise: "no setting changes what Rheo stores or reads", Examine: examine}
+}
+
+// Inspector is a store that finds what people and tools have changed in its schema.
+type Inspector interface {
+	Inspect(ctx context.Context) ([]store.Defect, error)
+	Close() error
+}
+
+var levelOfSeverity = map[store.Severity]Level{
+	store.SeverityNote: Note, store.SeverityWarning: Warning, store.SeverityProblem: Problem,
+}
+
+func structureCheck(open func() Inspector) Check {
+	examine := func(ctx context.Context, found *Findings) error {
+		s := open()
+		defects, err := s.Inspect(ctx)
+		err = errors.Join(err, s.Close())
+		if errors.Is(err, rheo.ErrRefused) {
+			found.Addf(Skipped, noSchema)
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for _, d := range defects {
+			found.Addf(levelOfSeverity[d.Severity], "%s", d.Text).Advise(d.Remedy, d.Command)
+		}
+		found.Otherwisef("Nothing that Rheo relies on was changed.")
+		return nil
+	}
+	return Check{Name: "structure", Promise: "nothing that Rheo relies on was changed in your store", Examine: examine}
 }
 
 func indexCheck(examine examineFunc) Check {

@@ -43,6 +43,7 @@ func (m *mysql) Close(context.Context) error { return m.db.Close() }
 func (m *mysql) Checks() []Check {
 	return []Check{
 		storeCheck(m.checkServer), clockCheck(m.readTime), durabilityCheck(m.checkDurability), indexCheck(m.checkIndexes),
+		structureCheck(func() Inspector { return mysqlstore.New(m.db, &m.options) }),
 		settingsCheck(func() adviser { return mysqlstore.New(m.db, &m.options) }),
 	}
 }

@@ -49,6 +49,7 @@ func (p *postgres) Close(context.Context) error {
 func (p *postgres) Checks() []Check {
 	return []Check{
 		storeCheck(p.checkServer), clockCheck(p.readTime), durabilityCheck(p.checkDurability), indexCheck(p.checkIndexes),
+		structureCheck(func() Inspector { return pgstore.New(p.admin, &p.options) }),
 		{Name: "pooler", Promise: "the URL fits the mode of the pooler", Essential: true, Examine: p.checkPooler},
 		settingsCheck(func() adviser { return pgstore.New(p.pool, &p.options) }),
 		p.snapshotCheck(10 * time.Minute),

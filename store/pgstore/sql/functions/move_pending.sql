@@ -4,12 +4,17 @@
 --
 -- It finds rows again by their ctid, which is fast whatever the statistics say. In a partitioned table several rows have the same ctid, so it also
 -- compares the primary key. "+ 0" keeps PostgreSQL from using an index for that.
+--
+-- The mark of a stream, its row in "moved", holds only on the server that has written it. Logical replication and dumps copy the row, but not the
+-- transaction IDs, and perhaps not the sequence of the serials. A copy has another xmin than its writer. It is ignored, and removed when all events
+-- have moved, because until then serials may come from the other server.
 CREATE OR REPLACE FUNCTION {move_pending}(
     of_stream bigint, waits boolean, max_events integer, max_bytes integer, OUT last_serial bigint, OUT newest_serial bigint, OUT dropped json
 ) LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     mark      {moved};
+    stored    record;
     locations tid[];
     serials   bigint[];
     touched   integer[];
@@ -24,7 +29,11 @@ BEGIN
     ELSIF NOT pg_try_advisory_xact_lock($n${pending}$n$::regclass::integer, of_stream::integer) THEN
         RETURN;
     END IF;
-    SELECT * INTO mark FROM {moved} m WHERE m.stream_id = of_stream ORDER BY m.candidate DESC LIMIT 1;
+    SELECT m AS mark, m.xmin <> xid(m.writer) AS is_copied INTO stored
+    FROM {moved} m WHERE m.stream_id = of_stream ORDER BY m.candidate DESC LIMIT 1;
+    IF NOT stored.is_copied THEN
+        mark := stored.mark;
+    END IF;
     SELECT array_agg(w.ctid) FILTER (WHERE w.fits), array_agg(w.serial) FILTER (WHERE w.fits),
            array_agg(DISTINCT w.partition ORDER BY w.partition) FILTER (WHERE w.fits),
            coalesce(max(w.serial) FILTER (WHERE w.fits), 0), count(*) = max_events OR NOT bool_and(w.fits)
@@ -43,7 +52,9 @@ BEGIN
     IF is_cut THEN
         SELECT w.serial INTO newest_serial FROM {pending} w WHERE w.stream_id = of_stream ORDER BY w.serial DESC LIMIT 1;
     END IF;
-    IF last_serial >= coalesce(mark.candidate, 0) + 16 THEN
+    IF stored.is_copied THEN
+        DELETE FROM {moved} m WHERE m.stream_id = of_stream AND NOT is_cut;
+    ELSIF last_serial >= coalesce(mark.candidate, 0) + 16 THEN
         PERFORM {raise_moved}(of_stream, mark, last_serial, cardinality(locations));
     END IF;
     -- An append locks the partitions in the same order. The next statement sees all that it has added.

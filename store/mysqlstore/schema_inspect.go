@@ -1,0 +1,113 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// MySQL cannot rename a database, so people move its tables with RENAME TABLE, or load a dump into another one. Views cannot move that way,
+// and their text names the database. So a view can be missing, or show the events of another store.
+
+// Inspect returns what differs in the database from the schema that Rheo has created, each with its remedy. It changes nothing.
+// [Store.EnsureSchema] repairs what it safely can, and logs the rest. If migrations are missing, Inspect returns [rheo.ErrRefused].
+func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
+	if err := s.Ping(ctx); err != nil {
+		return nil, err
+	}
+	views, err := s.mysql.findBadViews(ctx)
+	var defects []store.Defect
+	for _, view := range views {
+		defects = append(defects, describeBadView(view))
+	}
+	return defects, err
+}
+
+func describeBadView(view string) store.Defect {
+	return store.Defect{
+		Severity: store.SeverityWarning,
+		Text:     "The view " + view + " is missing, or reads the tables of another store.",
+		Remedy:   "To repair it, call EnsureSchema or run rheo migrate, with a user that may create views and the newest Rheo that uses them.",
+	}
+}
+
+// listViews returns the statement that gives each view its present text, by the name of the view.
+func (m *mysqlStore) listViews() map[string]string {
+	statements := make(map[string]string)
+	for _, script := range Migrations(&m.options) {
+		for _, statement := range splitScript(script) {
+			if strings.Contains(statement, "INVOKER VIEW `") {
+				statements[quotedName.FindStringSubmatch(statement)[1]] = statement
+			}
+		}
+	}
+	return statements
+}
+
+// findBadViews returns the views that are missing or read other tables. It leaves out those that the user may not see.
+func (m *mysqlStore) findBadViews(ctx context.Context) (bad []string, err error) {
+	type view struct{ name, definition, database string }
+	scan := func(rows *sql.Rows, v *view) error { return rows.Scan(&v.name, &v.definition, &v.database) }
+	visible, err := queryRows(ctx, m.pool, scan, "view-definitions")
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.listViews())) {
+		if i := slices.IndexFunc(visible, func(v view) bool { return v.name == name }); i >= 0 {
+			ownTable := "`" + strings.ReplaceAll(visible[i].database, "`", "``") + "`.`" + m.options.Prefix + "streams`"
+			if definition := visible[i].definition; definition != "" && !strings.Contains(strings.ToLower(definition), strings.ToLower(ownTable)) {
+				bad = append(bad, name)
+			}
+			continue
+		}
+		_, err := queryRows(ctx, m.pool, scanNumber, "open-view", newClause("`"+name+"`"))
+		switch {
+		case errorCode(err) == codeNoTable:
+			bad = append(bad, name)
+		case err != nil && errorCode(err) != codeTableDenied:
+			return nil, err
+		}
+	}
+	return bad, nil
+}
+
+// repairViews creates the bad views again, and logs those that are left.
+func (m *mysqlStore) repairViews(ctx context.Context) error {
+	found, err := m.findBadViews(ctx)
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	if err := m.changeSchema(ctx, m.planViewRepairs); err != nil && errorCode(err) == 0 { // with a code, the user may not create views
+		return err
+	}
+	left, err := m.findBadViews(ctx)
+	if err != nil {
+		return err
+	}
+	for _, view := range found {
+		if defect := describeBadView(view); slices.Contains(left, view) {
+			m.logger().WarnContext(ctx, defect.String())
+		} else {
+			m.logger().WarnContext(ctx, "repaired the schema", "reason", defect.Text)
+		}
+	}
+	return nil
+}
+
+// planViewRepairs is a [schemaPlan]. It leaves a schema with newer migrations alone, because it would put back older texts.
+func (m *mysqlStore) planViewRepairs(ctx context.Context) (scripts []string, err error) {
+	version, err := queryRows(ctx, m.pool, scanVersion, "schema-version")
+	if err != nil || version[0].Latest > len(maps.Collect(Migrations(&m.options))) {
+		return nil, err
+	}
+	bad, err := m.findBadViews(ctx)
+	statements := m.listViews()
+	for _, view := range bad {
+		scripts = append(scripts, statements[view])
+	}
+	return scripts, err
+}

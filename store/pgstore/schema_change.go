@@ -1,0 +1,179 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// A statement that waits for the lock of a table stops all later statements on that table. So while pg_dump reads rheo_pending, a waiting
+// ALTER TABLE would stop each transaction that calls AppendTx, until the dump ends.
+//
+// Therefore a change of the schema waits less than a second. Then it frees all its locks, and watches the transactions that are in its way.
+// It keeps only the advisory lock of the schema, so that twenty starting processes do not try one after the other.
+
+const (
+	// lockPatience is how long an attempt waits for locks. It is below the default deadlock_timeout, so that a deadlock ends the attempt and
+	// not a transaction of yours.
+	lockPatience = 800 * time.Millisecond
+	// minLockPatience is for the steps that begin later than lockPatience.
+	minLockPatience = 50 * time.Millisecond
+	// maxLockPause is the time after which the next attempt begins even if the same transactions are open. They may not be in the way.
+	maxLockPause = 30 * time.Second
+)
+
+// schemaPlan returns the SQL of the steps that change the schema. Another process may have done them while this one waited for its turn.
+type schemaPlan func(ctx context.Context, tx pgx.Tx) (steps []string, err error)
+
+// changeSchema runs the steps of a plan in one transaction. It tries again until it gets the locks.
+func (p *pgStore) changeSchema(ctx context.Context, plan schemaPlan) error {
+	return p.withSchemaLock(ctx, func(tx pgx.Tx) error {
+		steps, err := plan(ctx, tx)
+		if err != nil || len(steps) == 0 {
+			return err
+		}
+		if _, err := tx.Exec(ctx, p.sql("schema_change_begin"), p.names.quoteName("streams")); err != nil {
+			return err
+		}
+		for {
+			holders, err := p.readLockHolders(ctx, tx)
+			if err != nil {
+				return err
+			}
+			err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error { return runSteps(ctx, savepoint, steps) })
+			if !hasCode(err, codeLockNotAvailable, codeDeadlock) {
+				return err
+			}
+			if err := p.waitForLockHolders(ctx, tx, holders); err != nil {
+				return err
+			}
+		}
+	})
+}
+
+func runSteps(ctx context.Context, tx pgx.Tx, steps []string) error {
+	deadline := time.Now().Add(lockPatience)
+	for _, step := range steps {
+		patience := max(time.Until(deadline), minLockPatience)
+		sql := fmt.Sprintf("SET LOCAL lock_timeout = %d;\n%s", patience.Milliseconds(), step)
+		if err := tx.Conn().PgConn().Exec(ctx, sql).Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var errSchemaBusy = errors.New("another process is changing the schema")
+
+// withSchemaLock calls run in a transaction, while no other process changes the schema.
+//
+// It asks for the lock again and again. A statement that waits would keep a snapshot, for which CREATE INDEX CONCURRENTLY waits in turn.
+func (p *pgStore) withSchemaLock(ctx context.Context, run func(pgx.Tx) error) error {
+	const interval = 100 * time.Millisecond
+	const triesBetweenLogs = 100
+	runLocked := func(tx pgx.Tx) error {
+		var isLocked bool
+		if err := tx.QueryRow(ctx, "SELECT pg_try_advisory_xact_lock($1::bigint)", p.names.lockKey()).Scan(&isLocked); err != nil {
+			return err
+		}
+		if !isLocked {
+			return errSchemaBusy
+		}
+		return run(tx)
+	}
+	for try := 1; ; try++ {
+		err := p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+			err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, runLocked)
+			if errors.Is(err, errSchemaBusy) || errors.Is(err, errTablesBusy) {
+				return false, err
+			}
+			return false, storeError(ctx, err, writing)
+		})
+		if !errors.Is(err, errSchemaBusy) {
+			return err
+		}
+		if try%triesBetweenLogs == 0 {
+			p.logger().WarnContext(ctx, "waiting for another process that changes the schema")
+		}
+		if err := sleep(ctx, interval); err != nil {
+			return fmt.Errorf("%w: %w", errSchemaBusy, err)
+		}
+	}
+}
+
+var errTablesBusy = errors.New("the schema was not changed, because other transactions use its tables")
+
+// lockHolder is a transaction that has locked some of Rheo's tables.
+type lockHolder struct {
+	ID          string
+	Description string
+}
+
+// waitForLockHolders logs the transactions that have kept their locks during a failed attempt, and waits until one of them has ended. It
+// waits at least a second, in which your transactions catch up.
+func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttempt []lockHolder) error {
+	holders, err := p.selectLastingHolders(ctx, tx, beforeAttempt)
+	if err != nil {
+		return err
+	}
+	waitsFor := describeHolders(holders)
+	p.logger().WarnContext(ctx, "the change of the schema waits for a lock, and will try again", "waits_for", waitsFor)
+	for end := time.Now().Add(maxLockPause); time.Now().Before(end); {
+		var left []lockHolder
+		err := sleep(ctx, time.Second)
+		if err == nil {
+			left, err = p.selectLastingHolders(ctx, tx, holders)
+		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("%w: %s: %w", errTablesBusy, waitsFor, ctx.Err())
+		}
+		if err != nil || len(left) == 0 || len(left) < len(holders) {
+			return err
+		}
+	}
+	return nil
+}
+
+// selectLastingHolders returns those of the transactions that still hold locks.
+func (p *pgStore) selectLastingHolders(ctx context.Context, tx pgx.Tx, holders []lockHolder) ([]lockHolder, error) {
+	present, err := p.readLockHolders(ctx, tx)
+	return slices.DeleteFunc(present, func(h lockHolder) bool {
+		return !slices.ContainsFunc(holders, func(earlier lockHolder) bool { return earlier.ID == h.ID })
+	}), err
+}
+
+func (p *pgStore) readLockHolders(ctx context.Context, tx pgx.Tx) ([]lockHolder, error) {
+	if _, err := tx.Exec(ctx, "SELECT pg_stat_clear_snapshot()"); err != nil { // or pg_stat_activity would stay the same
+		return nil, err
+	}
+	relations := p.names.addPrefix(slices.Concat(tableNames(), viewNames()))
+	rows, _ := tx.Query(ctx, p.sql("schema_lock_holders"), p.names.quoteName("streams"), relations) // CollectRows returns the error
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[lockHolder])
+}
+
+func describeHolders(holders []lockHolder) string {
+	const maxNamed = 5
+	var descriptions []string
+	for _, h := range holders[:min(len(holders), maxNamed)] {
+		descriptions = append(descriptions, h.Description)
+	}
+	if len(descriptions) == 0 {
+		return "short transactions"
+	}
+	return strings.Join(descriptions, "; ")
+}
+
+// sleep returns the error of ctx if that ends first.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

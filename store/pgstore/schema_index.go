@@ -1,0 +1,78 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo"
+)
+
+// The payload index is optional, so it can come when the table of events is large. An ordinary CREATE INDEX would then stop all appends for
+// minutes. CREATE INDEX CONCURRENTLY does not, but it cannot run in a transaction, and leaves an invalid index if it is interrupted.
+
+// indexState is the result of payload_index_state.sql.
+type indexState string
+
+// The states in which EnsureSchema builds the index.
+const (
+	indexMissing   indexState = "missing"
+	indexAbandoned indexState = "abandoned"
+)
+
+func (s indexState) needsBuild() bool { return s == indexMissing || s == indexAbandoned }
+
+func (p *pgStore) readIndexState(ctx context.Context) (state indexState, err error) {
+	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+		state, err = p.queryIndexState(ctx, conn)
+		return false, storeError(ctx, err, reading)
+	})
+	return state, err
+}
+
+func (p *pgStore) queryIndexState(ctx context.Context, q queryRower) (indexState, error) {
+	var state string
+	err := q.QueryRow(ctx, p.sql("payload_index_state"), p.names.quoteName("events_payload"), p.names.quoteName("events")).Scan(&state)
+	return indexState(state), err
+}
+
+// ensurePayloadIndex builds the index, if the options ask for it. Appends go on meanwhile.
+func (p *pgStore) ensurePayloadIndex(ctx context.Context) error {
+	if !p.options.PayloadIndex {
+		return nil
+	}
+	state, err := p.readIndexState(ctx)
+	if err != nil || !state.needsBuild() {
+		return err
+	}
+	conn, err := p.pool.connect(ctx) // your pool may have only the one connection that holds the lock
+	if err != nil {
+		return storeError(ctx, err, reading)
+	}
+	defer p.pool.closeAside(conn)
+	return p.withSchemaLock(ctx, func(tx pgx.Tx) error {
+		state, err := p.queryIndexState(ctx, conn)
+		if err != nil || !state.needsBuild() {
+			return err
+		}
+		// This statement also frees the snapshot of the one before it, for which the build would wait forever.
+		if err := tx.Conn().PgConn().Exec(ctx, "SET LOCAL idle_in_transaction_session_timeout = 0").Close(); err != nil {
+			return err
+		}
+		return p.buildPayloadIndex(ctx, conn)
+	})
+}
+
+func (p *pgStore) buildPayloadIndex(ctx context.Context, conn *pgx.Conn) error {
+	p.logger().WarnContext(ctx, "building the payload index; appends go on, but this waits until older transactions have ended")
+	_, err := conn.Exec(ctx, p.names.fillNames("DROP INDEX CONCURRENTLY IF EXISTS {events_payload}"))
+	if err == nil {
+		_, err = conn.Exec(ctx, p.sql("payload_index_concurrently"))
+	}
+	if hasCode(err, codeFeatureNotSupported) {
+		return fmt.Errorf("%w: cannot build the payload index without stopping appends; create it yourself, as docs/guides/postgres.md says: %w",
+			rheo.ErrRefused, err)
+	}
+	return err
+}

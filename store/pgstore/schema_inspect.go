@@ -1,0 +1,226 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// The table of migrations says what was created, but not what has become of it. Administrators restore dumps, rename schemas and move to
+// other servers. For example, after ALTER SCHEMA RENAME the functions still name the old schema. So the store reads the catalog, repairs what
+// only puts back its own work, and names the rest.
+
+// Inspect returns what differs in the database from the schema that Rheo has created, each with its remedy. It changes nothing.
+// [Store.EnsureSchema] repairs what it safely can, and logs the rest. If migrations are missing, Inspect returns [rheo.ErrRefused].
+func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
+	if err := s.store.checkMigrations(ctx); err != nil {
+		return nil, err
+	}
+	found, err := s.store.readDefects(ctx)
+	var defects []store.Defect
+	for _, d := range found {
+		defects = append(defects, d.Defect)
+	}
+	return defects, err
+}
+
+// defect is a [store.Defect] with its repair.
+type defect struct {
+	store.Defect
+	repair  []string // SQL; empty if a person must decide
+	isFatal bool     // the store must not be used, because it could write to another one
+}
+
+// defectRow is a row of the statements sql/inspect_*.sql.
+type defectRow struct{ Kind, Object, Detail string }
+
+// rowsQuerier is a connection or a transaction.
+type rowsQuerier interface {
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+}
+
+func (p *pgStore) readDefects(ctx context.Context) (found []defect, err error) {
+	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+		found, err = p.queryDefects(ctx, conn)
+		return false, storeError(ctx, err, reading)
+	})
+	return found, err
+}
+
+func (p *pgStore) queryDefects(ctx context.Context, q rowsQuerier) ([]defect, error) {
+	n := p.names
+	inFunctions, err := p.queryFunctionDefects(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	inSchema, err := p.runInspection(ctx, q, p.sql("inspect_schema"), n.quoteName("streams"), n.prefix,
+		n.addPrefix(tableNames()), n.addPrefix(viewNames()), n.addPrefix(functionNames()))
+	if err != nil {
+		return nil, err
+	}
+	inSerials, err := p.runInspection(ctx, q, p.sql("inspect_serials"), n.quoteName("pending"))
+	if err != nil && !hasCode(err, codeDenied, codeNoTable) { // the role may not read these tables, or one is missing
+		return nil, err
+	}
+	return slices.Concat(inFunctions, inSchema, inSerials), nil
+}
+
+func (p *pgStore) queryFunctionDefects(ctx context.Context, q rowsQuerier) ([]defect, error) {
+	return p.runInspection(ctx, q, p.sql("inspect_functions"), p.names.quoteName("streams"), p.names.addPrefix(functionNames()))
+}
+
+func (p *pgStore) runInspection(ctx context.Context, q rowsQuerier, statement string, args ...any) ([]defect, error) {
+	rows, _ := q.Query(ctx, statement, args...) // CollectRows returns the error
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (defect, error) {
+		r, err := pgx.RowToStructByPos[defectRow](row)
+		return p.describeDefect(r), err
+	})
+}
+
+// checkFunctions returns [rheo.ErrRefused] if the functions use the tables of another schema.
+func (p *pgStore) checkFunctions(ctx context.Context) error {
+	return p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+		found, err := p.queryFunctionDefects(ctx, conn)
+		if len(found) > 0 {
+			return false, fmt.Errorf("%w: %s", rheo.ErrRefused, found[0])
+		}
+		return false, storeError(ctx, err, reading)
+	})
+}
+
+// repairSchema repairs the defects that it can, and logs the others.
+func (p *pgStore) repairSchema(ctx context.Context) error {
+	found, err := p.readDefects(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range found {
+		if len(d.repair) > 0 {
+			isRepaired, err := p.repairDefect(ctx, d)
+			var refusal *pgconn.PgError
+			switch {
+			case isRepaired:
+				p.logger().WarnContext(ctx, "repaired the schema", "reason", d.Text)
+				continue
+			case errors.As(err, &refusal): // usually the role does not own the object
+				d.Text += " This program cannot repair it: " + refusal.Message + "."
+			case err != nil:
+				return err
+			}
+		}
+		if d.isFatal {
+			return fmt.Errorf("%w: %s", rheo.ErrRefused, d)
+		}
+		if d.Severity != store.SeverityNote {
+			p.logger().WarnContext(ctx, d.String())
+		}
+	}
+	return nil
+}
+
+// repairDefect changes nothing in a schema with newer migrations, because it would put back older texts.
+func (p *pgStore) repairDefect(ctx context.Context, d defect) (isRepaired bool, err error) {
+	isSame := func(other defect) bool { return other.Text == d.Text }
+	err = p.changeSchema(ctx, func(ctx context.Context, tx pgx.Tx) ([]string, error) {
+		state, err := p.querySchemaState(ctx, tx)
+		if err != nil || state.isNewer {
+			return nil, err
+		}
+		present, err := p.queryDefects(ctx, tx)
+		if !slices.ContainsFunc(present, isSame) {
+			return nil, err
+		}
+		return d.repair, nil
+	})
+	if err != nil {
+		return false, err
+	}
+	left, err := p.readDefects(ctx)
+	return err == nil && !slices.ContainsFunc(left, isSame), err
+}
+
+// repairable returns a defect that EnsureSchema repairs.
+func repairable(severity store.Severity, text string, repair ...string) defect {
+	const remedy = "To repair it, call EnsureSchema or run rheo migrate, with the role that owns the tables and the newest Rheo that uses them."
+	return defect{Defect: store.Defect{Severity: severity, Text: text, Remedy: remedy}, repair: repair}
+}
+
+// unrepairable returns a defect about which a person must decide.
+func unrepairable(severity store.Severity, text, remedy, command string) defect {
+	return defect{Defect: store.Defect{Severity: severity, Text: text, Remedy: remedy, Command: command}}
+}
+
+// partitionedTables has the tables that work if somebody partitions them. The others are small, and are locked or searched as a whole.
+var partitionedTables = []string{"events", "kept", "rejected", "scheduled"}
+
+func (p *pgStore) describeDefect(r defectRow) defect {
+	const note, warning, problem = store.SeverityNote, store.SeverityWarning, store.SeverityProblem
+	name := strings.TrimPrefix(r.Object, p.names.prefix)
+	switch r.Kind {
+	case "other schema":
+		d := repairable(problem, "The functions in the schema "+r.Object+" use the tables of another schema, as after a rename.",
+			p.listFunctionRepairs(r.Detail)...)
+		d.isFatal = true
+		return d
+	case "missing":
+		return unrepairable(problem, "The schema of Rheo's tables lacks "+r.Object+".",
+			"Move what lies in another schema, or restore it from a dump. Then run rheo migrate.", r.Detail)
+	case "later in the path":
+		return unrepairable(warning,
+			"The search_path begins with "+r.Detail+", but leads to the store in the schema "+r.Object+", which others may use, too.",
+			fmt.Sprintf("Set Options.Prefix, or rheo_prefix in the URL: %q keeps this store, and %q begins a new one.",
+				r.Object+"."+p.names.prefix, r.Detail+"."+p.names.prefix), "")
+	case "partitioned", "inherited":
+		if r.Kind == "partitioned" && slices.Contains(partitionedTables, name) {
+			return unrepairable(note, "The table "+r.Object+" is partitioned. A call fails if no partition fits its row.",
+				"Keep a default partition, and let Rheo remove the rows.", "")
+		}
+		return unrepairable(problem, "The table "+r.Object+" is "+r.Kind+", so its locks or unique indexes may not cover all rows.",
+			"Make it one ordinary table again.", "")
+	case "row security":
+		return unrepairable(warning, "Row-level security applies to the role "+r.Detail+" in "+r.Object+". If it hides rows, events can be skipped.",
+			"Turn it off for these tables, or give the role BYPASSRLS.", "")
+	case "trigger":
+		return repairable(problem, "The trigger on "+r.Object+" is missing or disabled, so AckTx can commit after another consumer has got the event.",
+			p.sql("repair_trigger"))
+	case "view":
+		return repairable(warning, "The view "+r.Object+" is missing, or reads a table that Rheo no longer uses.",
+			p.names.fillNames(viewStatements()[name]))
+	case "cached serials":
+		return repairable(problem, "The sequence "+r.Object+" has CACHE "+r.Detail+", so events of transactions can be hidden or change their order.",
+			"ALTER SEQUENCE "+r.Object+" CACHE 1", p.names.fillNames("DELETE FROM {moved}"))
+	case "serials behind":
+		return repairable(problem, "The sequence "+r.Object+" is behind the serial "+r.Detail+", as after a move by logical replication, "+
+			"so events of transactions can change their order.", p.sql("repair_serials"))
+	case "lost privileges":
+		return repairable(problem, "Every role may call "+r.Object+", as after a restore without privileges.",
+			"ALTER FUNCTION "+r.Object+" SECURITY DEFINER", // changes nothing, but fails unless the role owns it; REVOKE would only warn
+			r.Detail)
+	case "open function":
+		return unrepairable(warning, "Every role may call "+r.Object+", which writes with the rights of its owner.",
+			"Grant it to the roles that need it, also through a trigger. Then run:", r.Detail)
+	case "writable schema":
+		return unrepairable(warning,
+			r.Detail+" may create functions in the schema "+r.Object+", which "+p.names.prefix+"append would call with the rights of its owner.",
+			"Give Rheo a schema of its own. Or, if no program needs that right, run:", "REVOKE CREATE ON SCHEMA "+r.Object+" FROM "+r.Detail+";")
+	}
+	return unrepairable(problem, r.Kind+": "+r.Object, r.Detail, "")
+}
+
+// listFunctionRepairs returns the present text of the functions in a list such as "rheo_append, rheo_schedule".
+func (p *pgStore) listFunctionRepairs(list string) (steps []string) {
+	for _, f := range p.names.allFunctions() {
+		if strings.Contains(", "+list+", ", ", "+p.names.prefix+f.name+", ") {
+			steps = append(steps, f.sql)
+		}
+	}
+	return steps
+}

@@ -1,0 +1,58 @@
+package pgstore
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"sync"
+)
+
+// The checks of the schema need to know its tables and views. They read them from the migrations, so that no second list can become outdated.
+
+var (
+	createTable = regexp.MustCompile(`(?m)^CREATE TABLE \{(\w+)\}`)
+	createView  = regexp.MustCompile(`(?ms)^CREATE (?:OR REPLACE )?VIEW \{(\w+)\} (AS\b.*?);$`)
+)
+
+// findInMigrations returns the matches of a pattern in all migrations, in order.
+func findInMigrations(pattern *regexp.Regexp) (matches [][]string) {
+	for _, m := range (names{}).allMigrations(false) {
+		matches = append(matches, pattern.FindAllStringSubmatch(readSQL("migrations/"+m.name), -1)...)
+	}
+	return matches
+}
+
+// tableNames returns the names of the tables, without the prefix.
+var tableNames = sync.OnceValue(func() []string {
+	tables := []string{"migrations"}
+	for _, match := range findInMigrations(createTable) {
+		tables = append(tables, match[1])
+	}
+	return tables
+})
+
+// viewStatements returns the statement that gives each view its present text, by the name of the view.
+var viewStatements = sync.OnceValue(func() map[string]string {
+	statements := make(map[string]string)
+	for _, match := range findInMigrations(createView) {
+		statements[match[1]] = "CREATE OR REPLACE VIEW {" + match[1] + "} " + match[2]
+	}
+	return statements
+})
+
+func viewNames() []string { return slices.Sorted(maps.Keys(viewStatements())) }
+
+var functionNames = sync.OnceValue(func() (all []string) {
+	for _, f := range (names{}).allFunctions() {
+		all = append(all, f.name)
+	}
+	return all
+})
+
+// addPrefix returns the names as the catalog has them.
+func (n names) addPrefix(objects []string) (prefixed []string) {
+	for _, name := range objects {
+		prefixed = append(prefixed, n.prefix+name)
+	}
+	return prefixed
+}

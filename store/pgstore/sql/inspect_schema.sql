@@ -1,0 +1,77 @@
+-- Each row is a defect: its kind, the object that has it, and a detail. schema_inspect.go has the texts and the repairs.
+-- $1 is the table of streams, and $2 the prefix without its schema. $3, $4 and $5 are the names of the tables, views and functions.
+WITH home AS MATERIALIZED (
+    SELECT n.oid, n.nspname, n.nspowner, n.nspacl
+    FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1::text::regclass
+), relations AS MATERIALIZED (
+    SELECT c.* FROM pg_class c WHERE c.relnamespace = (SELECT oid FROM home) AND c.relname = ANY (($3::text[] || $4::text[])::name[])
+), functions AS MATERIALIZED (
+    SELECT p.* FROM pg_proc p WHERE p.pronamespace = (SELECT oid FROM home) AND p.proname = ANY ($5::text[]::name[])
+), pending AS MATERIALIZED (
+    SELECT * FROM relations WHERE relname = $2::text || 'pending'
+), missing AS (
+    SELECT 'TABLE' AS kind, name, ARRAY(SELECT c.relnamespace FROM pg_class c WHERE c.relname = name::name) AS schemas
+    FROM unnest($3::text[]) AS name WHERE name NOT IN (SELECT relname FROM relations)
+    UNION ALL
+    SELECT 'ROUTINE', name, ARRAY(SELECT p.pronamespace FROM pg_proc p WHERE p.proname = name::name)
+    FROM unnest($5::text[]) AS name WHERE name NOT IN (SELECT proname FROM functions)
+)
+
+-- An object that lies in a schema without streams belongs to no other store. The detail moves it back.
+SELECT 'missing', string_agg(m.name, ', ' ORDER BY m.name), coalesce(string_agg((
+    SELECT format('ALTER %s %s.%I SET SCHEMA %I;', m.kind, s::regnamespace, m.name, home.nspname) FROM unnest(m.schemas) AS s
+    WHERE NOT EXISTS (SELECT FROM pg_class c WHERE c.relnamespace = s AND c.relname = ($2::text || 'streams')::name) LIMIT 1
+), E'\n' ORDER BY m.name), '')
+FROM missing m, home HAVING count(*) > 0
+
+UNION ALL
+SELECT 'later in the path', home.nspname::text, current_schema()::text
+FROM home WHERE current_schema() <> home.nspname AND cardinality(parse_ident($1::text)) = 1
+
+UNION ALL
+SELECT CASE r.relkind WHEN 'p' THEN 'partitioned' ELSE 'inherited' END, r.relname, ''
+FROM relations r WHERE r.relkind = 'p' OR EXISTS (SELECT FROM pg_inherits i WHERE i.inhparent = r.oid)
+
+UNION ALL
+SELECT 'row security', string_agg(r.relname, ', ' ORDER BY r.relname), current_user::text
+FROM relations r WHERE row_security_active(r.oid) HAVING count(*) > 0
+
+UNION ALL
+SELECT 'trigger', r.relname, ''
+FROM relations r
+WHERE r.relname = $2::text || 'acked'
+  AND NOT EXISTS (SELECT FROM pg_trigger t WHERE t.tgrelid = r.oid AND t.tgname = $2::text || 'check_acked' AND t.tgenabled IN ('O', 'A'))
+
+-- If a table is renamed and replaced, a view stays with the old one.
+UNION ALL
+SELECT 'view', name, ''
+FROM unnest($4::text[]) AS name LEFT JOIN relations v ON v.relname = name
+WHERE v.oid IS NULL OR EXISTS (
+    SELECT FROM pg_rewrite w JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.objid = w.oid
+    WHERE w.ev_class = v.oid AND d.refclassid = 'pg_class'::regclass AND d.refobjid NOT IN (SELECT oid FROM relations))
+
+UNION ALL
+SELECT 'cached serials', s.seqrelid::regclass::text, s.seqcache::text
+FROM pending JOIN pg_sequence s ON s.seqrelid = pg_get_serial_sequence(pending.oid::regclass::text, 'serial')::regclass
+WHERE s.seqcache > 1
+
+-- A function has no list of privileges if nobody has granted or revoked any since the restore. If a function of yours calls it, the callers
+-- of that function may need the privilege. The detail does what the migration did.
+UNION ALL
+SELECT CASE WHEN f.proacl IS NULL AND NOT EXISTS (
+                SELECT FROM pg_proc caller WHERE strpos(caller.prosrc, f.proname) > 0 AND caller.proname <> ALL ($5::text[]::name[]))
+            THEN 'lost privileges' ELSE 'open function' END,
+       f.oid::regproc::text,
+       concat_ws(E'\n', format('REVOKE EXECUTE ON FUNCTION %s FROM PUBLIC;', f.oid::regproc), (
+           SELECT string_agg(format('GRANT EXECUTE ON FUNCTION %s TO %s;', f.oid::regproc, a.grantee::regrole), E'\n')
+           FROM aclexplode(pending.relacl) a WHERE a.privilege_type = 'INSERT' AND a.grantee <> f.proowner))
+FROM functions f, pending
+WHERE f.prosecdef AND has_function_privilege('public', f.oid, 'EXECUTE') AND NOT has_table_privilege('public', pending.oid, 'INSERT')
+
+UNION ALL
+SELECT 'writable schema', home.oid::regnamespace::text,
+       string_agg(CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END, ', ' ORDER BY a.grantee)
+FROM home, aclexplode(home.nspacl) a
+WHERE a.privilege_type = 'CREATE' AND a.grantee <> home.nspowner
+  AND EXISTS (SELECT FROM functions f WHERE f.prosecdef AND CASE a.grantee WHEN 0 THEN true ELSE NOT pg_has_role(a.grantee, f.proowner, 'MEMBER') END)
+GROUP BY home.oid

@@ -1,0 +1,13 @@
+-- The other transactions that have locked one of the tables or views in $2, the oldest first. $1 is the table of streams.
+SELECT l.virtualtransaction,
+       concat_ws(' ', coalesce('session ' || l.pid, 'a prepared transaction'),
+                 'of ' || coalesce(nullif(a.application_name, ''), a.usename, a.backend_type),
+                 'with a lock on ' || string_agg(DISTINCT c.relname, ', '))
+FROM pg_locks l
+JOIN pg_class c ON c.oid = l.relation
+LEFT JOIN pg_stat_activity a ON a.pid = l.pid
+WHERE l.granted AND l.pid IS DISTINCT FROM pg_backend_pid()
+  AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())
+  AND c.relnamespace = (SELECT s.relnamespace FROM pg_class s WHERE s.oid = to_regclass($1::text)) AND c.relname = ANY ($2::text[])
+GROUP BY l.virtualtransaction, l.pid, a.application_name, a.usename, a.backend_type, a.xact_start
+ORDER BY a.xact_start
