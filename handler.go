@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"strings"
 	"time"
 
@@ -63,7 +64,8 @@ type Delivery struct {
 	// Lease is the right of this consumer to handle the event. Only stores need it.
 	Lease store.Lease
 
-	held *heldLease // nil if no consumer or receiver of this process holds the lease
+	held    *heldLease // nil if no consumer or receiver of this process holds the lease
+	decoded any        // points to the payload, if [Type.HandleWith] has decoded it
 }
 
 // HandleJSON returns a handler that decodes the payload into a T before it calls handle. If the payload does not fit, the event
@@ -82,6 +84,20 @@ func HandleJSON[T any](handle func(ctx context.Context, d *Delivery, payload T) 
 // HandleDecoded is like [HandleJSON], but decodes the payload with your function. Use it for types that package json does not read
 // correctly, such as Protobuf messages: it would drop each field whose name has two words, without an error.
 func HandleDecoded[T any](decode func(payload []byte) (T, error), handle func(ctx context.Context, d *Delivery, payload T) error) Handler {
+	decodeFirst := decodeAndHandle(decode, handle)
+	return func(ctx context.Context, d *Delivery) error {
+		switch payload := d.decoded.(type) {
+		case nil:
+			return decodeFirst(ctx, d)
+		case *T:
+			return handle(ctx, d, *payload)
+		default:
+			return invalidf("handler", "takes a %s, but the type of the event has a %s", reflect.TypeFor[T](), reflect.TypeOf(payload).Elem())
+		}
+	}
+}
+
+func decodeAndHandle[T any](decode func(payload []byte) (T, error), handle func(ctx context.Context, d *Delivery, payload T) error) Handler {
 	return func(ctx context.Context, d *Delivery) error {
 		payload, err := decode(d.Payload)
 		if err != nil {
@@ -91,7 +107,11 @@ func HandleDecoded[T any](decode func(payload []byte) (T, error), handle func(ct
 	}
 }
 
-// HandleTypes returns a handler that passes each event to the handler for its type:
+// otherTypes stands for the types that have no handler of their own.
+const otherTypes = "*"
+
+// HandleTypes returns a handler that passes each event to the handler for its type. [Route] does the same, and also ties each name to its
+// payload.
 //
 //	rheo.HandleTypes(map[string]rheo.Handler{
 //		"order.placed":    rheo.HandleJSON(bill),
@@ -105,7 +125,7 @@ func HandleTypes(handlers map[string]Handler) Handler {
 	return func(ctx context.Context, d *Delivery) error {
 		handler := handlers[d.Type]
 		if handler == nil {
-			handler = handlers["*"]
+			handler = handlers[otherTypes]
 		}
 		if handler == nil {
 			return retryForNewerVersion(d, fmt.Errorf("no handler for events of type %q", d.Type))

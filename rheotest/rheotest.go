@@ -40,6 +40,18 @@ func Events(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) []rheo.Event
 	return events
 }
 
+// Payloads returns the payloads of the stream's events of one type, decoded and upgraded, in the order of [Events].
+func Payloads[T any](tb testing.TB, stream *rheo.Stream, eventType *rheo.Type[T]) []T {
+	tb.Helper()
+	var payloads []T
+	for _, event := range Events(tb, stream, rheo.Filter{Types: eventType.Names()}) {
+		payload, err := eventType.Decode(event)
+		requireNoError(tb, err)
+		payloads = append(payloads, payload)
+	}
+	return payloads
+}
+
 // RequireAppended returns the one event of the stream that the filter selects. If there is none, or more than one, it ends the test and
 // lists the events of the stream. If you expect another number of events, use [Events].
 func RequireAppended(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) rheo.Event {

@@ -39,20 +39,10 @@ func TestRunBilling(t *testing.T) {
 	})
 }
 
-func TestTypes(t *testing.T) {
-	refundOrder := func(context.Context, *rheo.Delivery, Order) error { return errors.New("no refunds") }
-	handler := rheo.HandleTypes(map[string]rheo.Handler{
-		"order.placed":   rheo.HandleJSON(billOrder),
-		"order.refunded": rheo.HandleJSON(refundOrder),
-	})
-	expect(t, rheotest.Handle(t, handler, rheo.Event{Type: "order.placed"}), "acknowledge")
-	expect(t, rheotest.Handle(t, handler, rheo.Event{Type: "order.refunded"}), "retry: no refunds")
-}
-
 func TestFilterOfGroup(t *testing.T) {
 	ctx, orders := t.Context(), newOrders(t, 12)
 	refunds, err := orders.EnsureGroup(ctx, "refunds", &rheo.GroupConfig{
-		Filter: rheo.Filter{Types: []string{"order.refunded"}},
+		Filter: rheo.Filter{Types: Refunded.Names()},
 	})
 	must(t, err)
 	must(t, appendPatiently(ctx, orders, rheo.Event{Type: "order.refunded"}))

@@ -57,7 +57,12 @@ func TestFromRiver(t *testing.T) {
 	})
 }
 
-func runTasks(ctx context.Context, client *rheo.Client, sendEmail, resizeImage rheo.Handler) error {
+var (
+	EmailTask  = rheo.NewType[string]("email:send")
+	ResizeTask = rheo.NewType[string]("image:resize")
+)
+
+func runTasks(ctx context.Context, client *rheo.Client, sendEmail, resizeImage func(context.Context, *rheo.Delivery, string) error) error {
 	tasks, err := client.EnsureStream(ctx, "tasks", &rheo.StreamConfig{MaxAge: 24 * time.Hour})
 	if err != nil {
 		return err
@@ -66,10 +71,7 @@ func runTasks(ctx context.Context, client *rheo.Client, sendEmail, resizeImage r
 	if err != nil {
 		return err
 	}
-	mux := rheo.HandleTypes(map[string]rheo.Handler{
-		"email:send":   sendEmail,
-		"image:resize": resizeImage,
-	})
+	mux := rheo.Route(EmailTask.Handle(sendEmail), ResizeTask.Handle(resizeImage))
 	options := &rheo.ConsumerOptions{Concurrency: 20, HandlerTimeout: 30 * time.Minute}
 	return rheo.NewConsumer(workers, mux, options).Run(ctx)
 }
@@ -78,14 +80,15 @@ func TestFromAsynq(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, client := t.Context(), rheotest.New(t, "tasks")
 		tasks, email := client.Stream("tasks"), "Welcome"
-		_, err := tasks.Append(ctx, rheo.Event{Type: "email:send", Payload: rheo.JSON(email)})
+		_, err := tasks.Append(ctx, EmailTask.New("", email))
 		must(t, err)
 		attempts := 0
-		sendEmail := func(_ context.Context, d *rheo.Delivery) error {
+		sendEmail := func(_ context.Context, d *rheo.Delivery, _ string) error {
 			attempts = d.Attempt
 			return errors.New("mailbox is full")
 		}
-		must(t, runTasks(endAfter(t, time.Minute), client, sendEmail, finishEvent))
+		resizeImage := func(context.Context, *rheo.Delivery, string) error { return nil }
+		must(t, runTasks(endAfter(t, time.Minute), client, sendEmail, resizeImage))
 		expect(t, attempts, "4")
 		expectProgress(t, tasks.Group("workers"), "0 unfinished, 1 dead")
 	})

@@ -22,6 +22,11 @@ import (
 
 type Order struct{ ID, Total int }
 
+var (
+	Placed    = rheo.NewType[Order]("order.placed")
+	Cancelled = rheo.NewType[Order]("order.cancelled")
+)
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -50,10 +55,8 @@ func run(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	consumer := rheo.NewConsumer(billing, rheo.HandleTypes(map[string]rheo.Handler{
-		"order.placed":    rheo.HandleJSON(billOrder),
-		"order.cancelled": rheo.HandleJSON(refundOrder),
-	}), &rheo.ConsumerOptions{Concurrency: 20})
+	handler := rheo.Route(Placed.Handle(billOrder), Cancelled.Handle(refundOrder))
+	consumer := rheo.NewConsumer(billing, handler, &rheo.ConsumerOptions{Concurrency: 20})
 
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", serveReadiness(consumer))

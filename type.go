@@ -1,0 +1,262 @@
+package rheo
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+)
+
+// Type ties the name of an event type to the Go type of its payload. So the code that appends an event and the code that handles it
+// cannot disagree. Declare each type once, in a package that both import:
+//
+//	var Placed = rheo.NewType[Order]("order.placed")
+//
+//	orders.Append(ctx, Placed.New(order.Customer, order))
+//	consumer := rheo.NewConsumer(billing, rheo.Route(Placed.Handle(bill)), nil)
+//
+// A Type is registered nowhere, and its events are ordinary events. It is safe for concurrent use.
+type Type[T any] struct {
+	name    string
+	encode  func(T) ([]byte, error)
+	readers []typeReader[T] // for its own name first, then for the older ones
+	err     error           // what is wrong with the arguments of NewType
+}
+
+// typeReader reads the events that are stored with one name.
+type typeReader[T any] struct {
+	name string
+	// read decodes a payload, and upgrades it to a T.
+	read func(payload []byte) (T, error)
+	// rewrite decodes a payload and encodes it again, without an upgrade. The result shows what decoding drops.
+	rewrite func(payload []byte) ([]byte, error)
+}
+
+// TypeOption is an option of [NewType]. [Upgrade] and [Codec] return one.
+type TypeOption[T any] struct {
+	older  []typeReader[T]
+	encode func(T) ([]byte, error)
+	decode func(payload []byte) (T, error)
+	err    error
+}
+
+// NewType returns the type with this name, whose payload is a T as JSON. The name is stored with each event, so never change it. If
+// the payload changes in a way that old events do not fit, declare a new type with an [Upgrade].
+//
+// If the name or an option is wrong, appending, decoding or checking an event of the type returns [ErrInvalid].
+func NewType[T any](name string, options ...TypeOption[T]) *Type[T] {
+	t := &Type[T]{name: name, encode: encodeJSON[T], err: checkName("name", name)}
+	decode := decodeStrictNull[T]
+	var older []typeReader[T]
+	for _, option := range options {
+		t.err = cmp.Or(t.err, option.err)
+		older = append(older, option.older...)
+		if option.decode != nil {
+			t.encode = option.encode
+			decode = option.decode
+		}
+	}
+	own := typeReader[T]{name: name, read: decode, rewrite: func(payload []byte) ([]byte, error) {
+		value, err := decode(payload)
+		if err != nil {
+			return nil, err
+		}
+		return t.encode(value)
+	}}
+	t.readers = append([]typeReader[T]{own}, older...)
+	t.err = cmp.Or(t.err, checkTypeNames(t.Names()))
+	if t.err != nil {
+		t.err = fmt.Errorf("type %q: %w", name, t.err)
+	}
+	return t
+}
+
+func checkTypeNames(names []string) error {
+	for i, name := range names {
+		if name == otherTypes {
+			return invalidf("name", "must not be %q; for events of all other types, use OtherTypes", otherTypes)
+		}
+		if slices.Contains(names[:i], name) {
+			return invalidf("name", "%q is used twice; give each version a name of its own", name)
+		}
+	}
+	return nil
+}
+
+func encodeJSON[T any](value T) ([]byte, error) { return json.Marshal(value) }
+
+// decodeStrictNull is like [json.Unmarshal], but an event without a payload does not become an order with a total of 0.
+func decodeStrictNull[T any](payload []byte) (value T, err error) {
+	null := []byte("null")
+	if bytes.Equal(bytes.TrimSpace(payload), null) && reflect.TypeFor[T]().Size() > 0 {
+		if zero, _ := json.Marshal(value); !bytes.Equal(zero, null) {
+			return value, errors.New("the payload is null")
+		}
+	}
+	err = json.Unmarshal(payload, &value)
+	return value, err
+}
+
+// Upgrade lets a type read the events of an older one. They stay in the log as they are, and convert is called each time one is read.
+//
+//	var PlacedV1 = rheo.NewType[OrderV1]("order.placed")
+//	var Placed = rheo.NewType[Order]("order.placed.v2", rheo.Upgrade(PlacedV1, toV2))
+//
+// The upgrades of the older type apply, too, so a third version needs only an upgrade from the second. If convert returns an error, the
+// event counts as one that cannot be decoded.
+func Upgrade[Old, New any](old *Type[Old], convert func(Old) (New, error)) TypeOption[New] {
+	if old == nil || convert == nil {
+		return TypeOption[New]{err: invalidf("Upgrade", "needs a type and a function, but one of them is nil")}
+	}
+	option := TypeOption[New]{err: old.err}
+	for _, reader := range old.readers {
+		read := func(payload []byte) (upgraded New, err error) {
+			value, err := reader.read(payload)
+			if err != nil {
+				return upgraded, err
+			}
+			upgraded, err = convert(value)
+			if err != nil {
+				return upgraded, fmt.Errorf("upgrade from %q: %w", old.name, err)
+			}
+			return upgraded, nil
+		}
+		option.older = append(option.older, typeReader[New]{name: reader.name, read: read, rewrite: reader.rewrite})
+	}
+	return option
+}
+
+// Codec replaces package json for a type. Use it for Protobuf messages, with protojson. What encode returns must be JSON.
+func Codec[T any](encode func(T) ([]byte, error), decode func(payload []byte) (T, error)) TypeOption[T] {
+	if encode == nil || decode == nil {
+		return TypeOption[T]{err: invalidf("Codec", "needs two functions, but one of them is nil")}
+	}
+	return TypeOption[T]{encode: encode, decode: decode}
+}
+
+// Name returns the name that new events get.
+func (t *Type[T]) Name() string { return t.name }
+
+// Names returns the name of the type, and those of the older types that it upgrades. Use it for [Filter].Types.
+func (t *Type[T]) Names() []string {
+	names := make([]string, len(t.readers))
+	for i := range t.readers {
+		names[i] = t.readers[i].name
+	}
+	return names
+}
+
+// New returns an event of this type. You can set its ID and its other fields before you append or schedule it. If the payload cannot be
+// encoded, that call returns the error.
+func (t *Type[T]) New(key string, payload T) Event {
+	encoded, err := t.encode(payload)
+	err = cmp.Or(t.err, err)
+	if err != nil {
+		encoded = []byte(notJSON + err.Error())
+	}
+	return Event{Type: t.name, Key: key, Payload: encoded}
+}
+
+// Decode returns the payload of an event, upgraded if it is of an older type. Use it for the results of a query, and in a [BatchHandler].
+// If the event has another type or cannot be decoded, the error is [ErrInvalid].
+func (t *Type[T]) Decode(event Event) (payload T, err error) {
+	reader := t.findReader(event.Type)
+	switch {
+	case t.err != nil:
+		return payload, fmt.Errorf("rheo: %w", t.err)
+	case reader == nil:
+		return payload, fmt.Errorf("rheo: %w", invalidf("event", "%q has the type %q, want one of %q", event.ID, event.Type, t.Names()))
+	}
+	payload, err = reader.read(event.Payload)
+	if err != nil {
+		return payload, fmt.Errorf("rheo: %w: cannot decode the event %q as %T: %w", ErrInvalid, event.ID, payload, err)
+	}
+	return payload, nil
+}
+
+// findReader returns nil if the type does not have the name.
+func (t *Type[T]) findReader(name string) *typeReader[T] {
+	for i := range t.readers {
+		if t.readers[i].name == name {
+			return &t.readers[i]
+		}
+	}
+	return nil
+}
+
+// TypeHandler handles the events of one type. Pass it to [Route].
+type TypeHandler struct {
+	name     string
+	handlers map[string]Handler // by this name, and by the older ones
+}
+
+// Handle returns a handler for the events of this type, and of the older types that it upgrades. It decodes the payload before it calls
+// handle, as [HandleJSON] does. The delivery has the type and the payload as they are stored.
+func (t *Type[T]) Handle(handle func(ctx context.Context, d *Delivery, payload T) error) TypeHandler {
+	h := TypeHandler{name: t.name, handlers: make(map[string]Handler)}
+	for _, reader := range t.readers {
+		if t.err != nil {
+			h.handlers[reader.name] = failWith(t.err)
+		} else {
+			h.handlers[reader.name] = decodeAndHandle(reader.read, handle)
+		}
+	}
+	return h
+}
+
+// HandleWith is like [Type.Handle], for a handler that takes a payload already, such as one that runs in a transaction:
+//
+//	Placed.HandleWith(pgstore.HandlePgxTx(pool, writeInvoice))
+//
+// If the handler is built on [HandleJSON] or [HandleDecoded], it gets the payload that this type has decoded and upgraded. If it takes
+// another Go type than T, each event fails with [ErrInvalid].
+func (t *Type[T]) HandleWith(handler Handler) TypeHandler {
+	return t.Handle(func(ctx context.Context, d *Delivery, payload T) error {
+		withPayload := *d
+		withPayload.decoded = &payload
+		return handler(ctx, &withPayload)
+	})
+}
+
+// OtherTypes gives [Route] a handler for the events of all types that have none of their own.
+func OtherTypes(handler Handler) TypeHandler {
+	return TypeHandler{name: otherTypes, handlers: map[string]Handler{otherTypes: handler}}
+}
+
+// Route returns a handler that passes each event to the handler of its type:
+//
+//	handler := rheo.Route(Placed.Handle(bill), Refunded.Handle(refund))
+//
+// Without [OtherTypes], an event of another type is retried for about 8 minutes, so that a newer process can handle it during a rolling
+// deployment. Then it becomes a dead letter.
+//
+// If an old type has a handler of its own, its events go there, and not through an [Upgrade]. If two handlers have the same claim to an
+// event, it fails with [ErrInvalid].
+func Route(handlers ...TypeHandler) Handler {
+	own := make(map[string]Handler)
+	all := make(map[string]Handler)
+	for _, h := range handlers {
+		for name, handler := range h.handlers {
+			claims := all
+			if name == h.name {
+				claims = own
+			}
+			if claims[name] != nil {
+				handler = failWith(invalidf("Route", "has two handlers for events of type %q", name))
+			}
+			claims[name] = handler
+		}
+	}
+	maps.Copy(all, own)
+	return HandleTypes(all)
+}
+
+// failWith returns a handler for a mistake in the program. Its events are retried, so they are still there when it has been fixed.
+func failWith(err error) Handler {
+	return func(context.Context, *Delivery) error { return err }
+}

@@ -1,0 +1,285 @@
+package rheo_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheotest"
+	"github.com/rheo-go/rheo/store"
+)
+
+type (
+	saleV1 struct {
+		Euros int `json:"euros"`
+	}
+	saleV2 struct {
+		Cents int `json:"cents"`
+	}
+	sale struct {
+		Cents    int    `json:"cents"`
+		Currency string `json:"currency"`
+	}
+)
+
+var (
+	soldV1 = rheo.NewType[saleV1]("sold")
+	soldV2 = rheo.NewType[saleV2]("sold.v2", rheo.Upgrade(soldV1, func(old saleV1) (saleV2, error) {
+		if old.Euros < 0 {
+			return saleV2{}, errors.New("negative")
+		}
+		return saleV2{Cents: 100 * old.Euros}, nil
+	}))
+	sold = rheo.NewType[sale]("sold.v3", rheo.Upgrade(soldV2, func(old saleV2) (sale, error) {
+		return sale{Cents: old.Cents, Currency: "EUR"}, nil
+	}))
+)
+
+func expectText(t *testing.T, got any, want string) {
+	t.Helper()
+	if text := fmt.Sprint(got); text != want {
+		t.Errorf("got  %s\nwant %s", text, want)
+	}
+}
+
+func streamWith(tb testing.TB, events ...rheo.Event) *rheo.Stream {
+	tb.Helper()
+	stream := rheotest.New(tb, "sales").Stream("sales")
+	for i := range events {
+		events[i].ID = fmt.Sprint("e", i+1)
+	}
+	if _, err := stream.Append(tb.Context(), events...); err != nil {
+		tb.Fatal(err)
+	}
+	return stream
+}
+
+func rawEvent(eventType, payload string) rheo.Event {
+	return rheo.Event{Type: eventType, Payload: []byte(payload)}
+}
+
+// tellPayload is a handler whose result shows what it has got.
+func tellPayload[T any](_ context.Context, _ *rheo.Delivery, payload T) error {
+	return fmt.Errorf("got %T%v", payload, payload)
+}
+
+func TestTypeHandlesAllItsVersions(t *testing.T) {
+	expectText(t, sold.Names(), "[sold.v3 sold.v2 sold]")
+	for _, handler := range []rheo.Handler{
+		rheo.Route(sold.Handle(tellPayload[sale])),
+		rheo.Route(sold.HandleWith(rheo.HandleJSON(tellPayload[sale]))),
+	} {
+		for want, event := range map[string]rheo.Event{
+			"got rheo_test.sale{1 USD}":            sold.New("k", sale{1, "USD"}),
+			"got rheo_test.sale{2 EUR}":            soldV2.New("k", saleV2{2}),
+			"got rheo_test.sale{300 EUR}":          soldV1.New("k", saleV1{3}),
+			`no handler for events of type "lost"`: {Type: "lost"},
+
+			`cannot decode the payload as rheo_test.sale: upgrade from "sold": negative`: soldV1.New("k", saleV1{-1}),
+			"cannot decode the payload as rheo_test.sale: the payload is null":           {Type: "sold.v3"},
+		} {
+			expectText(t, rheotest.Handle(t, handler, event), "retry: "+want)
+		}
+	}
+}
+
+func TestRoute(t *testing.T) {
+	tick := rheo.NewType[struct{}]("tick")
+	optional := rheo.NewType[*sale]("optional")
+	handler := rheo.Route(
+		soldV1.Handle(tellPayload[saleV1]), sold.Handle(tellPayload[sale]),
+		tick.Handle(tellPayload[struct{}]), optional.Handle(tellPayload[*sale]),
+		rheo.OtherTypes(func(context.Context, *rheo.Delivery) error { return nil }),
+	)
+	expectText(t, rheotest.Handle(t, handler, soldV1.New("", saleV1{1})), "retry: got rheo_test.saleV1{1}")
+	expectText(t, rheotest.Handle(t, handler, soldV2.New("", saleV2{1})), "retry: got rheo_test.sale{1 EUR}")
+	expectText(t, rheotest.Handle(t, handler, rheo.Event{Type: "tick"}), "retry: got struct {}{}")
+	expectText(t, rheotest.Handle(t, handler, optional.New("", nil)), "retry: got *rheo_test.sale<nil>")
+	expectText(t, rheotest.Handle(t, handler, rheo.Event{Type: "lost"}), "acknowledge")
+
+	twice := rheo.Route(sold.Handle(tellPayload[sale]), sold.Handle(tellPayload[sale]))
+	expectText(t, rheotest.Handle(t, twice, soldV1.New("", saleV1{})), `retry: invalid: Route has two handlers for events of type "sold"`)
+	mixedUp := rheo.Route(sold.HandleWith(rheo.HandleJSON(tellPayload[saleV2])))
+	expectText(t, rheotest.Handle(t, mixedUp, sold.New("", sale{})),
+		"retry: invalid: handler takes a rheo_test.saleV2, but the type of the event has a rheo_test.sale")
+}
+
+func TestTypeWithScheduleAndFilter(t *testing.T) {
+	client := rheotest.New(t, "sales")
+	stream := client.Stream("sales")
+	group, err := stream.EnsureGroup(t.Context(), "g", &rheo.GroupConfig{Filter: rheo.Filter{Types: sold.Names()}, MaxAttempts: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	later := time.Now().Add(time.Hour)
+	_, err = stream.Schedule(t.Context(), rheo.ScheduledEvent{At: later, Event: soldV1.New("k", saleV1{1})}, rheo.ScheduledEvent{At: later})
+	if err != nil {
+		t.Fatal(err)
+	}
+	rheotest.Advance(t, client, time.Hour)
+	expectText(t, rheotest.Consume(t, group, rheo.Route(sold.Handle(tellPayload[sale]))), "[retry: got rheo_test.sale{100 EUR}]")
+	expectText(t, rheotest.Payloads(t, stream, sold), "[{100 EUR}]")
+}
+
+func TestBadTypes(t *testing.T) {
+	stream := streamWith(t)
+	same := func(s sale) (sale, error) { return s, nil }
+	for want, bad := range map[string]*rheo.Type[sale]{
+		"name has 0 bytes":           rheo.NewType[sale](""),
+		"use OtherTypes":             rheo.NewType[sale]("*"),
+		`"sold" is used twice`:       rheo.NewType("sold", rheo.Upgrade(sold, same)),
+		"Upgrade needs a type":       rheo.NewType("a", rheo.Upgrade(nil, same)),
+		"Codec needs two functions":  rheo.NewType("a", rheo.Codec[sale](nil, nil)),
+		`type "": invalid: name has`: rheo.NewType("a", rheo.Upgrade(rheo.NewType[sale](""), same)),
+	} {
+		event := rawEvent(bad.Name(), "{}")
+		_, appendErr := stream.Append(t.Context(), bad.New("k", sale{}))
+		_, decodeErr := bad.Decode(event)
+		_, checkErr := bad.Check(t.Context(), stream)
+		handleErr := rheo.Route(bad.Handle(tellPayload[sale]))(t.Context(), &rheo.Delivery{Event: event})
+		for _, err := range []error{appendErr, decodeErr, checkErr, handleErr} {
+			if !errors.Is(err, rheo.ErrInvalid) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+		}
+	}
+	_, encodeErr := stream.Append(t.Context(), rheo.NewType[float64]("a").New("k", math.NaN()))
+	_, typeErr := sold.Decode(rawEvent("lost", "{}"))
+	_, payloadErr := sold.Decode(rawEvent("sold", "[]"))
+	for want, err := range map[string]error{"cannot be encoded": encodeErr, `has the type "lost"`: typeErr, "cannot decode": payloadErr} {
+		if !errors.Is(err, rheo.ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	if _, err := sold.Check(t.Context(), rheotest.New(t).Stream("missing")); !errors.Is(err, rheo.ErrNotFound) {
+		t.Errorf("Check of a missing stream: %v", err)
+	}
+}
+
+func checkType[T any](tb testing.TB, eventType *rheo.Type[T], stream *rheo.Stream) rheo.TypeReport {
+	tb.Helper()
+	report, err := eventType.Check(tb.Context(), stream)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return report
+}
+
+func TestCheck(t *testing.T) {
+	stream := streamWith(t, soldV1.New("", saleV1{1}), sold.New("", sale{}), rawEvent("other", `{"a":1}`))
+	expectText(t, checkType(t, sold, stream), "events checked: 2, no problems")
+
+	stream = streamWith(t,
+		rawEvent("sold", `{"euros":-1,"note":""}`), rawEvent("sold.v3", `{"total":1}`), rawEvent("sold.v3", `{"total":2,"cents":2}`),
+		rawEvent("sold.v2", "null"), rawEvent("sold.v2", "null"))
+	waiting := rheo.ScheduledEvent{At: time.Now().Add(time.Hour), Event: rheo.Event{ID: "waits", Type: "sold.v2", Payload: []byte(`{"tax":1}`)}}
+	if _, err := stream.Schedule(t.Context(), waiting); err != nil {
+		t.Fatal(err)
+	}
+	report := checkType(t, sold, stream)
+	expectText(t, report, `events checked: 6
+sold.v2 cannot be decoded: the payload is null (count 2, for example "e4")
+sold cannot be decoded: upgrade from "sold": negative (count 1, for example "e1")
+sold.v3 loses the field "total" (count 2, for example "e2")
+sold.v2 loses the field "tax" (count 1, for example "waits")
+sold loses the field "note" (count 1, for example "e1")`)
+	expectText(t, string(report.Dropped[0].Example.Payload), `{"total":1}`)
+
+	panics := rheo.NewType("new", rheo.Upgrade(soldV1, func(saleV1) (sale, error) { panic("oh") }))
+	expectText(t, checkType(t, panics, stream).Undecodable[0].Reason, "panic: oh")
+}
+
+func TestCheckFindsExactlyTheDroppedFields(t *testing.T) {
+	type item struct {
+		Price int `json:"price,omitempty"`
+	}
+	type cart struct {
+		sale
+		Name    string
+		At      time.Time       `json:"at,omitzero"`
+		Items   []item          `json:"items,omitempty"`
+		ByName  map[string]item `json:"by_name,omitempty"`
+		Gift    *item           `json:"gift,omitempty"`
+		Raw     json.RawMessage `json:"raw,omitempty"`
+		Any     any             `json:"any,omitempty"`
+		Skipped string          `json:"-"`
+	}
+	for payload, want := range map[string]string{
+		`{"cents":12345678901234567,"name":"other case"}`:                                      "[]",
+		`{"at":"0001-01-01T00:00:00Z","items":[],"gift":null,"any":null}`:                      "[]",
+		`{"raw":{"a":{"b":1}},"any":{"a":[{"b":1}]},"by_name":{"a":{"price":0}}}`:              "[]",
+		`{"Skipped":"a","zero":0,"a.b":{"c":1}}`:                                               `[Skipped a\.b zero]`,
+		`{"items":[{"price":1},{"cost":1},{"cost":2}],"by_name":{"a":{"cost":1}}}`:             "[by_name.a.cost items.*.cost]",
+		`{"GIFT":{"PRICE":1,"cost":1},"ITEMS":[{"price":0,"size":{"w":1}}],"ANY":{"a":false}}`: "[GIFT.cost ITEMS.*.size]",
+	} {
+		report := checkType(t, rheo.NewType[cart]("cart"), streamWith(t, rawEvent("cart", payload), rawEvent("cart", payload)))
+		var fields []string
+		for _, p := range report.Dropped {
+			fields = append(fields, p.Field)
+			expectText(t, p.Count, "2")
+		}
+		expectText(t, fmt.Sprint(payload, fields, len(report.Undecodable)), fmt.Sprint(payload, want, " 0"))
+	}
+}
+
+// generatedLog is a store whose events are made when they are read, so they need no memory. Each has a problem of its own.
+type generatedLog struct {
+	rheo.Store
+	events     int64
+	beforePage func()
+}
+
+func (l generatedLog) Query(_ context.Context, r store.QueryRequest) (page []rheo.Event, more bool, err error) {
+	l.beforePage()
+	last := min(l.events, r.AfterSequence+int64(r.Limit))
+	for sequence := r.AfterSequence + 1; sequence <= last; sequence++ {
+		page = append(page, rheo.Event{Type: "sold", Sequence: sequence, Payload: fmt.Appendf(nil, `{"euros":1,"field%d":1}`, sequence)})
+	}
+	return page, last < l.events, nil
+}
+
+func TestCheckListsAtMostAHundredProblems(t *testing.T) {
+	report := checkType(t, sold, rheo.New(generatedLog{events: 1200, beforePage: func() {}}, nil).Stream("sales"))
+	last := report.Dropped[len(report.Dropped)-1]
+	expectText(t, fmt.Sprint(report.Events, len(report.Dropped), last.Count), "1200 101 1100")
+	if text := report.String(); !strings.HasSuffix(text, `further problems (count 1100, for example "")`) {
+		t.Errorf("the report is %s", text)
+	}
+}
+
+// BenchmarkCheck checks b.N events, and reports the largest heap. Run it with -benchtime 1000000x.
+func BenchmarkCheck(b *testing.B) {
+	var stats runtime.MemStats
+	var largest uint64
+	log := generatedLog{events: int64(b.N), beforePage: func() {
+		runtime.ReadMemStats(&stats)
+		largest = max(largest, stats.HeapAlloc)
+	}}
+	checkType(b, sold, rheo.New(log, nil).Stream("sales"))
+	b.ReportMetric(float64(largest)/(1<<20), "heap-MiB")
+}
+
+func BenchmarkTypedHandler(b *testing.B) {
+	handle := func(context.Context, *rheo.Delivery, sale) error { return nil }
+	d := &rheo.Delivery{Event: sold.New("k", sale{Cents: 1299, Currency: "EUR"})}
+	run := func(name string, handler rheo.Handler) {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			ctx := b.Context()
+			for b.Loop() {
+				if err := handler(ctx, d); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+	run("HandleJSON", rheo.HandleJSON(handle))
+	run("Route", rheo.Route(sold.Handle(handle)))
+}
