@@ -80,6 +80,7 @@ func ackTx(ctx context.Context, tx Tx, deliveries []*Delivery) error {
 }
 
 func init() {
+	storehook.CommitsAfter = func(delivery any) int64 { return delivery.(*Delivery).held.commitsAfter() }
 	storehook.StoreOf = func(delivery any) (any, error) {
 		d := delivery.(*Delivery)
 		if d == nil || d.held == nil {

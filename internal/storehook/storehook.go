@@ -4,3 +4,6 @@ package storehook
 
 // StoreOf returns the rheo.Store that a *rheo.Delivery has come from. If no consumer or receiver has got the delivery, the error is rheo.ErrInvalid.
 var StoreOf func(delivery any) (store any, err error)
+
+// CommitsAfter returns the field After of the settlement that rheo.AckTx would make for a *rheo.Delivery, if StoreOf has accepted it.
+var CommitsAfter func(delivery any) (sequence int64)

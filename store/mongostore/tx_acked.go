@@ -82,7 +82,7 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	}
 	// The snapshot of the transaction is too old for this, and so can be what a majority has.
 	latest := t.mongo.collections.ledgers.Clone(options.Collection().SetReadConcern(readconcern.Local()))
-	earlier := listEarlier(r.Settlements)
+	earlier := listEarlier(settle)
 	documents, err := t.mongo.readLedgersIn(outside, latest, g, settle.Partitions(), earlier)
 	if err != nil {
 		return nil, err
@@ -114,15 +114,11 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	return results, t.convertError(inTx, err)
 }
 
-// listEarlier returns the events that the settlements follow, apart from those that they settle themselves.
-func listEarlier(settlements []store.Settlement) (earlier []delivery.Range) {
-	isSettled := make(map[delivery.Range]bool, len(settlements))
-	for _, s := range settlements {
-		isSettled[delivery.Range{Partition: s.Lease.Partition, From: s.Lease.Sequence, To: s.Lease.Sequence}] = true
-	}
-	for _, s := range settlements {
-		if event := (delivery.Range{Partition: s.Lease.Partition, From: s.After, To: s.After}); s.After != 0 && !isSettled[event] {
-			earlier = append(earlier, event)
+// listEarlier returns the events that must be finished before those of a settle.
+func listEarlier(settle *storekit.Settle) (earlier []delivery.Range) {
+	for _, partition := range settle.Partitions() {
+		for _, ref := range settle.Earlier(partition) {
+			earlier = append(earlier, delivery.Range{Partition: partition, From: ref.Sequence, To: ref.Sequence})
 		}
 	}
 	return earlier

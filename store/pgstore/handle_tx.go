@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -75,7 +76,12 @@ func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (strin
 		return "", err
 	}
 	const unchecked = -2 // see check_acked
-	return fmt.Sprintf("%s (%d, %d, %d, %d, %d); COMMIT", p.sql("tx_ack_unchecked"), g.id, partition, ref.Sequence, int64(ref.Claim), unchecked), nil
+	event := fmt.Sprintf("%d, %d, %d", g.id, partition, ref.Sequence)
+	claim := strconv.FormatInt(int64(ref.Claim), 10)
+	if after := storehook.CommitsAfter(d); after != 0 { // no lease has the claim 0, so the commit of an early event fails
+		claim = fmt.Sprintf("CASE WHEN %s(%s, %s, %d) THEN 0 ELSE %[3]s END", p.names.quoteName("is_early"), event, claim, after)
+	}
+	return fmt.Sprintf("%s (%s, %s, %d); COMMIT", p.sql("tx_ack_unchecked"), event, claim, unchecked), nil
 }
 
 // handlerEnd is the store for the last call in the transaction of [HandlePgxTx]. Its Settle notes the event and commits, in one round trip.

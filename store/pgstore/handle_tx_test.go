@@ -2,6 +2,7 @@ package pgstore_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -138,4 +139,42 @@ func TestHandlePgxTxFindsItsLeaseWithoutDecoding(t *testing.T) {
 	}
 	runSQL(t, e.url, fmt.Sprintf("UPDATE rheo_ledgers SET leases = '%s'", before))
 	checkError(t, "a lease that an older version has ended", handle(t.Context(), held[0]), rheo.ErrStaleLease)
+}
+
+// The commit of the fourth event is lost. The fifth one follows it, so it must have no effect yet.
+func TestHandlePgxTxKeepsTheOrder(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"defaults", "simple protocol"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, e := t.Context(), newEffects(t, 5)
+			group := e.Stream("orders").Group("g")
+			if err := group.SetOrdering(ctx, rheo.OrderingPartition); err != nil {
+				t.Fatal(err)
+			}
+			receiver := rheo.NewReceiver(group, nil)
+			defer receiver.Close()
+			d, err := receiver.Receive(ctx, 5)
+			if err != nil {
+				t.Fatal(err)
+			}
+			// Event 2 follows an event that has only a note, and event 3 one that the ledger has finished.
+			handle := e.newHandler(handlerPools[name])
+			if err := errors.Join(handle(ctx, d[0]), handle(ctx, d[1]), receiver.Settle(ctx, nil, d[:2]...), handle(ctx, d[2])); err != nil {
+				t.Fatal(err)
+			}
+			lost, err := newPool(t, e.url, handlerPools[name]).Begin(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(rheo.AckTx(ctx, pgstore.PgxTx(lost), d[3]), lost.Rollback(ctx)); err != nil {
+				t.Fatal(err)
+			}
+			checkError(t, "the handler of the next event", handle(ctx, d[4]), rheo.ErrStaleLease)
+			var effects int
+			if err := newPool(t, e.url, handlerPools[name]).QueryRow(ctx, "SELECT count(*) FROM effects").Scan(&effects); err != nil || effects != 3 {
+				t.Errorf("%d effects, %v, want 3", effects, err)
+			}
+		})
+	}
 }

@@ -79,6 +79,8 @@ type txAck struct {
 	Stream string    `json:"stream"`
 	Group  string    `json:"group"`
 	Events []txLease `json:"events"`
+	// Earlier has the events that must be finished first; see [store.Settlement].After. Their ledgers may not know their notes yet.
+	Earlier []txLease `json:"earlier,omitempty"`
 }
 
 // txLease is the lease of an event.
@@ -109,6 +111,9 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	for _, partition := range partitions {
 		for _, ref := range settle.Refs(partition) {
 			request.Events = append(request.Events, txLease{partition, ref.Sequence, int64(ref.Claim)})
+		}
+		for _, ref := range settle.Earlier(partition) {
+			request.Earlier = append(request.Earlier, txLease{partition, ref.Sequence, int64(ref.Claim)})
 		}
 	}
 	if len(request.Events) == 0 {
@@ -142,25 +147,38 @@ func (t *txStore) noteOne(ctx context.Context, request txAck) (rows []delivery.R
 	}
 	e := request.Events[0]
 	var result []byte
-	err = t.runQuery(ctx, t.sql("tx_ack_one"), func(row row) error { return row.Scan(&result) }, g.(*group).id, e.Partition, e.Sequence, e.Claim)
+	var isEarlierNoted bool
+	parameters := []any{g.(*group).id, e.Partition, e.Sequence, e.Claim}
+	if len(request.Earlier) == 0 {
+		err = t.runQuery(ctx, t.sql("tx_ack_one"), func(row row) error { return row.Scan(&result) }, parameters...)
+	} else {
+		parameters = append(parameters, request.Earlier[0].Sequence)
+		err = t.runQuery(ctx, t.sql("tx_ack_after"), func(row row) error { return row.Scan(&isEarlierNoted, &result) }, parameters...)
+	}
 	if err != nil || result == nil {
 		return nil, err
 	}
-	return []delivery.Row{{Partition: e.Partition, Cursor: int64(binary.BigEndian.Uint64(result)), Encoded: result[8:]}}, nil
+	found := delivery.Row{Partition: e.Partition, Cursor: int64(binary.BigEndian.Uint64(result)), Encoded: result[8:]}
+	if isEarlierNoted {
+		found.Notes = notesOf(request.Earlier, e.Partition)
+	}
+	return []delivery.Row{found}, nil
 }
 
 // noteAll notes that the transaction acknowledges the events. It returns their ledgers, with the notes that were there before.
 func (t *txStore) noteAll(ctx context.Context, request txAck) (rows []delivery.Row, err error) {
 	var answer txAcked
+	var noted []txLease
 	err = t.runStatement(ctx, "tx_ack", request, func(row row) error {
-		var text string
-		if err := row.Scan(&text); err != nil {
+		var earlier, text string
+		if err := row.Scan(&earlier, &text); err != nil {
 			return err
 		}
-		return json.Unmarshal([]byte(text), &answer)
+		return errors.Join(json.Unmarshal([]byte(earlier), &noted), json.Unmarshal([]byte(text), &answer))
 	})
+	noted = append(noted, answer.Repeated...)
 	for _, l := range answer.Ledgers {
-		rows = append(rows, delivery.Row{Partition: l.Partition, Cursor: l.Cursor, Encoded: l.Ledger, Notes: notesOf(answer.Repeated, l.Partition)})
+		rows = append(rows, delivery.Row{Partition: l.Partition, Cursor: l.Cursor, Encoded: l.Ledger, Notes: notesOf(noted, l.Partition)})
 	}
 	return rows, err
 }

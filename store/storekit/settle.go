@@ -93,6 +93,22 @@ func (s *Settle) Refs(partition int) []ledger.Ref {
 	return refs
 }
 
+// Earlier returns the events that the settlements of a partition follow, with the claim that has leased them. It leaves out those that the
+// request settles itself. If your store has notes, finish these events on the ledger if they have one, before you call Apply.
+func (s *Settle) Earlier(partition int) (earlier []ledger.Ref) {
+	batch := s.findPart(partition, 0).batch
+	isSettled := make(map[int64]bool, len(batch))
+	for i := range batch {
+		isSettled[batch[i].Sequence] = true
+	}
+	for i := range batch {
+		if after := batch[i].After; after != 0 && !isSettled[after] {
+			earlier = append(earlier, ledger.Ref{Sequence: after, Claim: batch[i].Claim})
+		}
+	}
+	return earlier
+}
+
 // Apply settles on the ledger of a partition. If the ledger has changed, write it together with a dead letter for each sequence
 // in dead.
 func (s *Settle) Apply(partition int, l *ledger.Ledger, maxAttempts int) (dead []ledger.Dead, changed bool) {

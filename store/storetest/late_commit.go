@@ -21,9 +21,10 @@ func lateCommitCases() []testCase {
 func commitLate(s *subject, outcome store.Outcome) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 1)
+	held := s.fetchNext("g", 1)
 	late := s.beginTx()
-	s.noError(s.settleTx(late, store.Acknowledge, s.fetchNext("g", 1)...)[0])
-	if !s.config.OneWriter && s.takesOverDuringTx() {
+	s.noError(s.settleTx(late, store.Acknowledge, held...)[0])
+	if s.takesOverDuringTx() {
 		s.expireLeases()
 		s.settleAll(store.Settlement{Outcome: outcome, Delay: time.Hour, Reason: "down"}, s.fetchNext("g", 1))
 		s.fillPartition(0, 100)

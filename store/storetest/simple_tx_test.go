@@ -7,14 +7,16 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // simpleTx is a transaction of a simpleStore. It collects changes and makes them when it commits.
 type simpleTx struct {
-	store   *simpleStore
-	changes []func(ctx context.Context) error
-	settled []string // the IDs of the leases
-	done    bool
+	store     *simpleStore
+	changes   []func(ctx context.Context) error
+	settled   []string // the IDs of the leases
+	sequences []int64  // of their events
+	done      bool
 }
 
 func (tx *simpleTx) Bind(s rheo.Store) (rheo.Store, error) {
@@ -92,7 +94,12 @@ func (b boundStore) Settle(ctx context.Context, r store.SettleRequest) ([]error,
 		if _, _, results[i] = b.findLeased(g, lease, "a transaction"); results[i] == nil && slices.Contains(b.tx.settled, lease.ID) {
 			results[i] = rheo.ErrStaleLease
 		}
+		followsOwn := slices.Contains(b.tx.sequences, r.Settlements[i].After)
+		if results[i] == nil && g.isEarly(&r.Settlements[i]) && !followsOwn {
+			results[i] = storekit.ErrEarlierOpen
+		}
 		if results[i] == nil {
+			b.tx.sequences = append(b.tx.sequences, lease.Sequence)
 			b.tx.settled = append(b.tx.settled, lease.ID)
 			valid = append(valid, r.Settlements[i])
 		}

@@ -21,6 +21,8 @@ func transactionCases() []testCase {
 		{name: "an acknowledgement counts if the transaction commits", run: ackInTransaction},
 		{name: "a lost lease is refused in a transaction", run: lostLeaseInTransaction},
 		{name: "AckTx acknowledges the events of a receiver", run: ackTxOfReceiver},
+		{name: "the events of a key are acknowledged one transaction after the other", run: transactionsFollowEachOther},
+		{name: "a transaction cannot acknowledge an event while the one before it is open", run: transactionWaitsForEarlier},
 		{name: "one transaction can acknowledge an event and append another", run: ackAndAppendInTransaction},
 		{name: "a refused append does not spoil the transaction", run: refusedInTransaction},
 		{name: "a transaction works only with its own kind of store", run: transactionOfAnotherStore},

@@ -1,2 +1,7 @@
-SELECT {ack_events}(r.stream, r."group", r.events)::text
-FROM jsonb_to_record($1::text::jsonb) AS r(stream text, "group" text, events jsonb)
+SELECT (
+    SELECT coalesce(json_agg(e), '[]') FROM jsonb_to_recordset(r.earlier) AS e(partition integer, sequence bigint, claim bigint)
+    WHERE {may_have_note}(
+        (SELECT g.id FROM {streams} s JOIN {groups} g ON g.stream_id = s.id WHERE s.name = r.stream AND g.name = r."group"),
+        e.partition, e.sequence, e.claim)
+)::text, {ack_events}(r.stream, r."group", r.events)::text
+FROM jsonb_to_record($1::text::jsonb) AS r(stream text, "group" text, events jsonb, earlier jsonb)

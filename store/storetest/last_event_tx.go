@@ -1,0 +1,52 @@
+package storetest
+
+import (
+	"errors"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// commitAckTx acknowledges each list of events with one call of AckTx, all in one transaction.
+func (s *subject) commitAckTx(calls ...[]*rheo.Delivery) {
+	s.Helper()
+	tx := s.beginTx()
+	for _, deliveries := range calls {
+		s.noError(rheo.AckTx(s.Context(), tx.Tx, deliveries...))
+	}
+	s.noError(tx.Commit())
+}
+
+// A store may finish the event of a transaction some time after its commit. The next event must not be refused meanwhile.
+func transactionsFollowEachOther(s *subject) {
+	s.createKeyed("aaaaaaaaaa")
+	receiver, d := s.receiveAll(10)
+	s.commitAckTx(d[0:1])
+	s.commitAckTx(d[1:2])
+	s.commitAckTx(d[2:4])
+	s.commitAckTx(d[4:5], d[5:6], d[6:8])
+	s.noError(receiver.Settle(s.Context(), nil, d[:9]...)) // event 9 needs no transaction
+	s.commitAckTx(d[9:])
+	s.checkFinished("g")
+}
+
+// The commit of the first event is lost, but its consumer takes it for done.
+func transactionWaitsForEarlier(s *subject) {
+	s.createKeyed("aaa")
+	receiver, d := s.receiveAll(3)
+	lost := s.beginTx()
+	s.noError(errors.Join(rheo.AckTx(s.Context(), lost.Tx, d[0]), lost.Rollback()))
+	s.noError(receiver.Settle(s.Context(), nil, d[0]))
+
+	for _, later := range [][]*rheo.Delivery{d[1:2], d[1:]} {
+		tx := s.beginTx()
+		s.checkEarly("AckTx", rheo.AckTx(s.Context(), tx.Tx, later...))
+		s.noError(tx.Rollback())
+	}
+	s.checkEarly("the result of the handler", receiver.Settle(s.Context(), store.ErrEarlierOpen, d[1]))
+	s.noError(receiver.Close())
+	s.expireLeases()
+	for _, again := range s.fetchAll("g", 1, 2, 3) {
+		equal(s, "attempt", again.Attempt, 1)
+	}
+}
