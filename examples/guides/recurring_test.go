@@ -3,9 +3,11 @@ package guides
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -22,33 +24,69 @@ import (
 )
 
 func signUp(ctx context.Context, tx *sql.Tx, users *rheo.Stream, customer string) error {
-	if _, err := tx.ExecContext(ctx, "INSERT INTO customers (name) VALUES (?)", customer); err != nil {
+	if _, err := tx.ExecContext(ctx, "INSERT INTO customers (name, needs_reminder) VALUES (?, TRUE)", customer); err != nil {
 		return err
 	}
 	return users.ScheduleTx(ctx, sqlitestore.SQLTx(tx), rheo.ScheduledEvent{
 		At:    time.Now().Add(72 * time.Hour),
+		Name:  "reminder",
 		Event: rheo.Event{Type: "reminder.due", Key: customer},
 	})
 }
 
-func expireLater(ctx context.Context, orders *rheo.Stream, orderID string) error {
-	_, err := orders.Schedule(ctx, rheo.ScheduledEvent{
-		At:    time.Now().Add(30 * time.Minute),
-		Name:  "expiry",
-		Event: rheo.Event{Type: "order.expired", Key: orderID},
-	})
+func confirmAddress(ctx context.Context, tx *sql.Tx, users *rheo.Stream, customer string) error {
+	if _, err := tx.ExecContext(ctx, "UPDATE customers SET needs_reminder = FALSE WHERE name = ?", customer); err != nil {
+		return err
+	}
+	_, err := users.CancelTx(ctx, sqlitestore.SQLTx(tx), customer, "reminder")
 	return err
 }
 
-func handlePayment(db *sql.DB, orders *rheo.Stream) rheo.Handler {
-	return sqlitestore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, order Order) error {
-		inTime, err := orders.CancelTx(ctx, sqlitestore.SQLTx(tx), order.ID, "expiry")
-		if err != nil {
-			return err
-		}
-		_, err = tx.ExecContext(ctx, "INSERT INTO payments (order_id, needs_refund) VALUES (?, ?)", order.ID, !inTime)
+func remindOnce(ctx context.Context, tx *sql.Tx, mails *rheo.Stream, customer string) error {
+	result, err := tx.ExecContext(ctx, "UPDATE customers SET needs_reminder = FALSE WHERE name = ? AND needs_reminder", customer)
+	if err != nil {
 		return err
+	}
+	changed, err := result.RowsAffected()
+	if err != nil || changed == 0 {
+		return err
+	}
+	return mails.AppendTx(ctx, sqlitestore.SQLTx(tx), rheo.Event{Type: "reminder.requested", Key: customer})
+}
+
+type Payment struct {
+	Cents int `json:"cents"`
+}
+
+var (
+	Paid           = rheo.NewType[Payment]("order.paid")
+	DeadlinePassed = rheo.NewType[struct{}]("order.deadline_passed")
+)
+
+func openOrder(ctx context.Context, tx *sql.Tx, orders *rheo.Stream, orderID string) error {
+	if _, err := tx.ExecContext(ctx, "INSERT INTO orders (id, state) VALUES (?, 'open')", orderID); err != nil {
+		return err
+	}
+	return orders.ScheduleTx(ctx, sqlitestore.SQLTx(tx), rheo.ScheduledEvent{
+		At:    time.Now().Add(30 * time.Minute),
+		Event: DeadlinePassed.New(orderID, struct{}{}),
 	})
+}
+
+func publishPayment(ctx context.Context, orders *rheo.Stream, orderID string, payment Payment) error {
+	_, err := orders.Append(ctx, Paid.New(orderID, payment))
+	return err
+}
+
+func markPaid(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, _ Payment) error {
+	_, err := tx.ExecContext(ctx, `UPDATE orders SET state = CASE state WHEN 'open' THEN 'paid' ELSE 'needs refund' END
+		WHERE id = ? AND state IN ('open', 'expired')`, d.Key)
+	return err
+}
+
+func markExpired(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, _ struct{}) error {
+	_, err := tx.ExecContext(ctx, "UPDATE orders SET state = 'expired' WHERE id = ? AND state = 'open'", d.Key)
+	return err
 }
 
 func reindexSoon(ctx context.Context, products *rheo.Stream, productID string) error {
@@ -84,7 +122,7 @@ func openShop(t *testing.T, streams ...string) (*sql.DB, *rheo.Client) {
 	store := sqlitestore.New(db, nil)
 	t.Cleanup(func() { _, _ = store.Close(), db.Close() })
 	must(t, store.EnsureSchema(t.Context()))
-	_, err = db.ExecContext(t.Context(), "CREATE TABLE customers (name); CREATE TABLE payments (order_id, needs_refund)")
+	_, err = db.ExecContext(t.Context(), "CREATE TABLE customers (name, needs_reminder); CREATE TABLE orders (id, state)")
 	must(t, err)
 	client := rheo.New(store, nil)
 	for _, name := range streams {
@@ -112,21 +150,112 @@ func TestReminder(t *testing.T) {
 	expect(t, reminder.Key, "alice")
 }
 
-func TestTimeout(t *testing.T) {
-	db, client := openShop(t, "orders", "payments")
-	orders, payments := client.Stream("orders"), client.Stream("payments")
-	for _, id := range []string{"o-1", "o-2"} {
-		must(t, expireLater(t.Context(), orders, id))
+func commit(t *testing.T, db *sql.DB, change func(*sql.Tx) error) {
+	t.Helper()
+	tx, err := db.BeginTx(t.Context(), nil)
+	must(t, err)
+	must(t, change(tx))
+	must(t, tx.Commit())
+}
+
+// consumeAndReplay lets a group catch up, and then handle everything again. It calls check after each of the two.
+func consumeAndReplay(t *testing.T, group *rheo.Group, handler rheo.Handler, check func()) {
+	t.Helper()
+	rheotest.Consume(t, group, handler)
+	check()
+	_, err := group.Replay(t.Context(), rheo.Filter{Since: time.Unix(0, 0)})
+	must(t, err)
+	if len(rheotest.Consume(t, group, handler)) == 0 {
+		t.Error("the replay has delivered nothing")
 	}
-	for _, id := range []string{"o-1", "o-2"} { // the second payment is too late
-		must(t, publishOrder(t.Context(), payments, Order{ID: id}))
-		expect(t, rheotest.Consume(t, newGroup(t, payments, "shop"), handlePayment(db, orders)), "[acknowledge]")
-		rheotest.Advance(t, client, 30*time.Minute)
+	check()
+}
+
+func TestReminderWithAConsumerThatIsBehind(t *testing.T) {
+	db, client := openShop(t, "users", "mails")
+	ctx, users, mails := t.Context(), client.Stream("users"), client.Stream("mails")
+	for _, customer := range []string{"early", "late", "never"} {
+		commit(t, db, func(tx *sql.Tx) error { return signUp(ctx, tx, users, customer) })
 	}
-	expect(t, rheotest.RequireAppended(t, orders, rheo.Filter{}).Key, "o-2")
-	var refunds string
-	must(t, db.QueryRowContext(t.Context(), "SELECT group_concat(order_id) FROM payments WHERE needs_refund").Scan(&refunds))
-	expect(t, refunds, "o-2")
+	commit(t, db, func(tx *sql.Tx) error { return confirmAddress(ctx, tx, users, "early") })
+	rheotest.Advance(t, client, 72*time.Hour)
+	commit(t, db, func(tx *sql.Tx) error { return confirmAddress(ctx, tx, users, "late") })
+	expect(t, len(listIDs(t, users)), "2")
+
+	handler := sqlitestore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, _ struct{}) error {
+		return remindOnce(ctx, tx, mails, d.Key)
+	})
+	consumeAndReplay(t, newGroup(t, users, "reminders"), handler, func() {
+		expect(t, rheotest.RequireAppended(t, mails, rheo.Filter{}).Key, "never")
+	})
+}
+
+func TestPaymentTimeoutWithAConsumerThatIsBehind(t *testing.T) {
+	db, client := openShop(t, "orders")
+	ctx, orders := t.Context(), client.Stream("orders")
+	checkout, err := orders.EnsureGroup(ctx, "checkout", &rheo.GroupConfig{
+		Filter:      rheo.Filter{Types: slices.Concat(Paid.Names(), DeadlinePassed.Names())},
+		Ordering:    rheo.OrderingKey,
+		MaxAttempts: -1, // so that a deadline never passes a payment whose handler fails
+	})
+	must(t, err)
+	handler := rheo.Route(
+		Paid.HandleWith(sqlitestore.HandleSQLTx(db, markPaid)),
+		DeadlinePassed.HandleWith(sqlitestore.HandleSQLTx(db, markExpired)),
+	)
+
+	for _, id := range []string{"in time", "late", "never"} {
+		commit(t, db, func(tx *sql.Tx) error { return openOrder(ctx, tx, orders, id) })
+	}
+	must(t, publishPayment(ctx, orders, "in time", Payment{Cents: 1}))
+	rheotest.Advance(t, client, 30*time.Minute)
+	must(t, publishPayment(ctx, orders, "late", Payment{Cents: 1}))
+
+	hasFailed := false
+	failOnce := func(ctx context.Context, d *rheo.Delivery) error { // the deadline must wait for the retry
+		if d.Key == "in time" && !hasFailed {
+			hasFailed = true
+			return rheo.RetryAfter(50*time.Millisecond, errors.New("the database is busy"))
+		}
+		return handler(ctx, d)
+	}
+	consumeAndReplay(t, checkout, failOnce, func() {
+		var states string
+		must(t, db.QueryRowContext(ctx, "SELECT group_concat(id || ': ' || state, ', ') FROM (SELECT * FROM orders ORDER BY id)").Scan(&states))
+		expect(t, states, "in time: paid, late: needs refund, never: expired")
+	})
+}
+
+func TestDebounceInAHandlerThatIsBehind(t *testing.T) {
+	client := rheotest.New(t, "changes", "products")
+	changes, products := client.Stream("changes"), client.Stream("products")
+	must(t, appendPatiently(t.Context(), changes, rheo.Event{Key: "p-1"}, rheo.Event{Key: "p-1"}, rheo.Event{Key: "p-1"}))
+	var settled []int
+	handler := func(ctx context.Context, d *rheo.Delivery) error { return reindexSoon(ctx, products, d.Key) }
+	consumeAndReplay(t, newGroup(t, changes, "search"), handler, func() {
+		rheotest.Advance(t, client, 30*time.Second)
+		settled = append(settled, len(listIDs(t, products)))
+	})
+	expect(t, settled, "[1 2]")
+}
+
+func TestReportsOfAPausedGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reports := rheotest.New(t, "reports").Stream("reports")
+		writer := newGroup(t, reports, "writer")
+		must(t, writer.Pause(t.Context(), "repair", time.Time{}))
+		must(t, publishNightly(endAfter(t, 48*time.Hour), reports))
+		must(t, writer.Resume(t.Context()))
+		var dates []string
+		handler := func(_ context.Context, d *rheo.Delivery) error {
+			dates = append(dates, d.Timestamp.Format(time.DateOnly))
+			return nil
+		}
+		consumeAndReplay(t, writer, handler, func() {
+			expect(t, dates, "[2000-01-01 2000-01-02]")
+			dates = nil
+		})
+	})
 }
 
 func TestDebounce(t *testing.T) {
