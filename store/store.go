@@ -56,6 +56,10 @@ type Lease struct {
 	// Alone is true if the process handles nothing else. Fetch sets it as the request says. A consumer that begins to handle other
 	// events, too, sets it to false and renews the lease.
 	Alone bool `json:"alone,omitempty"`
+	// WasHeld is true if the last settlement of the event had [Settlement].Held. WasWoken is true if [Wake] or [RetryNow] has then ended its
+	// wait. Fetch sets both. A store that cannot mark events leaves them false.
+	WasHeld  bool `json:"was_held,omitempty"`
+	WasWoken bool `json:"was_woken,omitempty"`
 }
 
 // ErrReceiptMismatch means that the receipt of a lease does not belong to its ID. A store wraps it together with
@@ -197,6 +201,9 @@ type Settlement struct {
 	Outcome Outcome
 	Delay   time.Duration // until the next attempt
 	Reason  string        // at most MaxReasonBytes
+	// Held is true if the consumer has chosen the Delay, because many events like this one fail. The store marks the event, so that [Wake] can
+	// end the delay, and it may make the delay up to a second longer. The mark lasts until the next fetch of the event.
+	Held bool `json:",omitzero"`
 	// InTx is true if rheo.AckTx was called for the lease. Its transaction may have committed, and may even still be open. If the store
 	// can settle the lease, that transaction must not commit any more.
 	InTx bool
@@ -224,6 +231,8 @@ type RepairRequest struct {
 	// Ranges selects events by their partition. The ranges of a partition are sorted and do not touch each other. If the map is
 	// nil, all events are selected.
 	Ranges map[int][]Range
+	// Keys is only for [Wake]. If it is not empty, only the events with these keys need to be woken. The store may wake a few others, too.
+	Keys []string `json:",omitzero"`
 }
 
 // RepairAction says what to do with the selected events.
@@ -237,8 +246,11 @@ const (
 	Redrive RepairAction = "redrive"
 	// Discard removes dead letters. Their events stay finished.
 	Discard RepairAction = "discard"
-	// RetryNow ends the wait of events that have failed. Their attempts stay counted.
+	// RetryNow ends the wait of events that have failed, or that a consumer has held back. Their attempts stay counted.
 	RetryNow RepairAction = "retry_now"
+	// Wake ends the wait of the events that a consumer has held back, and of no others; see [Settlement].Held. It is optional: if the store
+	// returns rheo.ErrInvalid, as for any action that it does not know, held events come again at their own time.
+	Wake RepairAction = "wake"
 	// GiveUp makes dead letters of events that wait for a consumer or for their next attempt.
 	GiveUp RepairAction = "give_up"
 )

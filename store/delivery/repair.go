@@ -48,7 +48,7 @@ func (g *Group) repairLedgers(ctx context.Context, s *step, r store.RepairReques
 		if storekit.ConcernsDeadLetters(r.Action) {
 			ranges = c.Dead
 		}
-		repaired, err := g.repairLedger(ctx, s, c, r.Action, ranges)
+		repaired, err := g.repairLedger(ctx, s, c, &r, ranges)
 		if err != nil {
 			return err
 		}

@@ -71,16 +71,20 @@ func (m *memory) newRowStorage(reader Reader, partition int, rows waiting.Source
 }
 
 // repairLedger changes a copy of the ledger. If events must first make room, all ranges are left for the next step.
-func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, action store.RepairAction, ranges []store.Range) (storekit.Repaired, error) {
+func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.RepairRequest, ranges []store.Range) (storekit.Repaired, error) {
 	rows, err := s.rowsOf(c)
 	if err != nil {
 		return storekit.Repaired{}, err
 	}
-	if c.Ledger = c.Ledger.Clone(); rows != nil && len(ranges) > 0 && (action == store.Replay || action == store.Redrive) {
+	c.Ledger = c.Ledger.Clone()
+	if r.Action == store.Wake && len(r.Keys) > 0 {
+		return storekit.WakeKeys(ctx, c.Ledger, rows, r.Keys, ranges)
+	}
+	if rows != nil && len(ranges) > 0 && (r.Action == store.Replay || r.Action == store.Redrive) {
 		w, err := waiting.MakeRoom(ctx, c.Ledger, m.newRowStorage(s.reader, c.Partition, rows), s.config.settings.KeyOrdered, s.now.UnixMicro())
 		if w != nil || err != nil {
 			return storekit.Repaired{Waiting: w, Rest: ranges}, err
 		}
 	}
-	return storekit.RepairWithRows(ctx, c.Ledger, rows, action, ranges, c.Last)
+	return storekit.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
 }

@@ -86,6 +86,8 @@ type Span struct {
 	Reason   string
 	Strikes  int
 	Alone    bool
+	WasHeld  bool // a consumer has held the events back
+	WasWoken bool // and [Ledger.Wake] or [Ledger.RetryNow] has ended their wait
 }
 
 // Len returns the number of sequences in the span.
@@ -254,6 +256,7 @@ func (f *fetch) takeRun(e *editor, last int64) takeResult {
 	to := run.From + min(run.len(), f.left) - 1
 	span := Span{
 		From: run.From, To: to, Attempt: min(run.Attempt+1, maxAttempt), Reason: run.Reason, Strikes: run.Strikes, Alone: f.Alone,
+		WasHeld: isHeldAt(run.At) || run.At == wokenAt, WasWoken: run.At == wokenAt,
 	}
 	e.replaceThrough(to, f.leaseSpan(span))
 	f.addSpan(span)
@@ -365,7 +368,8 @@ func (f *fetch) addSpan(s Span) {
 	f.left -= s.To - s.From + 1
 	if n := len(f.Spans); n > 0 {
 		last := &f.Spans[n-1]
-		if last.To == s.From-1 && last.Attempt == s.Attempt && last.Reason == s.Reason && last.Strikes == s.Strikes {
+		hasSameHold := last.WasHeld == s.WasHeld && last.WasWoken == s.WasWoken
+		if last.To == s.From-1 && last.Attempt == s.Attempt && last.Reason == s.Reason && last.Strikes == s.Strikes && hasSameHold {
 			last.To = s.To
 			return
 		}

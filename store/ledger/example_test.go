@@ -29,10 +29,10 @@ func Example() {
 	again := l.Claim(ledger.Claim{ID: 2, Consumer: "worker", Now: 160, Expires: 190, Max: 5, High: 5, MaxAttempts: 3})
 	fmt.Println("fetched:", again.Spans)
 	// Output:
-	// fetched: [{1 5 1  0 false}]
+	// fetched: [{1 5 1  0 false false false}]
 	// held: [true true true true true]
 	// frontier 2, cursor 5, open: {From:3 To:3 State:available Attempt:1 Strikes:0 Alone:false At:160 Claim:0 Consumer: Reason:timeout}
-	// fetched: [{3 3 2 timeout 0 false}]
+	// fetched: [{3 3 2 timeout 0 false false false}]
 }
 
 // A lease that expired and was taken again is fenced: the first holder's ack

@@ -5,20 +5,13 @@ import "cmp"
 // ReasonGivenUp is the reason of an event that was given up by hand before it had failed.
 const ReasonGivenUp = "given up by hand"
 
-// RetryNow makes the events of the ranges due that have failed and wait for their next attempt. It returns how many. The ranges are
-// ascending and do not overlap.
+// RetryNow makes the events of the ranges due that have failed and wait for their next attempt, or that a consumer has held back. It returns
+// how many. The ranges are ascending and do not overlap.
 func (l *Ledger) RetryNow(ranges []Range) (n int64) {
-	l.editWaiting(ranges, func(e *editor, to int64) bool {
-		run := e.cur
-		if run.Attempt == 0 || run.At == 0 {
-			return false
-		}
-		n += to - run.From + 1
-		run.At = 0
-		e.replaceThrough(to, run)
-		return true
+	return l.endWait(ranges, func(run *Run) bool {
+		isWaiting := run.At != 0 && run.At != wokenAt
+		return isWaiting && (run.Attempt > 0 || isHeldAt(run.At))
 	})
-	return n
 }
 
 // GiveUp rejects the events of the ranges that wait for a consumer. The ranges are ascending and do not overlap.

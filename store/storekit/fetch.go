@@ -164,7 +164,7 @@ func (f *Fetch) Deliveries(
 			id := ids[start:ends[i]]
 			d.Lease = store.Lease{
 				ID: id, Receipt: id[claimDigits+1:], Partition: partition, Sequence: sequence, ExpiresAt: expires,
-				Alone: span.Alone,
+				Alone: span.Alone, WasHeld: span.WasHeld, WasWoken: span.WasWoken,
 			}
 			dst = append(dst, d)
 			start = ends[i]

@@ -36,6 +36,8 @@ func Repair(l *ledger.Ledger, action store.RepairAction, ranges []store.Range, l
 		return Repaired{Count: countSequences(ranges), Removed: ranges}, nil
 	case store.RetryNow:
 		return Repaired{Count: l.RetryNow(LedgerRanges(ranges))}, nil
+	case store.Wake:
+		return Repaired{Count: l.Wake(LedgerRanges(ranges))}, nil
 	case store.GiveUp:
 		repaired := Repaired{Dead: l.GiveUp(LedgerRanges(ranges))}
 		for _, d := range repaired.Dead {

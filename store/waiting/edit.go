@@ -43,6 +43,11 @@ func Finish(ctx context.Context, l *ledger.Ledger, source Source, ranges []ledge
 
 // loadPage loads the rows of the first part of the ranges.
 func (c *change) loadPage(ctx context.Context, ranges []ledger.Range) (part, rest []ledger.Range, err error) {
+	return c.loadPageOf(ctx, ranges, func(*Row) bool { return true })
+}
+
+// loadPageOf loads the selected rows of the first part of the ranges.
+func (c *change) loadPageOf(ctx context.Context, ranges []ledger.Range, isSelected func(*Row) bool) (part, rest []ledger.Range, err error) {
 	ahead := rangesFrom(ranges, c.sum.Floor)
 	if c.sum.Count == 0 || len(ahead) == 0 {
 		return ranges, nil, nil
@@ -63,7 +68,7 @@ func (c *change) loadPage(ctx context.Context, ranges []ledger.Range) (part, res
 	}
 	c.loadStored(slices.DeleteFunc(rows, func(r Row) bool {
 		next := rangesFrom(part, r.From)
-		return len(next) == 0 || next[0].From > r.To
+		return len(next) == 0 || next[0].From > r.To || !isSelected(&r)
 	}))
 	return part, rest, nil
 }

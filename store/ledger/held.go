@@ -1,0 +1,54 @@
+package ledger
+
+// A consumer holds back events while many like them fail: it gives them back with a long delay. When the trouble is over, some process
+// must end exactly these delays, and none that a handler has asked for. So the ledger remembers which events were held back.
+//
+// The mark is part of the time at which the event is due. A held event is due at microsecond 999,983 of its second, as in
+// 14:30:07.999983, and [DueAt] gives no other event such a time. So the mark needs no field in ledgers and rows, processes of earlier
+// releases can read it, and it is gone as soon as any process settles the event again.
+
+const (
+	second = 1_000_000
+	// heldMicrosecond is the microsecond of its second at which a held event is due.
+	heldMicrosecond = 999_983
+	// wokenAt is the time at which an event is due after [Ledger.Wake]: in the first second of 1970.
+	wokenAt = 999_979
+)
+
+// DueAt returns the NotBefore of a settlement whose event should come again at the given time. If the consumer holds the event back, the
+// result can be up to a second later.
+func DueAt(at int64, isHeld bool) int64 {
+	switch {
+	case isHeld:
+		return at + (heldMicrosecond-at%second+second)%second
+	case isHeldAt(at):
+		return at + 1
+	}
+	return at
+}
+
+func isHeldAt(at int64) bool { return at%second == heldMicrosecond }
+
+// Wake makes the events of the ranges due that a consumer has held back, and returns how many. The ranges are ascending and do not overlap.
+func (l *Ledger) Wake(ranges []Range) (n int64) {
+	return l.endWait(ranges, func(run *Run) bool { return isHeldAt(run.At) })
+}
+
+// endWait makes the selected events of the ranges due, and returns how many.
+func (l *Ledger) endWait(ranges []Range, isSelected func(*Run) bool) (n int64) {
+	l.editWaiting(ranges, func(e *editor, to int64) bool {
+		run := e.cur
+		if !isSelected(&run) {
+			return false
+		}
+		n += to - run.From + 1
+		if isHeldAt(run.At) {
+			run.At = wokenAt
+		} else {
+			run.At = 0
+		}
+		e.replaceThrough(to, run)
+		return true
+	})
+	return n
+}

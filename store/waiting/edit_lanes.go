@@ -1,0 +1,62 @@
+package waiting
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+// EditLanes is [Edit] for the rows of some lanes, which are ascending. Edit also sees all events that are in the ledger itself, because
+// the ledger does not know their keys.
+//
+// Short lanes are read by their index, in one step. If a lane is long, EditLanes goes through all rows by sequence, and writes only those
+// of the lanes.
+func EditLanes(
+	ctx context.Context, l *ledger.Ledger, source Source, lanes []int64, ranges []ledger.Range, edit func(part []ledger.Range),
+) (w *Write, rest []ledger.Range, err error) {
+	c := newChange(l, source, 0)
+	isLoaded := false
+	if isFirstStep := len(ranges) > 0 && ranges[0].From <= 1; isFirstStep {
+		isLoaded, err = c.loadShortLanes(ctx, lanes)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	part := ranges
+	if !isLoaded {
+		part, rest, err = c.loadPageOf(ctx, ranges, func(r *Row) bool {
+			_, isSelected := slices.BinarySearch(lanes, r.Lane)
+			return isSelected
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	edit(part)
+	c.putBack()
+	w, err = c.commit(ctx)
+	return w, rest, err
+}
+
+// loadShortLanes loads all rows of the lanes. If a lane has too many for one step, it loads nothing and returns false.
+func (c *change) loadShortLanes(ctx context.Context, lanes []int64) (isLoaded bool, err error) {
+	const leastDepth = 8
+	if c.sum.Count == 0 || len(lanes) == 0 {
+		return true, nil
+	}
+	depth := max(pageRows/len(lanes), leastDepth)
+	rows, err := c.source.Lanes(ctx, c.sum.Set, lanes, depth)
+	if err != nil {
+		return false, err
+	}
+	counts := make(map[int64]int)
+	for i := range rows {
+		counts[rows[i].Lane]++
+		if counts[rows[i].Lane] == depth {
+			return false, nil
+		}
+	}
+	c.loadStored(rows)
+	return true, nil
+}
