@@ -35,7 +35,7 @@ type Client struct {
 
 	scheduledSoon chan struct{} // receives a value when this process has scheduled an event that is due soon
 
-	turn *suspectTurn // of the process
+	allRuns *processRuns // of all clients in the process
 }
 
 // Options configures a [Client].
@@ -66,7 +66,7 @@ func New(store Store, options *Options) *Client {
 		process:    cmp.Or(o.ProcessName, defaultProcessName()),
 		maxPayload: cmp.Or(o.MaxPayload, defaultMaxPayload),
 		running:    make(map[*run]struct{}),
-		turn:       processTurn,
+		allRuns:    thisProcess,
 
 		scheduledSoon: make(chan struct{}, 1),
 	}
@@ -153,7 +153,7 @@ func (c *Client) addRun(ctx context.Context, r *run) error {
 		c.maintenance = startMaintenance(context.WithoutCancel(ctx), c)
 	}
 	trySend(c.maintenance.joined)
-	c.turn.addRun(r)
+	c.allRuns.add(r)
 	return nil
 }
 
@@ -168,7 +168,7 @@ func (c *Client) forgetRun(r *run) (unused *maintenance) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.running, r)
-	c.turn.removeRun(r)
+	c.allRuns.remove(r)
 	c.outages.removeRun(r)
 	if len(c.running) == 0 {
 		unused, c.maintenance = c.maintenance, nil

@@ -39,9 +39,9 @@ type ConsumerOptions struct {
 	// RateLimit is the largest number of events that this process handles in a second, retries included. Set it if the handler calls a
 	// service with a quota. It can be less than 1. The events of a tenth of a second may come together. Default: no limit.
 	RateLimit float64
-	// IgnoreOutages keeps the consumer going when many events fail in a row. Set it if that is normal for your handler. Otherwise the
-	// consumer takes 20 failed new events in a row for an outage: it pauses, and tries a few events from time to time until one
-	// succeeds. If they have few keys or one type, it holds back only those. Default: false.
+	// IgnoreOutages keeps the consumer calling the handler when many events fail in a row. Set it if that is normal for your handler.
+	// Otherwise, after 20 failed events in a row, the consumer holds back what they have in common: a key, a type or everything. It goes
+	// on with other events, and tries a few held ones from time to time until one succeeds. Default: false.
 	IgnoreOutages bool
 	// MaxInFlight limits how many events this process holds. It holds only what its handlers will begin within 100 ms, and stops to
 	// fetch ahead at 16 MiB, so you rarely need this. Default: 1000, or twice what the handlers can have at once if that is more.
@@ -100,7 +100,7 @@ func (c *Consumer) run(ctx context.Context) error {
 	defer r.stop()
 	r.isConsumer, r.partitions = true, options.Partitions
 	if !options.IgnoreOutages {
-		r.pause = newPause(r, options.Concurrency)
+		r.holds = newHolder(r, &options)
 	}
 	if err := c.group.stream.client.addRun(ctx, r); err != nil {
 		return err

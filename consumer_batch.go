@@ -80,8 +80,10 @@ func (r *consumerRun) handleBatches(w *worker, leases []*heldLease) {
 	}
 }
 
-// mustComeAlone reports whether the event may be a bad one, or the consumer tries it while it pauses.
-func (l *heldLease) mustComeAlone() bool { return l.event.Attempt > 1 || l.lease.Alone || l.isTry }
+// mustComeAlone reports whether the event may be a bad one, or is a try of a hold.
+func (l *heldLease) mustComeAlone() bool {
+	return l.event.Attempt > 1 || l.lease.Alone || l.isTry.Load()
+}
 
 // handleBatch calls the batch handler once, for those of the events that are still to be handled.
 func (r *consumerRun) handleBatch(w *worker, leases []*heldLease) {
@@ -123,7 +125,7 @@ func (r *consumerRun) beginBatch(leases []*heldLease, cancel context.CancelCause
 	}
 	for i, l := range leases {
 		switch {
-		case l.isBlocked():
+		case l.isBlocked(), r.holds.mustWait(l):
 			r.settler.releaseUnstarted(leases[i : i+1])
 			loseOne(errBlocked)
 		case l.beginWork(loseOne):

@@ -173,7 +173,9 @@ func (s *leaseSet) listUndecided() (waiting []*heldLease, handled int) {
 	for _, l := range s.list() {
 		switch l.currentState() {
 		case queued:
-			waiting = append(waiting, l)
+			if !l.isTry.Load() { // tries are few, and wait on purpose
+				waiting = append(waiting, l)
+			}
 		case working:
 			handled++
 		}

@@ -1,340 +1,332 @@
 package rheo
 
 import (
-	"cmp"
 	"context"
-	"log/slog"
-	"maps"
-	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/holds"
 	"github.com/rheo-go/rheo/store"
 )
 
-// If only the events of some keys or of one type fail, the consumer holds those and goes on with the rest. It gives their events back with a
-// delay, without calling the handler, and tries a few in each round. The first success ends the hold. Groups with an ordering need no holds:
-// there, a failed event holds back its key by itself.
+// holder does what package holds decides: it gives back events while others like them fail, passes tries to the handlers, and wakes
+// events after a success. A nil holder holds nothing back; receivers and consumers with IgnoreOutages have none.
+type holder struct {
+	run *run
+	// While nothing fails, these two let handlers and fetches go on without the lock.
+	hasFailures, inTrouble atomic.Bool
 
-const (
-	maxHolds       = 100
-	maxFailingKeys = 10_000 // whose failures are counted
-	// returnRate is how many held events a second come back at most, so that millions of them keep neither the store nor the consumer busy.
-	returnRate    = 2000
-	maxReturnTime = 15 * time.Minute
-	// After longHold, a round has up to longTries, if other events succeed. So the events of a key that is gone become dead letters in the end.
-	longHold, longTries = time.Hour, 100
-	// idleHold is the time after which a hold without events is forgotten.
-	idleHold = 2 * time.Hour
-)
+	mu    sync.Mutex
+	rules *holds.Rules
 
-// scope names the events with a key, or those of a type.
-type scope struct {
-	field string // "key" or "type"
-	value string
+	// Only the fetch loop uses the other fields.
+	maxChains   int          // how many handlers may be busy with tries, besides the one for the newest event
+	newestTry   *heldLease   // nil before the first
+	chainEnds   []*heldLease // the last try of each of these handlers
+	heldInFetch int          // how many events of the last fetch were held back
+	waker       sync.WaitGroup
+	cancelWake  context.CancelFunc // nil before the first call
+	saved       savedHolds
 }
 
-// traits are what the scopes of an event depend on.
-type traits struct{ key, eventType string }
-
-func (t traits) scopes() [2]scope { return [2]scope{{"key", t.key}, {"type", t.eventType}} }
-
-func (t traits) isIn(s scope) bool { all := t.scopes(); return s == all[0] || s == all[1] }
-
-type hold struct {
-	scope
-	reason    string // of the last failure before the hold
-	began     time.Time
-	seen      time.Time // the last event
-	isLogged  bool
-	wasOutage bool // no other event has succeeded while it lasted, except just before its end
-	// firstSuccess is when an event has succeeded for the first time since it began.
-	firstSuccess time.Time
-	round        int
-	nextRound    time.Time
-	passes       int        // how many events may be tried in this round
-	lastTry      *heldLease // nil if this round has had none
+func newHolder(r *run, o *ConsumerOptions) *holder {
+	return &holder{run: r, rules: holds.New(o.MaxInFlight/2, newRandom()), maxChains: max(o.Concurrency/2-1, 1)}
 }
 
-// holds has the holds of a run. It is safe for concurrent use.
-type holds struct {
-	mostTrying int         // how many handlers may be busy with tries
-	isActive   atomic.Bool // a key has failed, or there is a hold
-
-	mu          sync.Mutex
-	failures    map[string]int // new events in a row, by key
-	all         map[scope]*hold
-	ended       []*hold   // that the fetch loop does not know of yet
-	lastSuccess time.Time // while isActive
-	lastBegin   time.Time // of a hold
-	lastReturn  time.Time // when the last event that was given back comes again
-}
-
-func newHolds(handlers int) *holds {
-	return &holds{mostTrying: max(handlers/2, 1), failures: make(map[string]int), all: make(map[scope]*hold)}
-}
-
-// find returns the hold of an event, or nil. The caller holds the lock.
-func (h *holds) find(t traits) *hold {
-	for _, s := range t.scopes() {
-		if found := h.all[s]; found != nil {
-			return found
-		}
-	}
-	return nil
-}
-
-func (h *holds) has(t traits) bool {
+// change calls the rules under their lock.
+func (h *holder) change(call func(now time.Time)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.find(t) != nil
+	config := h.run.config.Load()
+	group := holds.Group{MaxAttempts: config.MaxAttempts, MinRetryDelay: config.MinRetryDelay, MaxRetryDelay: config.MaxRetryDelay}
+	if config.Ordering == OrderingPartition {
+		group.OrderedPartitions = h.run.partitionCount
+	}
+	h.rules.SetGroup(group)
+	call(time.Now())
+	h.hasFailures.Store(!h.rules.IsIdle())
+	h.inTrouble.Store(h.rules.InTrouble())
 }
 
-// begin returns false if there are too many holds. The caller holds the lock.
-func (h *holds) begin(reason string, scopes ...scope) (ok bool) {
-	if len(h.all)+len(scopes) > maxHolds {
-		return false
+func (l *heldLease) describeForHolds() holds.Event {
+	return holds.Event{
+		Place: holds.Place{Partition: l.event.Partition, Sequence: l.event.Sequence},
+		Key:   l.key, Type: l.event.Type, Time: l.event.Timestamp, Attempt: l.event.Attempt,
+		WasHeld: l.lease.WasHeld, WasWoken: l.lease.WasWoken,
 	}
-	now := time.Now()
-	for _, s := range scopes {
-		s.value = strings.Clone(s.value)
-		h.all[s] = &hold{scope: s, reason: reason, began: now, seen: now, round: 1, nextRound: now.Add(pauseRounds.delay(1))}
-	}
-	h.lastBegin = now
-	h.isActive.Store(true)
-	return true
 }
 
-// recordFailure counts a new event that has failed. It reports whether its key is held now.
-func (h *holds) recordFailure(key, reason string) (begins bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.failures) >= maxFailingKeys {
-		clear(h.failures)
+// recordResults passes the results of one call of the handler to the rules. These may change how a failed event is settled.
+func (h *holder) recordResults(batch []pendingSettle) {
+	isFailure := func(p pendingSettle) bool { return p.decision.outcome == store.Retry }
+	if h == nil || !h.hasFailures.Load() && !slices.ContainsFunc(batch, isFailure) {
+		return
 	}
-	h.isActive.Store(true)
-	h.failures[strings.Clone(key)]++
-	return h.failures[key] >= pauseAfter && h.all[scope{"key", key}] == nil && h.begin(reason, scope{"key", key})
-}
-
-// recordSuccess reports whether a hold has ended.
-func (h *holds) recordSuccess(t traits) (ends bool) {
-	if !h.isActive.Load() {
-		return false
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.failures, t.key)
-	now := time.Now()
-	if !h.lastSuccess.After(h.lastBegin) {
-		for _, one := range h.all {
-			one.firstSuccess = cmp.Or(one.firstSuccess, now)
-		}
-	}
-	for _, s := range t.scopes() {
-		if found := h.all[s]; found != nil {
-			delete(h.all, s)
-			// When an outage ends, other events can succeed before the next tries.
-			found.wasOutage = found.firstSuccess.Sub(found.began) > shortPause && now.Sub(found.firstSuccess) <= 3*pauseRounds.max
-			h.ended, ends = append(h.ended, found), true
-		}
-	}
-	h.lastSuccess = now
-	h.isActive.Store(len(h.failures)+len(h.all) > 0)
-	return ends
-}
-
-// holdNews says what the fetch loop has to do.
-type holdNews struct {
-	began, ended []*hold
-	untried      []scope // have had no event for a whole round
-	nextRound    time.Duration
-}
-
-// beginRounds begins the rounds that are due.
-func (h *holds) beginRounds() holdNews {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	news, now := holdNews{ended: h.ended, nextRound: 24 * time.Hour}, time.Now()
-	h.ended = nil
-	maps.DeleteFunc(h.all, func(_ scope, one *hold) bool { return now.Sub(one.seen) > idleHold })
-	for _, one := range h.all {
-		if !one.isLogged {
-			one.isLogged, news.began = true, append(news.began, one)
-		}
-		if !now.Before(one.nextRound) {
-			if one.passes > 0 && one.seen.Before(now.Add(-pauseRounds.min)) {
-				news.untried = append(news.untried, one.scope)
-			}
-			most := mostTries
-			if h.lastSuccess.Sub(one.began) > longHold {
-				most = longTries
-			}
-			one.passes = max(min(1<<min(one.round-1, 10), most)/len(h.all), 1)
-			one.round++
-			one.nextRound = now.Add(pauseRounds.delay(one.round))
-		}
-		news.nextRound = min(news.nextRound, one.nextRound.Sub(now))
-	}
-	return news
-}
-
-// divide returns the batches for the handlers, and the events to give back. The tries of a hold are one batch, so they need one handler. The
-// events come again with the next round, or later if they are many: each takes the time that spacing says.
-func (h *holds) divide(batches [][]*heldLease, spacing time.Duration) (free, tries [][]*heldLease, held []pendingSettle) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.all) == 0 {
-		h.lastReturn = time.Time{}
-		return batches, nil, nil
-	}
-	byHold := make(map[*hold][]*heldLease)
-	for _, batch := range batches {
-		if one := h.find(batch[0].traits); one != nil {
-			byHold[one] = append(byHold[one], batch...)
-		} else {
-			free = append(free, batch)
-		}
-	}
-	now := time.Now()
-	for one, leases := range byHold {
-		one.seen = now
-		if n := min(one.passes, len(leases)); n > 0 && !one.isTrying() && h.countTrying() < h.mostTrying {
-			rand.Shuffle(len(leases), func(i, j int) { leases[i], leases[j] = leases[j], leases[i] }) // there may be many bad ones in a row
-			one.passes, one.lastTry = one.passes-n, leases[n-1]
-			tries, leases = append(tries, leases[:n:n]), leases[n:]
-		}
-		h.lastReturn = earlierOf(laterOf(h.lastReturn, now).Add(time.Duration(len(leases))*spacing), now.Add(maxReturnTime))
-		for _, l := range leases {
-			if l.giveBack() {
-				held = append(held, pendingSettle{lease: l, decision: l.putOff(max(laterOf(h.lastReturn, one.nextRound).Sub(now), pauseRounds.min/2))})
+	isNews := false
+	h.change(func(now time.Time) {
+		for i := range batch {
+			if batch[i].decision.outcome == store.Acknowledge {
+				e := batch[i].lease.describeForHolds()
+				isNews = h.rules.Succeeded(&e, now) || isNews
 			}
 		}
-	}
-	return free, tries, held
-}
-
-func (h *hold) isTrying() bool { return h.lastTry != nil && !h.lastTry.isDecided() }
-
-// countTrying returns how many holds have tries. The caller holds the lock.
-func (h *holds) countTrying() (n int) {
-	for _, one := range h.all {
-		if one.isTrying() {
-			n++
+		isRepeat := false
+		for i := range batch {
+			if isFailure(batch[i]) {
+				isNews = h.recordFailure(&batch[i], isRepeat, now) || isNews
+				isRepeat = true
+			}
 		}
+	})
+	if isNews {
+		trySend(h.run.wakeups.plans)
 	}
-	return n
 }
 
-// tendHolds does what the holds need besides fetches, and returns the time until the next round.
-func (r *run) tendHolds(ctx context.Context) time.Duration {
-	news := r.pause.holds.beginRounds()
-	for _, one := range news.began {
-		r.report.logger.LogAttrs(ctx, slog.LevelWarn, "the events of one key or type fail, so the consumer holds them back and goes on with the others",
-			slog.String(one.field, one.value), slog.String("error", one.reason))
-		r.settler.releaseUnstarted(slices.DeleteFunc(r.leases.list(), func(l *heldLease) bool { return !l.traits.isIn(one.scope) }))
+// recordFailure changes the decision as the rules say. The caller holds the lock.
+func (h *holder) recordFailure(p *pendingSettle, isRepeat bool, now time.Time) (isNews bool) {
+	d := &p.decision
+	failure := holds.Failure{Event: p.lease.describeForHolds(), Reason: d.reason, Delay: d.delay, IsAsked: !d.isOwnDelay, IsRepeat: isRepeat}
+	verdict := h.rules.Failed(&failure, now)
+	d.delay = verdict.Delay
+	d.isQuiet = verdict.IsExpected
+	if !verdict.CountsAttempt {
+		d.outcome = store.Release
 	}
-	for _, one := range news.ended {
-		took := time.Since(one.began)
-		r.report.logger.LogAttrs(ctx, slog.LevelInfo, "an event has succeeded, so the consumer no longer holds back its key or type",
-			slog.String(one.field, one.value), slog.Duration("held", took.Round(time.Millisecond)))
-		r.retryAll(ctx, one.scope, took)
-		if one.wasOutage {
-			r.retryAll(ctx, scope{}, took)
-		}
-	}
-	for _, s := range news.untried {
-		r.retryNow(ctx, r.pause.delayed.take(1, func(t traits) bool { return t.isIn(s) }))
-	}
-	return news.nextRound
+	p.lease.isHeldBack.Store(verdict.IsHeld)
+	return verdict.IsNews
 }
 
-// leaseUnheld is like leaseEvents. It gives back the events that are held, and reports them as skipped. They need no handler, so it asks for more
-// than wanted if it expects some.
-func (r *run) leaseUnheld(ctx context.Context, wanted int) ([][]*heldLease, store.FetchReport, error) {
-	if r.pause == nil {
-		return r.leaseEvents(ctx, wanted, false)
-	}
-	asked, limit := time.Now(), max(wanted, min(wanted+2*r.pause.heldInFetch, r.leases.countFree(), store.MaxBatch))
-	batches, report, err := r.leaseEvents(ctx, limit, false)
-	r.pause.delayed.recordFetched(batches)
-	if len(batches) == 0 || r.hasOrdering() {
-		return batches, report, err
-	}
-	spacing := time.Second / returnRate
-	if len(batches) == limit { // if the store is slow, most of its time must be left for other events
-		spacing = max(spacing, 4*time.Since(asked)/time.Duration(limit))
-	}
-	free, tries, held := r.pause.holds.divide(batches, spacing)
-	r.settler.submitBatch(held...)
-	r.pause.heldInFetch = len(held)
-	report.Skipped += int64(len(held))
-	if len(free) > wanted {
-		r.settler.releaseUnstarted(slices.Concat(free[wanted:]...))
-		free = free[:wanted]
-	}
-	for _, l := range slices.Concat(tries...) {
-		l.isTry = true
-	}
-	return append(free, tries...), report, nil
-}
-
-// searchInterval is how often a paused consumer looks for events that may succeed.
-const searchInterval = 2 * time.Second
-
-// search looks whether the failures that have paused a consumer concern only some keys or a type. That is assumed if the group has other
-// events to handle. If those fail, too, the consumer pauses again.
-type search struct {
-	scopes []scope
-	looked map[int]int64 // by partition: up to which sequence there are no other events
-}
-
-// holdFailing ends the pause, and holds the keys or the type of its failures, if the group has other events.
-func (r *run) holdFailing(ctx context.Context, s *search) (ok bool) {
-	if len(s.scopes) == 0 || r.hasOrdering() || !r.hasOtherEvents(ctx, s) {
+// mustWait reports whether a hold has begun for an event that waits for a handler.
+func (h *holder) mustWait(l *heldLease) bool {
+	if h == nil || !h.inTrouble.Load() || l.isTry.Load() || l.lease.Alone {
 		return false
 	}
-	h := r.pause.holds
+	e := l.describeForHolds()
 	h.mu.Lock()
-	ok = r.pause.isOn() && h.begin(*r.pause.reason.Load(), s.scopes...)
-	h.mu.Unlock()
-	if ok {
-		r.pause.endStreak()
-	}
-	return ok
+	defer h.mu.Unlock()
+	return h.rules.MustWait(&e)
 }
 
-// hasOtherEvents reads each event once, in the store. If the store fails, the next fetch reports that.
-func (r *run) hasOtherEvents(ctx context.Context, s *search) bool {
-	info, err := r.describeGroup(ctx)
-	if err != nil {
-		return false
+// chooseLimit returns how many events to fetch. Held events need no handler, so it asks for more than wanted if it expects some.
+func (h *holder) chooseLimit(wanted int, pace holds.Pace) int {
+	switch {
+	case pace == holds.OneInRound:
+		return 1
+	case h == nil || h.heldInFetch == 0:
+		return wanted
 	}
-	where, _ := info.Config.Filter.parse()
-	r.pause.holds.mu.Lock()
-	for _, other := range slices.AppendSeq(slices.Clone(s.scopes), maps.Keys(r.pause.holds.all)) {
-		where = append(where, store.Predicate{Field: other.field, Op: "!=", Values: []any{other.value}})
+	return max(wanted, min(wanted+2*h.heldInFetch, h.run.leases.countFree(), store.MaxBatch))
+}
+
+func (h *holder) chooseRest() (rest time.Duration) {
+	h.change(func(time.Time) { rest = h.rules.ChooseRest() })
+	return rest
+}
+
+// keepFree returns the batches for the handlers, with up to wanted events. It gives back the others, or keeps them for tries.
+func (h *holder) keepFree(batches [][]*heldLease, wanted int) (free [][]*heldLease) {
+	wasHeld := func(batch []*heldLease) bool { return batch[0].lease.WasHeld }
+	if h == nil || !h.inTrouble.Load() && h.heldInFetch == 0 && !slices.ContainsFunc(batches, wasHeld) {
+		return batches
 	}
-	r.pause.holds.mu.Unlock()
-	ctx, end := r.descriptions.limitTime(ctx, maxCallTime)
-	defer end()
-	for i := range info.Partitions {
-		p := &info.Partitions[i]
-		after := max(p.Frontier, s.looked[p.Partition])
-		if after >= p.Last || len(r.partitions) > 0 && !slices.Contains(r.partitions, p.Partition) {
+	firsts := make([]holds.Event, len(batches))
+	for i, batch := range batches {
+		firsts[i] = batch[0].describeForHolds()
+	}
+	var isFree []bool
+	var giveBack []holds.GiveBack
+	h.change(func(now time.Time) { isFree, giveBack = h.rules.Sort(firsts, now) })
+
+	var unwanted []*heldLease
+	h.heldInFetch = 0
+	for i, batch := range batches {
+		if !isFree[i] {
+			h.heldInFetch += len(batch)
+			batch[0].isTry.Store(true)
+			unwanted = append(unwanted, batch[1:]...) // in the store, they wait behind the first
 			continue
 		}
-		found, _, err := r.client.store.Query(ctx, store.QueryRequest{Stream: info.Stream, Limit: 1, Where: append([]store.Predicate{
-			{Field: "partition", Op: "=", Values: []any{jsonNumber(p.Partition)}},
-			{Field: "sequence", Op: ">", Values: []any{jsonNumber(int(after))}},
-		}, where...)})
-		if err != nil || len(found) > 0 {
-			return err == nil
+		n := min(len(batch), wanted)
+		wanted -= n
+		if n > 0 {
+			free = append(free, batch[:n:n])
 		}
-		s.looked[p.Partition] = p.Last
+		unwanted = append(unwanted, batch[n:]...)
 	}
-	return false
+	h.holdBack(giveBack)
+	h.run.settler.releaseUnstarted(unwanted)
+	return free
+}
+
+// holdBack gives events back with their delays, and has the store mark them.
+func (h *holder) holdBack(events []holds.GiveBack) {
+	batch := make([]pendingSettle, 0, len(events))
+	for _, e := range events {
+		l := h.run.leases.find(place{e.Partition, e.Sequence})
+		if l != nil && l.isTry.Load() && l.giveBack() {
+			l.isHeldBack.Store(true)
+			batch = append(batch, pendingSettle{lease: l, decision: decision{outcome: store.Release, delay: e.Delay}})
+		}
+	}
+	h.run.settler.submitBatch(batch...)
+}
+
+// findKept returns the leases of events that were kept for tries. It leaves out those that were lost or given back meanwhile.
+func (h *holder) findKept(places []holds.Place) (leases []*heldLease) {
+	for _, p := range places {
+		l := h.run.leases.find(place{p.Partition, p.Sequence})
+		if l != nil && l.isTry.Load() && l.currentState() == queued {
+			leases = append(leases, l)
+		}
+	}
+	return leases
+}
+
+// heldPlan is what the fetch loop needs to know of the holds.
+type heldPlan struct {
+	pace      holds.Pace
+	until     time.Time // when to take the next step at the latest; zero if the time does not matter
+	inTrouble bool
+}
+
+// takeStep does what the holds need besides fetches. MayHandle is false while the process isolates suspects.
+func (h *holder) takeStep(ctx context.Context, to dispatcher, mayHandle bool) heldPlan {
+	if h == nil || !h.inTrouble.Load() && h.saved.isEmpty() {
+		return heldPlan{}
+	}
+	var step holds.Step
+	var dropped []holds.Place
+	h.change(func(now time.Time) {
+		if !mayHandle {
+			dropped = h.rules.DropKept()
+		}
+		step = h.rules.Next(h.describeStatus(), now)
+	})
+	h.run.settler.releaseUnstarted(h.findKept(dropped))
+	h.logChanges(ctx, &step)
+	h.beginTries(to, &step)
+	h.retryNow(ctx, step.RetryNow)
+	if step.Wake != nil {
+		h.beginWake(ctx, step.Wake)
+	}
+	next := waitFor{until: step.Until}
+	if step.Look {
+		h.lookAtProgress(ctx)
+		next.endBy(time.Now()) // the rules may have waited for it
+	}
+	next.endBy(h.saveIfDue(ctx))
+	return heldPlan{pace: step.Pace, until: next.until, inTrouble: h.inTrouble.Load()}
+}
+
+// describeStatus returns what the rules need to know of the leases. The caller holds the lock.
+func (h *holder) describeStatus() holds.Status {
+	h.chainEnds = slices.DeleteFunc(h.chainEnds, (*heldLease).isDecided)
+	status := holds.Status{
+		MayTryNewest: h.newestTry == nil || h.newestTry.isDecided(),
+		MayTryOthers: len(h.chainEnds) < h.maxChains,
+	}
+	if !h.rules.IsWaking() {
+		return status
+	}
+	for _, l := range h.run.leases.list() {
+		status.HasWoken = status.HasWoken || l.lease.WasWoken && !l.isTry.Load()
+		status.IsHoldingBack = status.IsHoldingBack || l.isHeldBack.Load()
+	}
+	return status
+}
+
+// beginTries passes tries to the handlers. A handler gets several in a chain, so that slow failures leave half of the handlers free.
+func (h *holder) beginTries(to dispatcher, step *holds.Step) {
+	if newest := h.findKept(step.TryNewest); len(newest) > 0 {
+		h.newestTry = newest[0]
+		to.dispatch([][]*heldLease{newest})
+	}
+	others := h.findKept(step.TryOthers)
+	if len(others) == 0 {
+		return
+	}
+	handlers := h.maxChains - len(h.chainEnds)
+	for chain := range slices.Chunk(others, (len(others)+handlers-1)/handlers) {
+		h.chainEnds = append(h.chainEnds, chain[len(chain)-1])
+		to.dispatch([][]*heldLease{chain})
+	}
+}
+
+// retryNow makes events due that wait for their next attempt. If that fails, they wait for their own time.
+func (h *holder) retryNow(ctx context.Context, events []holds.Place) {
+	if len(events) == 0 {
+		return
+	}
+	r := h.run
+	places := make([]place, len(events))
+	for i, e := range events {
+		places[i] = place{e.Partition, e.Sequence}
+	}
+	ctx, end := r.fetches.limitTime(ctx, maxCallTime)
+	defer end()
+	request := store.RepairRequest{Stream: r.group.stream.name, Group: r.group.name, Action: store.RetryNow, Ranges: rangesOf(places)}
+	_, _ = r.client.store.Repair(ctx, request)
+	trySend(r.wakeups.events)
+}
+
+// maxWakeTime limits one call that wakes events. If it takes longer, it is repeated, and finds less to do.
+const maxWakeTime = time.Minute
+
+// beginWake makes held events due. That may take seconds, so another goroutine does it while the loop goes on fetching.
+func (h *holder) beginWake(ctx context.Context, wake *holds.Wake) {
+	r := h.run
+	request := store.RepairRequest{Stream: r.group.stream.name, Group: r.group.name, Action: store.Wake, Keys: wake.Keys}
+	if wake.Ranges != nil {
+		request.Ranges = make(map[int][]store.Range)
+	}
+	for partition, ranges := range wake.Ranges {
+		for _, one := range ranges {
+			request.Ranges[partition] = append(request.Ranges[partition], store.Range(one))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxWakeTime)
+	h.cancelWake = cancel
+	h.waker.Go(func() {
+		defer cancel()
+		count, err := r.client.store.Repair(ctx, request) // a store that cannot wake events refuses, and they come at their own time
+		h.change(func(now time.Time) { h.rules.Woke(count, !isTemporary(err), now) })
+		if count > 0 {
+			trySend(r.wakeups.events)
+		}
+		trySend(r.wakeups.plans)
+	})
+}
+
+// lookAtProgress tells the rules about the whole group. If the store fails, the next fetch reports that.
+func (h *holder) lookAtProgress(ctx context.Context) {
+	r := h.run
+	info, err := r.describeGroup(ctx)
+	if err != nil {
+		return
+	}
+	progress := holds.Progress{Waiting: info.Retrying, Open: info.Retrying + info.InFlight + info.DeadLetters}
+	for i := range info.Partitions {
+		p := &info.Partitions[i]
+		if len(r.partitions) == 0 || slices.Contains(r.partitions, p.Partition) {
+			progress.Partitions = append(progress.Partitions, holds.Partition{Number: p.Partition, Frontier: p.Frontier, Last: p.Last})
+		}
+	}
+	h.change(func(now time.Time) { h.rules.Looked(progress, now) })
+}
+
+// stop ends the call that wakes events, and removes the holds of this process from the store. Other processes go on with the marked events.
+func (h *holder) stop(ctx context.Context) {
+	if h == nil {
+		return
+	}
+	if h.cancelWake != nil {
+		h.cancelWake()
+	}
+	h.waker.Wait()
+	if len(h.saved.holds) > 0 {
+		h.save(ctx, nil)
+	}
 }

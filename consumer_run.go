@@ -31,7 +31,7 @@ func newConsumerRun(r *run, c *Consumer, o *ConsumerOptions) *consumerRun {
 	cr := &consumerRun{
 		run: r, handler: c.handler, concurrency: o.Concurrency, stopTimeout: o.StopTimeout,
 		overtime: &overtimeError{limit: o.HandlerTimeout}, gaveUp: make(chan struct{}),
-		queue: make(chan []*heldLease, o.MaxInFlight), demand: newDemand(o, r.leases.freed),
+		queue: make(chan []*heldLease, o.MaxInFlight), demand: newDemand(o, r.wakeups.room),
 	}
 	if o.RateLimit > 0 {
 		r.rate.perSecond = o.RateLimit
@@ -122,7 +122,7 @@ func (r *consumerRun) dispatch(batches [][]*heldLease) {
 // it.
 func (r *consumerRun) handleInOrder(w *worker, leases []*heldLease) {
 	for i, l := range leases {
-		if r.isStopping() || l.isBlocked() {
+		if r.isStopping() || l.isBlocked() || r.holds.mustWait(l) {
 			r.settler.releaseUnstarted(leases[i:])
 			return
 		}

@@ -99,6 +99,9 @@ type GroupInfo struct {
 	Paused string `json:"paused,omitempty"`
 	// PausedUntil is the end of the pause. It is zero if there is no pause, or if it lasts until [Group.Resume].
 	PausedUntil time.Time `json:"paused_until,omitzero"`
+	// Holds says what the consumers of all processes hold back because it fails. It is a few seconds old, and empty if the store is no
+	// [HoldKeeper].
+	Holds []Hold `json:"holds,omitempty"`
 	// Idle is the time since a consumer of the group last reported that it runs. While one runs, it is at most a few minutes.
 	Idle time.Duration `json:"idle"`
 	// HasConsumers is true if a consumer has reported in the last two minutes. A store that is not part of Rheo may leave it false.

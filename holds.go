@@ -2,46 +2,71 @@ package rheo
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 )
 
-// Hold describes a key or a type whose events fail. A consumer holds them back, tries a few from time to time, and goes on with the others.
+// Hold describes events that a consumer holds back, because 20 like them have failed in a row. It tries a few from time to time, and goes
+// on with the others. The first success ends the hold.
 type Hold struct {
 	Stream string `json:"stream"`
 	Group  string `json:"group"`
-	// Either Key or Type is set.
-	Key  string `json:"key,omitempty"`
-	Type string `json:"type,omitempty"`
+	// Consumer is the process that has the hold. Each process has its own.
+	Consumer string `json:"consumer,omitempty"`
+	// Kind says which events are held back. Key is set for [HoldKey], and Type for [HoldType].
+	Kind HoldKind `json:"kind,omitempty"`
+	Key  string   `json:"key,omitempty"`
+	Type string   `json:"type,omitempty"`
 	// Reason is the last error before the hold began.
 	Reason string    `json:"reason"`
 	Since  time.Time `json:"since"`
+	// More is the number of further holds of the process that [GroupInfo] does not list. Only its last listed hold has it.
+	More int `json:"more,omitempty"`
 }
 
-// Holds returns what the consumers of this process hold back, the oldest hold first. Each process has its own holds.
+// HoldKind says which events a [Hold] concerns.
+type HoldKind string
+
+const (
+	// HoldKey holds back the events with one key.
+	HoldKey HoldKind = "key"
+	// HoldType holds back the events of one type.
+	HoldType HoldKind = "type"
+	// HoldEverything holds back all events.
+	HoldEverything HoldKind = "everything"
+	// HoldEarlier holds back only the events of an earlier hold, because they still fail. New events are handled as usual.
+	HoldEarlier HoldKind = "earlier"
+)
+
+// Holds returns the keys and types that the consumers of this process hold back, the oldest hold first. For the holds of all processes, and
+// of all kinds, see [GroupInfo].
 func (c *Client) Holds() []Hold {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var all []Hold
 	for r := range c.running {
-		if r.pause != nil {
-			all = r.pause.holds.appendHolds(all, r.group)
+		if r.holds != nil {
+			all = append(all, r.holds.list()...)
 		}
 	}
+	all = slices.DeleteFunc(all, func(h Hold) bool { return h.Kind != HoldKey && h.Kind != HoldType })
 	slices.SortFunc(all, func(a, b Hold) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Key+a.Type, b.Key+b.Type)) })
 	return all
 }
 
-// appendHolds adds a description of each hold to all.
-func (h *holds) appendHolds(all []Hold, g *Group) []Hold {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, one := range h.all {
-		described := Hold{Stream: g.stream.name, Group: g.name, Key: one.value, Reason: one.reason, Since: one.began}
-		if one.field == "type" {
-			described.Key, described.Type = "", one.value
-		}
-		all = append(all, described)
+// HoldKeeper is a [Store] that shows the holds of all processes in [GroupInfo]. Without it, only their own logs name them.
+type HoldKeeper interface {
+	// SaveHolds replaces the holds of one process in a group. The store shows them for the given time. With no holds, it removes them.
+	SaveHolds(ctx context.Context, stream, group, consumer string, holds []Hold, keepFor time.Duration) error
+}
+
+// saveHolds does nothing if the store keeps no holds.
+func (g *Group) saveHolds(ctx context.Context, holds []Hold, keepFor time.Duration) error {
+	c := g.stream.client
+	keeper, ok := c.ownStore.(HoldKeeper)
+	if !ok {
+		return nil
 	}
-	return all
+	return keeper.SaveHolds(ctx, g.stream.name, g.name, c.process, holds, keepFor)
 }

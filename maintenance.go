@@ -181,7 +181,7 @@ func (m *maintenance) pollIdleGroups(ctx context.Context, finder store.DueFinder
 		for _, r := range waiting {
 			r.recordLook(ctx, err)
 			if err != nil || slices.Contains(due, r.group.storeName()) { // a fetch may still work, or end the run
-				trySend(r.settler.retries.now)
+				trySend(r.wakeups.events)
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func (r *receiverRun) serveCallers(ctx context.Context) {
 	endLeaseWork := r.startLeaseWork(lasting)
 	for !r.isStopping() {
 		if r.countWanted() == 0 {
-			r.waitForRoom()
+			r.wait(waitFor{room: true}, nil)
 			continue
 		}
 		err := r.readConfig(ctx)
@@ -112,7 +112,7 @@ func (r *receiverRun) addRequest(limit int) *request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.requests = append(r.requests, q)
-	trySend(r.leases.freed)
+	trySend(r.wakeups.room)
 	return q
 }
 

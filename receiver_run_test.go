@@ -21,7 +21,7 @@ func TestReceiveAtTheLastMoment(t *testing.T) {
 	t.Parallel()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	r := &receiverRun{run: &run{leases: newLeaseSet(1)}}
+	r := &receiverRun{run: &run{leases: newLeaseSet(1, nil)}}
 	r.config.Store(&GroupConfig{})
 	for range 100 {
 		l := &heldLease{}

@@ -40,20 +40,23 @@ type run struct {
 	outage       outage
 	hasWorked    atomic.Bool // a fetch has succeeded
 
-	health      *health
-	report      *reporter
-	leases      *leaseSet
-	settler     *settler
-	renewer     *renewer
-	batches     map[int]*orderedBatch // the last of each partition, if the group is ordered; only the fetch loop uses it
-	blocked     blockedPartitions     // only the fetch loop uses it
-	rate        rateLimit             // only the fetch loop uses it
-	eventSize   int                   // the average of the last fetch that had events, in bytes; only the fetch loop uses it
-	hasSuspects bool                  // a fetch has reported some; only the fetch loop uses it
-	isWaiting   atomic.Bool           // for events
+	health    *health
+	report    *reporter
+	leases    *leaseSet
+	settler   *settler
+	renewer   *renewer
+	holds     *holder // nil if the run holds nothing back
+	wakeups   wakeups
+	isWaiting atomic.Bool // for events
 	// keyWaits is true if the last fetch has left an event because another with the same key is not finished.
 	keyWaits atomic.Bool
-	pause    *pause // nil if the run does not pause when everything fails
+
+	// Only the fetch loop uses these fields:
+	isolation *isolation
+	batches   map[int]*orderedBatch // the last of each partition, if the group is ordered
+	blocked   blockedPartitions
+	rate      rateLimit
+	eventSize int // the average of the last fetch that had events, in bytes
 
 	stopping <-chan struct{} // closed when the run fetches no more
 	stop     func()          // closes stopping
@@ -64,9 +67,11 @@ func newRun(ctx context.Context, g *Group, h *health, maxInFlight int, leaseDura
 	ctx, stop := context.WithCancel(ctx)
 	r := &run{
 		group: g, client: g.stream.client, health: h,
-		report: newReporter(g), leases: newLeaseSet(maxInFlight), batches: make(map[int]*orderedBatch),
+		report: newReporter(g), wakeups: newWakeups(), batches: make(map[int]*orderedBatch),
 		stopping: ctx.Done(), stop: stop,
 	}
+	r.leases = newLeaseSet(maxInFlight, r.wakeups.room)
+	r.isolation = newIsolation(r)
 	r.fetches = storeCalls{run: r, operation: "store.fetch"}
 	r.descriptions = storeCalls{run: r, operation: "store.groups"}
 	r.looks = storeCalls{run: r, operation: "store.find_due"}
@@ -130,7 +135,8 @@ func (r *run) readConfig(ctx context.Context) error {
 		if r.endsRun(err) {
 			return err
 		}
-		r.waitFor(storeBackoff.delay(r.descriptions.recordFailure(ctx, err)))
+		delay := storeBackoff.delay(r.descriptions.recordFailure(ctx, err))
+		r.wait(waitFor{until: time.Now().Add(delay)}, nil)
 	}
 	return nil
 }
@@ -159,18 +165,5 @@ func (r *run) isStopping() bool {
 		return true
 	default:
 		return false
-	}
-}
-
-// waitFor waits for d, or until the run stops.
-func (r *run) waitFor(d time.Duration) { waitUnlessEnded(d, r.stopping) }
-
-// waitUnlessEnded waits for d, or until ended is closed.
-func waitUnlessEnded(d time.Duration, ended <-chan struct{}) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ended:
-	case <-timer.C:
 	}
 }

@@ -34,8 +34,7 @@ func (b backoff) delay(n int) time.Duration {
 // retries remembers when events that this process gave back become due, so that the run fetches then and not at the next poll. If
 // there are too many, it forgets the last ones.
 type retries struct {
-	now     chan struct{} // receives a value when an event is due at once
-	changed chan struct{} // receives a value when due has changed
+	wakeups wakeups
 
 	mu  sync.Mutex
 	due []time.Time // ascending
@@ -43,14 +42,10 @@ type retries struct {
 
 const maxRetries = 1000
 
-func newRetries() *retries {
-	return &retries{now: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
-}
-
 // add notes that an event becomes due after the delay.
 func (r *retries) add(delay time.Duration) {
 	if delay <= 0 {
-		trySend(r.now)
+		trySend(r.wakeups.events)
 		return
 	}
 	at := time.Now().Add(delay).Truncate(time.Millisecond).Add(time.Millisecond) // so that many at the same time count as one
@@ -61,7 +56,7 @@ func (r *retries) add(delay time.Duration) {
 		return
 	}
 	r.due = slices.Insert(r.due[:min(len(r.due), maxRetries-1)], i, at) // if it is full, the last one makes room
-	trySend(r.changed)
+	trySend(r.wakeups.plans)
 }
 
 // next returns the earliest time after since, or zero if there is none. It forgets earlier times.
@@ -74,14 +69,6 @@ func (r *retries) next(since time.Time) time.Time {
 		return time.Time{}
 	}
 	return r.due[0]
-}
-
-// trySend sends a value to c, which has room for one, unless it has one already.
-func trySend(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // minRate is the lowest RateLimit: about one event a day.

@@ -52,21 +52,21 @@ func received(c <-chan struct{}) bool {
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRetries()
+		r := &retries{wakeups: newWakeups()}
 		asked := time.Now()
 		if due := r.next(asked); !due.IsZero() {
 			t.Errorf("next without retries: %v", due)
 		}
 		for _, delay := range []time.Duration{0, -1} {
 			r.add(delay)
-			if !received(r.now) || received(r.changed) {
+			if !received(r.wakeups.events) || received(r.wakeups.plans) {
 				t.Errorf("a delay of %v is not due at once", delay)
 			}
 		}
 		for _, ms := range []int{30, 10, 20, 10, 10} {
 			r.add(time.Duration(ms) * time.Millisecond)
 		}
-		if !received(r.changed) || received(r.now) || len(r.due) != 3 {
+		if !received(r.wakeups.plans) || received(r.wakeups.events) || len(r.due) != 3 {
 			t.Errorf("due: %v", r.due)
 		}
 		if due := r.next(asked).Sub(asked); due != 11*time.Millisecond {
@@ -90,7 +90,7 @@ func TestRetries(t *testing.T) {
 func TestRetriesAreBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRetries()
+		r := &retries{wakeups: newWakeups()}
 		asked := time.Now()
 		for n := range maxRetries {
 			r.add(time.Hour + time.Duration(n)*time.Second)

@@ -10,85 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// dispatcher takes the events that a run fetches: the handlers of a consumer, or the callers of Receive.
-type dispatcher interface {
-	// countWanted returns how many events to fetch now.
-	countWanted() int
-	// dispatch receives what was fetched. The events of each batch must be handled in order.
-	dispatch(batches [][]*heldLease)
-	// hasFreeHandler reports whether an event would be handled at once.
-	hasFreeHandler() bool
-}
-
-// fetchEvents leases events and passes them on, until the run stops or the store returns an error that waiting does not fix. Ctx
-// comes from letFinish.
-func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
-	hints, stop := r.client.watchStream(r.group.stream.name)
-	defer stop()
-	poll := pollInterval(r.client.store)
-	if _, ok := r.client.ownStore.(store.DueFinder); ok {
-		poll = 24 * time.Hour // the client looks for all groups together
-	}
-	var err error
-	for !r.isStopping() && err == nil {
-		switch wait := time.Until(r.rate.nextFetch); {
-		case r.pause.isOn():
-			err = r.pauseUntilSuccess(ctx, to)
-		case wait > 0:
-			r.waitFor(wait)
-		case r.hasSuspects && r.client.turn.restLeft() == 0:
-			r.handleSuspects(ctx, to)
-		default:
-			err = r.fetchOrWait(ctx, to, hints, poll)
-		}
-	}
-	return err
-}
-
-// fetchOrWait makes one fetch if there is room, and waits if it finds nothing.
-func (r *run) fetchOrWait(ctx context.Context, to dispatcher, hints <-chan struct{}, poll time.Duration) error {
-	r.lookAtGroup(ctx)
-	demand := min(to.countWanted(), r.rate.maxFetch())
-	if r.pause != nil {
-		poll = min(poll, r.tendHolds(ctx))
-	}
-	if demand == 0 || r.renewer.isBehind() {
-		r.waitForRoom()
-		return nil
-	}
-	asked := time.Now()
-	batches, report, err := r.leaseUnheld(ctx, demand)
-	isNews := report.SuspectDue && !r.hasSuspects
-	r.hasSuspects = r.hasSuspects || report.SuspectDue
-	switch {
-	case r.endsRun(err):
-		return err
-	case err != nil:
-		r.waitFor(storeBackoff.delay(r.fetches.recordFailure(ctx, err)))
-	case isNews && r.client.turn.restLeft() == 0: // a turn begins, and must not wait for these
-		r.settler.releaseUnstarted(slices.Concat(batches...))
-	case len(batches) > 0:
-		r.rate.recordFetch(asked, batches)
-		to.dispatch(batches)
-	case report.Skipped > 0, isNews: // there may be more behind them
-	case r.hasSuspects:
-		r.waitForEvents(hints, asked, min(poll, r.client.turn.endRestIfQuiet()))
-	default:
-		r.waitForEvents(hints, asked, poll)
-	}
-	return nil
-}
-
-// leaseEvents fetches events and adds their leases to those that the run holds. The events of each batch must be handled in order. If
-// another run of the process handles suspects, it waits until that has ended.
+// leaseEvents fetches events and adds their leases to those that the run holds. The events of each batch must be handled in order.
 func (r *run) leaseEvents(ctx context.Context, limit int, alone bool) ([][]*heldLease, store.FetchReport, error) {
-	for !r.client.turn.beginFetch(r) {
-		if r.isStopping() {
-			return nil, store.FetchReport{}, nil
-		}
-		r.waitFor(turnInterval)
+	if !r.isolation.beginFetch() { // another run has just begun to isolate suspects
+		trySend(r.wakeups.events)
+		return nil, store.FetchReport{}, nil
 	}
-	defer r.client.turn.endFetch()
+	defer r.isolation.endFetch()
 	deliveries, report, err := r.fetchDeliveries(ctx, limit, alone)
 	r.health.set(fetchCall, err)
 	if err != nil {
@@ -142,7 +70,7 @@ func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*De
 	})
 	r.keyWaits.Store(report.KeyWaits)
 	if report.KeyWaits && r.leases.len() < held { // the key may have become free while the reply was under way
-		r.settler.retries.add(0)
+		trySend(r.wakeups.events)
 	}
 	r.report.eventsDied(ctx, report.Dead)
 	r.report.logLosses(ctx, &report)
@@ -158,7 +86,8 @@ func (r *run) holdDeliveries(ctx context.Context, deliveries []*Delivery) [][]*h
 		l := &all[i]
 		l.run, l.delivery, l.lease, l.event, l.since = r, d, d.Lease, describeEvent(d), now
 		d.held = l
-		l.traits, l.size = traits{d.Key, d.Type}, sizeOf(&d.Event)
+		l.key = d.Key
+		l.size = sizeOf(&d.Event)
 		bytes += l.size
 		leases[i] = l
 	}
@@ -238,38 +167,4 @@ func divideByKey(leases []*heldLease) (batches [][]*heldLease) {
 		}
 	}
 	return batches
-}
-
-// waitForRoom waits until the run may fetch more.
-func (r *run) waitForRoom() {
-	select {
-	case <-r.stopping:
-	case <-r.leases.freed:
-	case <-r.renewer.renewed:
-	}
-}
-
-// waitForEvents waits for a hint, for the next retry that became due since the store was asked, or for the poll interval.
-func (r *run) waitForEvents(hints <-chan struct{}, asked time.Time, interval time.Duration) {
-	r.isWaiting.Store(true)
-	defer r.isWaiting.Store(false)
-	poll := time.Now().Add(interval)
-	timer := time.NewTimer(interval)
-	defer timer.Stop()
-	for {
-		until := poll
-		if due := r.settler.retries.next(asked); !due.IsZero() {
-			until = earlierOf(poll, due)
-		}
-		timer.Reset(time.Until(until))
-		select {
-		case <-r.stopping:
-		case <-hints:
-		case <-r.settler.retries.now:
-		case <-timer.C:
-		case <-r.settler.retries.changed:
-			continue
-		}
-		return
-	}
 }

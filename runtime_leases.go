@@ -16,7 +16,7 @@ import (
 //	queued ── beginWork ──> working ── decideOutcome, takeAway ──> decided ── remove ──> gone
 //	queued ── giveBack, takeAway ──> decided
 type heldLease struct {
-	traits
+	key      string
 	run      *run
 	delivery *Delivery     // the handler may change it
 	lease    store.Lease   // the run's own copy
@@ -26,9 +26,10 @@ type heldLease struct {
 	since    time.Time     // when it was fetched
 	size     int           // of the event, in bytes
 
-	isTry       bool      // the consumer has paused or holds the event, and looks whether the event succeeds
-	notDueUntil time.Time // if the event fails, it waits until then, and the attempt does not count; usually zero
-
+	// isTry is true if the event is held back. If a handler gets it all the same, that is to see whether it works again.
+	isTry atomic.Bool
+	// isHeldBack is true if the settler gives the event back with the mark of a hold.
+	isHeldBack atomic.Bool
 	// isInTx is true if AckTx was called. If a transaction commits after that, the event is finished, even if AckTx has returned an error.
 	isInTx atomic.Bool
 	// ackedTx is true after AckTx has succeeded. If the transaction commits, the store no longer knows the lease.
@@ -200,15 +201,15 @@ func (l *heldLease) place() place { return place{l.event.Partition, l.event.Sequ
 // leaseSet has the leases that a run holds. It is safe for concurrent use.
 type leaseSet struct {
 	limit int
-	freed chan struct{} // receives a value after leases were removed
+	freed chan<- struct{} // receives a value after leases were removed
 
 	mu     sync.Mutex
 	leases map[place]*heldLease
 	bytes  int // of their events
 }
 
-func newLeaseSet(limit int) *leaseSet {
-	return &leaseSet{limit: limit, freed: make(chan struct{}, 1), leases: make(map[place]*heldLease)}
+func newLeaseSet(limit int, freed chan<- struct{}) *leaseSet {
+	return &leaseSet{limit: limit, freed: freed, leases: make(map[place]*heldLease)}
 }
 
 func (s *leaseSet) len() int {
@@ -216,6 +217,15 @@ func (s *leaseSet) len() int {
 	defer s.mu.Unlock()
 	return len(s.leases)
 }
+
+// find returns the lease of an event, or nil.
+func (s *leaseSet) find(p place) *heldLease {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.leases[p]
+}
+
+func (s *leaseSet) has(l *heldLease) bool { return s.find(l.place()) == l }
 
 func (s *leaseSet) countBytes() int {
 	s.mu.Lock()
@@ -271,7 +281,7 @@ func (r *run) removeLeases(leases []*heldLease) {
 	r.leases.remove(leases)
 	for _, l := range leases {
 		if isLast := l.remove() && l.batch.removeOne(); isLast || r.keyWaits.Load() {
-			r.settler.retries.add(0)
+			trySend(r.wakeups.events)
 		}
 	}
 }

@@ -14,12 +14,13 @@ func leaseAt(partition int, sequence int64) *heldLease {
 
 func TestLeaseSet(t *testing.T) {
 	t.Parallel()
-	s := newLeaseSet(5)
+	freed := make(chan struct{}, 1)
+	s := newLeaseSet(5, freed)
 	a, b := leaseAt(0, 1), leaseAt(1, 1)
 	if replaced := s.add([]*heldLease{a, b}); replaced != nil {
 		t.Errorf("replaced %v", replaced)
 	}
-	if s.len() != 2 || s.countFree() != 3 || received(s.freed) {
+	if s.len() != 2 || s.countFree() != 3 || received(freed) {
 		t.Errorf("%d leases, %d free", s.len(), s.countFree())
 	}
 	all := s.list()
@@ -28,7 +29,7 @@ func TestLeaseSet(t *testing.T) {
 	}
 	s.remove([]*heldLease{a})
 	s.remove([]*heldLease{b, leaseAt(7, 7)})
-	if s.len() != 0 || !received(s.freed) || received(s.freed) {
+	if s.len() != 0 || !received(freed) || received(freed) {
 		t.Error("freed must receive one value")
 	}
 }
@@ -36,7 +37,8 @@ func TestLeaseSet(t *testing.T) {
 // If an event comes again, its new lease replaces the old one. To remove the old one does not remove the new one.
 func TestLeaseSetReplaces(t *testing.T) {
 	t.Parallel()
-	s := newLeaseSet(5)
+	freed := make(chan struct{}, 1)
+	s := newLeaseSet(5, freed)
 	older, newer := leaseAt(0, 1), leaseAt(0, 1)
 	s.add([]*heldLease{older})
 	if replaced := s.add([]*heldLease{newer, leaseAt(0, 2)}); !slices.Equal(replaced, []*heldLease{older}) {
@@ -51,11 +53,12 @@ func TestLeaseSetReplaces(t *testing.T) {
 // Whoever looks at free before each wait notices every removal.
 func TestLeaseSetSignals(t *testing.T) {
 	t.Parallel()
-	s := newLeaseSet(1)
+	freed := make(chan struct{}, 1)
+	s := newLeaseSet(1, freed)
 	var others sync.WaitGroup
 	for n := range int64(2000) {
 		for s.countFree() == 0 {
-			<-s.freed
+			<-freed
 		}
 		lease := []*heldLease{leaseAt(0, n)}
 		s.add(lease)

@@ -16,13 +16,12 @@ type renewer struct {
 	calls    storeCalls
 	now      chan struct{} // makes it renew at once, because one lost lease is often not the only one
 	failing  atomic.Bool   // the last renewal has failed
-	renewed  chan struct{} // receives a value after each renewal that has not
 }
 
 func newRenewer(r *run, duration time.Duration) *renewer {
 	return &renewer{
 		run: r, duration: duration, calls: storeCalls{run: r, operation: "store.renew"},
-		now: make(chan struct{}, 1), renewed: make(chan struct{}, 1),
+		now: make(chan struct{}, 1),
 	}
 }
 
@@ -77,7 +76,7 @@ func (r *renewer) renewAll(ctx context.Context) (failures int) {
 		return r.calls.recordFailure(ctx, failure)
 	}
 	r.calls.recordSuccess(ctx)
-	trySend(r.renewed)
+	trySend(r.run.wakeups.room)
 	return 0
 }
 

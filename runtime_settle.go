@@ -94,7 +94,7 @@ func (c *settleCall) wait(ctx context.Context) ([]error, error) {
 
 func newSettler(r *run) *settler {
 	return &settler{
-		run: r, calls: storeCalls{run: r, operation: "store.settle"}, retries: newRetries(), failed: make(map[int][]pendingSettle),
+		run: r, calls: storeCalls{run: r, operation: "store.settle"}, retries: &retries{wakeups: r.wakeups}, failed: make(map[int][]pendingSettle),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}),
 	}
 }
@@ -104,10 +104,7 @@ func (s *settler) submitBatch(batch ...pendingSettle) {
 	if len(batch) == 0 {
 		return
 	}
-	if s.run.pause.recordResults(batch) { // wake the fetch loop
-		trySend(s.run.leases.freed)
-		trySend(s.retries.now)
-	}
+	s.run.holds.recordResults(batch)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range batch {
@@ -321,7 +318,7 @@ func (s *settler) callStore(ctx context.Context, batch []pendingSettle) {
 		p := &batch[i]
 		request.Settlements[i] = store.Settlement{
 			Lease: p.lease.lease, Outcome: p.decision.outcome, Delay: p.decision.delay, Reason: p.decision.reason,
-			InTx: p.lease.isInTx.Load(), After: p.after,
+			InTx: p.lease.isInTx.Load(), After: p.after, Held: p.lease.isHeldBack.Load(),
 		}
 	}
 	limited, end := s.calls.limitTime(ctx, maxCallTime)
@@ -368,11 +365,11 @@ func (s *settler) recordCall(ctx context.Context, errs []error, isSecond bool) {
 }
 
 func (s *settler) recordSettled(ctx context.Context, p *pendingSettle) {
-	if p.decision.comesAgain() {
+	switch {
+	case p.lease.isHeldBack.Load():
+		s.retries.add(p.decision.delay + time.Second) // the store may round the time up
+	case p.decision.comesAgain():
 		s.retries.add(p.decision.delay)
-	}
-	if p.decision.isOwnDelay && s.run.pause != nil {
-		s.run.pause.delayed.add(p.lease, p.decision.delay)
 	}
 	s.run.report.eventSettled(ctx, &p.lease.event, &p.decision, s.run.config.Load().MaxAttempts)
 }

@@ -1,211 +1,185 @@
 package rheo
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/suspects"
 	"github.com/rheo-go/rheo/internal/testhook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
 
-// A suspect is an event whose process has ended twice while it held the event; see [store.FetchReport]. A run fetches suspects one by
-// one, while the process handles nothing else. If the process ends then, the suspect is the reason, and no other event is blamed.
-//
-// After a series of kills, every process has suspects. So a process that has other work gives them only a quarter of its time, in short turns.
-// It ends a turn early if all other processes have stopped, too; see runtime_standstill.go.
+// This file does what package suspects decides: a process handles an event alone if it may have ended earlier processes.
 
-const (
-	// quietTime is how long a process fetches nothing so that its handlers can finish. Then a suspect begins beside the handlers that still work.
-	quietTime = 10 * time.Second
-	// aloneTime is how long a suspect may keep its process from other work.
-	aloneTime = time.Minute
-	// minAloneTime is how long a suspect stays alone even if its process yields.
-	minAloneTime = time.Second
-	// turnTime is the time after which a turn begins no further suspect.
-	turnTime = 2 * time.Second
-	// restFactor says how much longer than a turn the process does other work afterwards. That is at most aloneTime.
-	restFactor = 3
-	// turnInterval is how often a run looks whether it may fetch.
-	turnInterval = 10 * time.Millisecond
-)
-
-// suspectTurn is taken by the run that handles suspects. No other run of the process fetches meanwhile. It has no channels, because
-// those of testing/synctest belong to one test, and all tests of a process share the turn.
-type suspectTurn struct {
-	mu          sync.Mutex
-	runs        []*run    // all of the process
-	holder      *run      // nil if no run handles suspects
-	since       time.Time // when the holder took the turn
-	restUntil   time.Time // when the next turn may begin
-	yieldsSince time.Time // when the process first ended a turn for the sake of others; zero after a whole turn
+// processRuns has all runs of a process, because one event that ends the process ends the leases of all of them. It has no channels:
+// those of testing/synctest belong to one test, and all tests of a process share it.
+type processRuns struct {
+	mu    sync.Mutex // also guards the rules of each run's isolation
+	runs  []*run
+	rules suspects.Process
 
 	begunFetches, endedFetches atomic.Int64
 }
 
-// processTurn is shared by all clients of the process, because one event that ends the process ends the leases of all of them.
-var processTurn = new(suspectTurn)
+// thisProcess is shared by all clients.
+var thisProcess = new(processRuns)
 
 func init() {
 	testhook.SimulateProcess = func(client any) {
 		if c, ok := client.(*Client); ok {
-			c.turn = new(suspectTurn)
+			c.allRuns = new(processRuns)
 		}
 	}
 }
 
-func (t *suspectTurn) addRun(r *run) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.runs = append(t.runs, r)
+func (p *processRuns) add(r *run) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.runs = append(p.runs, r)
 }
 
-func (t *suspectTurn) removeRun(r *run) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.runs = slices.DeleteFunc(t.runs, func(other *run) bool { return other == r })
-	if len(t.runs) == 0 {
-		t.restUntil, t.yieldsSince = time.Time{}, time.Time{}
+func (p *processRuns) remove(r *run) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.runs = slices.DeleteFunc(p.runs, func(other *run) bool { return other == r })
+	if len(p.runs) == 0 {
+		p.rules.Reset()
 	}
 }
 
-// beginFetch returns false if another run handles suspects.
-func (t *suspectTurn) beginFetch(r *run) (ok bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.holder != nil && t.holder != r {
+func (p *processRuns) list() []*run {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.runs)
+}
+
+// isEmpty reports whether no run holds leases or is about to. The caller holds the lock.
+func (p *processRuns) isEmpty() bool {
+	hasLeases := slices.ContainsFunc(p.runs, func(r *run) bool { return r.leases.len() > 0 })
+	return p.endedFetches.Load() == p.begunFetches.Load() && !hasLeases
+}
+
+// isolation is the part of a run that handles suspects. Only the fetch loop uses it.
+type isolation struct {
+	run     *run
+	process *processRuns
+	rules   *suspects.Consumer
+	suspect *heldLease // the last one; nil before the first
+}
+
+func newIsolation(r *run) *isolation {
+	p := r.client.allRuns
+	return &isolation{run: r, process: p, rules: suspects.NewConsumer(&p.rules, newRandom())}
+}
+
+func newRandom() *rand.Rand { return rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())) }
+
+// next returns what to do about suspects. MayFetch is false while another run of the process isolates some.
+func (s *isolation) next(to dispatcher) (step suspects.Step, mayFetch bool) {
+	var status suspects.Status
+	s.process.mu.Lock()
+	defer s.process.mu.Unlock()
+	if s.rules.HasSuspects() {
+		status = suspects.Status{
+			HasFreeHandler: to.hasFreeHandler(),
+			IsProcessEmpty: s.process.isEmpty(),
+			HasSuspect:     s.suspect != nil && s.run.leases.has(s.suspect),
+		}
+	}
+	step = s.rules.Next(status, time.Now())
+	return step, s.rules.MayFetch()
+}
+
+// takeAction does what next has returned, other than to work and to wait.
+func (s *isolation) takeAction(ctx context.Context, to dispatcher, action suspects.Action) {
+	r := s.run
+	switch action {
+	case suspects.MakeRoom:
+		r.settler.releaseUnstarted(r.leases.list())
+	case suspects.FetchSuspect:
+		batches, _, _ := r.leaseEvents(ctx, 1, true) // if it fails, the next ordinary fetch reports that
+		s.change(func() { s.rules.Fetched(len(batches) > 0, time.Now()) })
+		if len(batches) > 0 {
+			s.suspect = batches[0][0]
+			r.report.suspectBegins(ctx, &s.suspect.event)
+			to.dispatch(batches)
+		}
+	case suspects.EndAlone:
+		s.suspect.hasCompany.Store(true)
+		_ = r.renewer.renewLeases(ctx, []*heldLease{s.suspect}) // if it fails, the next renewal says the same
+		s.stop()
+	case suspects.Look:
+		groups := s.lookAtProgress(ctx)
+		s.change(func() { s.rules.Looked(groups, time.Now()) })
+	}
+}
+
+// change calls the rules under their lock.
+func (s *isolation) change(call func()) {
+	s.process.mu.Lock()
+	defer s.process.mu.Unlock()
+	call()
+}
+
+// noteFound notes that a fetch has found suspects, and reports whether their isolation begins now.
+func (s *isolation) noteFound() (beginsNow bool) {
+	s.change(func() { beginsNow = s.rules.Found(time.Now()) })
+	return beginsNow
+}
+
+// noteIdle notes that the run has nothing else to do. If no other run has either, its suspects need not wait.
+func (s *isolation) noteIdle() {
+	s.change(func() {
+		if s.rules.HasSuspects() && s.process.isEmpty() {
+			s.process.rules.EndRest()
+		}
+	})
+}
+
+// stop lets the other runs of the process fetch again.
+func (s *isolation) stop() { s.change(func() { s.rules.Stop(time.Now()) }) }
+
+// beginFetch returns false if another run isolates suspects. Otherwise call endFetch when the run has added the new leases to its own.
+func (s *isolation) beginFetch() (ok bool) {
+	s.process.mu.Lock()
+	defer s.process.mu.Unlock()
+	if !s.rules.MayFetch() {
 		return false
 	}
-	t.begunFetches.Add(1)
+	s.process.begunFetches.Add(1)
 	return true
 }
 
-// endFetch notes that a run has added the new leases to those that it holds.
-func (t *suspectTurn) endFetch() { t.endedFetches.Add(1) }
+func (s *isolation) endFetch() { s.process.endedFetches.Add(1) }
 
-// tryAcquire reports whether the run may handle a suspect now. If not, it must ask again.
-func (t *suspectTurn) tryAcquire(r *run) (ok bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.holder == nil && !time.Now().Before(t.restUntil) {
-		t.holder, t.since = r, time.Now()
-	}
-	return t.holder == r && (t.isQuiet() || time.Since(t.since) >= quietTime)
-}
-
-// isQuiet reports whether no run holds leases or is about to. The caller holds the lock.
-func (t *suspectTurn) isQuiet() bool {
-	return t.endedFetches.Load() == t.begunFetches.Load() && !slices.ContainsFunc(t.runs, func(r *run) bool { return r.leases.len() > 0 })
-}
-
-// giveBack ends the turn, if the run has it. Yields says that it ends early, for the sake of other processes.
-func (t *suspectTurn) giveBack(r *run, yields bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.holder != r {
-		return
-	}
-	t.holder, t.restUntil = nil, time.Now().Add(min(restFactor*time.Since(t.since), aloneTime))
-	if yields {
-		t.yieldsSince = cmp.Or(t.yieldsSince, time.Now())
-	} else {
-		t.yieldsSince = time.Time{}
-	}
-}
-
-// restLeft returns the time until the next turn may begin.
-func (t *suspectTurn) restLeft() time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return max(time.Until(t.restUntil), 0)
-}
-
-// endRestIfQuiet is like restLeft, for a run that has nothing else to do. If no other run has either, it returns 0.
-func (t *suspectTurn) endRestIfQuiet() time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.isQuiet() {
-		t.restUntil = time.Time{}
-	}
-	return max(time.Until(t.restUntil), 0)
-}
-
-// handleSuspects handles suspects for one turn. It forgets them if there is none left, if one takes longer than aloneTime, or if the store
-// fails: an ordinary fetch finds them again later.
-func (r *run) handleSuspects(ctx context.Context, to dispatcher) {
-	watch := r.newStandstillWatch(ctx)
-	defer watch.end()
-	defer func() { r.client.turn.giveBack(r, watch.mustYield.Load()) }()
-	r.settler.releaseUnstarted(r.leases.list())
-	for end := (time.Time{}); r.takeTurn(to, watch); {
-		end = cmp.Or(end, time.Now().Add(turnTime))
-		if r.hasSuspects = r.handleSuspect(ctx, to, watch); !r.hasSuspects || time.Now().After(end) {
-			return
-		}
-	}
-}
-
-// takeTurn waits until the run may handle a suspect and has a free handler. It returns false if the run stops or yields, or the process rests.
-func (r *run) takeTurn(to dispatcher, watch *standstillWatch) (ok bool) {
-	for !r.isStopping() && !watch.mustYield.Load() && r.client.turn.restLeft() == 0 {
-		if !to.hasFreeHandler() {
-			r.client.turn.giveBack(r, false) // this may take long, so other runs go on
-			r.waitForFreed(time.Second)
+// lookAtProgress describes the groups of the process. It leaves out those that it cannot read within a second.
+func (s *isolation) lookAtProgress(ctx context.Context) map[string]suspects.Progress {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	all := make(map[string]suspects.Progress)
+	for i, other := range s.process.list() {
+		ended := s.process.endedFetches.Load()
+		own := int64(other.leases.len())
+		info, err := other.group.readInfo(store.AllowPending(ctx))
+		if err != nil || info.Paused != "" {
 			continue
 		}
-		watch.begin()
-		if r.client.turn.tryAcquire(r) {
-			return true
+		own += s.process.begunFetches.Load() - ended // each fetch meanwhile may have leased a suspect
+		unfetched := info.Unfinished - info.InFlight - info.Retrying
+		progress := suspects.Progress{Fetched: -unfetched, HasNew: unfetched > 0, HasOthers: info.InFlight > own}
+		for p := range info.Partitions {
+			progress.Fetched += info.Partitions[p].Last
 		}
-		r.waitForFreed(turnInterval)
+		all[strconv.Itoa(i)+" "+info.Stream+" "+info.Name] = progress // two clients may have groups with the same names
 	}
-	return false
-}
-
-// handleSuspect fetches one suspect and waits until its result is stored. It returns false if the run should forget the suspects.
-func (r *run) handleSuspect(ctx context.Context, to dispatcher, watch *standstillWatch) (goOn bool) {
-	batches, _, err := r.leaseEvents(ctx, 1, true)
-	if err != nil || len(batches) == 0 {
-		return false
-	}
-	suspect := batches[0][0]
-	r.report.suspectBegins(ctx, &suspect.event)
-	to.dispatch(batches)
-	isOver := func() bool { return !r.leases.has(suspect) }
-	goOn = r.waitUntil(minAloneTime, isOver) || r.waitUntil(aloneTime-minAloneTime, func() bool { return isOver() || watch.mustYield.Load() })
-	if r.leases.has(suspect) && !r.isStopping() {
-		suspect.hasCompany.Store(true)
-		_ = r.renewer.renewLeases(ctx, []*heldLease{suspect}) // if it fails, the next renewal says the same
-	}
-	return goOn
-}
-
-// waitUntil waits until the condition holds, which may be when a lease is gone. It returns false if the time is over or the run stops.
-func (r *run) waitUntil(limit time.Duration, holds func() bool) bool {
-	for end := time.Now().Add(limit); !holds(); {
-		left := time.Until(end)
-		if left <= 0 || r.isStopping() {
-			return false
-		}
-		r.waitForFreed(left)
-	}
-	return true
-}
-
-// waitForFreed waits until a lease is gone, but at most for d.
-func (r *run) waitForFreed(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-r.stopping:
-	case <-r.leases.freed:
-	case <-timer.C:
-	}
+	return all
 }
 
 // suspectBegins logs a suspect before it is handled. If the process ends again, this is one of its last lines.
@@ -219,10 +193,4 @@ func (l *heldLease) currentLease() store.Lease {
 	lease := l.lease
 	lease.Alone = lease.Alone && !l.hasCompany.Load()
 	return lease
-}
-
-func (s *leaseSet) has(l *heldLease) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.leases[l.place()] == l
 }

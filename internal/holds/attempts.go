@@ -1,0 +1,61 @@
+package holds
+
+import (
+	"cmp"
+	"time"
+)
+
+// A held event is tried at other times than its retries would come. These rules let it use up its attempts at about the pace of its retries.
+// So an outage makes no dead letters early, and the events of a key that is gone for good do become dead letters.
+
+// longestOutage is how long events keep their last attempt while nothing succeeds. After that, they are taken for bad events.
+const longestOutage = 12 * time.Hour
+
+// shortestDelay returns the least time between a failed attempt and the next one. Retries vary their delay by a quarter.
+func (g *Group) shortestDelay(attempt int) time.Duration {
+	delay := g.MinRetryDelay
+	for ; attempt > 1 && delay > 0 && delay < g.MaxRetryDelay; attempt-- {
+		delay *= 2
+	}
+	delay = min(delay, g.MaxRetryDelay)
+	return delay - delay/4
+}
+
+// timeToReach returns the least time from the first failure of an event to the given attempt, but no more than about a day.
+func (g *Group) timeToReach(attempt int) (sum time.Duration) {
+	const mostSummed = 100
+	for failed := 1; failed < min(attempt, mostSummed) && sum < 24*time.Hour; failed++ {
+		sum += g.shortestDelay(failed)
+	}
+	return sum
+}
+
+// countsAttempt reports whether the failure of a held event counts, if the event comes again after the delay.
+//
+// Say that its retry would come after 45 minutes. Then the failure counts if the clock passes a multiple of 45 minutes during the delay.
+// That happens once in 45 minutes, however often the event is tried and by whichever process, and nothing needs to be remembered.
+// A woken event has not waited for its whole delay, so only its first failure counts.
+func (r *Rules) countsAttempt(e *Event, delay time.Duration, now time.Time) bool {
+	if e.WasWoken {
+		return e.Attempt == 1
+	}
+	period := r.group.shortestDelay(e.Attempt)
+	return now.Add(delay).Truncate(period).After(now.Truncate(period))
+}
+
+// sparesLastAttempt reports whether a held event must not become a dead letter, because nothing else works either.
+func (r *Rules) sparesLastAttempt(e *Event, now time.Time) bool {
+	t := &r.trouble
+	isLast := r.group.MaxAttempts > 0 && e.Attempt >= r.group.MaxAttempts
+	if !isLast || r.group.OrderedPartitions > 0 { // there, a single bad event can be all that fails
+		return false
+	}
+	nothingWorks := t.stall.isOn() || t.lastSuccess.IsZero()
+	return nothingWorks && now.Sub(cmp.Or(t.stall.since, t.began)) < longestOutage
+}
+
+// seemsGone reports whether other events have succeeded after an hour of trouble. Then what fails is probably gone for good, and gets more tries.
+func (r *Rules) seemsGone() bool {
+	t := &r.trouble
+	return t.lastSuccess.Sub(t.began) > time.Hour && !t.stall.isOn()
+}

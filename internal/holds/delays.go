@@ -1,0 +1,104 @@
+package holds
+
+import "time"
+
+// The delays of held events make them come back one after the other, so that there is always something to try. Each key and each type has
+// a queue of return times. With one failing key, its events come back after 10, 12.25, 14.5 … seconds, and each goes to the end of the queue
+// again. With 50 failing keys, each gets an event back about once a minute. The times are in the store, so they outlast the process.
+//
+// The queues reach 30 minutes ahead. Further events get a long delay at random, and cost nothing until then.
+
+const (
+	// leastDelay is the shortest time for which an event is held back.
+	leastDelay = 10 * time.Second
+	// queueTime is how far a queue reaches ahead.
+	queueTime = 30 * time.Minute
+	// returnRate is about how many events with a long delay come back in a second at most. It keeps the store free for other work.
+	returnRate = 300
+	// sameDelayFor is how many events in a row get the same long delay, so that a store can keep neighbours in one row.
+	sameDelayFor = 16
+)
+
+// queue says when the last event of a scope comes back.
+type queue struct {
+	last       time.Time
+	generation int // if it is not that of queues, the queue is empty
+}
+
+// queues has what the queues of all scopes share.
+type queues struct {
+	generation int
+	restarted  time.Time
+	counts     map[Field]int // how many keys and types have a queue in this generation
+
+	longDelay time.Duration
+	usesLeft  int // of longDelay
+}
+
+// restart empties all queues. Call it if events may have been woken, because the queues would have gaps.
+func (q *queues) restart(now time.Time) {
+	q.generation++
+	q.restarted = now
+	q.counts = make(map[Field]int)
+}
+
+// spacingOf returns the time between two events of a key or type. All keys together, and all types together, get as many events back as the
+// consumer tries.
+func (r *Rules) spacingOf(f Field) time.Duration {
+	scopes := min(r.trouble.queues.counts[f], r.countWaiting())
+	if f == Type {
+		return min(roundTime*time.Duration(max(scopes, 1)), queueTime)
+	}
+	return min(roundTime*time.Duration(max(scopes, keyTries))/time.Duration(r.countKeyTries()), queueTime)
+}
+
+// chooseDelay returns for how long to give a held event back.
+func (r *Rules) chooseDelay(e *Event, now time.Time) time.Duration {
+	t := &r.trouble
+	t.looks.heldSince++
+	if t.stall.isAside(now) { // another process should get it soon
+		return leastDelay
+	}
+	if t.queues.generation == 0 {
+		t.queues.restart(now)
+	}
+	byKey, keyTime := r.findTime(Scope{Key, e.Key}, now)
+	byType, typeTime := r.findTime(Scope{Type, e.Type}, now)
+	chosen, at := byKey, keyTime
+	if typeTime.Before(keyTime) {
+		chosen, at = byType, typeTime
+	}
+	if at.Sub(now) >= queueTime {
+		return r.chooseLongDelay()
+	}
+	chosen.last = at
+	return at.Sub(now)
+}
+
+// findTime returns the queue of a scope, and when its next event could come back.
+func (r *Rules) findTime(s Scope, now time.Time) (*queue, time.Time) {
+	all := &r.trouble.queues
+	q := &r.touchRecord(s, now).queue
+	if q.generation != all.generation {
+		*q = queue{generation: all.generation}
+		all.counts[s.Field]++
+	}
+	spacing := r.spacingOf(s.Field)
+	// Other processes may have finished the events of the queue. It cannot be longer than the events that wait.
+	length := min(q.last.Sub(now), spacing*time.Duration(min(r.countWaiting(), int(queueTime/spacing)+1)))
+	return q, now.Add(max(max(length, 0)+spacing, leastDelay))
+}
+
+// chooseLongDelay returns a delay of 1 to 30 minutes, or more if so many events wait that they would come back faster than returnRate.
+func (r *Rules) chooseLongDelay() time.Duration {
+	const most = 24 * time.Hour
+	q := &r.trouble.queues
+	if q.usesLeft == 0 {
+		average := time.Duration(r.countWaiting()/returnRate) * time.Second
+		longest := min(max(2*average, queueTime), most)
+		q.longDelay = time.Minute + time.Duration(r.random.Int64N(int64(longest-time.Minute)))
+		q.usesLeft = sameDelayFor
+	}
+	q.usesLeft--
+	return q.longDelay
+}

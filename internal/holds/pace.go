@@ -1,0 +1,151 @@
+package holds
+
+import (
+	"time"
+)
+
+// If everything fails in a process, the fault may be its own, such as a lost network. It must then not take events away from healthy
+// processes, although it fails much faster than they work. So a consumer in which nothing succeeds ignores hints, and fetches once in a
+// round: the others are quicker. If they finish events that it has given back, it steps aside, and fetches only one event in a round.
+
+// Pace says when a consumer fetches.
+type Pace int
+
+const (
+	// AsUsual is whenever there may be events.
+	AsUsual Pace = iota
+	// InRounds is until a fetch finds nothing, and then again after [Rules.ChooseRest].
+	InRounds
+	// OneInRound is one event after each [Rules.ChooseRest].
+	OneInRound
+)
+
+const (
+	// pauseTime is how long nothing must succeed before the consumer says so.
+	pauseTime = 2 * roundTime
+	// asideTime is how long the progress of others counts. A consumer that has had no event for as long competes for one again, to learn
+	// whether it works.
+	asideTime = 30 * time.Second
+	// stalledLookTime and lookTime are the times between two looks at the group.
+	stalledLookTime, lookTime = 5 * time.Second, 30 * time.Second
+)
+
+// stall lasts from 20 failures in a row to the next success.
+type stall struct {
+	since      time.Time // zero if there is no stall
+	reason     string
+	tries      int
+	isReported bool
+	asideUntil time.Time
+}
+
+func (s *stall) isOn() bool                 { return !s.since.IsZero() }
+func (s *stall) isAside(now time.Time) bool { return now.Before(s.asideUntil) }
+
+// Stall describes a time in which nothing has succeeded.
+type Stall struct {
+	Reason string
+	Since  time.Time
+	Tries  int
+}
+
+func (r *Rules) beginStall(reason string, now time.Time) {
+	if !r.trouble.stall.isOn() {
+		r.trouble.stall = stall{since: now, reason: reason}
+	}
+}
+
+// endStall reports whether there was one.
+func (r *Rules) endStall(now time.Time) (wasOn bool) {
+	s := r.trouble.stall
+	r.trouble.stall = stall{}
+	if s.isReported {
+		r.news.Resumed = &Stall{Reason: s.reason, Since: s.since, Tries: s.tries}
+	}
+	return s.isOn() && now.Sub(s.since) >= roundTime
+}
+
+// planPace adds to the step when to fetch, and the beginning of a stall.
+func (r *Rules) planPace(step *Step, now time.Time) {
+	t := &r.trouble
+	if !t.stall.isOn() {
+		return
+	}
+	if !t.stall.isReported && step.isDue(t.stall.since.Add(pauseTime), now) {
+		t.stall.isReported = true
+		step.Paused = &Stall{Reason: t.stall.reason, Since: t.stall.since}
+	}
+	switch {
+	case t.stall.isAside(now):
+		step.Pace = OneInRound
+	case step.isDue(t.stall.since.Add(roundTime), now) && !step.isDue(t.seen.Add(asideTime), now):
+		step.Pace = InRounds
+	}
+}
+
+// ChooseRest returns the time between two fetches in rounds. It varies, so that it does not keep in step with the polls of other processes.
+func (r *Rules) ChooseRest() time.Duration {
+	return roundTime - time.Duration(r.random.Int64N(int64(roundTime/4)))
+}
+
+// Progress is what a look at the group shows.
+type Progress struct {
+	Waiting int64 // events that were fetched, and wait in the store
+	// Open is the number of events that were fetched and have not succeeded: waiting, in flight or dead letters.
+	Open       int64
+	Partitions []Partition // from which the consumer fetches
+}
+
+// Partition has the sequences between which a partition has unfinished events.
+type Partition struct {
+	Number         int
+	Frontier, Last int64
+}
+
+// looks has what the rules know of the whole group.
+type looks struct {
+	last      Progress
+	at        time.Time // of the last look that has worked; zero if there was none
+	triedAt   time.Time
+	heldSince int // how many events this consumer has given back since then
+}
+
+// countWaiting returns about how many events of the group wait.
+func (r *Rules) countWaiting() int {
+	l := &r.trouble.looks
+	return int(min(l.last.Waiting, 1<<30)) + l.heldSince
+}
+
+// areFewWaiting reports whether so few events wait that they are single failures.
+func (r *Rules) areFewWaiting() bool {
+	return !r.trouble.looks.at.IsZero() && r.countWaiting() < Threshold/2
+}
+
+// planLook adds a look at the group to the step, if one is due.
+func (r *Rules) planLook(step *Step, now time.Time) {
+	t := &r.trouble
+	interval := lookTime
+	switch {
+	case t.waking.search != nil && t.waking.search.partitions == nil:
+		interval = leastStepTime
+	case t.stall.isOn():
+		interval = stalledLookTime
+	}
+	if step.isDue(t.looks.triedAt.Add(interval), now) {
+		t.looks.triedAt = now
+		step.Look = true
+	}
+}
+
+// Looked notes what a look at the group has shown.
+func (r *Rules) Looked(p Progress, now time.Time) {
+	t := &r.trouble
+	// Nothing has succeeded here since the last look, so another process must have finished these events.
+	if t.stall.isOn() && !t.looks.at.Before(t.stall.since) && p.Open < t.looks.last.Open {
+		t.stall.asideUntil = now.Add(asideTime)
+	}
+	t.looks = looks{last: p, at: now, triedAt: now}
+	if s := t.waking.search; s != nil && s.partitions == nil {
+		s.partitions = append([]Partition{}, p.Partitions...)
+	}
+}

@@ -1,0 +1,114 @@
+package holds
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Status is what the rules need to know of the consumer.
+type Status struct {
+	// MayTryNewest and MayTryOthers are false while earlier tries keep their share of the handlers busy.
+	MayTryNewest, MayTryOthers bool
+	// The consumer need set the next two only if [Rules.IsWaking] returns true.
+	HasWoken      bool // it has a woken event that the handler has not finished
+	IsHoldingBack bool // the store does not yet have all events that it has held back
+}
+
+// Step says what the consumer has to do now.
+type Step struct {
+	TryNewest, TryOthers []Place // pass these kept events to the handlers
+	RetryNow             []Place // make these failed events due
+	Wake                 *Wake   // nil if there is nothing to wake
+	Look                 bool    // describe the group, and call Rules.Looked
+	Pace                 Pace
+
+	// These are for the log. Paused says that nothing succeeds, and Resumed that something does again.
+	Began, Ended    []Hold
+	Paused, Resumed *Stall
+
+	// Until is when to call Next again at the latest, or zero if the time does not matter. Also call it after a lease has ended.
+	Until time.Time
+}
+
+// isDue reports whether a time has come. If not, it makes sure that Next is called then.
+func (s *Step) isDue(at, now time.Time) bool {
+	if !at.After(now) {
+		return true
+	}
+	if s.Until.IsZero() || at.Before(s.Until) {
+		s.Until = at
+	}
+	return false
+}
+
+// IsWaking reports whether there are events to wake.
+func (r *Rules) IsWaking() bool { return r.trouble.waking.isBusy() }
+
+// Next returns what is due.
+func (r *Rules) Next(status Status, now time.Time) Step {
+	r.forgetOld(now)
+	if r.InTrouble() {
+		r.endTroubleIfOver(now)
+	}
+	step := r.news
+	r.news = Step{}
+	if !r.InTrouble() {
+		return step
+	}
+	r.planTries(&step, status, now)
+	r.planWake(&step, status, now)
+	r.planLook(&step, now)
+	r.planPace(&step, now)
+	r.planReports(&step, now)
+	return step
+}
+
+// maxReported is how many holds the log names at a time.
+const maxReported = 100
+
+// planReports adds the holds to the step that have lasted for a round. During a stall, the log says only that everything fails.
+func (r *Rules) planReports(step *Step, now time.Time) {
+	t := &r.trouble
+	if len(r.holds) == 0 || t.stall.isOn() || !step.isDue(t.reportedAt.Add(roundTime), now) {
+		return
+	}
+	t.reportedAt = now
+	var unreported []*hold
+	for _, h := range r.holds {
+		if !h.isReported {
+			unreported = append(unreported, h)
+		}
+	}
+	slices.SortFunc(unreported, func(a, b *hold) int { return compareHolds(a.Hold, b.Hold) })
+	room := max(maxReported-(len(r.holds)-len(unreported)), 0)
+	for _, h := range unreported[:min(len(unreported), room)] {
+		if step.isDue(h.Since.Add(roundTime), now) {
+			h.isReported = true
+			step.Began = append(step.Began, h.Hold)
+		}
+	}
+}
+
+// compareHolds puts wider holds first, and then older ones.
+func compareHolds(a, b Hold) int {
+	fields := []Field{Everything, Type, Key, Earlier}
+	byWidth := cmp.Compare(slices.Index(fields, a.Field), slices.Index(fields, b.Field))
+	return cmp.Or(byWidth, a.Since.Compare(b.Since), cmp.Compare(a.Value, b.Value))
+}
+
+// List returns what the consumer holds back, the widest hold first. It returns nothing if the last look has shown that no event waits.
+func (r *Rules) List(now time.Time) (all []Hold) {
+	t := &r.trouble
+	if !t.looks.at.IsZero() && r.countWaiting()+t.tries.countKept() == 0 {
+		return nil
+	}
+	for _, h := range r.holds {
+		all = append(all, h.Hold)
+	}
+	slices.SortFunc(all, compareHolds)
+	if len(all) == 0 && t.lastReason != "" && now.Sub(t.earlierSeen) < time.Minute && !t.waking.isBusy() {
+		all = append(all, Hold{Scope: Scope{Field: Earlier}, Reason: t.lastReason, Since: t.began})
+	}
+	return all
+}

@@ -1,0 +1,215 @@
+package holds
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Threshold is how many different events must fail in a row before a hold begins.
+const Threshold = 20
+
+// Failure describes an event whose handler has returned an error.
+type Failure struct {
+	Event
+	Reason string
+	// Delay is the time after which the event would come again without a hold. IsAsked says that the handler has chosen it.
+	Delay   time.Duration
+	IsAsked bool
+	// IsRepeat is true for the other failed events of a batch. They do not count, because the first one may be the reason.
+	IsRepeat bool
+}
+
+// Verdict says how to settle a failed event.
+type Verdict struct {
+	Delay         time.Duration
+	CountsAttempt bool
+	IsHeld        bool // the store must mark the event
+	IsExpected    bool // events like it are held, so the log need not mention it
+	IsNews        bool // the caller must call Rules.Next soon
+}
+
+// streak has the different events of a scope that have failed since its last success.
+type streak struct {
+	began    time.Time
+	failures []failure
+}
+
+type failure struct {
+	Event
+	at    time.Time
+	due   time.Time // of its retry; zero if the handler has asked for the delay, or the event is marked
+	isOld bool      // the event had failed before the streak began
+}
+
+// Failed notes a failure, and returns what becomes of the event.
+func (r *Rules) Failed(f *Failure, now time.Time) Verdict {
+	r.forgetOld(now)
+	holdsBefore := len(r.holds)
+	if f.WasWoken {
+		r.trouble.waking.noteFailure()
+	}
+	if r.findHold(&f.Event) == nil && !f.IsRepeat {
+		r.countFailure(f, now)
+	}
+	isExplained := false
+	for _, s := range f.scopes() {
+		if h := r.holds[s]; h != nil {
+			isExplained = true
+			h.failedIn = r.recoveries
+			h.seen = now
+		}
+	}
+	verdict := Verdict{Delay: f.Delay, CountsAttempt: true, IsNews: len(r.holds) > holdsBefore}
+	if !isExplained && (!f.WasHeld || r.areFewWaiting()) {
+		return verdict
+	}
+	r.noteTrouble(now)
+	r.trouble.lastReason = f.Reason
+	verdict.IsExpected = true
+	if !f.IsAsked {
+		verdict.IsHeld = true
+		verdict.Delay = r.chooseDelay(&f.Event, now)
+		verdict.CountsAttempt = r.countsAttempt(&f.Event, verdict.Delay, now)
+	}
+	if r.sparesLastAttempt(&f.Event, now) {
+		verdict.CountsAttempt = false
+	}
+	return verdict
+}
+
+// countFailure adds a failure that no hold explains to the streaks of its scopes, and begins holds for those that are long enough.
+func (r *Rules) countFailure(f *Failure, now time.Time) {
+	if r.group.OrderedPartitions > 0 {
+		r.countInOrder(f, now)
+		return
+	}
+	key, eventType := Scope{Key, f.Key}, Scope{Type, f.Type}
+	if known := r.findRecord(key); f.Key != "" && known.newHeld > 1 && !known.hasWorked {
+		// A wider hold has kept several events of this key, and none has worked since. Nineteen more failures would tell nothing new.
+		r.beginHold(key, f.Reason, now)
+		return
+	}
+	for _, s := range [...]Scope{everything, key, eventType} {
+		isExplained := r.findHold(&f.Event) != nil // by a hold that this failure has just begun
+		if isExplained || s != everything && s.Value == "" {
+			continue
+		}
+		known := r.touchRecord(s, now)
+		if f.isMarked() && known.hasWorked { // it has failed for a reason that new events of the scope do not share
+			continue
+		}
+		r.addFailure(&known.streak, f, now)
+		if s != everything {
+			known.streak.failures = slices.DeleteFunc(known.streak.failures, func(old failure) bool { return r.findHold(&old.Event) != nil })
+		}
+		if len(known.streak.failures) < Threshold {
+			if s == key && r.trouble.stall.isOn() { // it is the next failure after 20 in a row
+				r.retrySoon(&known.streak, now)
+				r.beginHold(key, f.Reason, now)
+			}
+			continue
+		}
+		r.retrySoon(&known.streak, now)
+		if s == everything {
+			r.holdWhatIsCommon(&known.streak, f.Reason, now)
+		} else {
+			known.streak = streak{}
+			r.beginHold(s, f.Reason, now)
+		}
+	}
+}
+
+// addFailure adds an event to a streak, or replaces its last failure.
+//
+// Bad events come again and again for hours. So one that had failed before the streak began counts only for 10 seconds: twenty of them
+// begin a hold only if they come faster than two a second.
+func (r *Rules) addFailure(s *streak, f *Failure, now time.Time) {
+	const oldTime = 10 * time.Second
+	if len(s.failures) == 0 {
+		s.began = now
+	}
+	added := failure{Event: f.Event, at: now}
+	added.Key = strings.Clone(f.Key)
+	added.Type = strings.Clone(f.Type)
+	added.isOld = !f.WasHeld && r.group.timeToReach(f.Attempt) > now.Sub(s.began)
+	if !f.IsAsked && !f.WasHeld {
+		added.due = now.Add(f.Delay)
+	}
+	s.failures = slices.DeleteFunc(s.failures, func(old failure) bool {
+		return old.Place == f.Place || old.isOld && now.Sub(old.at) > oldTime
+	})
+	s.failures = append(s.failures, added)
+}
+
+// holdWhatIsCommon begins holds after 20 events have failed without any success. If keys repeat among them, it holds the keys. One failure of
+// each stays in the streak, so that 20 different keys lead to a hold of their type, or of everything.
+func (r *Rules) holdWhatIsCommon(s *streak, reason string, now time.Time) {
+	r.beginStall(reason, now)
+	first := s.failures[0].Type
+	isOneType := first != "" && !slices.ContainsFunc(s.failures, func(f failure) bool { return f.Type != first })
+	onlyOthersWork := r.findRecord(everything).hasWorked && !r.findRecord(Scope{Type, first}).hasWorked
+	onePerKey := keepOnePerKey(s.failures)
+	switch {
+	case len(onePerKey) < Threshold && !(isOneType && onlyOthersWork):
+		for i := range onePerKey {
+			if key := onePerKey[i].Key; key != "" {
+				r.beginHold(Scope{Key, key}, reason, now)
+			}
+		}
+		s.failures = onePerKey
+	case isOneType:
+		r.beginHold(Scope{Type, first}, reason, now)
+		*s = streak{}
+	default:
+		r.beginHold(everything, reason, now)
+		*s = streak{}
+	}
+}
+
+// keepOnePerKey returns the first failure of each key, and all failures without a key.
+func keepOnePerKey(failures []failure) (kept []failure) {
+	isKept := make(map[string]bool)
+	for i := range failures {
+		key := failures[i].Key
+		if key == "" || !isKept[key] {
+			kept = append(kept, failures[i])
+		}
+		isKept[key] = true
+	}
+	return kept
+}
+
+// countInOrder is for a group that handles each partition in order. A partition stands still behind its first failure, so there are no
+// 20 different events. Five failures for each partition are enough.
+func (r *Rules) countInOrder(f *Failure, now time.Time) {
+	s := &r.touchRecord(everything, now).streak
+	added := failure{Event: Event{Place: f.Place}}
+	if !f.IsAsked && !f.WasHeld {
+		added.due = now.Add(f.Delay)
+	}
+	for i := range s.failures {
+		if s.failures[i].Place == f.Place {
+			s.failures[i].due = time.Time{}
+		}
+	}
+	s.failures = append(s.failures, added)
+	if len(s.failures) >= min(5*r.group.OrderedPartitions, Threshold) {
+		r.retrySoon(s, now)
+		*s = streak{}
+		r.beginStall(f.Reason, now)
+		r.beginHold(everything, f.Reason, now)
+	}
+}
+
+// retrySoon has the events of a streak made due if their retry is far away. They come back under the hold and get its mark, so that they
+// are woken with the others. No other process can have had them before their time, so no handler has asked for their delay.
+func (r *Rules) retrySoon(s *streak, now time.Time) {
+	const soon = 30 * time.Second
+	for i := range s.failures {
+		if f := &s.failures[i]; f.due.Sub(now) > soon {
+			r.news.RetryNow = append(r.news.RetryNow, f.Place)
+			f.due = time.Time{}
+		}
+	}
+}

@@ -1,0 +1,205 @@
+package holds
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Of the events that a consumer would give back, it keeps a few leased, and replaces them when a better one comes. In each round it
+// tries them:
+//
+//   - the newest event that has no mark, because new events may work although the backlog does not,
+//   - one of the type that has gone longest without a try,
+//   - two of the keys that have gone longest without a try.
+//
+// Four tries in 2.25 seconds stay below two failing calls a second.
+
+const (
+	roundTime = 2250 * time.Millisecond
+	// keyTries is how many tries of a round are chosen by key. It is goneKeyTries if the failing events seem gone for good: then
+	// they need many attempts to become dead letters.
+	keyTries, goneKeyTries = 2, 24
+)
+
+// tries has the events that are kept for the next round.
+type tries struct {
+	newest []Event // at most one
+	others []Event
+	// The newest event has rounds of its own, so that it need not wait for the others.
+	nextNewest, nextOthers time.Time
+}
+
+func (t *tries) countKept() int { return len(t.newest) + len(t.others) }
+
+func (r *Rules) countKeyTries() int {
+	if r.seemsGone() {
+		return goneKeyTries
+	}
+	return keyTries
+}
+
+// GiveBack is an event to release with a delay and the mark of a hold.
+type GiveBack struct {
+	Place
+	Delay time.Duration
+}
+
+// Sort decides what becomes of fetched events. Those whose isFree is true go to the handlers. The others stay leased, until they are in the
+// result of this or a later call, or [Rules.Next] returns them as tries. If events must be handled in order, pass only the first one.
+func (r *Rules) Sort(fetched []Event, now time.Time) (isFree []bool, giveBack []GiveBack) {
+	t := &r.trouble
+	isFree = make([]bool, len(fetched))
+	held := slices.Concat(t.tries.newest, t.tries.others)
+	kept := len(held)
+	for i := range fetched {
+		e := &fetched[i]
+		if at := slices.IndexFunc(held[:kept], func(old Event) bool { return old.Place == e.Place }); at >= 0 { // its lease was lost
+			held = slices.Delete(held, at, at+1)
+			kept--
+		}
+		if e.WasWoken && r.InTrouble() && now.Sub(t.queues.restarted) > leastDelay {
+			t.queues.restart(now)
+		}
+		blocking := r.findBlocking(e)
+		isFree[i] = blocking == nil && !e.isMarked()
+		if !isFree[i] {
+			r.noteHeld(e, blocking, now)
+			held = append(held, *e)
+		}
+	}
+	for _, e := range r.keepBest(held) {
+		giveBack = append(giveBack, GiveBack{Place: e.Place, Delay: r.chooseDelay(&e, now)})
+	}
+	return isFree, giveBack
+}
+
+// noteHeld notes an event that is kept from the handlers. Blocking is nil if only its mark does that.
+func (r *Rules) noteHeld(e *Event, blocking *hold, now time.Time) {
+	r.noteTrouble(now)
+	if blocking == nil {
+		r.trouble.earlierSeen = now
+		return
+	}
+	for _, s := range e.scopes() {
+		if h := r.holds[s]; h != nil {
+			h.seen = now
+			h.hasNew = h.hasNew || !e.WasHeld
+		}
+	}
+	if !e.WasHeld {
+		r.touchRecord(Scope{Key, e.Key}, now).newHeld++
+	}
+	if e.WasWoken && blocking.Field == Key {
+		r.trouble.waking.noteFailure()
+	}
+}
+
+// keepBest keeps the events for the next round, and returns the rest.
+func (r *Rules) keepBest(held []Event) (rest []Event) {
+	t := &r.trouble.tries
+	t.newest, t.others = nil, nil
+	if best := findBest(held, compareNovelty); best >= 0 && !held[best].isMarked() {
+		t.newest = []Event{held[best]}
+		held = slices.Delete(held, best, best+1)
+	}
+	var candidates []Event
+	for i := range held {
+		if len(t.newest) > 0 && addsNothing(&held[i], &t.newest[0]) {
+			rest = append(rest, held[i])
+		} else {
+			candidates = append(candidates, held[i])
+		}
+	}
+	compare := r.compareByType
+	for len(candidates) > 0 && len(t.others) <= r.countKeyTries() && t.countKept() < r.maxKept {
+		best := findBest(candidates, compare)
+		t.others = append(t.others, candidates[best])
+		candidates = slices.Delete(candidates, best, best+1)
+		compare = r.compareByKey
+	}
+	return append(rest, candidates...)
+}
+
+// addsNothing reports whether a try of the event would tell no more than that of the newest one.
+func addsNothing(e, newest *Event) bool {
+	return !e.isMarked() && e.Key == newest.Key && e.Type == newest.Type
+}
+
+// findBest returns the index of the first of the least events, or -1 if there are none.
+func findBest(events []Event, compare func(a, b *Event) int) int {
+	if len(events) == 0 {
+		return -1
+	}
+	best := 0
+	for i := 1; i < len(events); i++ {
+		if compare(&events[i], &events[best]) < 0 {
+			best = i
+		}
+	}
+	return best
+}
+
+// compareNovelty puts events without a mark first, among them those that have never failed, and among those the newest.
+func compareNovelty(a, b *Event) int {
+	rank := func(e *Event) int {
+		if e.isMarked() {
+			return 3
+		}
+		return min(e.Attempt, 2)
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), b.Time.Compare(a.Time), cmp.Compare(b.Sequence, a.Sequence))
+}
+
+// compareByType puts the type first that has gone longest without a try.
+func (r *Rules) compareByType(a, b *Event) int {
+	if a.Type == b.Type {
+		return r.compareByKey(a, b)
+	}
+	return cmp.Or(r.findRecord(Scope{Type, a.Type}).lastTry.Compare(r.findRecord(Scope{Type, b.Type}).lastTry), r.compareByKey(a, b))
+}
+
+// compareByKey puts the key first that has gone longest without a try. Of two that never had one, the rarer is less like the failing ones.
+func (r *Rules) compareByKey(a, b *Event) int {
+	if a.Key == b.Key {
+		return cmp.Compare(a.Attempt, b.Attempt)
+	}
+	x, y := r.findRecord(Scope{Key, a.Key}), r.findRecord(Scope{Key, b.Key})
+	return cmp.Or(x.lastTry.Compare(y.lastTry), cmp.Compare(x.newHeld, y.newHeld), cmp.Compare(a.Attempt, b.Attempt))
+}
+
+// planTries adds the tries that are due to the step.
+func (r *Rules) planTries(step *Step, status Status, now time.Time) {
+	t := &r.trouble.tries
+	if len(t.newest) > 0 && status.MayTryNewest && step.isDue(t.nextNewest, now) {
+		step.TryNewest = r.noteTries(t.newest, now)
+		t.newest = nil
+		t.nextNewest = now.Add(roundTime)
+	}
+	if len(t.others) > 0 && status.MayTryOthers && step.isDue(t.nextOthers, now) {
+		step.TryOthers = r.noteTries(t.others, now)
+		t.others = nil
+		t.nextOthers = now.Add(roundTime)
+	}
+}
+
+func (r *Rules) noteTries(events []Event, now time.Time) (places []Place) {
+	for i := range events {
+		e := &events[i]
+		r.touchRecord(Scope{Key, e.Key}, now).lastTry = now
+		r.touchRecord(Scope{Type, e.Type}, now).lastTry = now
+		places = append(places, e.Place)
+	}
+	r.trouble.stall.tries += len(events)
+	return places
+}
+
+// DropKept forgets the events that are kept for tries, and returns them. The caller releases them.
+func (r *Rules) DropKept() (places []Place) {
+	t := &r.trouble.tries
+	for _, e := range slices.Concat(t.newest, t.others) {
+		places = append(places, e.Place)
+	}
+	t.newest, t.others = nil, nil
+	return places
+}

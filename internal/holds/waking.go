@@ -1,0 +1,226 @@
+package holds
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// A success says that some held events would work now, but not which. To wake a million events that still fail would cost another pass
+// over all of them. So the consumer wakes those that are most like the success:
+//
+//   - the events of its key,
+//   - its neighbours in the log: 8 on each side, then 32, 128 and so on, until a step brings only failures. That is the search.
+//
+// After an outage, the search reaches the whole backlog within seconds. If only the newest events work, it stops where the bad ones begin.
+
+const (
+	firstReach  = 8 // sequences on each side, in all partitions together
+	reachFactor = 4
+	// A step of the search ends when its events are settled, but not before leastStepTime, so that the consumer can fetch them. If events
+	// succeed, it ends after mostStepTime.
+	leastStepTime, mostStepTime = 500 * time.Millisecond, 10 * time.Second
+	// failuresToStop is how many woken events must fail in a row to stop the search. Fewer may be single bad events.
+	failuresToStop = 4
+	maxKeysInCall  = 1000
+)
+
+// Range is a range of sequences. It includes both ends.
+type Range struct{ From, To int64 }
+
+// Wake asks to make marked events due: those with the keys, or those in the ranges of each partition. Call [Rules.Woke] with the result.
+type Wake struct {
+	Keys   []string
+	Ranges map[int][]Range
+}
+
+type waking struct {
+	keys       []string // to wake
+	search     *search  // nil if there is none
+	call       *Wake    // under way, or to be repeated
+	isCalling  bool
+	notBefore  time.Time // of the next call
+	waitsSince time.Time // for events that are on their way to the store; zero if it does not
+}
+
+type search struct {
+	center Place
+	// partitions has the extent of the log. It is nil until the rules have got it from a look at the group.
+	partitions []Partition
+	reach      int64 // on each side of the center, in each partition; 0 before the first step
+
+	stepBegan      time.Time // zero if the last step has woken nothing
+	hasSuccess     bool      // in this step
+	hasEverSuccess bool
+	failuresInRow  int
+}
+
+func (w *waking) isBusy() bool { return len(w.keys) > 0 || w.search != nil || w.call != nil }
+
+// noteFailure notes that a woken event has failed, or that its key still fails.
+func (w *waking) noteFailure() {
+	if w.search != nil {
+		w.search.failuresInRow++
+	}
+}
+
+// recoverAfter ends the holds of an event that has succeeded, and plans what to wake. It reports whether there is something to do.
+func (r *Rules) recoverAfter(e *Event, now time.Time) (isNews bool) {
+	t := &r.trouble
+	if s := t.waking.search; s != nil && e.WasWoken {
+		s.hasSuccess = true
+		s.hasEverSuccess = true
+		s.failuresInRow = 0
+	}
+	othersMayWork := e.isMarked()
+	for _, s := range e.scopes() {
+		h := r.holds[s]
+		if h == nil {
+			continue
+		}
+		r.endHold(h)
+		isNews = true
+		// If a new event ends a hold that has only stopped woken ones, these have just been tried.
+		othersMayWork = othersMayWork || e.WasHeld || h.hasNew
+		if h.hasNew && s.Field != Key {
+			t.waking.keys = append(t.waking.keys, r.findRareKeys()...)
+		}
+	}
+	// A new event says less about the older ones of its key. So only the first one that works wakes them.
+	key := r.findRecord(Scope{Key, e.Key})
+	isFirstOfKey := !key.hasWorked && (isNews || !e.WasHeld && key.newHeld > 0)
+	if e.Key != "" && (e.isMarked() || isFirstOfKey) {
+		t.waking.keys = append(t.waking.keys, e.Key)
+		isNews = true
+	}
+	if !othersMayWork {
+		return isNews
+	}
+	r.recoveries++
+	t.tries.nextNewest, t.tries.nextOthers = time.Time{}, time.Time{}
+	if t.waking.search == nil {
+		t.waking.search = &search{center: e.Place}
+		t.queues.restart(now)
+	}
+	return true
+}
+
+// findRareKeys returns the keys of which a wide hold has kept far fewer events than of the others. If a few customers have filled the log
+// with failing events, these are the healthy ones in between.
+func (r *Rules) findRareKeys() (rare []string) {
+	const rarity = 4
+	var events, squares int64
+	for s, known := range r.records {
+		if s.Field == Key {
+			events += int64(known.newHeld)
+			squares += int64(known.newHeld) * int64(known.newHeld)
+		}
+	}
+	for s, known := range r.records {
+		// The key of an average event has squares/events events.
+		isRare := known.newHeld > 0 && rarity*int64(known.newHeld)*events < squares
+		if s.Field == Key && s.Value != "" && isRare && r.holds[s] == nil {
+			rare = append(rare, s.Value)
+			known.newHeld = 0
+		}
+	}
+	return rare
+}
+
+// planWake adds the next call that wakes events to the step, if it is time for one.
+func (r *Rules) planWake(step *Step, status Status, now time.Time) {
+	w := &r.trouble.waking
+	if w.isCalling || !w.isBusy() || !step.isDue(w.notBefore, now) {
+		return
+	}
+	if w.call == nil && status.IsHoldingBack { // a call would miss the events that are on their way to the store
+		w.waitsSince = cmp.Or(w.waitsSince, now)
+		if !step.isDue(w.waitsSince.Add(time.Second), now) {
+			return
+		}
+	}
+	w.waitsSince = time.Time{}
+	if w.call == nil && len(w.keys) > 0 {
+		slices.Sort(w.keys)
+		w.keys = slices.Compact(w.keys)
+		n := min(len(w.keys), maxKeysInCall)
+		w.call = &Wake{Keys: w.keys[:n:n]}
+		w.keys = w.keys[n:]
+	}
+	if w.call == nil {
+		w.call = r.continueSearch(step, status, now)
+	}
+	step.Wake = w.call
+	w.isCalling = w.call != nil
+}
+
+// continueSearch returns the next step of the search. It returns nil if the search has to wait, or has ended.
+func (r *Rules) continueSearch(step *Step, status Status, now time.Time) *Wake {
+	s := r.trouble.waking.search
+	if s.partitions == nil {
+		return nil
+	}
+	if !s.stepBegan.IsZero() {
+		end := s.stepBegan.Add(leastStepTime)
+		if status.HasWoken {
+			end = s.stepBegan.Add(mostStepTime)
+		}
+		if status.HasWoken && !s.hasEverSuccess || !step.isDue(end, now) {
+			return nil
+		}
+	}
+	var ranges map[int][]Range
+	if s.hasSuccess || s.failuresInRow < failuresToStop {
+		ranges = s.widen()
+	}
+	if len(ranges) == 0 {
+		r.trouble.waking.search = nil
+		return nil
+	}
+	s.hasSuccess = false
+	return &Wake{Ranges: ranges}
+}
+
+// widen returns the sequences that the next step adds. In the other partitions, the center is as far from the end as in its own.
+func (s *search) widen() map[int][]Range {
+	before := s.reach
+	s.reach = max(reachFactor*before, firstReach/int64(max(len(s.partitions), 1)), 1)
+	fromEnd := int64(0)
+	for _, p := range s.partitions {
+		if p.Number == s.center.Partition {
+			fromEnd = max(p.Last-s.center.Sequence, 0)
+		}
+	}
+	ranges := make(map[int][]Range)
+	for _, p := range s.partitions {
+		center := max(p.Last-fromEnd, p.Frontier)
+		added := []Range{{center - s.reach, center + s.reach}}
+		if before > 0 {
+			added = []Range{{center - s.reach, center - before - 1}, {center + before + 1, center + s.reach}}
+		}
+		for _, a := range added {
+			open := Range{From: max(a.From, p.Frontier+1), To: min(a.To, p.Last)}
+			if open.From <= open.To {
+				ranges[p.Number] = append(ranges[p.Number], open)
+			}
+		}
+	}
+	return ranges
+}
+
+// Woke notes how many events the last [Wake] has made due. If the store could not be reached, pass false: the call is repeated.
+func (r *Rules) Woke(count int64, isDone bool, now time.Time) {
+	w := &r.trouble.waking
+	w.isCalling = false
+	if !isDone {
+		w.notBefore = now.Add(roundTime)
+		return
+	}
+	if w.search != nil && w.call.Ranges != nil {
+		w.search.stepBegan = time.Time{}
+		if count > 0 {
+			w.search.stepBegan = now
+		}
+	}
+	w.call = nil
+}

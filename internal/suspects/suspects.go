@@ -1,0 +1,213 @@
+// Package suspects decides when a process handles events that may have crashed it.
+//
+// A suspect is an event whose process has ended twice while it held the event. Nobody can see why a process has ended. But if it ends again
+// while it handles that event and nothing else, the event is the reason, and no other event is blamed. So a process that finds suspects
+// isolates them: none of its consumers fetches, their handlers finish, and then one consumer handles suspects one by one.
+//
+//	working ── suspects found ──> emptying ── nothing in flight ──> handling ── 2 s are over ──> working (rest)
+//	                                  └──────────── the next suspect ───┘
+//
+// After a series of kills, every process has suspects. So after an isolation of 2 seconds, a process does its other work for 6 seconds. It
+// also ends an isolation early if all other processes have stopped, too; see standstill.go.
+//
+// The package has no I/O, no clock, no lock and no goroutine. The caller passes the time, and does what [Consumer.Next] returns. One lock
+// must guard a [Process] and all its consumers.
+package suspects
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"time"
+)
+
+const (
+	// emptyingTime is how long a process waits for its handlers to finish. Then a suspect begins beside those that still work.
+	emptyingTime = 10 * time.Second
+	// aloneTime is how long a suspect may keep its process from other work.
+	aloneTime = time.Minute
+	// leastAloneTime is how long a suspect stays alone even if its process yields.
+	leastAloneTime = time.Second
+	// isolationTime is the time after which an isolation begins no further suspect.
+	isolationTime = 2 * time.Second
+	// restFactor says how much longer than an isolation the process does other work afterwards. That is at most aloneTime.
+	restFactor = 3
+	// PollTime is how often a consumer looks whether the other consumers of its process have changed.
+	PollTime = 10 * time.Millisecond
+)
+
+// Process is what the consumers of one process share. The zero value is ready.
+type Process struct {
+	isolating   *Consumer // nil if all consumers may fetch
+	since       time.Time // when it began
+	restUntil   time.Time // when the next isolation may begin
+	yieldsSince time.Time // when the process first ended an isolation for the sake of others; zero after a whole one
+}
+
+// EndRest lets the next isolation begin at once. Call it if the process has nothing else to do.
+func (p *Process) EndRest() { p.restUntil = time.Time{} }
+
+// Reset forgets the past. Call it when the last consumer has stopped.
+func (p *Process) Reset() { *p = Process{} }
+
+type state int
+
+const (
+	working  state = iota // it fetches as usual
+	emptying              // it waits until it may fetch a suspect
+	handling              // a handler has a suspect
+)
+
+// Consumer has the state of one consumer or receiver.
+type Consumer struct {
+	process     *Process
+	random      *rand.Rand
+	state       state
+	hasSuspects bool      // a fetch has reported some
+	end         time.Time // of the isolation; zero before its first suspect
+	aloneSince  time.Time // when the present suspect began
+	watch       watch
+}
+
+// NewConsumer returns a consumer of the process that has found no suspects.
+func NewConsumer(p *Process, random *rand.Rand) *Consumer {
+	return &Consumer{process: p, random: random}
+}
+
+// Status is what the rules need to know of the consumer and its process.
+type Status struct {
+	HasFreeHandler bool
+	IsProcessEmpty bool // no consumer of the process has leases, or is about to get some
+	HasSuspect     bool // the last suspect is not settled yet
+}
+
+// Action says what a consumer does next.
+type Action int
+
+const (
+	// Work means to fetch as usual.
+	Work Action = iota
+	// Wait means to fetch nothing. Ask again when a lease has ended or a handler is free.
+	Wait
+	// MakeRoom means to give back the events that no handler has begun.
+	MakeRoom
+	// FetchSuspect means to fetch one suspect, pass it to a handler, and call [Consumer.Fetched].
+	FetchSuspect
+	// EndAlone means to tell the store that the suspect is no longer alone, and then to call [Consumer.Stop].
+	EndAlone
+	// Look means to describe the groups of the process, and call [Consumer.Looked].
+	Look
+)
+
+// Step says what to do next. For Work and Wait, Until is when to ask again at the latest; it is zero if the time does not matter.
+type Step struct {
+	Action Action
+	Until  time.Time
+}
+
+// MayFetch reports whether no other consumer of the process isolates suspects.
+func (c *Consumer) MayFetch() bool { return c.process.isolating == nil || c.process.isolating == c }
+
+// HasSuspects reports whether the consumer knows of suspects. Otherwise [Consumer.Next] needs no status.
+func (c *Consumer) HasSuspects() bool { return c.hasSuspects }
+
+// Found notes that a fetch has reported suspects. It returns true if their isolation begins now.
+func (c *Consumer) Found(now time.Time) (beginsNow bool) {
+	isNews := !c.hasSuspects
+	c.hasSuspects = true
+	return isNews && !now.Before(c.process.restUntil)
+}
+
+// Next returns what to do now.
+func (c *Consumer) Next(status Status, now time.Time) Step {
+	switch c.state {
+	case emptying:
+		return c.waitUntilEmpty(status, now)
+	case handling:
+		return c.waitForSuspect(status, now)
+	}
+	switch {
+	case !c.hasSuspects:
+		return Step{Action: Work}
+	case now.Before(c.process.restUntil):
+		return Step{Action: Work, Until: c.process.restUntil}
+	}
+	c.state = emptying
+	return Step{Action: MakeRoom}
+}
+
+func (c *Consumer) waitUntilEmpty(status Status, now time.Time) Step {
+	p := c.process
+	if !status.HasFreeHandler { // this may take long, so the other consumers go on
+		c.freeProcess(now)
+	}
+	if c.watch.mustYield || now.Before(p.restUntil) {
+		c.Stop(now)
+		return Step{Action: Work, Until: p.restUntil}
+	}
+	if !status.HasFreeHandler {
+		return Step{Action: Wait, Until: now.Add(time.Second)}
+	}
+	c.watch.begin(now)
+	if p.isolating == nil {
+		p.isolating = c
+		p.since = now
+	}
+	if p.isolating == c && (status.IsProcessEmpty || now.Sub(p.since) >= emptyingTime) {
+		c.end = cmp.Or(c.end, now.Add(isolationTime))
+		return Step{Action: FetchSuspect}
+	}
+	return c.waitOrLook(now.Add(PollTime), now)
+}
+
+// Fetched notes whether [FetchSuspect] has brought a suspect. If not, the consumer forgets them: an ordinary fetch finds those that are left.
+func (c *Consumer) Fetched(hasSuspect bool, now time.Time) {
+	if !hasSuspect {
+		c.hasSuspects = false
+		c.Stop(now)
+		return
+	}
+	c.state = handling
+	c.aloneSince = now
+}
+
+func (c *Consumer) waitForSuspect(status Status, now time.Time) Step {
+	if !status.HasSuspect {
+		c.state = emptying
+		if now.After(c.end) {
+			c.Stop(now)
+		}
+		return c.Next(status, now)
+	}
+	limit := aloneTime
+	if c.watch.mustYield {
+		limit = leastAloneTime
+	}
+	if end := c.aloneSince.Add(limit); now.Before(end) {
+		return c.waitOrLook(end, now)
+	}
+	c.hasSuspects = c.watch.mustYield // after a whole minute, the store shows the other suspects to other processes again
+	return Step{Action: EndAlone}
+}
+
+// Stop ends the consumer's isolation, if it has one.
+func (c *Consumer) Stop(now time.Time) {
+	c.freeProcess(now)
+	c.state = working
+	c.end = time.Time{}
+	c.watch = watch{}
+}
+
+// freeProcess lets the other consumers fetch again, and begins the rest.
+func (c *Consumer) freeProcess(now time.Time) {
+	p := c.process
+	if p.isolating != c {
+		return
+	}
+	p.isolating = nil
+	p.restUntil = now.Add(min(restFactor*now.Sub(p.since), aloneTime))
+	if c.watch.mustYield {
+		p.yieldsSince = cmp.Or(p.yieldsSince, now)
+	} else {
+		p.yieldsSince = time.Time{}
+	}
+}

@@ -1,0 +1,138 @@
+package rheo
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/holds"
+	"github.com/rheo-go/rheo/internal/suspects"
+	"github.com/rheo-go/rheo/store"
+)
+
+// dispatcher takes the events that a run fetches: the handlers of a consumer, or the callers of Receive.
+type dispatcher interface {
+	// countWanted returns how many events to fetch now.
+	countWanted() int
+	// dispatch receives what was fetched. The events of each batch must be handled in order.
+	dispatch(batches [][]*heldLease)
+	// hasFreeHandler reports whether an event would be handled at once.
+	hasFreeHandler() bool
+}
+
+// fetchLoop decides when a run fetches. It asks what to do next, does it, and waits, and only [run.wait] waits. So no rule can
+// suspend another one by accident. The rules for failing events are in package holds, and those for crashes in package suspects.
+// docs/design/consumers.md has a picture.
+type fetchLoop struct {
+	*run
+	to   dispatcher
+	poll time.Duration
+
+	// restUntil is the earliest time of the next fetch, after a failed one or while nothing succeeds.
+	restUntil time.Time
+	// emptyAt is when a fetch began that has found nothing. It is zero if there may be events.
+	emptyAt time.Time
+	pollAt  time.Time // when to look again after that
+}
+
+// fetchEvents leases events and passes them on, until the run stops or the store returns an error that waiting does not fix. Ctx
+// comes from letFinish.
+func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
+	hints, stopHints := r.client.watchStream(r.group.stream.name)
+	defer stopHints()
+	defer r.isolation.stop()
+	defer r.holds.stop(ctx)
+	l := &fetchLoop{run: r, to: to, poll: pollInterval(r.client.store)}
+	if _, ok := r.client.ownStore.(store.DueFinder); ok {
+		l.poll = 24 * time.Hour // the client looks for all groups together
+	}
+	for !r.isStopping() {
+		next, err := l.takeStep(ctx)
+		if err != nil {
+			return err
+		}
+		if next != nil && r.wait(*next, hints) == mayHaveEvents {
+			l.emptyAt = time.Time{}
+		}
+	}
+	return nil
+}
+
+// takeStep does what is due. It returns what to wait for, or nil if there may be more to do at once.
+func (l *fetchLoop) takeStep(ctx context.Context) (*waitFor, error) {
+	l.lookAtGroup(ctx)
+	isolation, mayFetch := l.isolation.next(l.to)
+	held := l.holds.takeStep(ctx, l.to, mayFetch && isolation.Action == suspects.Work)
+	var next *waitFor
+	var err error
+	switch {
+	case isolation.Action == suspects.Wait:
+		next = &waitFor{room: true}
+	case isolation.Action != suspects.Work:
+		l.isolation.takeAction(ctx, l.to, isolation.Action)
+		l.emptyAt = time.Time{}
+	case !mayFetch: // another run of the process isolates suspects
+		next = &waitFor{until: time.Now().Add(suspects.PollTime)}
+	default:
+		next, err = l.fetchIfDue(ctx, held.pace)
+	}
+	if next != nil {
+		next.endBy(isolation.Until)
+		next.endBy(held.until)
+		next.room = next.room || held.inTrouble // a try or a woken event may have ended
+	}
+	return next, err
+}
+
+// fetchIfDue makes one fetch, unless something speaks against it. Then it returns what to wait for.
+func (l *fetchLoop) fetchIfDue(ctx context.Context, pace holds.Pace) (*waitFor, error) {
+	now := time.Now()
+	if earliest := laterOf(l.restUntil, l.rate.nextFetch); now.Before(earliest) {
+		return &waitFor{until: earliest}, nil
+	}
+	if !l.emptyAt.IsZero() {
+		idle := waitFor{events: true, until: l.pollAt}
+		idle.endBy(l.settler.retries.next(l.emptyAt))
+		if now.Before(idle.until) {
+			return &idle, nil
+		}
+		l.emptyAt = time.Time{}
+	}
+	wanted := min(l.to.countWanted(), l.rate.maxFetch())
+	if wanted == 0 || l.renewer.isBehind() {
+		return &waitFor{room: true}, nil
+	}
+	return nil, l.fetch(ctx, wanted, pace)
+}
+
+// fetch leases events, passes on those that are not held back, and notes when the next fetch is due.
+func (l *fetchLoop) fetch(ctx context.Context, wanted int, pace holds.Pace) error {
+	limit := l.holds.chooseLimit(wanted, pace)
+	began := time.Now()
+	batches, report, err := l.leaseEvents(ctx, limit, false)
+	isolatesNow := report.SuspectDue && l.isolation.noteFound()
+	switch {
+	case l.endsRun(err):
+		return err
+	case err != nil:
+		l.restUntil = time.Now().Add(storeBackoff.delay(l.fetches.recordFailure(ctx, err)))
+		return nil
+	case isolatesNow: // the suspects must not wait for these
+		l.settler.releaseUnstarted(slices.Concat(batches...))
+		return nil
+	}
+	isEmpty := len(batches) == 0 && report.Skipped == 0 // behind skipped events there may be more
+	if free := l.holds.keepFree(batches, wanted); len(free) > 0 {
+		l.rate.recordFetch(began, free)
+		l.to.dispatch(free)
+	}
+	switch {
+	case pace == holds.OneInRound, pace == holds.InRounds && isEmpty:
+		l.restUntil = time.Now().Add(l.holds.chooseRest())
+	case isEmpty:
+		l.emptyAt = began
+		l.pollAt = time.Now().Add(l.poll)
+		l.isolation.noteIdle()
+	}
+	return nil
+}
