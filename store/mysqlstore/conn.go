@@ -3,6 +3,7 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -140,12 +141,36 @@ func (q *session) sendStatement(ctx context.Context, statement clause, does inte
 	return storeError(ctx, err, does)
 }
 
+// newTag returns a comment that no other session has.
+func newTag() string { return "/* rheo " + strconv.FormatUint(rand.Uint64(), 36) + " */ " }
+
 // killAbandoned ends a statement for whose answer nobody waits. When a context ends, the driver only closes the connection. A server
 // that waits for a row does not notice that, and keeps the other locks of the transaction for up to 50 seconds.
+//
+// It tries until the server answers, because the network may be why the statement was abandoned. Then the server never learns that the
+// connection is closed. Each such statement would get the row in its turn, and keep it for the whole wait_timeout.
 func (m *mysqlStore) killAbandoned(tag string) {
-	ctx, cancel := context.WithTimeout(m.life.Context(), 5*time.Second)
+	const pause = 500 * time.Millisecond
+	ctx, cancel := context.WithTimeout(m.life.Context(), time.Minute) // by default, no statement waits longer for a row
 	defer cancel()
-	_ = m.withConn(ctx, "", func(q *session) error { // if this fails, the statement ends later
+	for {
+		err := m.killTagged(ctx, tag)
+		if err == nil || errors.Is(err, rheo.ErrRefused) || errors.Is(err, rheo.ErrClosed) {
+			return
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// killTagged closes the connections that run a statement with the tag. It gives up soon, because the pool may lend it a lost connection.
+func (m *mysqlStore) killTagged(ctx context.Context, tag string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	return m.withConn(ctx, "", func(q *session) error {
 		ids, err := queryRows(ctx, q, scanNumber, "find-abandoned", tag)
 		for _, id := range ids {
 			_, err = q.exec(ctx, "kill", id)
@@ -181,7 +206,7 @@ func (m *mysqlStore) useConn(ctx context.Context, conn *sql.Conn, tag string, ru
 func (m *mysqlStore) withRetries(ctx context.Context, run func(*session) error) error {
 	const maxTries = 100
 	for try := 1; ; try++ {
-		err := m.withConn(ctx, "/* rheo "+strconv.FormatUint(rand.Uint64(), 36)+" */ ", run)
+		err := m.withConn(ctx, newTag(), run)
 		if !canRetry(err) || try == maxTries {
 			return err
 		}

@@ -23,6 +23,10 @@ func TestScheduledEventsAreFoundThroughAnIndex(t *testing.T) {
 	for what, call := range map[string]func() error{
 		"AppendDue": func() error { _, err := p.stream.AppendDue(ctx); return err },
 		"Cancel":    func() error { _, err := p.stream.Cancel(ctx, "", events[2].Name); return err },
+		"the next time": func() error { // MySQL and MariaDB have different plans for it
+			_, _, err := p.store.NextScheduled(ctx, []string{p.stream.Name()})
+			return err
+		},
 		"Trim": func() error {
 			_, err := p.store.Trim(ctx, store.TrimRequest{Stream: p.stream.Name(), Through: []int64{0, 0}, Limit: 1})
 			return err

@@ -50,7 +50,11 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	// A library may prepare each text and keep it, as GORM does with PrepareStmt. Then the values must not be in the text.
 	_, isPlain := t.tx.(*sql.Tx)
 	const spareBytes = 256 << 10 // an event must also fit into the longer statement that moves it to the log
-	return &txStore{own.mysql, &session{store: own.mysql, conn: t.tx, inTransaction: true, usesParameters: !isPlain, spareBytes: spareBytes}}, nil
+	q := &session{store: own.mysql, conn: t.tx, inTransaction: true, usesParameters: !isPlain, spareBytes: spareBytes}
+	if isPlain {
+		q.tag = newTag()
+	}
+	return &txStore{own.mysql, q}, nil
 }
 
 // txStore is the store with its Streams, Append and Settle in your transaction. Rheo calls no other method of it. It uses no other
