@@ -29,6 +29,9 @@ type SettingChange struct {
 	New  string `json:"new"`
 }
 
+// String returns a text such as "MaxAge from 7d to 30d".
+func (c SettingChange) String() string { return c.Name + " from " + c.Old + " to " + c.New }
+
 // maxRevision is the largest whole number that all readers of JSON keep exactly.
 const maxRevision = 1<<53 - 1
 

@@ -161,17 +161,25 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if start == Beginning {
 		ctx = store.AllowPending(ctx)
 	}
-	after, err := g.stream.resolvePosition(ctx, start)
+	stream, err := g.stream.readInfo(ctx, g.stream.client.store)
+	if err != nil {
+		return err
+	}
+	after, err := g.stream.resolveIn(ctx, &stream, start)
 	if err != nil {
 		return err
 	}
 	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
 		return g.stream.client.store.EnsureGroup(ctx, g.stream.name, g.name, c, after)
 	})
-	if result != nil {
-		logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c))
+	if result == nil {
+		return err
 	}
-	return err
+	if result.IsNew {
+		g.logCreation(ctx, start, &stream, after)
+	}
+	logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c))
+	return nil
 }
 
 // changeConfig makes a call that may change the configuration, and logs what it changes.
@@ -263,9 +271,15 @@ func (g *Group) storeOrdering(ctx context.Context, ordering Ordering) error {
 }
 
 // Delete removes the group with its progress and its dead letters. The events stay in the stream. Consumers that still run end with
-// [ErrNotFound], also if you create the group again.
+// [ErrNotFound], also if you create the group again. Delete logs a warning first if there are any.
+//
+// A program that calls [Stream.EnsureGroup] creates the group again when it restarts, and handles all events once more. So first deploy
+// a version without the group.
 func (g *Group) Delete(ctx context.Context) error {
 	err := g.checkCall(ctx)
+	if err == nil {
+		err = g.stream.warnOfConsumers(ctx, "deleting a group that has consumers; they end with an error, and their restart may create it again", g.name)
+	}
 	if err == nil {
 		err = g.stream.client.store.DeleteGroup(ctx, g.stream.name, g.name)
 	}

@@ -112,9 +112,12 @@ func (c *StreamConfig) checkLimits() error {
 }
 
 // Delete removes the stream with its events and groups. Consumers and calls of Tail that still run end with [ErrNotFound], also if you create
-// the stream again. Appends go to the new stream then.
+// the stream again. Appends go to the new stream then. Delete first logs a warning for each group that has consumers.
 func (s *Stream) Delete(ctx context.Context) error {
 	err := s.checkCall(ctx)
+	if err == nil {
+		err = s.warnOfConsumers(ctx, "deleting a stream that has consumers; they end with an error, and their restart may create it again")
+	}
 	if err == nil {
 		err = s.client.store.DeleteStream(ctx, s.name)
 		s.client.partitions.Delete(s.name)
@@ -160,9 +163,9 @@ func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 // EnsureGroup creates the group if it does not exist, and otherwise changes it to fit config. Call it when your program starts; many processes
 // may do so at the same time. Fields of config that are zero mean the default for a new group, and the present value for an existing one.
 // It logs each change, and running consumers notice it within a minute or two. To keep an old process from undoing it, set
-// [GroupConfig].Revision.
+// [GroupConfig].Revision. For a new group, it logs how many events lie ahead of it, and how many retention has already removed.
 //
-// It returns [ErrConflict] if the group exists with another Ordering. Only [Group.SetOrdering] changes that.
+// It returns [ErrConflict] if it would have to change the Ordering. Only [Group.SetOrdering] does that.
 func (s *Stream) EnsureGroup(ctx context.Context, name string, config *GroupConfig) (*Group, error) {
 	g := s.Group(name)
 	if err := g.ensureExists(ctx, config); err != nil {

@@ -30,6 +30,7 @@ type groupPage struct {
 	Event       *eventView // one of the events that wait for a retry
 	Charts      []*chart
 	Settings    string
+	Changed     string // the last change of the settings
 	Actions     []offer
 }
 
@@ -49,6 +50,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	page := &groupPage{GroupInfo: *g, Charts: newCharts(v.history.pointsOf(id)), Settings: describeSettings(g)}
+	page.Changed = describeLastChange(g.Config.Revision, g.LastChange)
 	pending, err := v.pendingEvents(ctx, g)
 	if err != nil {
 		return nil, err

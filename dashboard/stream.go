@@ -19,6 +19,7 @@ type streamPage struct {
 	Info      rheo.StreamInfo
 	Scheduled scheduleInfo
 	Keeps     string // which events the stream keeps
+	Changed   string // the last change of the settings
 	Advice    string // what to do about the group that keeps old events
 	Search    search
 	Columns   []string // the chosen fields
@@ -53,6 +54,7 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 		Title: name, Info: s.StreamInfo, Keeps: describeRetention(&s.Config), Search: parseSearch(v.Query),
 		Tables: []groupTable{v.newGroupTable(s, 1)}, Parts: compareParts(&s.StreamInfo),
 	}
+	page.Changed = describeLastChange(s.Config.Revision, s.LastChange)
 	page.Advice = "Let the group catch up, or delete it if nobody needs it."
 	if g := s.findGroup(s.HeldBy); g != nil && g.Paused != "" {
 		page.Advice = "The group is paused. Resume it, or delete it if nobody needs it."

@@ -198,8 +198,11 @@ func (c *copier) copyState(ctx context.Context, s *state) error {
 func (c *copier) finish(ctx context.Context) error {
 	config := c.source.Config
 	config.Partitions, config.IndexKeys = c.target.Config.Partitions, c.target.Config.IndexKeys
-	if err := c.to.store.EnsureStream(ctx, c.to.name, config); err != nil {
-		return err
+	for _, revision := range []int{0, config.Revision} { // first without it, because an operator may have changed the limits since the last run
+		config.Revision = revision
+		if err := c.to.store.EnsureStream(ctx, c.to.name, config); err != nil {
+			return err
+		}
 	}
 	var err error
 	if c.journal.last.Finished, err = c.to.digestProgress(ctx); err != nil {

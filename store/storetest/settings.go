@@ -128,8 +128,8 @@ func lastChangeIsKept(s *subject) {
 		}
 		return fmt.Sprint(c.Process, c.Settings)
 	}
-	equal(s, "last change of the stream", describe(s.streamInfo().LastChange), "deploy[{MaxAge none 2d}]")
-	equal(s, "last change of the group", describe(s.groupInfo("g").LastChange), "deploy[{MaxAttempts 25 3}]")
+	equal(s, "last change of the stream", describe(s.streamInfo().LastChange), "deploy[MaxAge from none to 2d]")
+	equal(s, "last change of the group", describe(s.groupInfo("g").LastChange), "deploy[MaxAttempts from 25 to 3]")
 }
 
 // rewriteDocuments passes the stored documents of the stream and of the group g to rewrite, and stores the results.

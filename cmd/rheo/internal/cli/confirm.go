@@ -8,12 +8,36 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/rheo-go/rheo"
 )
 
 var errNotConfirmed = errors.New("nothing has changed")
 
 func addConfirm(cmd *cobra.Command, to *bool) {
 	cmd.Flags().BoolVar(to, "confirm", false, "do it without a question")
+}
+
+// noteConsumers tells a person who is about to delete groups that they have consumers.
+func (a *app) noteConsumers(groups ...rheo.GroupInfo) {
+	const mostNames = 3
+	var names []string
+	for i := range groups {
+		if groups[i].HasConsumers || groups[i].InFlight > 0 {
+			names = append(names, groups[i].Name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	which := "group " + names[0]
+	if len(names) > mostNames {
+		which = countOf(len(names), "group")
+	} else if len(names) > 1 {
+		which = "groups " + strings.Join(names, ", ")
+	}
+	a.printNote("Consumers of %s are running, or were in the last two minutes. They will end with an error, and their restart may create "+
+		"again what you delete. So first deploy a version that does not use it.", which)
 }
 
 // confirm asks whether to go on. Warning says what the command will do. If there is nobody to ask, the flag --confirm is needed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"strconv"
 
@@ -13,39 +14,67 @@ import (
 )
 
 func (a *app) newGroupCommand() *cobra.Command {
-	return newParentCommand("group", "Create, list, describe, pause, move and delete groups",
-		a.newGroupCreateCommand(), a.addWatch(a.newGroupListCommand()), a.addWatch(a.newGroupInfoCommand()), a.newGroupPauseCommand(),
-		a.newGroupResumeCommand(), a.newGroupSeekCommand(), a.newGroupDeleteCommand())
+	return newParentCommand("group", "Create, change, list, describe, pause, move and delete groups",
+		a.newGroupCreateCommand(), a.newGroupSetCommand(), a.addWatch(a.newGroupListCommand()), a.addWatch(a.newGroupInfoCommand()),
+		a.newGroupPauseCommand(), a.newGroupResumeCommand(), a.newGroupSeekCommand(), a.newGroupDeleteCommand())
 }
 
 const groupCreateHelp = `Creates a group: a reader of the stream that remembers which events it has
-finished. Groups do not affect each other. If the group exists already, it gets
-the settings that you give, and keeps everything else. A new --ordering holds
-for the events that consumers fetch from then on; key and partition remove the
-limit of --max-per-key.
+finished. Groups do not affect each other. If the group exists already, the
+command changes its settings, as "rheo group set" does.
 
-With --type, --key and --where, the group gets only events that meet all of
+` + groupSettingsHelp + "\n\n" + positionHelp
+
+const groupSetHelp = `Changes the settings of a group that exists. Those that you leave out stay as
+they are, but --type, --key and --where together replace the whole filter.
+Running consumers follow within two minutes. A new --ordering holds for the
+events that they fetch from now on; key and partition remove the limit of
+--max-per-key.
+
+` + groupSettingsHelp + "\n\n" + revisionHelp
+
+const groupSettingsHelp = `With --type, --key and --where, the group gets only events that meet all of
 them. Others cost it next to nothing. "rheo query --help" explains conditions.
 
 If a handler fails, the event is delivered again after the retry delay, which
-doubles each time. After --max-attempts it becomes a dead letter.
-
-` + positionHelp
+doubles each time. After --max-attempts it becomes a dead letter.`
 
 func (a *app) newGroupCreateCommand() *cobra.Command {
-	const mostAttempts, mostPerKey = 1_000_000, 10_000
 	var config rheo.GroupConfig
 	var ordering string
-	cmd := a.newCommand("create STREAM GROUP [flags]", "Create a group, or change its settings", cobra.ExactArgs(2),
+	cmd := a.newCommand("create STREAM GROUP [flags]", "Create a group", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			config.Ordering = rheo.Ordering(ordering)
 			return a.withStore(ctx, func(c *connection) error {
-				return a.createGroup(ctx, c.Stream(args[0]), args[1], &config)
+				return a.ensureGroup(ctx, c.Stream(args[0]), args[1], &config, createMissing)
 			})
 		})
 	cmd.Long = groupCreateHelp
 	cmd.Flags().Var(positionFlag{&config.Start}, "start", "where the group begins (default beginning)")
-	addChoice(cmd, &ordering, "ordering", []string{string(rheo.OrderingKey), string(rheo.OrderingPartition), string(rheo.OrderingNone)},
+	addGroupSettings(cmd, &config, &ordering)
+	return cmd
+}
+
+func (a *app) newGroupSetCommand() *cobra.Command {
+	var config rheo.GroupConfig
+	var ordering string
+	cmd := a.newCommand("set STREAM GROUP [flags]", "Change the settings of a group", cobra.ExactArgs(2),
+		func(ctx context.Context, args []string) error {
+			config.Ordering = rheo.Ordering(ordering)
+			return a.withStore(ctx, func(c *connection) error {
+				return a.ensureGroup(ctx, c.Stream(args[0]), args[1], &config, refuseMissing)
+			})
+		})
+	cmd.Long = groupSetHelp
+	cmd.Example = `  rheo group set orders billing --max-attempts 50`
+	addGroupSettings(cmd, &config, &ordering)
+	return a.asSetCommand(cmd)
+}
+
+// addGroupSettings adds the flags for the settings that can be changed later.
+func addGroupSettings(cmd *cobra.Command, config *rheo.GroupConfig, ordering *string) {
+	const mostAttempts, mostPerKey = 1_000_000, 10_000
+	addChoice(cmd, ordering, "ordering", []string{string(rheo.OrderingKey), string(rheo.OrderingPartition), string(rheo.OrderingNone)},
 		"handle the events of each key or each partition one after the other (default none)")
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxPerKey, 1, mostPerKey}, func() { config.MaxPerKey = -1 }}, "max-per-key",
 		"handle at most so many events of a key at the same time, in any order (default no limit)")
@@ -56,11 +85,13 @@ func (a *app) newGroupCreateCommand() *cobra.Command {
 	cmd.Flags().Var(whereFlag{&config.Filter.Where}, "where", "deliver only events that meet this condition")
 	addDelay(cmd, &config.MinRetryDelay, "min-retry-delay", "the time until the second attempt (default 1s)")
 	addDelay(cmd, &config.MaxRetryDelay, "max-retry-delay", "the longest time until the next attempt (default 1h)")
-	return cmd
 }
 
-func (a *app) createGroup(ctx context.Context, stream *rheo.Stream, name string, config *rheo.GroupConfig) error {
+func (a *app) ensureGroup(ctx context.Context, stream *rheo.Stream, name string, config *rheo.GroupConfig, ifMissing whenMissing) error {
 	before, err := stream.Group(name).Info(ctx)
+	if err != nil && ifMissing == refuseMissing {
+		return err
+	}
 	existed := err == nil
 	if existed && config.Ordering != "" {
 		if err := changeOrdering(ctx, stream, &before, config); err != nil {
@@ -82,6 +113,9 @@ func (a *app) createGroup(ctx context.Context, stream *rheo.Stream, name string,
 	switch {
 	case existed && !reflect.DeepEqual(before.Config, info.Config):
 		text = "changed group %s of stream %s: %s unfinished"
+		defer a.noteRevision(info.Config.Revision)
+	case ifMissing == refuseMissing:
+		text = "group %s of stream %s has these settings already: %s unfinished"
 	case existed:
 		text = "group %s of stream %s exists already: %s unfinished"
 	}
@@ -187,6 +221,9 @@ func (a *app) describeGroup(g *rheo.GroupInfo) error {
 			return err
 		}
 	}
+	if err := a.printLastChange(g.Config.Revision, g.LastChange); err != nil {
+		return err
+	}
 	t := newTable(">PARTITION", ">UNFINISHED", ">IN FLIGHT", ">RETRYING", ">LAG", ">FRONTIER", ">LAST", ">OLDEST")
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
@@ -258,6 +295,8 @@ func (a *app) newGroupDeleteCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				a.noteConsumers(info)
+				a.logLevel = slog.LevelError // the library would repeat that
 				if !confirmed {
 					warning := fmt.Sprintf("this deletes group %s, with %s unfinished and %s", args[1],
 						countOf(info.Unfinished, "event"), countOf(info.DeadLetters, "dead letter"))
@@ -271,7 +310,7 @@ func (a *app) newGroupDeleteCommand() *cobra.Command {
 				return a.printResult(map[string]any{"stream": args[0], "deleted": args[1]}, "deleted group %s of stream %s", args[1], args[0])
 			})
 		})
-	cmd.Long = "Deletes a group. The events of the stream stay, and other groups do not notice.\nConsumers of the group end with an error."
+	cmd.Long = "Deletes a group. The events of the stream stay, and other groups do not notice.\nConsumers of the group end with an error, and their restart may create it again.\nSo first deploy a version without the group."
 	addConfirm(cmd, &confirmed)
 	return a.refuseEmptyFlags(cmd)
 }

@@ -25,7 +25,7 @@ func TestLimits(t *testing.T) {
 		contains(s.t, s.ok("stream", "create", "n", "--max-events", "none", "--max-age", "30d", "--abandoned-after", "90d"), "changed the limits of stream n")
 		contains(s.t, s.ok("stream", "info", "n"), "keeps events for 30 days; ignores groups that had no consumer for 90 days")
 		s.ok("stream", "create", "n", "--max-age", "none")
-		contains(s.t, s.run("trim", "n").stderr, "stream create n --max-age 30d")
+		contains(s.t, s.run("trim", "n").stderr, "stream set n --max-age 30d")
 		s.refused(exitUsage, "none", "stream", "create", "n", "--max-age", "soon")
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -15,19 +16,23 @@ import (
 )
 
 func (a *app) newStreamCommand() *cobra.Command {
-	return newParentCommand("stream", "Create, list, describe and delete streams",
-		a.newStreamCreateCommand(), a.addWatch(a.newStreamListCommand()), a.addWatch(a.newStreamInfoCommand()),
+	return newParentCommand("stream", "Create, change, list, describe and delete streams",
+		a.newStreamCreateCommand(), a.newStreamSetCommand(), a.addWatch(a.newStreamListCommand()), a.addWatch(a.newStreamInfoCommand()),
 		a.newStreamDeleteCommand())
 }
 
+const limitsHelp = `--max-age and --max-events remove old events in small steps while consumers run.
+Events that a group has not finished stay, unless the group has had no consumer
+for the time --abandoned-after. To remove a limit, give it the value none.`
+
 func (a *app) newStreamCreateCommand() *cobra.Command {
 	var config rheo.StreamConfig
-	cmd := a.newCommand("create STREAM [flags]", "Create a stream, or change its limits", cobra.ExactArgs(1),
+	cmd := a.newCommand("create STREAM [flags]", "Create a stream", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) error {
-			return a.withStoreFor(ctx, creating, func(c *connection) error { return a.createStream(ctx, c, args[0], &config) })
+			return a.withStoreFor(ctx, creating, func(c *connection) error { return a.ensureStream(ctx, c, args[0], &config, createMissing) })
 		})
 	cmd.Long = `Creates a stream, and the store if it does not exist. If the stream exists
-already, it gets the limits that you give, and keeps everything else.
+already, the command changes its limits, as "rheo stream set" does.
 
 Events with the same key are in the same partition. A group with --ordering
 partition handles one event of each partition at a time, so it needs several.
@@ -36,21 +41,40 @@ Other groups do not. The number of partitions cannot be changed later.
 With --index-keys, a query by key reads only the events of that key. Appends
 become slower. You cannot add the index later.
 
---max-age and --max-events remove old events in small steps while consumers run.
-Events that a group has not finished stay, unless the group has had no consumer
-for the time --abandoned-after. To remove a limit, give it the value none.`
-	cmd.Example = `  rheo stream create orders --partitions 16 --max-age 30d
-  rheo stream create orders --max-events none`
+` + limitsHelp
+	cmd.Example = `  rheo stream create orders --partitions 16 --max-age 30d`
 	addInt(cmd, &config.Partitions, "partitions", 0, 1, store.MaxPartitions, "how many partitions (default 1)")
 	cmd.Flags().BoolVar(&config.IndexKeys, "index-keys", false, "keep an index by key")
-	addAge(cmd, &config.MaxAge, time.Second, "max-age", "keep events for so long, such as 12h or 30d (default: forever)")
-	addCount(cmd, &config.MaxEvents, "max-events", "keep so many events (default: all)")
-	addAge(cmd, &config.AbandonedAfter, 10*time.Minute, "abandoned-after", "ignore groups that had no consumer for so long (default: never)")
+	addLimits(cmd, &config)
 	return cmd
 }
 
-func (a *app) createStream(ctx context.Context, c *connection, name string, config *rheo.StreamConfig) error {
+func addLimits(cmd *cobra.Command, config *rheo.StreamConfig) {
+	addAge(cmd, &config.MaxAge, time.Second, "max-age", "keep events for so long, such as 12h or 30d (default: forever)")
+	addCount(cmd, &config.MaxEvents, "max-events", "keep so many events (default: all)")
+	addAge(cmd, &config.AbandonedAfter, 10*time.Minute, "abandoned-after", "ignore groups that had no consumer for so long (default: never)")
+}
+
+func (a *app) newStreamSetCommand() *cobra.Command {
+	var config rheo.StreamConfig
+	cmd := a.newCommand("set STREAM [flags]", "Change the limits of a stream", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		return a.withStore(ctx, func(c *connection) error { return a.ensureStream(ctx, c, args[0], &config, refuseMissing) })
+	})
+	cmd.Long = `Changes the limits of a stream that exists. Those that you leave out stay as
+they are.
+
+` + limitsHelp + "\n\n" + revisionHelp
+	cmd.Example = `  rheo stream set orders --max-age 30d
+  rheo stream set orders --max-events none`
+	addLimits(cmd, &config)
+	return a.asSetCommand(cmd)
+}
+
+func (a *app) ensureStream(ctx context.Context, c *connection, name string, config *rheo.StreamConfig, ifMissing whenMissing) error {
 	before, err := c.Stream(name).Info(ctx)
+	if err != nil && ifMissing == refuseMissing {
+		return err
+	}
 	existed := err == nil
 	stream, err := c.EnsureStream(ctx, name, config)
 	if errors.Is(err, rheo.ErrConflict) {
@@ -71,6 +95,9 @@ func (a *app) createStream(ctx context.Context, c *connection, name string, conf
 	switch {
 	case existed && before.Config != info.Config:
 		text = "changed the limits of stream %s with %s"
+		defer a.noteRevision(info.Config.Revision)
+	case ifMissing == refuseMissing:
+		text = "stream %s with %s has these limits already"
 	case existed:
 		text = "stream %s exists already, with %s"
 	}
@@ -117,6 +144,9 @@ func (a *app) newStreamInfoCommand() *cobra.Command {
 				if err := a.printText("has an index by key"); err != nil {
 					return err
 				}
+			}
+			if err := a.printLastChange(info.Config.Revision, info.LastChange); err != nil {
+				return err
 			}
 			a.noteOverdue(&info)
 			if n := countScheduled(ctx, c.Stream(args[0])); n > 0 {
@@ -171,6 +201,8 @@ func (a *app) newStreamDeleteCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				a.noteConsumers(groups...)
+				a.logLevel = slog.LevelError // the library would repeat that
 				if !confirmed {
 					events := countOf(info.Events, "event")
 					if n := countScheduled(ctx, stream); n > 0 {

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const trimHelp = `Removes the events that --max-age and --max-events of "rheo stream create" no
+const trimHelp = `Removes the events that --max-age and --max-events of "rheo stream set" no
 longer allow. Running consumers do the same in the background, so you need this
 command only if you do not want to wait for them.
 
@@ -28,7 +28,7 @@ func (a *app) newTrimCommand() *cobra.Command {
 					return err
 				}
 				if info.Config.MaxAge <= 0 && info.Config.MaxEvents <= 0 {
-					a.suggest("The stream has no limits. To set one", "stream create", args, "--max-age", "30d")
+					a.suggest("The stream has no limits. To set one", "stream set", args, "--max-age", "30d")
 				}
 				a.noteOverdue(&info)
 				return a.printResult(map[string]any{"stream": args[0], "removed": n}, "removed %s from stream %s", countOf(n, "event"), args[0])

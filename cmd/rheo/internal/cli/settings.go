@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/rheo-go/rheo"
+)
+
+const revisionHelp = `A program undoes your change at its next start if it sets the same setting,
+unless it has a Revision. Then your change stays until the program raises that.`
+
+// whenMissing says what a command does if its stream or group does not exist.
+type whenMissing int
+
+const (
+	createMissing whenMissing = iota
+	refuseMissing
+)
+
+// asSetCommand is for a command whose own flags are settings. The command needs at least one, and prints each change.
+func (a *app) asSetCommand(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		f.Usage, _, _ = strings.Cut(f.Usage, " (default") // a setting that you leave out keeps its value
+	})
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		hasSetting := false
+		cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { hasSetting = hasSetting || f.Changed })
+		if !hasSetting {
+			return usagef("give at least one setting to change")
+		}
+		a.logLevel = slog.LevelInfo // the library logs the old and the new value
+		return run(cmd, args)
+	}
+	return a.refuseEmptyFlags(cmd)
+}
+
+// noteRevision tells a person who has changed settings how long the change will last.
+func (a *app) noteRevision(revision int) {
+	if revision == 0 {
+		a.printNote("A program without a Revision may undo this at its next start.")
+		return
+	}
+	a.printNote("This stays until a program starts with a Revision above %d, or without one.", revision)
+}
+
+// printLastChange prints the revision of a stream or a group and its last change, if it has them.
+func (a *app) printLastChange(revision int, change *rheo.ConfigChange) error {
+	var lines []string
+	if revision > 0 {
+		lines = append(lines, fmt.Sprintf("settings of revision %d", revision))
+	}
+	if change != nil {
+		lines = append(lines, fmt.Sprintf("last changed %s by %s:", formatTime(change.Time), formatText(change.Process)))
+		for _, setting := range change.Settings {
+			lines = append(lines, "- "+formatText(setting.String()))
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return a.printText("%s", strings.Join(lines, "\n"))
+}
