@@ -23,7 +23,7 @@ import (
 //   - [ErrInvalid]: an event exceeds a limit or is not valid JSON. Nothing was stored.
 //   - [ErrConflict]: the log has another event with the same ID, in the same partition. Nothing was stored in this partition.
 //   - [ErrUnavailable]: the store cannot be reached. Nothing was stored.
-//   - [ErrAmbiguous]: the connection was lost. The events may have been stored.
+//   - [ErrAmbiguous]: the connection was lost, or only some partitions were written. The events may have been stored.
 func (s *Stream) Append(ctx context.Context, events ...Event) ([]Event, error) {
 	return s.appendEvents(ctx, routeByKey, events)
 }

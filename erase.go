@@ -17,10 +17,12 @@ import (
 // If the filter or one of its lists is empty, or a list has an empty string, Erase returns [ErrInvalid]. A nil list is not set, so the other
 // fields alone select the events. To erase a list of people that may be nil, use [Stream.EraseKeys].
 //
+// An erasure takes several steps. If it ends between them, the error is [ErrAmbiguous]. Repeat the call until it succeeds.
+//
 // Backups, replicas and archives keep what they have. The guide docs/guides/personal-data.md says what to do about them.
 func (s *Stream) Erase(ctx context.Context, filter Filter) (int64, error) {
 	n, err := s.eraseEvents(ctx, filter)
-	return n, s.wrapError("erase events of", err)
+	return n, s.wrapError("erase events of", addDoubt(err, n > 0))
 }
 
 // EraseKeys erases all events with one of these keys, as [Stream.Erase] does. Without keys it does nothing. If a key is empty, it erases
@@ -31,9 +33,10 @@ func (s *Stream) EraseKeys(ctx context.Context, keys ...string) (erased int64, e
 	}
 	const most = 1000 // a database limits the values in one statement
 	for some := range slices.Chunk(keys, most) {
-		n, err := s.Erase(ctx, Filter{Keys: some})
-		if erased += n; err != nil {
-			return erased, err
+		n, err := s.eraseEvents(ctx, Filter{Keys: some})
+		erased += n
+		if err != nil {
+			return erased, s.wrapError("erase events of", addDoubt(err, erased > 0))
 		}
 	}
 	return erased, nil
@@ -54,6 +57,7 @@ func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) 
 	if err != nil {
 		return erased, err
 	}
+	cancelled := erased
 	n, err := s.eraseEach(ctx, info.ID, s.query(ctx, filter, QueryOptions{}))
 	if erased += n; err != nil {
 		return erased, err
@@ -73,8 +77,8 @@ func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) 
 			return erased, err
 		}
 	}
-	if confirmer, ok := s.client.ownStore.(store.Confirmer); ok && erased == 0 {
-		return 0, confirmer.Confirm(ctx, s.name)
+	if confirmer, ok := s.client.ownStore.(store.Confirmer); ok && erased == cancelled {
+		return erased, confirmer.Confirm(ctx, s.name)
 	}
 	return erased, nil
 }

@@ -24,7 +24,8 @@ var (
 	ErrStaleLease = errors.New("stale lease")
 	// ErrUnavailable means that the store cannot be reached. Nothing was changed. Try again.
 	ErrUnavailable = errors.New("store unavailable")
-	// ErrAmbiguous means that the connection was lost during a change. It may have happened. Repeating an append is safe.
+	// ErrAmbiguous means that a change may have happened, or a part of it: the connection was lost, or the call ended between two
+	// of its steps. Repeat the call; that is safe for an append, too. The error also wraps its reason, so test for ErrAmbiguous first.
 	ErrAmbiguous = errors.New("outcome unknown")
 	// ErrRefused means that the store refuses the call, for example because its schema or a permission is missing. Nothing was
 	// changed. Trying again does not help.
@@ -103,6 +104,15 @@ func isLost(err error) bool {
 		return true
 	}
 	return false
+}
+
+// addDoubt returns the error of a call that has several steps, such as an erasure. If an earlier step has changed something, that is
+// [ErrAmbiguous], because all other errors say that nothing was changed.
+func addDoubt(err error, hasChanged bool) error {
+	if err == nil || !hasChanged || errors.Is(err, ErrAmbiguous) {
+		return err
+	}
+	return fmt.Errorf("%w: only a part of the call was done; repeat it: %w", ErrAmbiguous, err)
 }
 
 // invalidf returns an ErrInvalid that names the field and the rule it breaks. Of a long text among the arguments, it shows the beginning.

@@ -21,7 +21,7 @@ func (s *Stream) Trim(ctx context.Context) (int64, error) {
 		return 0, s.wrapError("trim", err)
 	}
 	n, _, err := s.trimOld(ctx, &info, func(time.Duration) {})
-	return n, s.wrapError("trim", err)
+	return n, s.wrapError("trim", addDoubt(err, n > 0))
 }
 
 // trimOld removes old events in small steps. It calls pause after each step, with the time that the step has taken. Before each step it looks

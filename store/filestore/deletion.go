@@ -30,19 +30,12 @@ func (f *fileStore) DeleteStream(ctx context.Context, name string) error {
 	}
 	defer f.endCall()
 	s, err := d.findStream(name)
-	if err != nil {
-		return err
-	}
-	err = d.committer.commit(ctx, 0, func(b *batch) error {
+	return d.deleteFound(ctx, err, func(b *batch) error {
 		if err := s.checkExists(); err != nil {
 			return err
 		}
 		return b.deleteStream(s)
 	})
-	if err != nil {
-		return err
-	}
-	return d.finishDeletion(ctx)
 }
 
 // DeleteGroup implements [rheo.Store].
@@ -53,23 +46,27 @@ func (f *fileStore) DeleteGroup(ctx context.Context, stream, name string) error 
 	}
 	defer f.endCall()
 	g, err := d.findGroup(stream, name)
-	if err != nil {
-		return err
-	}
-	err = d.committer.commit(ctx, 0, func(b *batch) error {
+	return d.deleteFound(ctx, err, func(b *batch) error {
 		if err := g.checkExists(); err != nil {
 			return err
 		}
 		return b.deleteGroup(g)
 	})
+}
+
+// deleteFound commits the first part of a deletion, and then removes the data. If what to delete was not found, notFound says so, and deleteFound
+// only continues earlier deletions: somebody may repeat one that was interrupted.
+func (d *directory) deleteFound(ctx context.Context, notFound error, stage func(*batch) error) error {
+	err := notFound
+	if err == nil {
+		err = d.committer.commit(ctx, 0, stage)
+	}
+	if errors.Is(err, rheo.ErrNotFound) {
+		_ = d.removeDeleted(ctx) // after an error, the next deletion or Trim continues
+	}
 	if err != nil {
 		return err
 	}
-	return d.finishDeletion(ctx)
-}
-
-// finishDeletion removes the data of what was deleted. The names are free already, so an error means that only a part was done.
-func (d *directory) finishDeletion(ctx context.Context) error {
 	if err := d.removeDeleted(ctx); err != nil {
 		return fmt.Errorf("%w: it is deleted, but its data still uses space; the next Trim or deletion removes the rest: %w",
 			rheo.ErrAmbiguous, err)

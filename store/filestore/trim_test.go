@@ -181,7 +181,8 @@ func TestInterruptedDeletion(t *testing.T) {
 	s.fails(err, errDisk)
 	s.allowCommits()
 	s = s.crash()
-	s.fails(s.DeleteStream(t.Context(), "s"), rheo.ErrNotFound)
+	_, err = s.stream.Info(t.Context())
+	s.fails(err, rheo.ErrNotFound)
 	if keys := s.CountKeys(); keys["events"] == 0 || keys["deadletters"] == 0 {
 		t.Fatalf("nothing is left to remove: %v", keys)
 	}

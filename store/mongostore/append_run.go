@@ -20,7 +20,7 @@ type appendRun struct {
 	stream     *stream
 	partitions []*partitionAppend // ascending
 	expected   map[int]int64      // see store.AppendRequest
-	unclear    bool               // the reply to an insert was lost, and we have not looked yet what the log has
+	unclear    bool               // an insert may have stored events, and we have not looked yet what the log has
 }
 
 // partitionAppend has the events for one partition.
@@ -92,6 +92,7 @@ func (a *appendRun) run(ctx context.Context) error {
 		case err == nil:
 			return nil
 		case onlyDuplicates(err): // another writer has taken the place of a commit
+			a.unclear = len(missing) > 1 // the others are in the log
 		case a.store.mayBeDone(ctx, err):
 			a.unclear = true
 			lostReplies++

@@ -162,7 +162,7 @@ func (m *mongoStore) insertPages(ctx context.Context, updates []*ledgerUpdate) e
 	}
 }
 
-// deletePages deletes pages that no ledger needs any longer. If this fails, they stay and do no harm.
+// deletePages deletes pages that no ledger needs any longer. If this fails, they stay until an erasure or the deletion of the group finds them.
 func (m *mongoStore) deletePages(ctx context.Context, pages []pageInfo) {
 	if len(pages) > 0 {
 		_, _ = m.collections.deadLetters.DeleteMany(ctx, withPageID(pages))

@@ -149,23 +149,11 @@ func (m *mongoStore) removeGroup(ctx context.Context, d *deletion) error {
 	if _, err := m.collections.groups.DeleteOne(ctx, bson.D{{Key: "_id", Value: d.GroupKey}, {Key: "id", Value: d.GroupID}}); err != nil {
 		return m.writeError(ctx, err)
 	}
-	ids := make([]string, d.Partitions)
-	for p := range ids {
-		ids[p] = ledgerID(&group{id: d.GroupID}, p)
+	ofGroup := bson.Regex{Pattern: "^" + d.GroupID.Hex() + "/"}
+	if _, err := m.collections.ledgers.DeleteMany(ctx, bson.D{{Key: "_id", Value: ofGroup}}); err != nil { // and the notes of transactions
+		return m.writeError(ctx, err)
 	}
-	var ledgers []ledgerDocument
-	cursor, err := m.collections.ledgers.Find(ctx, withID(ids), options.Find().SetProjection(bson.D{{Key: "pages", Value: 1}}))
-	if err == nil {
-		err = cursor.All(ctx, &ledgers)
-	}
-	if err != nil {
-		return m.readError(ctx, err)
-	}
-	for i := range ledgers {
-		m.deletePages(ctx, ledgers[i].Pages)
-	}
-	ledgersAndNotes := bson.D{{Key: "_id", Value: bson.Regex{Pattern: "^" + d.GroupID.Hex() + "/"}}}
-	if _, err := m.collections.ledgers.DeleteMany(ctx, ledgersAndNotes); err != nil {
+	if _, err := m.collections.deadLetters.DeleteMany(ctx, bson.D{{Key: "ledger", Value: ofGroup}}); err != nil { // also pages that no ledger names
 		return m.writeError(ctx, err)
 	}
 	return m.endDeletion(ctx, d)
@@ -195,7 +183,11 @@ func (m *mongoStore) removeStream(ctx context.Context, d *deletion, maxSteps *in
 	}
 	for _, g := range groups {
 		m.groups.Delete(groupName{s.log, g.name})
-		if err := m.removeGroup(ctx, newGroupDeletion(g)); err != nil {
+		ofGroup := newGroupDeletion(g)
+		if err := m.insertDeletion(ctx, ofGroup); err != nil { // without the document of the group, nothing else leads to its ledgers
+			return err
+		}
+		if err := m.removeGroup(ctx, ofGroup); err != nil {
 			return err
 		}
 	}

@@ -2,19 +2,32 @@ package mongostore
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// Erase implements [rheo.Store]. It first removes the content of the events, and then writes to the ledger of each group that its
-// consumers must forget what they have in memory.
+// An erasure writes to commits, to the ledgers of all groups, and to pages of dead letters. If it ends after the commits, a repeated call
+// finds no event with the key, although a dead letter may still say "the card of ada was declined". So an erasure first notes its ranges in
+// the document of the stream, and removes the note last. Each erasure, and Confirm, finishes all erasures that have a note.
+
+// erasureNotes has the part of a stream's document that lists unfinished erasures. Each note is the field Ranges of its request, as JSON.
+type erasureNotes struct {
+	Notes []string `bson:"erasures"`
+}
+
+// Erase implements [rheo.Store].
 func (m *mongoStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
 	if ctx, err = m.begin(ctx); err != nil {
 		return 0, err
@@ -23,28 +36,107 @@ func (m *mongoStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 	if err != nil {
 		return 0, err
 	}
-	now, err := m.now(ctx)
+	commits, err := m.findToErase(ctx, s, r.Ranges) // to count them before another call can finish this erasure
 	if err != nil {
 		return 0, err
 	}
-	at := max(now.UnixMicro(), s.erasedAt.Load()+1)
-	update := bson.D{{Key: "$max", Value: bson.D{{Key: "erased_at", Value: at}}}}
-	_, err = m.collections.streams.UpdateOne(ctx, selectStream(s.name, s.log), update)
+	notes, err := m.noteErasure(ctx, s, r.Ranges)
 	if err != nil {
-		return 0, m.writeError(ctx, err)
+		return 0, err
 	}
-	erased, err = m.eraseEvents(ctx, s, r.Ranges)
-	s.noteErased(at)
-	if err == nil {
-		err = m.finishErased(ctx, s, r.Ranges, at)
+	if err := m.finishErasures(ctx, s, notes); err != nil {
+		return 0, addDoubt(err, true)
 	}
-	return erased, addDoubt(err, true)
+	return countContent(commits, r.Ranges), nil
 }
 
-// eraseEvents removes the content of the events, also of those that Trim has kept.
-func (m *mongoStore) eraseEvents(ctx context.Context, s *stream, ranges map[int][]store.Range) (erased int64, err error) {
+// Confirm implements [store.Confirmer]. It finishes the erasures that were interrupted.
+func (m *mongoStore) Confirm(ctx context.Context, name string) error {
+	ctx, err := m.begin(ctx)
+	if err != nil {
+		return err
+	}
+	s, err := m.findStream(ctx, name)
+	if err != nil {
+		return err
+	}
+	var found erasureNotes
+	err = m.collections.streams.FindOne(ctx, selectStream(s.name, s.log)).Decode(&found)
+	if errors.Is(err, mongo.ErrNoDocuments) {
+		return m.forgetStream(s.log)
+	}
+	if err != nil || len(found.Notes) == 0 {
+		return m.readError(ctx, err)
+	}
+	return addDoubt(m.finishErasures(ctx, s, found.Notes), true)
+}
+
+// noteErasure returns the notes of all unfinished erasures, with the new one.
+func (m *mongoStore) noteErasure(ctx context.Context, s *stream, ranges map[int][]store.Range) ([]string, error) {
+	note, err := json.Marshal(ranges)
+	if err != nil {
+		return nil, err
+	}
+	update := bson.D{{Key: "$addToSet", Value: bson.D{{Key: "erasures", Value: string(note)}}}}
+	var found erasureNotes
+	err = m.collections.streams.FindOneAndUpdate(ctx, selectStream(s.name, s.log), update,
+		options.FindOneAndUpdate().SetReturnDocument(options.After)).Decode(&found)
+	if errors.Is(err, mongo.ErrNoDocuments) {
+		return nil, m.forgetStream(s.log)
+	}
+	return found.Notes, m.writeError(ctx, err)
+}
+
+// finishErasures does all steps of the erasures. Any number of processes may do so at once.
+func (m *mongoStore) finishErasures(ctx context.Context, s *stream, notes []string) error {
+	for _, note := range notes {
+		var ranges map[int][]store.Range
+		if err := json.Unmarshal([]byte(note), &ranges); err != nil {
+			return fmt.Errorf("%w: cannot decode the field erasures of the stream; remove it, and erase again: %w", rheo.ErrRefused, err)
+		}
+		if err := m.eraseRanges(ctx, s, ranges); err != nil {
+			return err
+		}
+		update := bson.D{{Key: "$pull", Value: bson.D{{Key: "erasures", Value: note}}}}
+		if _, err := m.collections.streams.UpdateOne(ctx, selectStream(s.name, s.log), update); err != nil {
+			return m.writeError(ctx, err)
+		}
+	}
+	return nil
+}
+
+// eraseRanges first removes the content of the events, and then tells all processes to forget what they have in memory. In the other order, they
+// could read it again.
+func (m *mongoStore) eraseRanges(ctx context.Context, s *stream, ranges map[int][]store.Range) error {
+	commits, err := m.findToErase(ctx, s, ranges)
+	if err != nil {
+		return err
+	}
+	for _, c := range commits {
+		if err := m.editCommit(ctx, c, func(c *commit) bool { return c.eraseEvents(ranges[c.Partition]) }); err != nil {
+			return err
+		}
+	}
+	now, err := m.now(ctx)
+	if err != nil {
+		return err
+	}
+	at := max(now.UnixMicro(), s.erasedAt.Load()+1)
+	s.noteErased(at)
+	update := bson.D{{Key: "$max", Value: bson.D{{Key: "erased_at", Value: at}}}}
+	if _, err := m.collections.streams.UpdateOne(ctx, selectStream(s.name, s.log), update); err != nil {
+		return m.writeError(ctx, err)
+	}
+	return m.finishErased(ctx, s, ranges, at)
+}
+
+// findToErase returns the commits that have the events, and the copies that Trim has kept.
+func (m *mongoStore) findToErase(ctx context.Context, s *stream, ranges map[int][]store.Range) ([]*commit, error) {
 	var filters bson.A
 	for p, selected := range ranges {
+		if err := s.checkPartition(p); err != nil {
+			return nil, err
+		}
 		for _, r := range selected {
 			for _, log := range []string{s.log, keptLog(s.log)} {
 				filters = append(filters, eventRange{p, r.From, r.To}.selectCommits(log))
@@ -52,37 +144,43 @@ func (m *mongoStore) eraseEvents(ctx context.Context, s *stream, ranges map[int]
 		}
 	}
 	if len(filters) == 0 {
-		return 0, nil
+		return nil, nil
 	}
-	commits, err := m.findCommitsWhere(ctx, anyOf(filters), options.Find())
-	for i := 0; i < len(commits) && err == nil; i++ {
-		count := int64(0)
-		err = m.editCommit(ctx, commits[i], func(c *commit) bool {
-			n := c.eraseEvents(ranges[c.Partition])
-			count = max(count, n) // if a reply was lost, nothing is left the second time
-			return n > 0
-		})
-		erased += count
-	}
-	return erased, err
+	return m.findCommitsWhere(ctx, anyOf(filters), options.Find())
 }
 
-// eraseEvents removes the content of the events in the ranges, and returns of how many.
-func (c *commit) eraseEvents(ranges []store.Range) (erased int64) {
+// countContent returns how many events in the ranges still have their content. After an interrupted Trim, two commits can have the same event.
+func countContent(commits []*commit, ranges map[int][]store.Range) int64 {
+	found := make(map[eventRange]bool)
+	for _, c := range commits {
+		for sequence := c.First; sequence <= c.Last; sequence++ {
+			if c.Events[sequence-c.First].Payload != "" && storekit.InRanges(ranges[c.Partition], sequence) {
+				found[eventRange{c.Partition, sequence, sequence}] = true
+			}
+		}
+	}
+	return int64(len(found))
+}
+
+// eraseEvents removes the content of the events in the ranges, and reports whether there was any.
+func (c *commit) eraseEvents(ranges []store.Range) (isChanged bool) {
 	for sequence := c.First; sequence <= c.Last; sequence++ {
 		if e := &c.Events[sequence-c.First]; e.Payload != "" && storekit.InRanges(ranges, sequence) {
 			e.Key, e.Metadata, e.Payload = "", nil, ""
-			erased++
+			isChanged = true
 		}
 	}
-	return erased
+	return isChanged
 }
 
 // finishErased ends the events for all groups, and removes their dead letters.
 func (m *mongoStore) finishErased(ctx context.Context, s *stream, ranges map[int][]store.Range, at int64) error {
 	groups, err := m.findGroups(ctx, s, nil)
-	for i := 0; i < len(groups) && err == nil; i++ {
-		err = m.updateLedgers(ctx, groups[i], slices.Sorted(maps.Keys(ranges)), func(u *ledgerUpdate) (bool, error) {
+	if err != nil {
+		return err
+	}
+	for _, g := range groups {
+		err := m.updateLedgers(ctx, g, slices.Sorted(maps.Keys(ranges)), func(u *ledgerUpdate) (bool, error) {
 			selected := ranges[u.partition]
 			if err := m.loadDeadLetters(ctx, u, selected); err != nil {
 				return false, err
@@ -93,6 +191,34 @@ func (m *mongoStore) finishErased(ctx context.Context, s *stream, ranges map[int
 			u.rows, _, err = waiting.Finish(ctx, u.ledger, waitingRows{m}, storekit.LedgerRanges(selected))
 			return true, err
 		})
+		if err != nil && !errors.Is(err, storekit.ErrNoGroup) { // somebody may have just deleted the group
+			return err
+		}
 	}
-	return err
+	return m.deleteLeftPages(ctx, groups, ranges)
+}
+
+// deleteLeftPages deletes the pages that still have dead letters of erased events. No ledger names them: changes that were interrupted, or that came
+// too late, have left them.
+func (m *mongoStore) deleteLeftPages(ctx context.Context, groups []*group, ranges map[int][]store.Range) error {
+	var filters bson.A
+	for p, selected := range ranges {
+		if len(groups) == 0 || len(selected) == 0 {
+			continue
+		}
+		var ledgers, letters bson.A
+		for _, g := range groups {
+			ledgers = append(ledgers, ledgerID(g, p))
+		}
+		for _, r := range selected {
+			overlaps := bson.D{{Key: "from", Value: bson.D{{Key: "$lte", Value: r.To}}}, atLeast("to", r.From)}
+			letters = append(letters, bson.D{{Key: "dead", Value: bson.D{{Key: "$elemMatch", Value: overlaps}}}})
+		}
+		filters = append(filters, bson.D{{Key: "ledger", Value: bson.D{{Key: "$in", Value: ledgers}}}, {Key: "$or", Value: letters}})
+	}
+	if len(filters) == 0 {
+		return nil
+	}
+	_, err := m.collections.deadLetters.DeleteMany(ctx, anyOf(filters))
+	return m.writeError(ctx, err)
 }

@@ -25,6 +25,8 @@ type groupDocument struct {
 	Config    string        `bson:"config,omitempty"` // the document of package settings
 	CreatedAt int64         `bson:"created_at"`       // Unix microseconds
 	SeenAt    int64         `bson:"seen_at"`          // when a consumer was last heard of, in Unix microseconds
+	// IsChanging says that the ledgers may not know the latest Config yet. If the change was interrupted, its repetition finishes it.
+	IsChanging bool `bson:"changing,omitempty"`
 	// Starts has, for each of Partitions, the sequence after which the group began.
 	Partitions []int   `bson:"partitions"`
 	Starts     []int64 `bson:"starts"`
@@ -50,6 +52,7 @@ type group struct {
 	identity   string
 	config     settings.Group
 	stored     string // the field config of the document
+	isChanging bool   // as in the document
 	createdAt  time.Time
 	seenAt     time.Time
 	startAfter []int64 // by partition
@@ -80,7 +83,8 @@ func (m *mongoStore) cacheGroup(s *stream, d *groupDocument) (*group, error) {
 	}
 	g := &group{
 		stream: s, name: d.Group, id: d.ID, identity: storekit.Identity(time.UnixMicro(d.CreatedAt), d.ID.Hex()), config: config, stored: d.Config,
-		createdAt: time.UnixMicro(d.CreatedAt).UTC(), seenAt: time.UnixMicro(d.SeenAt).UTC(),
+		isChanging: d.IsChanging,
+		createdAt:  time.UnixMicro(d.CreatedAt).UTC(), seenAt: time.UnixMicro(d.SeenAt).UTC(),
 		startAfter: make([]int64, len(s.lasts)), plan: storekit.NewGroup(d.Group, len(s.lasts), config.GroupConfig),
 	}
 	for i, p := range d.Partitions { // a group of an earlier version may have only some; the others begin at 0
@@ -168,7 +172,7 @@ func (m *mongoStore) EnsureGroup(ctx context.Context, stream, name string, wante
 // changeGroup changes the configuration of a group. It returns false if another process has changed it first.
 func (m *mongoStore) changeGroup(ctx context.Context, g *group, wanted rheo.GroupConfig) (done bool, err error) {
 	edited, err := settings.EnsureGroup(ctx, wanted)(g.config)
-	if err != nil || edited.Document() == g.config.Document() {
+	if err != nil || edited.Document() == g.config.Document() && !g.isChanging {
 		return true, err
 	}
 	return m.replaceConfig(ctx, g, edited.Document())
@@ -196,8 +200,11 @@ func (m *mongoStore) SetOrdering(ctx context.Context, stream, name string, order
 
 // replaceConfig is like changeGroup, for a whole configuration.
 func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config string) (done bool, err error) {
-	filter := bson.D{{Key: "_id", Value: joinID(g.stream.log, g.name)}, {Key: "id", Value: g.id}, hasText("config", g.stored)}
-	result, err := m.collections.groups.UpdateOne(ctx, filter, setFields(bson.E{Key: "config", Value: config}))
+	withConfig := func(config string) bson.D {
+		return bson.D{{Key: "_id", Value: joinID(g.stream.log, g.name)}, {Key: "id", Value: g.id}, hasText("config", config)}
+	}
+	update := setFields(bson.E{Key: "config", Value: config}, bson.E{Key: "changing", Value: true})
+	result, err := m.collections.groups.UpdateOne(ctx, withConfig(g.stored), update)
 	if err != nil {
 		return false, m.writeError(ctx, err)
 	}
@@ -210,7 +217,11 @@ func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config string)
 		u.ledger.WakeRows()
 		return true, nil
 	})
-	return true, addDoubt(err, true)
+	if err != nil {
+		return true, addDoubt(err, true)
+	}
+	_, err = m.collections.groups.UpdateOne(ctx, withConfig(config), bson.D{{Key: "$unset", Value: bson.D{{Key: "changing", Value: ""}}}})
+	return true, addDoubt(m.writeError(ctx, err), true)
 }
 
 // createGroup creates a group. It returns false if another process has created it in the meantime.

@@ -98,6 +98,7 @@ type backend interface {
 	store.Notifier
 	store.DueFinder
 	store.TxFinisher
+	store.Confirmer
 }
 
 // New returns a store that uses your database. It does not connect, and it never disconnects your client.

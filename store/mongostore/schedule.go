@@ -164,10 +164,12 @@ func (m *mongoStore) AppendScheduled(ctx context.Context, name string, events []
 		return 0, err
 	}
 	mark := setFields(bson.E{Key: "moving", Value: true})
-	if _, err := m.collections.scheduled.UpdateMany(ctx, selectVersions(s, events), mark); err != nil {
+	marked, err := m.collections.scheduled.UpdateMany(ctx, selectVersions(s, events), mark)
+	if err != nil {
 		return 0, m.writeError(ctx, err)
 	}
 	n, conflicts, err := m.finishMoves(ctx, s)
+	err = addDoubt(err, marked.MatchedCount > 0) // nobody can cancel them any more, and the next call appends them
 	for i := 0; i < len(events) && err == nil; i++ {
 		err = conflicts[events[i].Version]
 	}
@@ -298,7 +300,7 @@ func (m *mongoStore) NextScheduled(ctx context.Context, streams []string) (next 
 	}
 	switch {
 	case err != nil:
-	case len(firsts) > 0 && m.options.Clock == nil: // the estimate of this process can be a little ahead
+	case len(firsts) > 0 && m.options.Clock == nil: // the clock of this process is only an estimate
 		now = firsts[0].Now.UTC()
 	default:
 		now, err = m.now(ctx)

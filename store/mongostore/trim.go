@@ -213,7 +213,8 @@ func (m *mongoStore) keepNeeded(ctx context.Context, s *stream, groups []*group,
 	return nil
 }
 
-// deleteKept deletes the copies of events that are finished: neither dead nor open in any group.
+// deleteKept deletes the copies of events that are finished: neither dead nor open in any group. It leaves the copies of events that the
+// log still has, because another Trim is about to remove these.
 func (m *mongoStore) deleteKept(ctx context.Context, s *stream, groups []*group) error {
 	var kept []struct {
 		ID        string `bson:"_id"`
@@ -245,7 +246,7 @@ func (m *mongoStore) deleteKept(ctx context.Context, s *stream, groups []*group)
 	}
 	var unneeded []string
 	for _, k := range kept {
-		if !needed[eventRange{k.Partition, k.First, k.First}] {
+		if k.First < to[k.Partition] && !needed[eventRange{k.Partition, k.First, k.First}] {
 			unneeded = append(unneeded, k.ID)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func (m *mysqlStore) DeleteStream(ctx context.Context, name string) error {
 	s, err := m.readStream(ctx, name)
 	if errors.Is(err, storekit.ErrNoStream) {
-		_ = m.removeDeleted(ctx, math.MaxInt) // somebody may repeat a deletion that was interrupted
+		m.resumeDeletions(ctx)
 	}
 	if err != nil {
 		return err
@@ -33,6 +33,9 @@ func (m *mysqlStore) DeleteStream(ctx context.Context, name string) error {
 		}
 		return q.execEach(ctx, s.id, "delete-partitions", "delete-stream", "note-deleted")
 	})
+	if errors.Is(err, storekit.ErrNoStream) {
+		m.resumeDeletions(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -54,6 +57,9 @@ func (m *mysqlStore) DeleteGroup(ctx context.Context, streamName, name string) e
 		}
 		return q.deleteGroup(ctx, row.id)
 	})
+	if errors.Is(err, storekit.ErrNoGroup) {
+		m.resumeDeletions(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -88,6 +94,12 @@ func (m *mysqlStore) finishDeletion(ctx context.Context, ids ...int64) error {
 	}
 	_ = m.removeDeleted(ctx, stepsForOthers) // the next call continues
 	return nil
+}
+
+// resumeDeletions is for a deletion that finds nothing to delete: somebody may repeat one that was interrupted.
+func (m *mysqlStore) resumeDeletions(ctx context.Context) {
+	_ = m.removeDeleted(ctx, math.MaxInt) // after an error, the next deletion or Trim continues
+	_ = m.orphans.RemoveAll(ctx, waitingRows{m.pool})
 }
 
 // removeDeleted removes what any deleted stream or group has left, in at most so many steps.

@@ -30,6 +30,7 @@ func (p *pgStore) DeleteStream(ctx context.Context, name string) error {
 	p.notifyWatchers(name) // so that consumers notice
 	if !found {
 		_ = p.removeDeleted(ctx, nil, math.MaxInt) // somebody may repeat a deletion that was interrupted
+		_ = p.orphans.RemoveAll(ctx, waitingSets{p})
 		return storekit.ErrNoStream
 	}
 	if err := p.finishDeletion(ctx, id); err != nil {
@@ -70,6 +71,7 @@ func (p *pgStore) deleteGroup(ctx context.Context, s *stream, name string) error
 	}
 	p.groups.Delete(groupKey{s.name, name})
 	if !found {
+		_ = p.finishDeletion(ctx, s.id) // somebody may repeat a deletion that was interrupted
 		return p.explainMissing(ctx, s, storekit.ErrNoGroup)
 	}
 	p.notifyWatchers(s.name) // so that consumers notice

@@ -2,6 +2,7 @@ package redisstore
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -38,6 +39,7 @@ func (rs *redisStore) Append(
 	rs.runAppends(ctx, mayChange, appends, calls, events)
 	stored = slices.Clone(events)
 	succeeded := false
+	added := 0
 	for i, c := range calls {
 		n := 0
 		if c.err == nil {
@@ -45,13 +47,17 @@ func (rs *redisStore) Append(
 		}
 		if c.err == nil {
 			duplicates += n
+			added += len(appends[i].places) + len(appends[i].repeats) - n
 			succeeded = true
 			continue
 		}
 		appends[i].copyEvents(stored, events) // without what readReply has changed
-		if err == nil {
+		if err == nil || errors.Is(c.err, rheo.ErrAmbiguous) {
 			err = rs.explainLoss(ctx, s, "", c.err)
 		}
+	}
+	if !errors.Is(err, rheo.ErrConflict) && !errors.Is(err, rheo.ErrAmbiguous) { // a conflict speaks only for its own partition
+		err = errorAfter(added, err)
 	}
 	if !succeeded {
 		return nil, 0, err

@@ -118,6 +118,9 @@ func (rs *redisStore) explainLostGroup(ctx context.Context, s *stream, group, ke
 	if registered.Deletion != "" {
 		return storekit.ErrNoGroup
 	}
+	if _, err := rs.loadStream(ctx, s.name, s.identity); err != nil { // the deletion of a stream removes the records of its groups last
+		return err
+	}
 	return lostKey("the progress of the group", key, "restore it from a backup, or move the group with Seek", cause)
 }
 

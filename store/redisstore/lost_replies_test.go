@@ -235,11 +235,7 @@ func lostOperations(ctx context.Context, s *subject, held []*rheo.Delivery) map[
 			return err
 		},
 		"Append": func() error {
-			events := s.eventsFor(9, 10)
-			stored, _, err := s.Append(ctx, store.AppendRequest{Stream: "orders"}, events)
-			if stored != nil && err != nil {
-				return errSomeStored
-			}
+			_, _, err := s.Append(ctx, store.AppendRequest{Stream: "orders"}, s.eventsFor(9, 10))
 			return err
 		},
 		"Fetch":           fetch(false),
@@ -254,9 +250,6 @@ func lostOperations(ctx context.Context, s *subject, held []*rheo.Delivery) map[
 		"Seek":            func() error { return s.Seek(ctx, "orders", "g", []int64{2, 3, 4}) },
 	}
 }
-
-// errSomeStored is the error of an append that has returned events, of which some are stored.
-var errSomeStored = errors.New("some events are stored")
 
 // Each operation runs several times. Each time the connection is cut at another reply. If the operation then returns an error
 // which says that nothing was changed, that must be true.
@@ -291,7 +284,7 @@ func cutDuring(t *testing.T, server *testservers.RedisServer, name string, nth i
 	switch {
 	case err == nil && after == before:
 		t.Errorf("cut at reply %d: no error, but nothing was changed", nth)
-	case err != nil && !errors.Is(err, rheo.ErrAmbiguous) && !errors.Is(err, errSomeStored) && after != before:
+	case err != nil && !errors.Is(err, rheo.ErrAmbiguous) && after != before:
 		t.Errorf("cut at reply %d: something was changed, but the error is: %v", nth, err)
 	case err != nil && !hasCut:
 		t.Errorf("without a lost reply: %v", err)
