@@ -19,6 +19,11 @@ func (s *Store) directory() *directory { return s.backend.(*fileStore).dir }
 // OnCommit replaces the commit of the database. Call it while nothing is written.
 func (s *Store) OnCommit(f func(*bbolt.Tx) error) { s.directory().db.commit = f }
 
+// AwaitCommits returns when all commits that have begun are over.
+func (s *Store) AwaitCommits(ctx context.Context) error {
+	return s.directory().committer.commit(ctx, 0, func(*batch) error { return nil })
+}
+
 // LimitClaims sets the size at which the claims log continues in its other file.
 func (s *Store) LimitClaims(size int64) { s.directory().claims.limit = size }
 

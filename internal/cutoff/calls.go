@@ -1,0 +1,233 @@
+package cutoff
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// call is a call that needs more than one write on some store.
+type call struct {
+	name        string
+	beginsEmpty bool // there is no stream before the call
+	isLarge     bool // see Config.WithLargeCalls
+	// changesSettings says that the other process must use the group before it looks at it, because a look refreshes its caches.
+	changesSettings bool
+	// prepare adds to the setup. Optional.
+	prepare func(s *setup)
+	// run makes the call. It must be safe to repeat.
+	run func(ctx context.Context, s *setup, by process) error
+	// compete is other work of the other process. The result must be the same whether it comes before the call or after it. Default: it renews a lease.
+	compete func(ctx context.Context, s *setup) error
+}
+
+var calls = []call{
+	{name: "create a stream", beginsEmpty: true, run: createStream},
+	{name: "create a group", run: createGroup},
+	{name: "change a group", changesSettings: true, run: changeGroup},
+	{name: "set the ordering", changesSettings: true, run: setOrdering},
+	{name: "pause", run: pause},
+	{name: "append", run: appendToBoth, compete: appendBeside},
+	{name: "settle", prepare: leaseEverything, run: settleHeld},
+	{name: "seek", run: seek},
+	{name: "replay", run: replay},
+	{name: "redrive", run: repair(store.Redrive)},
+	{name: "discard", run: repair(store.Discard)},
+	{name: "retry now", run: repair(store.RetryNow)},
+	{name: "give up", run: repair(store.GiveUp)},
+	{name: "schedule", prepare: scheduleSome, run: scheduleMore},
+	{name: "cancel", prepare: scheduleSome, run: cancelOne},
+	{name: "append due events", prepare: scheduleSome, run: appendDue, compete: cancelLater},
+	{name: "trim", prepare: limitEvents, run: trim, compete: trimNothing},
+	{name: "erase", prepare: spreadPerson, run: erase, compete: rejectPerson},
+	{name: "delete a group", run: deleteGroup},
+	{name: "delete a stream", prepare: scheduleSome, run: deleteStream},
+
+	{name: "trim many", isLarge: true, prepare: finishMany, run: trim},
+	{name: "erase many", isLarge: true, prepare: appendMany, run: erase},
+	{name: "erase many keys", isLarge: true, run: eraseManyKeys},
+	{name: "append many due events", isLarge: true, prepare: scheduleMany, run: appendDue},
+	{name: "delete a large stream", isLarge: true, prepare: appendMany, run: deleteStream},
+}
+
+// many is more than one step of a call concerns.
+const many = 1100
+
+func createStream(ctx context.Context, s *setup, by process) error {
+	_, err := by.client.EnsureStream(ctx, s.name, &rheo.StreamConfig{Partitions: partitions, IndexKeys: true})
+	return err
+}
+
+func createGroup(ctx context.Context, _ *setup, by process) error {
+	_, err := by.stream.EnsureGroup(ctx, "search", &rheo.GroupConfig{Start: rheo.End})
+	return err
+}
+
+func changeGroup(ctx context.Context, _ *setup, by process) error {
+	_, err := by.stream.EnsureGroup(ctx, groupName, &rheo.GroupConfig{MaxAttempts: 5, Filter: rheo.Filter{Keys: []string{person}}})
+	return err
+}
+
+func setOrdering(ctx context.Context, _ *setup, by process) error {
+	return by.group.SetOrdering(ctx, rheo.OrderingKey)
+}
+
+func pause(ctx context.Context, _ *setup, by process) error {
+	return by.group.Pause(ctx, "maintenance", time.Time{})
+}
+
+// keyOf has a key for each partition.
+var keyOf = [partitions]string{"eve", "max"}
+
+func appendToBoth(ctx context.Context, _ *setup, by process) error {
+	_, err := by.stream.Append(ctx, rheo.Event{ID: "a", Key: keyOf[0]}, rheo.Event{ID: "b", Key: keyOf[1]}, rheo.Event{ID: "c", Key: keyOf[1]})
+	return err
+}
+
+func appendBeside(ctx context.Context, s *setup) error {
+	_, err := s.other.stream.AppendTo(ctx, 1, rheo.Event{ID: "beside", Type: byNeighbor})
+	return err
+}
+
+func leaseEverything(s *setup) {
+	_, err := s.caller.group.RetryNow(s.t.Context())
+	s.must(err)
+	s.held = append(s.held, s.fetchAll(s.caller)...)
+}
+
+func settleHeld(ctx context.Context, s *setup, by process) error {
+	var settlements []store.Settlement
+	for _, d := range s.held {
+		outcome := store.Retry
+		switch d.Key {
+		case person:
+			outcome = store.Reject
+		case "bob":
+			outcome = store.Acknowledge
+		}
+		settlements = append(settlements, newSettlement(d, outcome))
+	}
+	return s.settle(ctx, by, settlements)
+}
+
+func seek(ctx context.Context, _ *setup, by process) error { return by.group.Seek(ctx, rheo.Beginning) }
+
+func replay(ctx context.Context, _ *setup, by process) error {
+	_, err := by.group.Replay(ctx, rheo.Filter{Keys: []string{person}})
+	return err
+}
+
+// repair returns a call that repairs all events.
+func repair(action store.RepairAction) func(context.Context, *setup, process) error {
+	return func(ctx context.Context, s *setup, by process) error {
+		_, err := by.store.Repair(ctx, store.RepairRequest{Stream: s.name, Group: groupName, Action: action})
+		return err
+	}
+}
+
+func (s *setup) newScheduled(id, key, name string, after time.Duration) rheo.ScheduledEvent {
+	return rheo.ScheduledEvent{Event: rheo.Event{ID: id, Key: key}, Name: name, At: s.start.Add(after)}
+}
+
+// scheduleSome schedules an event that is due in each partition, and two for later.
+func scheduleSome(s *setup) {
+	_, err := s.other.stream.Schedule(s.t.Context(),
+		s.newScheduled("due-0", keyOf[0], "due", -time.Hour), s.newScheduled("due-1", keyOf[1], "due", -time.Hour),
+		s.newScheduled("later-0", keyOf[0], "later", 9*time.Hour), s.newScheduled("reminder", person, "later", 9*time.Hour))
+	s.must(err)
+}
+
+func scheduleMore(ctx context.Context, s *setup, by process) error {
+	_, err := by.stream.Schedule(ctx, s.newScheduled("replaced", keyOf[0], "later", 8*time.Hour), s.newScheduled("added", keyOf[1], "later", 8*time.Hour))
+	return err
+}
+
+func cancelOne(ctx context.Context, _ *setup, by process) error {
+	_, err := by.stream.Cancel(ctx, keyOf[0], "later")
+	return err
+}
+
+func cancelLater(ctx context.Context, s *setup) error { return cancelOne(ctx, s, s.other) }
+
+func appendDue(ctx context.Context, _ *setup, by process) error {
+	_, err := by.stream.AppendDue(ctx)
+	return err
+}
+
+func limitEvents(s *setup) {
+	s.must(s.other.store.EnsureStream(s.t.Context(), s.name, rheo.StreamConfig{MaxEvents: 1}))
+}
+
+func trim(ctx context.Context, _ *setup, by process) error {
+	_, err := by.stream.Trim(ctx)
+	return err
+}
+
+// trimNothing only removes the copies of events that no group seems to need.
+func trimNothing(ctx context.Context, s *setup) error {
+	_, err := s.other.store.Trim(ctx, store.TrimRequest{Stream: s.name, Through: make([]int64, partitions), Limit: store.MaxBatch})
+	return err
+}
+
+// spreadPerson adds the last places where an erasure must look: a scheduled event, and dead letters whose events the log no longer has.
+func spreadPerson(s *setup) {
+	scheduleSome(s)
+	_, err := s.other.store.Trim(s.t.Context(), store.TrimRequest{Stream: s.name, Through: []int64{0, 3}, Limit: store.MaxBatch})
+	s.must(err)
+}
+
+func erase(ctx context.Context, _ *setup, by process) error {
+	_, err := by.stream.EraseKeys(ctx, person)
+	return err
+}
+
+// rejectPerson writes new error texts with the name of the person.
+func rejectPerson(ctx context.Context, s *setup) error {
+	var settlements []store.Settlement
+	for _, d := range s.held {
+		if d.Key == person {
+			settlements = append(settlements, newSettlement(d, store.Reject))
+		}
+	}
+	return s.settle(ctx, s.other, settlements)
+}
+
+func deleteGroup(ctx context.Context, _ *setup, by process) error { return by.group.Delete(ctx) }
+
+func deleteStream(ctx context.Context, _ *setup, by process) error { return by.stream.Delete(ctx) }
+
+func appendMany(s *setup) {
+	events := make([]rheo.Event, many)
+	for i := range events {
+		events[i] = s.newEvent(0, fmt.Sprint("many-", i), "new", person)
+	}
+	s.appendEvents(s.other, events...)
+}
+
+func finishMany(s *setup) {
+	appendMany(s)
+	s.must(s.other.group.Seek(s.t.Context(), rheo.End))
+	limitEvents(s)
+}
+
+func eraseManyKeys(ctx context.Context, _ *setup, by process) error {
+	keys := []string{person}
+	for i := range many {
+		keys = append(keys, fmt.Sprint("unknown-", i))
+	}
+	_, err := by.stream.EraseKeys(ctx, append(keys, "bob")...)
+	return err
+}
+
+func scheduleMany(s *setup) {
+	events := make([]rheo.ScheduledEvent, many)
+	for i := range events {
+		id := fmt.Sprint("many-", i)
+		events[i] = s.newScheduled(id, keyOf[i%partitions], id, time.Duration(i-many)*time.Second)
+	}
+	_, err := s.other.stream.Schedule(s.t.Context(), events...)
+	s.must(err)
+}

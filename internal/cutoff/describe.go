@@ -1,0 +1,116 @@
+package cutoff
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// describe returns what users can see of the stream, as sorted lines. It leaves out what differs from one setup to the next.
+func (s *setup) describe() []string {
+	s.t.Helper()
+	ctx := s.t.Context()
+	streams, err := s.other.store.Streams(ctx, s.name)
+	s.must(err)
+	if len(streams) == 0 {
+		return []string{"there is no stream"}
+	}
+	lines := []string{fmt.Sprintf("stream %+v, from %v to %v", streams[0].Config, streams[0].First, streams[0].Last)}
+	lines = append(lines, s.describeLog()...)
+	groups, err := s.other.store.Groups(ctx, s.name)
+	s.must(err)
+	for i := range groups {
+		lines = append(lines, s.describeGroup(&groups[i])...)
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+// describeLog numbers the events of each partition without those of the neighbor, which may come before or after those of the call.
+func (s *setup) describeLog() (lines []string) {
+	s.t.Helper()
+	var counts [partitions]int
+	for e, err := range s.other.stream.Query(s.t.Context(), rheo.Filter{}, nil) {
+		s.must(err)
+		if e.Type == byNeighbor {
+			lines = append(lines, "event "+describeEvent(&e))
+			continue
+		}
+		counts[e.Partition]++
+		lines = append(lines, fmt.Sprintf("event %s, number %d of partition %d", describeEvent(&e), counts[e.Partition], e.Partition))
+	}
+	for e, err := range s.other.stream.Scheduled(s.t.Context(), rheo.Filter{}) {
+		s.must(err)
+		lines = append(lines, fmt.Sprintf("scheduled %s as %s at %s", describeEvent(&e.Event), e.Name, s.describeTime(e.At)))
+	}
+	return lines
+}
+
+func (s *setup) describeGroup(g *rheo.GroupInfo) []string {
+	s.t.Helper()
+	ctx := s.t.Context()
+	lines := []string{fmt.Sprintf("%s has ordering %s, %d attempts, filter %v, pause %q; %d unfinished, %d in flight, %d dead, %d missed",
+		g.Name, g.Config.Ordering, g.Config.MaxAttempts, g.Config.Filter.Keys, g.Paused, g.Unfinished, g.InFlight, g.DeadLetters, g.Missed)}
+	pending, err := s.other.store.Pending(ctx, store.PendingRequest{Stream: s.name, Group: g.Name, Limit: store.MaxBatch})
+	s.must(err)
+	for _, e := range pending {
+		lines = append(lines, fmt.Sprintf("%s has pending %d/%d with %q until %s after %d attempts: %s",
+			g.Name, e.Partition, e.Sequence, e.Consumer, s.describeTime(e.Until), e.Attempts, e.LastError))
+	}
+	letters, err := s.other.store.DeadLetters(ctx, s.name, g.Name, nil, store.MaxBatch)
+	s.must(err)
+	for i := range letters {
+		letter := &letters[i]
+		lines = append(lines, fmt.Sprintf("%s has dead %s after %d attempts: %s", g.Name, describeEvent(&letter.Event), letter.Attempts, letter.Reason))
+	}
+	return lines
+}
+
+func describeEvent(e *rheo.Event) string { return fmt.Sprintf("%s (%s, %s)", e.ID, e.Key, e.Payload) }
+
+func (s *setup) describeTime(t time.Time) string {
+	if t.IsZero() {
+		return "no time"
+	}
+	return t.Sub(s.start).Round(time.Minute).String()
+}
+
+// describeByUsing is like describe, but also uses the stream up, and adds what happens. That shows what no description does, such as a stale
+// cache, or a partition with another configuration. If the call has deleted the stream or the group, it creates them again.
+func (s *setup) describeByUsing() []string {
+	s.t.Helper()
+	if s.call.changesSettings {
+		return append(s.useUp(), s.describe()...)
+	}
+	lines := s.describe()
+	if !slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, groupName) }) {
+		lines = append(lines, fmt.Sprintf("the database has %d records", s.countRecords()))
+		s.create()
+	}
+	return append(lines, s.useUp()...)
+}
+
+// useUp appends an event to each partition, and acknowledges all events. It returns the deliveries, as sorted lines.
+func (s *setup) useUp() (lines []string) {
+	s.t.Helper()
+	s.appendEvents(s.other, s.newEvent(0, "last", "new", "zoe"), s.newEvent(1, "last", "new", "zoe"))
+	s.config.Clock.advance(3 * time.Hour) // all leases and delays end
+	for more := true; more; {
+		deliveries, report := s.fetch(s.other, groupName)
+		var settlements []store.Settlement
+		for _, d := range deliveries {
+			lines = append(lines, fmt.Sprintf("delivered %s in attempt %d with ordering %s", describeEvent(&d.Event), d.Attempt, report.Ordering))
+			settlements = append(settlements, newSettlement(d, store.Acknowledge))
+		}
+		if len(settlements) > 0 {
+			s.must(s.settle(s.t.Context(), s.other, settlements))
+		}
+		more = len(deliveries) > 0 || report.Skipped > 0
+	}
+	slices.Sort(lines)
+	return lines
+}

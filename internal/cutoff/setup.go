@@ -1,0 +1,218 @@
+package cutoff
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// setup is a new stream for one call. It has two partitions, and a group with events in every state. So many wait in the first partition
+// that they are in rows.
+type setup struct {
+	t             *testing.T
+	config        *Config
+	call          call
+	name          string // of the stream
+	start         time.Time
+	caller, other process
+	// held has the leases that the call may settle, and heldByOther those of the other process.
+	held, heldByOther []*rheo.Delivery
+}
+
+// process is what one of the two processes calls.
+type process struct {
+	store  rheo.Store
+	client *rheo.Client
+	stream *rheo.Stream
+	group  *rheo.Group
+}
+
+const (
+	groupName  = "billing"
+	partitions = 2
+	// person is the key of events in every state.
+	person = "ada"
+	// manyWaiting is more than a ledger keeps to itself.
+	manyWaiting = 70
+	// byNeighbor is the type of the events that the other process appends during the call.
+	byNeighbor = "neighbor"
+)
+
+// firstEvents says which events each partition begins with, and what the group has done with them.
+var firstEvents = []struct{ state, key string }{
+	{"finished", "bob"},
+	{"dead", person},
+	{"dead", "bob"},
+	{"finished", person},
+	{"waiting", person},
+	{"held", person},
+	{"held", "bob"},
+	{"held by other", "bob"},
+}
+
+var setups atomic.Int64
+
+func newSetup(t *testing.T, config *Config, c call) *setup {
+	t.Helper()
+	s := &setup{t: t, config: config, call: c, name: fmt.Sprint("orders-", setups.Add(1)), start: config.Clock.Now()}
+	s.caller = s.newProcess(config.Caller)
+	s.other = s.newProcess(config.Other)
+	if !c.beginsEmpty {
+		s.create()
+		s.fill()
+	}
+	if c.prepare != nil {
+		c.prepare(s)
+	}
+	return s
+}
+
+func (s *setup) newProcess(of rheo.Store) process {
+	client := rheo.New(of, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
+	stream := client.Stream(s.name)
+	return process{store: of, client: client, stream: stream, group: stream.Group(groupName)}
+}
+
+func (s *setup) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// create creates the stream and the group, unless they exist.
+func (s *setup) create() {
+	s.t.Helper()
+	s.must(s.other.store.EnsureStream(s.t.Context(), s.name, rheo.StreamConfig{Partitions: partitions, IndexKeys: true}))
+	s.must(s.other.store.EnsureGroup(s.t.Context(), s.name, groupName, rheo.GroupConfig{}, make([]int64, partitions)))
+}
+
+// fill appends the events and lets both processes work on them, so that both have something in their caches.
+func (s *setup) fill() {
+	s.t.Helper()
+	var events []rheo.Event
+	for partition, waiting := range []int{manyWaiting, 1} {
+		for i, first := range firstEvents {
+			events = append(events, s.newEvent(partition, fmt.Sprint("first-", i), first.state, first.key))
+		}
+		for i := range waiting {
+			events = append(events, s.newEvent(partition, fmt.Sprint("waiting-", i), "waiting", fmt.Sprint("customer-", i)))
+		}
+	}
+	leased := len(events)
+	for partition := range partitions {
+		events = append(events, s.newEvent(partition, "new-0", "new", person), s.newEvent(partition, "new-1", "new", "bob"))
+	}
+	s.appendEvents(s.other, events[:leased]...)
+	var settlements []store.Settlement
+	for _, d := range s.fetchAll(s.other) {
+		switch d.Type {
+		case "finished":
+			settlements = append(settlements, newSettlement(d, store.Acknowledge))
+		case "dead":
+			settlements = append(settlements, newSettlement(d, store.Reject))
+		case "waiting":
+			settlements = append(settlements, newSettlement(d, store.Retry))
+		case "held":
+			s.held = append(s.held, d)
+		default:
+			s.heldByOther = append(s.heldByOther, d)
+		}
+	}
+	s.must(s.settle(s.t.Context(), s.caller, settlements))
+	s.fetchAll(s.caller) // moves the waiting events to rows
+	s.appendEvents(s.caller, events[leased:]...)
+}
+
+func (s *setup) newEvent(partition int, id, kind, key string) rheo.Event {
+	return rheo.Event{
+		Stream: s.name, Partition: partition, ID: fmt.Sprint(partition, "-", id), Type: kind, Key: key, Timestamp: s.start, Payload: rheo.JSON(key),
+	}
+}
+
+func (s *setup) appendEvents(by process, events ...rheo.Event) {
+	s.t.Helper()
+	_, _, err := by.store.Append(s.t.Context(), store.AppendRequest{Stream: s.name}, events)
+	s.must(err)
+}
+
+func (s *setup) fetch(by process, group string) ([]*rheo.Delivery, store.FetchReport) {
+	s.t.Helper()
+	deliveries, report, err := by.store.Fetch(s.t.Context(), store.FetchRequest{
+		Stream: s.name, Group: group, Consumer: "test", Max: store.MaxBatch, LeaseDuration: time.Hour, StoredFilter: true,
+	})
+	s.must(err)
+	return deliveries, report
+}
+
+// fetchAll returns all events that are due, by partition and sequence.
+func (s *setup) fetchAll(by process) (all []*rheo.Delivery) {
+	s.t.Helper()
+	for {
+		deliveries, report := s.fetch(by, groupName)
+		if len(deliveries) == 0 && report.Skipped == 0 {
+			break
+		}
+		all = append(all, deliveries...)
+	}
+	slices.SortFunc(all, func(a, b *rheo.Delivery) int { return cmp.Or(a.Partition-b.Partition, int(a.Sequence-b.Sequence)) })
+	return all
+}
+
+// newSettlement has the key in the reason, as the errors of handlers often do.
+func newSettlement(d *rheo.Delivery, outcome store.Outcome) store.Settlement {
+	settlement := store.Settlement{Lease: d.Lease, Outcome: outcome}
+	if outcome != store.Acknowledge {
+		settlement.Reason = "the card of " + d.Key + " was declined"
+	}
+	if outcome == store.Retry {
+		settlement.Delay = time.Hour
+	}
+	return settlement
+}
+
+// settle ignores that leases are stale: the call, or its first attempt, may have ended them.
+func (s *setup) settle(ctx context.Context, by process, settlements []store.Settlement) error {
+	_, err := by.store.Settle(ctx, store.SettleRequest{Stream: s.name, Group: groupName, Settlements: settlements})
+	return err
+}
+
+// compete does the other work of the other process. Unless the call has its own, that renews a lease, and so changes one of the two ledgers.
+func (s *setup) compete() error {
+	if s.call.compete != nil {
+		return s.call.compete(s.t.Context(), s)
+	}
+	if len(s.heldByOther) == 0 {
+		return nil
+	}
+	lease := s.heldByOther[len(s.heldByOther)-1].Lease
+	_, err := s.other.store.Renew(s.t.Context(), store.RenewRequest{
+		Stream: s.name, Group: groupName, Leases: []store.Lease{lease}, LeaseDuration: 2 * time.Hour,
+	})
+	return ignoreNotFound(err)
+}
+
+// remove deletes the stream, and checks that no call has left anything that the deletion does not find.
+func (s *setup) remove() {
+	s.t.Helper()
+	err := s.other.stream.Delete(s.t.Context())
+	s.must(ignoreNotFound(err))
+	if n := s.countRecords(); n > 0 && !s.t.Failed() {
+		s.t.Errorf("the database has %d records after the stream was deleted", n)
+	}
+}
+
+func (s *setup) countRecords() int {
+	s.t.Helper()
+	n, err := s.config.CountRecords(s.t.Context())
+	s.must(err)
+	return n
+}
