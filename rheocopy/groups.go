@@ -214,7 +214,7 @@ func (g *groupCopier) failEvents(ctx context.Context, failures map[place]store.S
 
 func (g *groupCopier) failInPartition(ctx context.Context, partition int, ranges []store.Range, failures map[place]store.Settlement) error {
 	r := store.FetchRequest{
-		Stream: g.to.name, Group: g.group.Name, Consumer: "rheo copy", Partitions: []int{partition}, LeaseDuration: time.Minute,
+		Stream: g.to.name, Group: g.group.Name, Consumer: "rheo copy", Partitions: []int{partition}, LeaseDuration: time.Minute, OpenFirst: true,
 	}
 	for _, each := range ranges {
 		r.Max += int(each.To-each.From) + 1

@@ -145,6 +145,9 @@ type FetchRequest struct {
 	// MaxBytes ends the fetch with the event that makes all of them so large: their payloads, keys and metadata. So it never keeps
 	// the fetch from returning one event. 0 means no limit.
 	MaxBytes int `json:",omitzero"`
+	// OpenFirst gives new events only the places that other due events leave, even while many events wait. Package rheocopy needs it to get the
+	// events that it has replayed. Consumers leave it false, so that waiting events cannot starve new ones.
+	OpenFirst bool `json:",omitzero"`
 }
 
 // FetchReport says what a fetch has found besides the events that it returns.

@@ -163,6 +163,7 @@ func (j *joinedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.
 	out, err := j.callOwner(ctx, &request{Method: "Fetch", Fetch: r})
 	if errors.Is(err, rheo.ErrUnsupported) { // an owner of an earlier release refuses the fields that it does not know
 		r.GroupID, r.StoredFilter, r.MaxBytes = "", false, 0
+		r.OpenFirst = false
 		out, err = j.callOwner(ctx, &request{Method: "Fetch", Fetch: r})
 	}
 	return out.Deliveries, out.Report, err

@@ -69,6 +69,9 @@ type Claim struct {
 	// and new events get half of the claim. It has no effect with Ordered or Alone.
 	TakesTurns bool
 
+	// OpenFirst gives new events no share of the claim, but only the places that open events leave.
+	OpenFirst bool
+
 	// Keys is for groups that limit how many events with the same key are handled at the same time. Otherwise it is nil.
 	Keys *Keys
 }

@@ -40,7 +40,7 @@ func (l *Ledger) planTurns(c *Claim) *turns {
 
 // NewShare returns how many places of a claim new events get while many others wait: half, if there are so many.
 func (l *Ledger) NewShare(c *Claim) int64 {
-	if c.MaxRuns > 0 && l.runs.n >= c.MaxRuns {
+	if c.OpenFirst || c.MaxRuns > 0 && l.runs.n >= c.MaxRuns {
 		return 0
 	}
 	return min(c.countNew(l.cursor), (int64(c.Max)+int64(c.ID&1))/2) // the ID is random, so an odd place goes to either side

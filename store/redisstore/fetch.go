@@ -102,7 +102,7 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 	r := &f.request
 	args := []any{
 		r.Group, r.Consumer, f.token, r.Max - len(f.deliveries), ceilMillis(r.LeaseDuration), f.testTime(), formatBool(r.Alone),
-		formatBool(len(storekit.FilterOf(*r, f.group.where)) > 0), f.group.identity, f.group.filter, f.bytesLeft(),
+		formatBool(len(storekit.FilterOf(*r, f.group.where)) > 0), f.group.identity, f.group.filter, f.bytesLeft(), formatBool(r.OpenFirst),
 	}
 	if selected != nil {
 		args = selected.appendTo(args)

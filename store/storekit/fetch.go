@@ -111,6 +111,7 @@ func (f *Fetch) newClaim(log PartitionLog) ledger.Claim {
 		Alone:       f.request.Alone,
 		Keys:        keys,
 		TakesTurns:  true,
+		OpenFirst:   f.request.OpenFirst,
 	}
 }
 

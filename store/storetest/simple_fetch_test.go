@@ -146,7 +146,7 @@ func (f *simpleFetch) takeTurns(p int, due []int64) []int64 {
 		return due
 	}
 	room := f.Max - len(f.deliveries)
-	if !f.has("delayed events starve new ones") {
+	if !f.OpenFirst && !f.has("delayed events starve new ones") {
 		room -= min((room+f.group.turn%2)/2, len(f.stream.log[p])-int(f.group.cursor[p]))
 	}
 	chosen := slices.Clone(due)

@@ -3,8 +3,8 @@
 -- Leases events that are due in one partition: first those that come again, and then new ones. Or it leases one suspect.
 -- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns, erased events
 -- ARGV: group, consumer, token, maximum of events, lease duration in ms, time in tests, 1 for a suspect, 1 if the fetch has a filter,
---       the ID of the group, the digest of its filter, the limit in bytes or 0; and a selection if Rheo has compared new events with the
---       filter; select.go explains it
+--       the ID of the group, the digest of its filter, the limit in bytes or 0, 1 if open events go first; and a selection if Rheo has
+--       compared new events with the filter; select.go explains it
 -- Returns when the leases expire, in ms; attempt, reason, sequence and event of each event that comes again; the new events; the
 -- sequence of the first new event, or the sequences of all if they are not in a row; sequence and attempts of each event that has
 -- become a dead letter; the numbers that fetchNumbers in fetch.go names; and if it has leased events, the field "ordered". The lists are flat,
@@ -16,7 +16,7 @@ local erased = KEYS[#KEYS]
 local group, consumer, token, left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
 local now, server = current_time(ARGV[6])
 local expires, alone, bytes_left = now + ARGV[5], ARGV[7] == '1', ARGV[11] == '0' and NEVER or tonumber(ARGV[11])
-local SELECTION = 12         -- its first argument
+local SELECTION = 13         -- its first argument
 local SUSPECT_DELAY = 30000  -- ms for which only one process hears of the suspects
 local SWEEP_PAUSE = 3600000  -- ms between searches for consumers that are gone
 

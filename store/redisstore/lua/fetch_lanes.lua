@@ -274,7 +274,7 @@ do
   -- take_from_lanes gives each lane an equal share, and leaves half of the fetch to new events. These get an odd place until one of them was
   -- leased or the log ends, and then the lanes get it once. So a consumer with one free handler also gets past a flood.
   function take_from_lanes()
-    local kept = min(max(0, high - position), floor((left + (saved.odd == '1' and 0 or 1)) / 2))
+    local kept = ARGV[12] == '1' and 0 or min(max(0, high - position), floor((left + (saved.odd == '1' and 0 or 1)) / 2))
     local kept_bytes, before, skipped_before = kept > 0 and bytes_left / 2 or 0, left, skipped
     local function has_room()
       return left > kept and bytes_left > kept_bytes and skipped - skipped_before < PAGE
