@@ -19,6 +19,7 @@ func missingCases() []testCase {
 		{name: "queries, reads and pending events leave out missing events", run: readersSkipMissing},
 		{name: "the last event of a partition can be missing", run: lastEventIsMissing},
 		{name: "a dead letter without its event can be discarded", run: deadLetterWithoutEvent},
+		{name: "a warning says that somebody has deleted events", run: warnOfDeleted},
 	})
 }
 

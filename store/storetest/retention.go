@@ -22,6 +22,8 @@ func retentionCases() []testCase {
 		{name: "an abandoned group holds nothing back", run: abandonedGroupHoldsNothing},
 		{name: "many processes can trim while others append and consume", run: trimWhileWorking},
 		{name: "limits, removed events and kept dead letters last over a restart", needs: []ability{durable}, run: retentionAfterRestart},
+		{name: "a warning says that an abandoned group has missed events", run: warnOfMissed},
+		{name: "a warning says that Tail has missed events", run: warnOfMissedTail},
 	}
 }
 

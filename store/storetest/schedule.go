@@ -21,9 +21,11 @@ func scheduleCases() []testCase {
 		{name: "an ID that is scheduled twice is appended once", run: scheduledTwice},
 		{name: "a scheduled event whose ID is taken holds up no other", run: scheduledIDIsTaken},
 		{name: "a scheduled event is either cancelled or appended", run: func(s *subject) { cancelRacesAppend(s, s.stream) }},
+		{name: "a scheduled event waits behind an earlier event of its key", run: scheduledWaitsForKey},
 		{name: "Erase removes scheduled events", run: scheduledAreErased},
 		{name: "scheduled events end with their stream", run: scheduledEndWithStream},
 		{name: "Repeat gives each key an event at each time, once", run: repeatForEachKey},
+		{name: "a warning says that a scheduled event was dropped", run: warnOfDroppedScheduled},
 	})
 }
 
@@ -496,4 +498,17 @@ func openTransactionHoldsFew(s *subject) {
 	equal(s, "events appended while a transaction is open", s.appendDueAfter(0), 2)
 	s.noError(first.Commit())
 	s.checkScheduled("first", "later")
+}
+
+func scheduledWaitsForKey(s *subject) {
+	s.createKeyed("a")
+	s.retry("down", 2*time.Hour, s.fetchUpTo(1, 1)...)
+	events := s.laterEvents(time.Hour, "of a", "of b")
+	events[0].Key = "a"
+	events[1].Key = "b"
+	s.schedule(events...)
+	equal(s, "due events", s.appendDueAfter(time.Hour), 2)
+	equalList(s, "events while the key waits", s.finishAll("g"), []string{"of b"})
+	s.clock.Advance(2 * time.Hour)
+	equalList(s, "events afterwards", s.finishAll("g"), []string{"0-1", "of a"})
 }

@@ -19,6 +19,8 @@ func strikeCases() []testCase {
 		{name: "a release keeps strikes", run: releaseKeepsStrikes},
 		{name: "a replay clears strikes", run: replayClearsStrikes},
 		{name: "suspects hold up their ordered partition and come in order", run: suspectsInOrder},
+		{name: "a warning says that leases were lost", run: warnOfLostLeases},
+		{name: "a warning says that a fetch has made a dead letter", run: warnOfDeadLetter},
 	}
 }
 

@@ -26,6 +26,7 @@ func transactionCases() []testCase {
 		{name: "one transaction can acknowledge an event and append another", run: ackAndAppendInTransaction},
 		{name: "a refused append does not spoil the transaction", run: refusedInTransaction},
 		{name: "a transaction works only with its own kind of store", run: transactionOfAnotherStore},
+		{name: "no event of a transaction is dropped without an error or a warning", run: warnOfDroppedInTx},
 	})
 }
 
