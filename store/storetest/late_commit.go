@@ -51,7 +51,9 @@ func commitLate(s *subject, outcome store.Outcome) {
 }
 
 // takesOverDuringTx reports whether a fetch can take over an event that an open transaction has acknowledged. Other stores lock the ledger.
-func (s *subject) takesOverDuringTx() bool { return hasInterface[store.TxFinisher](s.store) }
+func (s *subject) takesOverDuringTx() bool {
+	return hasInterface[store.TxFinisher](withoutCrowd(s.store))
+}
 
 // commitAck acknowledges an event in a transaction, as a consumer does, and reports whether it has committed.
 func (s *subject) commitAck(d *rheo.Delivery) bool {

@@ -54,9 +54,11 @@ func Topics() []string {
 	return append(slices.Compact(topics), faultsTopic)
 }
 
-// listCases returns the cases of the suite, except those that delete rows without the store.
+// listCases returns the cases of the suite, except those that delete rows without the store, and those that repeat others.
 func listCases() []string {
-	return slices.DeleteFunc(storetest.Cases(), func(name string) bool { return strings.HasPrefix(name, "missing/") })
+	return slices.DeleteFunc(storetest.Cases(), func(name string) bool {
+		return strings.HasPrefix(name, "missing/") || strings.HasPrefix(name, "crowded/")
+	})
 }
 
 // Proof is one run of rheo prove.

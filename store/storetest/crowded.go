@@ -1,0 +1,104 @@
+package storetest
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// If many events of a partition wait, a store keeps them in another way: in rows beside the ledger, or in the lanes of Redis. Each feature
+// must work then, too. So the group "crowded" runs the cases of other groups once more, on a [crowdedStore]. The case "seek/all leases end"
+// becomes "crowded/seek - all leases end".
+
+// crowdedGroups are the groups whose cases run in a crowded partition, too.
+var crowdedGroups = []string{"replay", "seek", "deadletters", "pending", "missing", "restore", "retention", "erase", "transactions"}
+
+// neverCrowded has the cases that would gain nothing from a second run: they have no group, or take long and have many events of their own.
+var neverCrowded = []string{
+	"replay - ten thousand separate events are replayed all or not at all",
+	"replay - an event that is acknowledged during the replay comes once more",
+	"replay - an empty filter is refused",
+	"pending - thousands of events can be given up and discarded at once",
+	"pending - a loop over pending events reaches all of them",
+	"deadletters - all dead letters are found page by page",
+	"deadletters - a loop over dead letters can end early",
+	"missing - created again in an emptied database: readers end",
+	"missing - created again in an emptied database: each call finds the new stream",
+	"retention - Trim removes no more events than its limit",
+	"retention - the ID of a removed event can be used again",
+	"retention - a timestamp in the future does not stop MaxAge",
+	"retention - a warning says that Tail has missed events",
+	"erase - an erased ID stores nothing when it is appended again",
+	"erase - erased IDs can be listed",
+	"transactions - events of a transaction are in the index by key",
+	"transactions - an append comes after the transactions that have committed",
+	"transactions - a committed event keeps its ID",
+	"transactions - a backlog of transactions comes in order",
+	"transactions - a refused append does not spoil the transaction",
+	"transactions - a transaction works only with its own kind of store",
+	"transactions - no event of a transaction is dropped without an error or a warning",
+	"transactions - an event is scheduled if the transaction commits",
+	"transactions - a scheduled event is cancelled if the transaction commits",
+	"transactions - an open transaction holds up only the scheduled events that it has changed",
+}
+
+// alsoCrowded has the cases of other groups that run a second time. Most cases of scheduled events have no group.
+var alsoCrowded = []string{
+	"schedule - a scheduled event is appended once, and never early",
+	"schedule - a scheduled event waits behind an earlier event of its key",
+}
+
+func crowdedCases(groups []group) (cases []testCase) {
+	for _, g := range groups {
+		for _, tc := range g.cases {
+			name := g.name + " - " + tc.name
+			isSelected := slices.Contains(crowdedGroups, g.name) || slices.Contains(alsoCrowded, name)
+			if !isSelected || slices.Contains(neverCrowded, name) {
+				continue
+			}
+			cases = append(cases, testCase{name: name, needs: tc.needs, run: func(s *subject) {
+				s.config = crowdedConfig(s.config)
+				s.useStore(addCrowd(s.store))
+				tc.run(s)
+			}})
+		}
+	}
+	return cases
+}
+
+// crowdedConfig returns a configuration whose functions take and return stores with a crowd.
+//
+//nolint:thelper // in RunCase, t is nil
+func crowdedConfig(c Config) Config {
+	crowded := c
+	if c.Reopen != nil {
+		crowded.Reopen = func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
+			return addCrowd(c.Reopen(t, withoutCrowd(s), clock))
+		}
+	}
+	if c.Join != nil {
+		crowded.Join = func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
+			return addCrowd(c.Join(t, withoutCrowd(s), clock))
+		}
+	}
+	crowded.BeginTx = func(t *testing.T, s rheo.Store) Transaction {
+		tx := c.BeginTx(t, withoutCrowd(s))
+		tx.Tx = crowdedTx{tx.Tx}
+		return tx
+	}
+	crowded.RemoveRows = func(t *testing.T, s rheo.Store, stream string, partition int, sequences []int64) {
+		c.RemoveRows(t, withoutCrowd(s), stream, partition, shiftAll(sequences))
+	}
+	crowded.BackUp = func(t *testing.T, s rheo.Store, clock storekit.Clock) func() rheo.Store {
+		restore := c.BackUp(t, withoutCrowd(s), clock)
+		return func() rheo.Store {
+			if restored := restore(); restored != withoutCrowd(s) {
+				return addCrowd(restored)
+			}
+			return s
+		}
+	}
+	return crowded
+}
