@@ -189,7 +189,7 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 		return unrepairable(warning, "Row-level security applies to the role "+r.Detail+" in "+r.Object+". If it hides rows, events can be skipped.",
 			"Turn it off for these tables, or give the role BYPASSRLS.", "")
 	case "trigger":
-		return repairable(problem, "The trigger on "+r.Object+" is missing or disabled, so AckTx can commit after another consumer has got the event.",
+		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so AckTx can commit after another consumer has got the event.",
 			p.sql("repair_trigger"))
 	case "view":
 		return repairable(warning, "The view "+r.Object+" is missing, or reads a table that Rheo no longer uses.",

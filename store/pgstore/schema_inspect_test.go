@@ -83,7 +83,7 @@ func checkContains(t *testing.T, what, text, want string) {
 func TestEnsureSchemaRepairs(t *testing.T) {
 	t.Parallel()
 	d := newClosedDatabase(t)
-	d.createStream(t, "orders", 1)
+	d.createStream(t, "orders", 1, "g")
 	d.addPending(t, "orders", 20)
 	role, roleURL := newRole(t, d.url, "public")
 	runSQL(t, d.url, "GRANT EXECUTE ON FUNCTION rheo_append TO "+role+"; GRANT SELECT ON SEQUENCE rheo_pending_serial_seq TO "+role)
@@ -93,7 +93,8 @@ func TestEnsureSchemaRepairs(t *testing.T) {
 		}
 	}
 	const describe = `SELECT concat_ws(E'\n',
-		(SELECT pg_get_triggerdef(oid) || tgenabled::text FROM pg_trigger WHERE tgname = 'rheo_check_acked'),
+		(SELECT string_agg(pg_get_triggerdef(oid) || tgenabled::text, ' ' ORDER BY tgname) FROM pg_trigger WHERE NOT tgisinternal),
+		(SELECT count(*) FROM rheo_ledgers l JOIN rheo_survivors s ON s.group_id = l.group_id AND s.claim = l.taken),
 		(SELECT string_agg(md5(definition), ' ' ORDER BY viewname) FROM pg_views WHERE schemaname = 'public'),
 		(SELECT proacl::text || proconfig::text FROM pg_proc WHERE proname = 'rheo_append'),
 		(SELECT cache_size || ' ' || (last_value >= 20) FROM pg_sequences WHERE sequencename = 'rheo_pending_serial_seq'))`
@@ -102,10 +103,12 @@ func TestEnsureSchemaRepairs(t *testing.T) {
 		"ALTER TABLE rheo_acked DISABLE TRIGGER ALL":                     "trigger on rheo_acked",
 		"ALTER TABLE rheo_acked ENABLE REPLICA TRIGGER rheo_check_acked": "trigger on rheo_acked",
 		"DROP TRIGGER rheo_check_acked ON rheo_acked":                    "trigger on rheo_acked",
+		"DROP TRIGGER rheo_take_with_note ON rheo_acked":                 "trigger on rheo_acked",
 		"ALTER SEQUENCE rheo_pending_serial_seq CACHE 50":                "CACHE 50",
 		"ALTER SEQUENCE rheo_pending_serial_seq RESTART":                 "behind the serial 20",
 		"UPDATE pg_proc SET proacl = NULL WHERE proname = 'rheo_append'": "Every role may call rheo_append",
 		"DROP VIEW rheo_lag": "view rheo_lag",
+		"DROP TRIGGER rheo_reset_survivors ON rheo_ledgers; UPDATE rheo_ledgers SET taken = 7": "trigger on rheo_ledgers",
 		"ALTER TABLE rheo_kept RENAME TO old; CREATE TABLE rheo_kept (LIKE old INCLUDING ALL)": "view rheo_dead_letters",
 	} {
 		runSQL(t, d.url, damage)

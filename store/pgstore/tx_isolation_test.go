@@ -73,7 +73,7 @@ type leaseModel struct {
 	refused int
 }
 
-// A transaction commits if and only if its lease is valid, whatever else happens between its first statement, its AckTx and its commit. Several
+// A transaction commits if and only if its lease is valid. Other calls come between its first statement, its AckTx and its commit. Several
 // transactions can have the same lease, at different levels.
 func TestCommitsFollowTheirLeases(t *testing.T) {
 	t.Parallel()
@@ -260,7 +260,9 @@ func TestSnapshotsBesideAnOlderVersion(t *testing.T) {
 	ctx := t.Context()
 	e := newEffects(t, 3)
 	deliveries := e.mustFetch(t, "orders", "g", 3)
-	takeAnother := func() { e.must(errorOf(e.Stream("orders").Group("g").Replay(ctx, rheo.Filter{IDs: []string{deliveries[2].ID}}))) }
+	takeAnother := func() {
+		e.must(errorOf(e.Stream("orders").Group("g").Replay(ctx, rheo.Filter{IDs: []string{deliveries[2].ID}})))
+	}
 	takeAnother() // now the other two leases are survivors
 	tx, err := e.handle(ctx, pgx.RepeatableRead, deliveries[0])
 	e.must(err)

@@ -13,8 +13,8 @@ import (
 // At REPEATABLE READ or SERIALIZABLE, your transaction reads each ledger as it was at the beginning. So it cannot read that its lease was taken
 // away. It cannot lock the ledger either, because PostgreSQL refuses that after any change, also after a renewal.
 //
-// But a unique index answers for the present, at each level. So whoever takes leases away writes those that remain, the survivors, to a table. Your
-// transaction tries to insert its lease there. For example, events 7, 8 and 9 are leased, and a replay takes 8 away. Then the table has 7 and 9.
+// But a unique index answers for the present, at each level. So a call that takes leases away writes the remaining ones, the survivors, to a table.
+// Your transaction tries to insert its lease there. For example, events 7, 8 and 9 are leased, and a replay takes 8 away. Then the table has 7 and 9.
 // The transaction for 7 gets a conflict and may commit. The transaction for 8 gets none, and fails.
 //
 // Fetches, renewals and acknowledgements do not touch the table. The function is_untaken has the check.

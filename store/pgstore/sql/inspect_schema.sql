@@ -37,10 +37,10 @@ SELECT 'row security', string_agg(r.relname, ', ' ORDER BY r.relname), current_u
 FROM relations r WHERE row_security_active(r.oid) HAVING count(*) > 0
 
 UNION ALL
-SELECT 'trigger', r.relname, ''
-FROM relations r
-WHERE r.relname = $2::text || 'acked'
-  AND NOT EXISTS (SELECT FROM pg_trigger t WHERE t.tgrelid = r.oid AND t.tgname = $2::text || 'check_acked' AND t.tgenabled IN ('O', 'A'))
+SELECT DISTINCT 'trigger', r.relname, ''
+FROM (VALUES ('acked', 'check_acked'), ('acked', 'take_with_note'), ('ledgers', 'reset_survivors')) AS needed(relation, name)
+JOIN relations r ON r.relname = $2::text || needed.relation
+WHERE NOT EXISTS (SELECT FROM pg_trigger t WHERE t.tgrelid = r.oid AND t.tgname = $2::text || needed.name AND t.tgenabled IN ('O', 'A'))
 
 -- If a table is renamed and replaced, a view stays with the old one.
 UNION ALL

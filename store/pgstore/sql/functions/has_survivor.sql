@@ -1,4 +1,4 @@
--- has_survivor reports whether the table survivors has a row now, whatever the snapshot of the transaction shows. It changes nothing.
+-- has_survivor reports whether the table survivors has a row now, even if the snapshot of the transaction is older. It changes nothing.
 CREATE OR REPLACE FUNCTION {has_survivor}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN

@@ -2,7 +2,7 @@
 -- It drops events whose ID the partition has already, and returns those of them that have another content. If events are left, newest_serial
 -- is that of the newest one. If waits is false and another transaction moves events of the stream, it returns null.
 --
--- It finds rows again by their ctid, which is fast whatever the statistics say. In a partitioned table several rows have the same ctid, so it also
+-- It finds rows again by their ctid, which is fast even with wrong statistics. In a partitioned table several rows have the same ctid, so it also
 -- compares the primary key. "+ 0" keeps PostgreSQL from using an index for that.
 --
 -- The mark of a stream, its row in "moved", holds only on the server that has written it. Logical replication and dumps copy the row, but not the

@@ -1,5 +1,5 @@
 -- Handlers commit at every isolation level, and also while events wait in rows. No function finds a row by its ctid alone.
--- SQL can cancel scheduled events, count those that are due, and append without a notification.
+-- SQL can cancel scheduled events, count due events, and append without a notification.
 -- The folder "functions" has the present text of each function, with its comment.
 
 -- Calls that change a ledger use the notes next, so the locks come in this order. LOCK alone would need a transaction block.
