@@ -13,10 +13,10 @@ import (
 //   - one of the type that has gone longest without a try,
 //   - two of the keys that have gone longest without a try.
 //
-// Four tries in 2.25 seconds stay below two failing calls a second.
+// A round takes 2.25 seconds, and for the newest event 3 seconds. So the tries stay below two failing calls a second.
 
 const (
-	roundTime = 2250 * time.Millisecond
+	roundTime, newestRoundTime = 2250 * time.Millisecond, 3 * time.Second
 	// keyTries is how many tries of a round are chosen by key. It is goneKeyTries if the failing events seem gone for good: then
 	// they need many attempts to become dead letters.
 	keyTries, goneKeyTries = 2, 24
@@ -174,7 +174,7 @@ func (r *Rules) planTries(step *Step, status Status, now time.Time) {
 	if len(t.newest) > 0 && status.MayTryNewest && step.isDue(t.nextNewest, now) {
 		step.TryNewest = r.noteTries(t.newest, now)
 		t.newest = nil
-		t.nextNewest = now.Add(roundTime)
+		t.nextNewest = now.Add(newestRoundTime)
 	}
 	if len(t.others) > 0 && status.MayTryOthers && step.isDue(t.nextOthers, now) {
 		step.TryOthers = r.noteTries(t.others, now)
