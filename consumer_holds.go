@@ -41,6 +41,7 @@ func (h *holder) change(call func(now time.Time)) {
 	defer h.mu.Unlock()
 	config := h.run.config.Load()
 	group := holds.Group{MaxAttempts: config.MaxAttempts, MinRetryDelay: config.MinRetryDelay, MaxRetryDelay: config.MaxRetryDelay}
+	group.Failed = h.run.failedEvents.Load()
 	if config.Ordering == OrderingPartition {
 		group.OrderedPartitions = h.run.partitionCount
 	}

@@ -48,6 +48,8 @@ type run struct {
 	holds     *holder // nil if the run holds nothing back
 	wakeups   wakeups
 	isWaiting atomic.Bool // for events
+	// failedEvents is how many events of the group waited for a retry when the run last looked.
+	failedEvents atomic.Int64
 	// keyWaits is true if the last fetch has left an event because another with the same key is not finished.
 	keyWaits atomic.Bool
 

@@ -21,6 +21,7 @@ func (r *run) lookAtGroup(ctx context.Context) {
 	r.blocked.lookedAt = time.Now()
 	if info, err := r.describeGroup(ctx); err == nil && info.ID == r.groupID { // otherwise the next fetch reports what is wrong
 		r.config.Store(&info.Config)
+		r.failedEvents.Store(info.Retrying - info.Behind - info.PutOff)
 		r.recordBlocked(ctx, info.Partitions)
 	}
 }

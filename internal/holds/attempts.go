@@ -30,6 +30,19 @@ func (g *Group) timeToReach(attempt int) (sum time.Duration) {
 	return sum
 }
 
+// planAttempt returns when a held event comes again after a failure, and whether the failure counts as an attempt.
+//
+// If the failing events seem gone for good, each try should count. So the event waits for its ordinary retry, unless the queues of its key
+// and type are nearly empty and need it.
+func (r *Rules) planAttempt(f *Failure, now time.Time) (delay time.Duration, counts bool) {
+	if r.seemsGone() && !f.WasWoken && r.hasFullQueues(&f.Event, now) {
+		r.trouble.looks.heldSince++
+		return max(r.group.shortestDelay(f.Attempt), leastDelay), true
+	}
+	delay = r.chooseDelay(&f.Event, now)
+	return delay, r.countsAttempt(&f.Event, delay, now)
+}
+
 // countsAttempt reports whether the failure of a held event counts, if the event comes again after the delay.
 //
 // Say that its retry would come after 45 minutes. Then the failure counts if the clock passes a multiple of 45 minutes during the delay.

@@ -46,10 +46,11 @@ func (q *queues) restart(now time.Time) {
 // consumer tries.
 func (r *Rules) spacingOf(f Field) time.Duration {
 	scopes := min(r.trouble.queues.counts[f], r.countWaiting())
-	if f == Type {
-		return min(roundTime*time.Duration(max(scopes, 1)), queueTime)
+	spacing := roundTime * time.Duration(scopes)
+	if f == Key {
+		spacing /= keyTries
 	}
-	return min(roundTime*time.Duration(max(scopes, keyTries))/time.Duration(r.countKeyTries()), queueTime)
+	return min(max(spacing, roundTime), queueTime)
 }
 
 // chooseDelay returns for how long to give a held event back.
@@ -58,9 +59,6 @@ func (r *Rules) chooseDelay(e *Event, now time.Time) time.Duration {
 	t.looks.heldSince++
 	if t.stall.isAside(now) { // another process should get it soon
 		return leastDelay
-	}
-	if t.queues.generation == 0 {
-		t.queues.restart(now)
 	}
 	byKey, keyTime := r.findTime(Scope{Key, e.Key}, now)
 	byType, typeTime := r.findTime(Scope{Type, e.Type}, now)
@@ -75,9 +73,19 @@ func (r *Rules) chooseDelay(e *Event, now time.Time) time.Duration {
 	return at.Sub(now)
 }
 
+// hasFullQueues reports whether the queues of the event's key and type have no room during the next minute.
+func (r *Rules) hasFullQueues(e *Event, now time.Time) bool {
+	_, keyTime := r.findTime(Scope{Key, e.Key}, now)
+	_, typeTime := r.findTime(Scope{Type, e.Type}, now)
+	return keyTime.Sub(now) > time.Minute && typeTime.Sub(now) > time.Minute
+}
+
 // findTime returns the queue of a scope, and when its next event could come back.
 func (r *Rules) findTime(s Scope, now time.Time) (*queue, time.Time) {
 	all := &r.trouble.queues
+	if all.generation == 0 {
+		all.restart(now)
+	}
 	q := &r.touchRecord(s, now).queue
 	if q.generation != all.generation {
 		*q = queue{generation: all.generation}

@@ -128,7 +128,7 @@ func (r *Rules) planLook(step *Step, now time.Time) {
 	switch {
 	case t.waking.search != nil && t.waking.search.partitions == nil:
 		interval = leastStepTime
-	case t.stall.isOn():
+	case t.stall.isOn() && now.Sub(t.seen) < quietTime:
 		interval = stalledLookTime
 	}
 	if step.isDue(t.looks.triedAt.Add(interval), now) {

@@ -216,7 +216,7 @@ func TestRandomTroubles(t *testing.T) {
 // very many, they need 25 tries each at 24,000 tries an hour.
 func TestKeyThatIsGone(t *testing.T) {
 	t.Parallel()
-	for events, limit := range map[int]time.Duration{30: 13 * time.Hour, 1000: 14 * time.Hour, 20_000: 22 * time.Hour} {
+	for events, limit := range map[int]time.Duration{30: 13 * time.Hour, 1000: 13 * time.Hour, 20_000: 21 * time.Hour} {
 		w := newWorld(t, testSeed(t), 1, 4)
 		w.fails = func(e *storedEvent, _ time.Duration) bool { return e.key == "gone" }
 		for range events {

@@ -26,12 +26,14 @@ type Event struct {
 // isMarked reports whether the event has come back from a hold by itself, so that nothing says that it would work now.
 func (e *Event) isMarked() bool { return e.WasHeld && !e.WasWoken }
 
-// Group has the settings of the group that the rules depend on.
+// Group has what the rules need to know of the group.
 type Group struct {
 	MaxAttempts                  int // below 1, there is no limit
 	MinRetryDelay, MaxRetryDelay time.Duration
 	// OrderedPartitions is the number of partitions if each is handled in order. Otherwise it is 0.
 	OrderedPartitions int
+	// Failed is about how many events of the group wait for a retry, in all processes together.
+	Failed int64
 }
 
 // Field says what the events of a [Scope] have in common.
@@ -133,7 +135,7 @@ func New(maxKept int, random *rand.Rand) *Rules {
 	}
 }
 
-// SetGroup tells the rules the present settings of the group.
+// SetGroup tells the rules the present state of the group.
 func (r *Rules) SetGroup(g Group) { r.group = g }
 
 // IsIdle reports whether a success would change nothing. The caller need not report successes then.
@@ -202,7 +204,7 @@ func (r *Rules) beginHold(s Scope, reason string, now time.Time) {
 	r.holds[s] = &hold{Hold: Hold{Scope: s, Reason: reason, Since: now}, seen: now, failedIn: r.recoveries}
 	r.noteTrouble(now)
 	if s.Field != Key {
-		r.trouble.waking.search = nil
+		r.trouble.waking.stopSearch()
 	}
 }
 
@@ -236,15 +238,19 @@ func (r *Rules) Succeeded(e *Event, now time.Time) (isNews bool) {
 	return isNews
 }
 
+// isQuiet reports whether a hold has had no event for long.
+func (r *Rules) isQuiet(h *hold, now time.Time) bool {
+	return now.Sub(h.seen) > max(quietTime, 3*r.spacingOf(Key))
+}
+
 // forgetOld removes what has had no events for long. It looks at most every 10 seconds.
 func (r *Rules) forgetOld(now time.Time) {
 	if now.Sub(r.cleanedAt) < 10*time.Second {
 		return
 	}
 	r.cleanedAt = now
-	holdTime := max(quietTime, 3*r.spacingOf(Key))
 	for _, h := range r.holds {
-		if now.Sub(h.seen) > holdTime {
+		if r.isQuiet(h, now) && !r.trouble.stall.isOn() { // a consumer in which nothing works must not forget that
 			r.endHold(h)
 		}
 	}

@@ -104,7 +104,9 @@ func (r *Rules) List(now time.Time) (all []Hold) {
 		return nil
 	}
 	for _, h := range r.holds {
-		all = append(all, h.Hold)
+		if !r.isQuiet(h, now) {
+			all = append(all, h.Hold)
+		}
 	}
 	slices.SortFunc(all, compareHolds)
 	if len(all) == 0 && t.lastReason != "" && now.Sub(t.earlierSeen) < time.Minute && !t.waking.isBusy() {

@@ -33,6 +33,7 @@ type Verdict struct {
 type streak struct {
 	began    time.Time
 	failures []failure
+	calls    int // that have failed, retries included, apart from those of old events
 }
 
 type failure struct {
@@ -69,8 +70,7 @@ func (r *Rules) Failed(f *Failure, now time.Time) Verdict {
 	verdict.IsExpected = true
 	if !f.IsAsked {
 		verdict.IsHeld = true
-		verdict.Delay = r.chooseDelay(&f.Event, now)
-		verdict.CountsAttempt = r.countsAttempt(&f.Event, verdict.Delay, now)
+		verdict.Delay, verdict.CountsAttempt = r.planAttempt(f, now)
 	}
 	if r.sparesLastAttempt(&f.Event, now) {
 		verdict.CountsAttempt = false
@@ -103,7 +103,7 @@ func (r *Rules) countFailure(f *Failure, now time.Time) {
 		if s != everything {
 			known.streak.failures = slices.DeleteFunc(known.streak.failures, func(old failure) bool { return r.findHold(&old.Event) != nil })
 		}
-		if len(known.streak.failures) < Threshold {
+		if !r.isLongEnough(s, &known.streak) {
 			if s == key && r.trouble.stall.isOn() { // it is the next failure after 20 in a row
 				r.retrySoon(&known.streak, now)
 				r.beginHold(key, f.Reason, now)
@@ -118,6 +118,13 @@ func (r *Rules) countFailure(f *Failure, now time.Time) {
 			r.beginHold(s, f.Reason, now)
 		}
 	}
+}
+
+// isLongEnough reports whether a streak begins a hold. Many processes may share the failing events, so that none of them sees 20. Then it
+// is enough that 20 calls have failed here, and 20 events in the whole group.
+func (r *Rules) isLongEnough(s Scope, failed *streak) bool {
+	isShared := s == everything && failed.calls >= Threshold && r.group.Failed >= Threshold
+	return len(failed.failures) >= Threshold || isShared
 }
 
 // addFailure adds an event to a streak, or replaces its last failure.
@@ -140,6 +147,9 @@ func (r *Rules) addFailure(s *streak, f *Failure, now time.Time) {
 		return old.Place == f.Place || old.isOld && now.Sub(old.at) > oldTime
 	})
 	s.failures = append(s.failures, added)
+	if !added.isOld {
+		s.calls++
+	}
 }
 
 // holdWhatIsCommon begins holds after 20 events have failed without any success. If keys repeat among them, it holds the keys. One failure of
@@ -150,8 +160,9 @@ func (r *Rules) holdWhatIsCommon(s *streak, reason string, now time.Time) {
 	isOneType := first != "" && !slices.ContainsFunc(s.failures, func(f failure) bool { return f.Type != first })
 	onlyOthersWork := r.findRecord(everything).hasWorked && !r.findRecord(Scope{Type, first}).hasWorked
 	onePerKey := keepOnePerKey(s.failures)
+	hasFewKeys := len(onePerKey) < Threshold && slices.ContainsFunc(onePerKey, func(f failure) bool { return f.Key != "" })
 	switch {
-	case len(onePerKey) < Threshold && !(isOneType && onlyOthersWork):
+	case hasFewKeys && !(isOneType && onlyOthersWork):
 		for i := range onePerKey {
 			if key := onePerKey[i].Key; key != "" {
 				r.beginHold(Scope{Key, key}, reason, now)

@@ -10,16 +10,15 @@ import (
 // over all of them. So the consumer wakes those that are most like the success:
 //
 //   - the events of its key,
-//   - its neighbours in the log: 8 on each side, then 32, 128 and so on, until a step brings only failures. That is the search.
+//   - its neighbours in the log: 8 on each side, then 16, 32 and so on, until a step brings only failures. That is the search.
 //
 // After an outage, the search reaches the whole backlog within seconds. If only the newest events work, it stops where the bad ones begin.
 
 const (
-	firstReach  = 8 // sequences on each side, in all partitions together
-	reachFactor = 4
+	firstReach = 8 // sequences on each side, in all partitions together
 	// A step of the search ends when its events are settled, but not before leastStepTime, so that the consumer can fetch them. If events
 	// succeed, it ends after mostStepTime.
-	leastStepTime, mostStepTime = 500 * time.Millisecond, 10 * time.Second
+	leastStepTime, mostStepTime = 500 * time.Millisecond, 5 * time.Second
 	// failuresToStop is how many woken events must fail in a row to stop the search. Fewer may be single bad events.
 	failuresToStop = 4
 	maxKeysInCall  = 1000
@@ -44,7 +43,8 @@ type waking struct {
 }
 
 type search struct {
-	center Place
+	center     Place
+	nextCenter *Place // the last try that has succeeded during the search; nil if none has
 	// partitions has the extent of the log. It is nil until the rules have got it from a look at the group.
 	partitions []Partition
 	reach      int64 // on each side of the center, in each partition; 0 before the first step
@@ -98,11 +98,25 @@ func (r *Rules) recoverAfter(e *Event, now time.Time) (isNews bool) {
 	}
 	r.recoveries++
 	t.tries.nextNewest, t.tries.nextOthers = time.Time{}, time.Time{}
-	if t.waking.search == nil {
-		t.waking.search = &search{center: e.Place}
-		t.queues.restart(now)
+	if t.waking.search != nil {
+		t.waking.search.nextCenter = &Place{e.Partition, e.Sequence}
+		return true
 	}
+	t.waking.search = &search{center: e.Place}
+	t.queues.restart(now)
 	return true
+}
+
+// stopSearch ends the search because events fail. If a try has succeeded meanwhile where the search has not been, a new one begins there.
+func (w *waking) stopSearch() {
+	s := w.search
+	w.search = nil
+	if s == nil || s.nextCenter == nil {
+		return
+	}
+	if distance := s.fromEnd(*s.nextCenter) - s.fromEnd(s.center); max(distance, -distance) > s.reach {
+		w.search = &search{center: *s.nextCenter}
+	}
 }
 
 // findRareKeys returns the keys of which a wide hold has kept far fewer events than of the others. If a few customers have filled the log
@@ -169,10 +183,11 @@ func (r *Rules) continueSearch(step *Step, status Status, now time.Time) *Wake {
 			return nil
 		}
 	}
-	var ranges map[int][]Range
-	if s.hasSuccess || s.failuresInRow < failuresToStop {
-		ranges = s.widen()
+	if !s.hasSuccess && s.failuresInRow >= failuresToStop {
+		r.trouble.waking.stopSearch()
+		return nil
 	}
+	ranges := s.widen()
 	if len(ranges) == 0 {
 		r.trouble.waking.search = nil
 		return nil
@@ -181,16 +196,21 @@ func (r *Rules) continueSearch(step *Step, status Status, now time.Time) *Wake {
 	return &Wake{Ranges: ranges}
 }
 
+// fromEnd returns how many events follow one in its partition.
+func (s *search) fromEnd(at Place) int64 {
+	for _, p := range s.partitions {
+		if p.Number == at.Partition {
+			return max(p.Last-at.Sequence, 0)
+		}
+	}
+	return 0
+}
+
 // widen returns the sequences that the next step adds. In the other partitions, the center is as far from the end as in its own.
 func (s *search) widen() map[int][]Range {
 	before := s.reach
-	s.reach = max(reachFactor*before, firstReach/int64(max(len(s.partitions), 1)), 1)
-	fromEnd := int64(0)
-	for _, p := range s.partitions {
-		if p.Number == s.center.Partition {
-			fromEnd = max(p.Last-s.center.Sequence, 0)
-		}
-	}
+	s.reach = max(2*before, firstReach/int64(max(len(s.partitions), 1)), 1)
+	fromEnd := s.fromEnd(s.center)
 	ranges := make(map[int][]Range)
 	for _, p := range s.partitions {
 		center := max(p.Last-fromEnd, p.Frontier)
