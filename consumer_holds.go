@@ -55,7 +55,7 @@ func (l *heldLease) describeForHolds() holds.Event {
 	return holds.Event{
 		Place: holds.Place{Partition: l.event.Partition, Sequence: l.event.Sequence},
 		Key:   l.key, Type: l.event.Type, Time: l.event.Timestamp, Attempt: l.event.Attempt,
-		WasHeld: l.lease.WasHeld, WasWoken: l.lease.WasWoken,
+		WasHeld: l.lease.WasHeld, WasWoken: l.lease.WasWoken, IsTry: l.isTry.Load(),
 	}
 }
 

@@ -112,6 +112,7 @@ func (b *testbed) playTrouble(trouble trouble, consumers int) {
 	b.t.Helper()
 	s := &troubledService{trouble: trouble, start: time.Now(), appended: map[string]time.Duration{}, finished: map[string]time.Duration{}}
 	s.appendEach(b, "old", troubleBacklog, trouble.backlog)
+	b.pass(time.Millisecond) // the new events are newer
 	runs := make([]*running, consumers)
 	starts := 0
 	for elapsed := time.Duration(0); elapsed < troubleTime; elapsed += 5 * time.Second {

@@ -28,7 +28,6 @@ type queue struct {
 // queues has what the queues of all scopes share.
 type queues struct {
 	generation int
-	restarted  time.Time
 	counts     map[Field]int // how many keys and types have a queue in this generation
 
 	longDelay time.Duration
@@ -36,9 +35,8 @@ type queues struct {
 }
 
 // restart empties all queues. Call it if events may have been woken, because the queues would have gaps.
-func (q *queues) restart(now time.Time) {
+func (q *queues) restart() {
 	q.generation++
-	q.restarted = now
 	q.counts = make(map[Field]int)
 }
 
@@ -84,7 +82,7 @@ func (r *Rules) hasFullQueues(e *Event, now time.Time) bool {
 func (r *Rules) findTime(s Scope, now time.Time) (*queue, time.Time) {
 	all := &r.trouble.queues
 	if all.generation == 0 {
-		all.restart(now)
+		all.restart()
 	}
 	q := &r.touchRecord(s, now).queue
 	if q.generation != all.generation {

@@ -147,5 +147,9 @@ func (r *Rules) Looked(p Progress, now time.Time) {
 	t.looks = looks{last: p, at: now, triedAt: now}
 	if s := t.waking.search; s != nil && s.partitions == nil {
 		s.partitions = append([]Partition{}, p.Partitions...)
+		t.waking.searched = make(map[int]int64)
+		for _, one := range p.Partitions {
+			t.waking.searched[one.Number] = one.Last
+		}
 	}
 }

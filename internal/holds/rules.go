@@ -21,6 +21,7 @@ type Event struct {
 	Attempt   int
 	WasHeld   bool // some consumer has held it back
 	WasWoken  bool // and a success or an operator has ended that wait
+	IsTry     bool // the handler has got it as a try
 }
 
 // isMarked reports whether the event has come back from a hold by itself, so that nothing says that it would work now.
@@ -70,7 +71,7 @@ type hold struct {
 	Hold
 	seen       time.Time // when it last had an event
 	failedIn   int       // the value of Rules.recoveries at its last failure
-	hasNew     bool      // it has kept an event from the handler that had not been held before
+	hasNew     bool      // it has given back an event that had not been held before
 	isReported bool
 }
 
@@ -226,7 +227,7 @@ func (r *Rules) Succeeded(e *Event, now time.Time) (isNews bool) {
 	}
 	r.trouble.lastSuccess = now
 	isNews = r.endStall(now)
-	isNews = r.recoverAfter(e, now) || isNews
+	isNews = r.recoverAfter(e) || isNews
 	for _, s := range e.scopes() {
 		if s.Field == Key && r.records[s] == nil { // most keys never fail
 			continue

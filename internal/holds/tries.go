@@ -49,6 +49,9 @@ type GiveBack struct {
 // result of this or a later call, or [Rules.Next] returns them as tries. If events must be handled in order, pass only the first one.
 func (r *Rules) Sort(fetched []Event, now time.Time) (isFree []bool, giveBack []GiveBack) {
 	t := &r.trouble
+	if r.InTrouble() && slices.ContainsFunc(fetched, func(e Event) bool { return e.WasWoken }) {
+		t.queues.restart()
+	}
 	isFree = make([]bool, len(fetched))
 	held := slices.Concat(t.tries.newest, t.tries.others)
 	kept := len(held)
@@ -58,9 +61,6 @@ func (r *Rules) Sort(fetched []Event, now time.Time) (isFree []bool, giveBack []
 			held = slices.Delete(held, at, at+1)
 			kept--
 		}
-		if e.WasWoken && r.InTrouble() && now.Sub(t.queues.restarted) > leastDelay {
-			t.queues.restart(now)
-		}
 		blocking := r.findBlocking(e)
 		isFree[i] = blocking == nil && !e.isMarked()
 		if !isFree[i] {
@@ -69,9 +69,20 @@ func (r *Rules) Sort(fetched []Event, now time.Time) (isFree []bool, giveBack []
 		}
 	}
 	for _, e := range r.keepBest(held) {
+		for _, s := range e.scopes() {
+			if h := r.holds[s]; h != nil && r.isNew(&e) {
+				h.hasNew = true
+			}
+		}
 		giveBack = append(giveBack, GiveBack{Place: e.Place, Delay: r.chooseDelay(&e, now)})
 	}
 	return isFree, giveBack
+}
+
+// isNew reports whether an event has not been held back before. The mark alone does not tell: a woken event loses it if it is released,
+// for example because a hold has begun while it waited for a handler.
+func (r *Rules) isNew(e *Event) bool {
+	return !e.WasHeld && e.Sequence > r.trouble.waking.searched[e.Partition]
 }
 
 // noteHeld notes an event that is kept from the handlers. Blocking is nil if only its mark does that.
@@ -84,10 +95,9 @@ func (r *Rules) noteHeld(e *Event, blocking *hold, now time.Time) {
 	for _, s := range e.scopes() {
 		if h := r.holds[s]; h != nil {
 			h.seen = now
-			h.hasNew = h.hasNew || !e.WasHeld
 		}
 	}
-	if !e.WasHeld {
+	if r.isNew(e) {
 		r.touchRecord(Scope{Key, e.Key}, now).newHeld++
 	}
 	if e.WasWoken && blocking.Field == Key {

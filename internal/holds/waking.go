@@ -20,8 +20,9 @@ const (
 	// succeed, it ends after mostStepTime.
 	leastStepTime, mostStepTime = 500 * time.Millisecond, 5 * time.Second
 	// failuresToStop is how many woken events must fail in a row to stop the search. Fewer may be single bad events.
-	failuresToStop = 4
-	maxKeysInCall  = 1000
+	failuresToStop  = 4
+	maxLaterCenters = 16
+	maxKeysInCall   = 1000
 )
 
 // Range is a range of sequences. It includes both ends.
@@ -34,17 +35,18 @@ type Wake struct {
 }
 
 type waking struct {
-	keys       []string // to wake
-	search     *search  // nil if there is none
-	call       *Wake    // under way, or to be repeated
+	keys       []string      // to wake
+	search     *search       // nil if there is none
+	call       *Wake         // under way, or to be repeated
+	searched   map[int]int64 // the last sequence of each partition when the last search began
 	isCalling  bool
 	notBefore  time.Time // of the next call
 	waitsSince time.Time // for events that are on their way to the store; zero if it does not
 }
 
 type search struct {
-	center     Place
-	nextCenter *Place // the last try that has succeeded during the search; nil if none has
+	center       Place
+	laterCenters []Place // tries that have succeeded during the search
 	// partitions has the extent of the log. It is nil until the rules have got it from a look at the group.
 	partitions []Partition
 	reach      int64 // on each side of the center, in each partition; 0 before the first step
@@ -65,14 +67,14 @@ func (w *waking) noteFailure() {
 }
 
 // recoverAfter ends the holds of an event that has succeeded, and plans what to wake. It reports whether there is something to do.
-func (r *Rules) recoverAfter(e *Event, now time.Time) (isNews bool) {
+func (r *Rules) recoverAfter(e *Event) (isNews bool) {
 	t := &r.trouble
 	if s := t.waking.search; s != nil && e.WasWoken {
 		s.hasSuccess = true
 		s.hasEverSuccess = true
 		s.failuresInRow = 0
 	}
-	othersMayWork := e.isMarked()
+	othersMayWork := e.isMarked() || e.IsTry && r.findHold(e) == nil
 	for _, s := range e.scopes() {
 		h := r.holds[s]
 		if h == nil {
@@ -80,8 +82,8 @@ func (r *Rules) recoverAfter(e *Event, now time.Time) (isNews bool) {
 		}
 		r.endHold(h)
 		isNews = true
-		// If a new event ends a hold that has only stopped woken ones, these have just been tried.
-		othersMayWork = othersMayWork || e.WasHeld || h.hasNew
+		// If a new event ends a hold that has given back only woken ones, there is nothing to search: events like these have just failed.
+		othersMayWork = othersMayWork || h.hasNew || !r.isNew(e)
 		if h.hasNew && s.Field != Key {
 			t.waking.keys = append(t.waking.keys, r.findRareKeys()...)
 		}
@@ -98,12 +100,14 @@ func (r *Rules) recoverAfter(e *Event, now time.Time) (isNews bool) {
 	}
 	r.recoveries++
 	t.tries.nextNewest, t.tries.nextOthers = time.Time{}, time.Time{}
-	if t.waking.search != nil {
-		t.waking.search.nextCenter = &Place{e.Partition, e.Sequence}
+	if s := t.waking.search; s != nil {
+		if len(s.laterCenters) < maxLaterCenters {
+			s.laterCenters = append(s.laterCenters, e.Place)
+		}
 		return true
 	}
 	t.waking.search = &search{center: e.Place}
-	t.queues.restart(now)
+	t.queues.restart()
 	return true
 }
 
@@ -111,11 +115,15 @@ func (r *Rules) recoverAfter(e *Event, now time.Time) (isNews bool) {
 func (w *waking) stopSearch() {
 	s := w.search
 	w.search = nil
-	if s == nil || s.nextCenter == nil {
+	if s == nil {
 		return
 	}
-	if distance := s.fromEnd(*s.nextCenter) - s.fromEnd(s.center); max(distance, -distance) > s.reach {
-		w.search = &search{center: *s.nextCenter}
+	unreached := slices.DeleteFunc(s.laterCenters, func(at Place) bool {
+		distance := s.fromEnd(at) - s.fromEnd(s.center)
+		return s.reach > 0 && max(distance, -distance) <= s.reach
+	})
+	if len(unreached) > 0 {
+		w.search = &search{center: unreached[0], laterCenters: unreached[1:]}
 	}
 }
 

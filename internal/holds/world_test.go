@@ -251,6 +251,7 @@ func (w *world) takeStep(c *consumer) Pace {
 	w.steps++
 	for _, p := range slices.Concat(step.TryNewest, step.TryOthers) {
 		leased := c.kept[p]
+		leased.IsTry = true
 		delete(c.kept, p)
 		w.handle(c, &leased)
 	}
