@@ -26,13 +26,14 @@ FUZZTIME  ?= 10s
 BENCH     ?= .
 BENCHTIME ?= 1s
 STORE     ?= postgres
+STORES    ?= postgres,mysql,redis
 EVENTS    ?= 100000
 SEED      ?= 0
 RATE      ?= 500
 
 .PHONY: help
 help: ## list the targets
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | awk -F'\t' '{printf "  make %-12s %s\n", $$1, $$2}'
+	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | awk -F'\t' '{printf "  make %-15s %s\n", $$1, $$2}'
 
 .PHONY: test
 test: testgate servers browser ## run all tests; V=1 shows those that pass, RACE=1 uses the race detector for the libraries
@@ -82,6 +83,10 @@ test-mysql: servers ## run the whole conformance suite with each connection stri
 chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards, SEED=1
 	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos(Schedule)?$$' . \
 		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED) -failover
+
+.PHONY: rolling-deploy
+rolling-deploy: servers ## replace processes of the last release under load, and check events and waits; STORES=postgres,mysql,redis
+	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 30m -run '^TestRollingDeploy$$' ./rolling -args -stores=$(STORES)
 
 .PHONY: trouble
 trouble: servers ## put each store into trouble for 8 seconds at a time, and print how soon it is back to work

@@ -1,0 +1,276 @@
+package rolling
+
+import (
+	"database/sql"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+var (
+	storesFlag = flag.String("stores", "", "run the deploy on these stores: postgres,mysql,redis")
+	showLogs   = flag.Bool("logs", false, "show the logs of the processes also if the test passes")
+)
+
+// placeVariable makes the test program a shop. Its value is a place as JSON.
+const placeVariable = "RHEO_TEST_SHOP"
+
+const (
+	longestTx  = 2 * time.Second
+	backupTime = 3 * longestTx
+)
+
+func TestMain(m *testing.M) {
+	text := os.Getenv(placeVariable)
+	if text == "" {
+		goleak.VerifyTestMain(testservers.Main(m))
+		return
+	}
+	var at place
+	err := json.Unmarshal([]byte(text), &at)
+	if err == nil {
+		err = runShop(at)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "the shop ends:", err)
+		os.Exit(1)
+	}
+}
+
+func TestRollingDeploy(t *testing.T) {
+	if *storesFlag == "" {
+		t.Skip("it measures time; run make rolling-deploy")
+	}
+	newProgram, err := os.Executable()
+	noError(t, err)
+	programs := map[string]string{"old": buildRelease(t), "new": newProgram}
+	for store := range strings.SplitSeq(*storesFlag, ",") {
+		t.Run(store, func(t *testing.T) {
+			d := &deploy{T: t, programs: programs, place: startServers(t, store)}
+			d.createTables()
+			d.run()
+		})
+	}
+}
+
+func startServers(t *testing.T, store string) place {
+	t.Helper()
+	switch store {
+	case "postgres":
+		return place{Driver: "pgx", DSN: testservers.OwnPostgres(t).URL("postgres")}
+	case "mysql":
+		server := testservers.OwnMySQL(t)
+		_, err := server.RunSQL(t.Context(), "CREATE DATABASE shop")
+		noError(t, err)
+		return place{Driver: "mysql", DSN: "root@tcp(" + server.Address() + ")/shop?wait_timeout=30&timeout=5s&readTimeout=10s"}
+	case "redis":
+		at := startServers(t, "postgres")
+		at.Redis = testservers.OwnRedis(t).Address()
+		return at
+	}
+	t.Fatalf("there is no store %q, only postgres, mysql and redis", store)
+	return place{}
+}
+
+// deploy is one run of the test.
+type deploy struct {
+	*testing.T
+	programs map[string]string // by version
+	place    place
+	db       *sql.DB
+	replicas [3]*process
+	started  []*process
+}
+
+func (d *deploy) run() {
+	for replica := range d.replicas {
+		d.start(replica, "old")
+	}
+	d.waitForLoad()
+
+	d.replicas[0].stop(d.T)
+	endBackup := d.beginBackup()
+	d.start(0, "new") // it migrates
+	pause(d.Context(), backupTime)
+	endBackup()
+	d.waitForLoad()
+	firstTick := time.Now()
+
+	for _, step := range []struct {
+		replica  int
+		isKilled bool
+		version  string
+	}{
+		{1, true, "old"}, // an old replica crashes, and starts on the new schema
+		{1, false, "new"},
+		{0, true, "old"}, // a new replica is rolled back
+		{2, true, "new"},
+		{0, false, "new"},
+	} {
+		if step.isKilled {
+			d.replicas[step.replica].kill()
+		} else {
+			d.replicas[step.replica].stop(d.T)
+		}
+		d.start(step.replica, step.version)
+		d.waitForLoad()
+	}
+	lastTick := time.Now().Add(-longestTx)
+
+	d.finishEvents()
+	d.checkTransactions()
+	result := d.readOutcome()
+	result.firstTick = firstTick.Unix()
+	result.lastTick = lastTick.Unix()
+	d.Logf("%d effects", len(result.effects))
+	if faults := result.findFaults(); len(faults) > 0 {
+		d.Errorf("%d faults:\n%s", len(faults), strings.Join(faults[:min(len(faults), 20)], "\n"))
+	}
+}
+
+func (d *deploy) start(replica int, version string) {
+	name := fmt.Sprintf("process %d (%s)", len(d.started)+1, version)
+	d.Logf("%s: replica %d becomes %s", time.Now().Format(time.TimeOnly), replica, name)
+	d.replicas[replica] = startProcess(d.T, name, d.programs[version], d.place)
+	d.started = append(d.started, d.replicas[replica])
+}
+
+// waitForLoad waits until each replica has handled more events, while so many wait that they need rows.
+func (d *deploy) waitForLoad() {
+	const events = 100
+	handled := make(map[*process]int64)
+	for _, p := range d.replicas {
+		before, _ := p.status()
+		handled[p] = before.Handled
+	}
+	d.waitForEach("handles events while many wait", func(p *process, now status) bool {
+		return now.Handled >= handled[p]+events && now.Failed > ledger.FewDelayed && now.Behind > 0
+	})
+}
+
+func (d *deploy) finishEvents() {
+	for _, p := range d.replicas {
+		p.stopOrders(d.T)
+	}
+	d.waitForEach("takes no more orders", func(_ *process, now status) bool { return !now.TakesOrders })
+	d.waitForEach("has finished all events", func(_ *process, now status) bool { return now.Open == 0 })
+	for _, p := range d.replicas {
+		p.stop(d.T)
+	}
+}
+
+// waitForEach waits until a new report of each replica meets the condition.
+func (d *deploy) waitForEach(what string, isMet func(*process, status) bool) {
+	deadline := time.Now().Add(5 * time.Minute)
+	for _, p := range d.replicas {
+		_, before := p.status()
+		for pause(d.Context(), 50*time.Millisecond) {
+			if i := slices.IndexFunc(d.replicas[:], (*process).hasEnded); i >= 0 {
+				d.Fatalf("%s has ended by itself: %v", d.replicas[i].name, d.replicas[i].err)
+			}
+			now, reports := p.status()
+			if reports > before && isMet(p, now) {
+				break
+			}
+			if time.Now().After(deadline) {
+				d.Fatalf("waited in vain until %s %s: %+v", p.name, what, now)
+			}
+		}
+	}
+}
+
+func (d *deploy) checkTransactions() {
+	for _, p := range d.started {
+		last, _ := p.status()
+		d.Logf("%s has handled %d events; its longest transaction took %v", p.name, last.Handled, last.LongestTx.Round(time.Millisecond))
+		if last.LongestTx > longestTx {
+			d.Errorf("%s: that is more than %v", p.name, longestTx)
+		}
+		if last.FailedTx > 0 {
+			d.Errorf("%s: %d transactions of handlers have failed", p.name, last.FailedTx)
+		}
+	}
+}
+
+func (d *deploy) createTables() {
+	var err error
+	d.db, err = sql.Open(d.place.Driver, d.place.DSN)
+	noError(d.T, err)
+	d.Cleanup(func() { _ = d.db.Close() })
+	d.db.SetMaxIdleConns(0) // MariaDB closes idle connections
+	rows := make([]string, customers)
+	for id := range rows {
+		rows[id] = fmt.Sprintf("(%d, 0)", id)
+	}
+	for _, statement := range []string{
+		"CREATE TABLE customers (id integer PRIMARY KEY, orders bigint)",
+		"CREATE TABLE effects (id serial PRIMARY KEY, consumer_group text, type text, customer integer, number bigint)",
+		"INSERT INTO customers VALUES " + strings.Join(rows, ", "),
+	} {
+		_, err := d.db.ExecContext(d.Context(), statement)
+		noError(d.T, err)
+	}
+}
+
+// beginBackup holds the locks that pg_dump or mariadb-dump would: a migration that changes a table must wait for them.
+func (d *deploy) beginBackup() (end func()) {
+	var tables []string
+	d.query("SELECT table_name FROM information_schema.tables WHERE table_name LIKE 'rheo%' AND table_type = 'BASE TABLE'", func(rows *sql.Rows) error {
+		var table string
+		err := rows.Scan(&table)
+		tables = append(tables, table)
+		return err
+	})
+	tx, err := d.db.BeginTx(d.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
+	noError(d.T, err)
+	for _, table := range tables {
+		_, err := tx.ExecContext(d.Context(), "SELECT count(*) FROM "+table)
+		noError(d.T, err)
+	}
+	return func() { noError(d.T, tx.Rollback()) }
+}
+
+func (d *deploy) readOutcome() outcome {
+	o := outcome{orders: make(map[int]int64), allowsUncommitted: d.place.Redis != ""}
+	d.query("SELECT id, orders FROM customers", func(rows *sql.Rows) error {
+		var customer int
+		var orders int64
+		err := rows.Scan(&customer, &orders)
+		o.orders[customer] = orders
+		return err
+	})
+	d.query("SELECT consumer_group, type, customer, number FROM effects ORDER BY id", func(rows *sql.Rows) error {
+		var e effect
+		err := rows.Scan(&e.group, &e.Type, &e.Customer, &e.Number)
+		o.effects = append(o.effects, e)
+		return err
+	})
+	return o
+}
+
+func (d *deploy) query(statement string, scan func(*sql.Rows) error) {
+	rows, err := d.db.QueryContext(d.Context(), statement)
+	noError(d.T, err)
+	defer rows.Close()
+	for rows.Next() {
+		noError(d.T, scan(rows))
+	}
+	noError(d.T, rows.Err())
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,19 @@
+// Package rolling tests a rolling deploy. During a deploy, two versions of Rheo share a store: the new one migrates while the old one works,
+// and old processes start again on the new schema. No other test has two versions in it.
+//
+//	make rolling-deploy STORES=postgres,mysql,redis
+//
+// Three processes of a small shop take orders and handle them. They begin with the last release, and are stopped or killed one after
+// the other, until all have the code of the working tree. Many orders fail for a while, so that they wait in rows. Some orders
+// schedule a reminder, and each process calls Repeat. In the end:
+//
+//   - Each order and each reminder has had exactly one effect in each group.
+//   - The group with OrderingKey has handled the orders of each customer in order.
+//   - No second has two events of Repeat, and none has been left out since the first new process has started.
+//   - No transaction of the shop has failed or taken more than two seconds, although a backup was running when the migration began.
+//
+// The shop is this test program, which is compiled a second time inside an archive of the release. So these files must compile with the
+// release, too. What needs a newer name belongs into settings_new_test.go.
+//
+// The test measures time and takes minutes, so it runs only on request, and needs a machine that is not busy.
+package rolling

@@ -1,0 +1,357 @@
+package rolling
+
+import (
+	"bufio"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/inbox"
+	"github.com/rheo-go/rheo/store/mysqlstore"
+	"github.com/rheo-go/rheo/store/pgstore"
+	"github.com/rheo-go/rheo/store/redisstore"
+)
+
+const (
+	customers     = 600
+	orderInterval = 40 * time.Millisecond // in each process
+	mostBacklog   = 100                   // with more events that nobody has begun, orders pause
+	reminderEvery = 3                     // each third order of a customer has a reminder
+
+	// The first order of so many customers fails until the deploy is over. So enough events wait, however slow the machine is.
+	failingCustomers = 220
+	// Half of the other orders fail for so long.
+	failureTime = 5 * time.Second
+
+	orderedGroup   = "billing"
+	unorderedGroup = "mail"
+
+	orderType    = "order"
+	reminderType = "reminder"
+	tickType     = "tick"
+)
+
+var errUnpaid = errors.New("the payment has not arrived")
+
+// place says where the shop has its tables and its events.
+type place struct {
+	Driver, DSN string
+	Redis       string // the address of the store; empty if the events are beside the tables
+}
+
+// fact is the payload of an event. Handlers write it into the table effects.
+type fact struct {
+	Type     string
+	Customer int
+	Number   int64 // counts the orders of the customer; for a tick, its time in seconds
+}
+
+func (f fact) event() rheo.Event {
+	return rheo.Event{ID: fmt.Sprint(f.Type, "/", f.Customer, "/", f.Number), Key: fmt.Sprint(f.Customer), Type: f.Type, Payload: rheo.JSON(f)}
+}
+
+// status describes a process and its groups. Each process prints it twice a second.
+type status struct {
+	Handled     int64         // by this process
+	FailedTx    int64         // of its handlers
+	LongestTx   time.Duration // in this process, also if it is still open
+	TakesOrders bool
+	// Failed is the largest number of failed events in one partition. It comes from the group in which that number is lower.
+	Failed  int64
+	Behind  int64            // events that wait behind their key
+	Open    int64            // events that are scheduled or unfinished
+	Backlog map[string]int64 // unfinished events that do not wait, by group
+}
+
+// shop is one process of the service.
+type shop struct {
+	db      *sql.DB
+	store   rheo.Store
+	joinTx  func(*sql.Tx) rheo.Tx // nil if the events are in Redis
+	handler rheo.Handler
+	orders  *rheo.Stream
+
+	handled      atomic.Int64
+	failedTx     atomic.Int64
+	hasBacklog   atomic.Bool
+	takesOrders  atomic.Bool
+	transactions stopwatch
+}
+
+// runShop takes orders until its input has a line, and handles events until its input ends. It returns at the first error.
+func runShop(p place) error {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	s := new(shop)
+	if err := s.open(ctx, p); err != nil {
+		return err
+	}
+	ordering, stopOrders := context.WithCancel(ctx)
+	defer stopOrders()
+	s.takesOrders.Store(true)
+	tasks := []func() error{
+		func() error { return s.takeOrders(ordering) },
+		func() error { return s.repeatTicks(ordering) },
+		func() error { return s.consume(ctx, orderedGroup) },
+		func() error { return s.consume(ctx, unorderedGroup) },
+		func() error { return s.printStatus(ctx) },
+		func() error {
+			input := bufio.NewReader(os.Stdin)
+			_, _ = input.ReadString('\n')
+			stopOrders()
+			_, err := io.Copy(io.Discard, input)
+			stop()
+			return err
+		},
+	}
+	results := make(chan error, len(tasks))
+	for _, task := range tasks {
+		go func() { results <- task() }()
+	}
+	for range tasks {
+		if err := <-results; err != nil {
+			return err // the process ends
+		}
+	}
+	return nil
+}
+
+// open does what a service does at each start.
+func (s *shop) open(ctx context.Context, p place) error {
+	if err := s.openStore(ctx, p); err != nil {
+		return err
+	}
+	var err error
+	s.orders, err = rheo.New(s.store, nil).EnsureStream(ctx, "orders", &rheo.StreamConfig{Partitions: 2})
+	if err != nil {
+		return err
+	}
+	for group, ordering := range map[string]rheo.Ordering{orderedGroup: rheo.OrderingKey, unorderedGroup: rheo.OrderingNone} {
+		config := &rheo.GroupConfig{Ordering: ordering}
+		applyVersion(config)
+		if _, err := s.orders.EnsureGroup(ctx, group, config); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *shop) openStore(ctx context.Context, p place) (err error) {
+	s.db, err = sql.Open(p.Driver, p.DSN)
+	if err != nil {
+		return err
+	}
+	s.db.SetMaxIdleConns(20)
+	s.db.SetConnMaxIdleTime(20 * time.Second) // less than wait_timeout
+	switch {
+	case p.Redis != "":
+		s.store = redisstore.New(redis.NewClient(&redis.Options{Addr: p.Redis}), nil)
+		s.handler = inbox.HandleSQLTx(s.db, writeEffect)
+		return inbox.EnsureTable(ctx, s.db)
+	case p.Driver == "mysql":
+		store := mysqlstore.New(s.db, nil)
+		s.store = store
+		s.joinTx = func(tx *sql.Tx) rheo.Tx { return mysqlstore.SQLTx(tx) }
+		s.handler = mysqlstore.HandleSQLTx(s.db, writeEffect)
+		return store.EnsureSchema(ctx)
+	default:
+		store := pgstore.NewSQL(s.db, nil)
+		s.store = store
+		s.joinTx = func(tx *sql.Tx) rheo.Tx { return pgstore.SQLTx(tx) }
+		s.handler = pgstore.HandleSQLTx(s.db, writeEffect)
+		return store.EnsureSchema(ctx)
+	}
+}
+
+func (s *shop) takeOrders(ctx context.Context) error {
+	defer s.takesOrders.Store(false)
+	for pause(ctx, orderInterval) {
+		if s.hasBacklog.Load() {
+			continue
+		}
+		if err := s.takeOrder(context.WithoutCancel(ctx), rand.IntN(customers)); err != nil {
+			return fmt.Errorf("an order has failed: %w", err)
+		}
+	}
+	return nil
+}
+
+// takeOrder locks the row of the customer, so the numbers of the orders are the order of the events.
+func (s *shop) takeOrder(ctx context.Context, customer int) error {
+	defer s.transactions.start()()
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // does nothing after the commit
+	if _, err := tx.ExecContext(ctx, fmt.Sprint("UPDATE customers SET orders = orders + 1 WHERE id = ", customer)); err != nil {
+		return err
+	}
+	var number int64
+	if err := tx.QueryRowContext(ctx, fmt.Sprint("SELECT orders FROM customers WHERE id = ", customer)).Scan(&number); err != nil {
+		return err
+	}
+	order := fact{orderType, customer, number}.event()
+	var reminders []rheo.ScheduledEvent
+	if number%reminderEvery == 0 {
+		reminders = append(reminders, rheo.ScheduledEvent{At: time.Now().Add(3 * time.Second), Event: fact{reminderType, customer, number}.event()})
+	}
+	if err := s.publish(ctx, tx, order, reminders); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// publish cannot use the transaction on Redis. If the process is killed before the commit, the next order of the customer has the same
+// number, and so repeats the same events.
+func (s *shop) publish(ctx context.Context, tx *sql.Tx, order rheo.Event, reminders []rheo.ScheduledEvent) error {
+	if s.joinTx != nil {
+		return errors.Join(s.orders.AppendTx(ctx, s.joinTx(tx), order), s.orders.ScheduleTx(ctx, s.joinTx(tx), reminders...))
+	}
+	_, appendErr := s.orders.Append(ctx, order)
+	_, scheduleErr := s.orders.Schedule(ctx, reminders...)
+	return errors.Join(appendErr, scheduleErr)
+}
+
+func (s *shop) repeatTicks(ctx context.Context) error {
+	return s.orders.Repeat(ctx, "tick", rheo.Every(time.Second), rheo.Event{Type: tickType, Payload: rheo.JSON(fact{Type: tickType})})
+}
+
+func (s *shop) consume(ctx context.Context, group string) error {
+	return rheo.NewConsumer(s.orders.Group(group), s.handle, &rheo.ConsumerOptions{Concurrency: 4, LeaseDuration: 5 * time.Second}).Run(ctx)
+}
+
+func (s *shop) handle(ctx context.Context, d *rheo.Delivery) error {
+	if delay := s.findDelay(d); delay > 0 {
+		return rheo.RetryAfter(delay, errUnpaid)
+	}
+	defer s.transactions.start()()
+	if err := s.handler(ctx, d); err != nil {
+		s.failedTx.Add(1)
+		return err
+	}
+	s.handled.Add(1)
+	return nil
+}
+
+// findDelay returns how long an event must wait, if it is meant to fail now.
+func (s *shop) findDelay(d *rheo.Delivery) time.Duration {
+	var f fact
+	if json.Unmarshal(d.Payload, &f) != nil || f.Type != orderType {
+		return 0
+	}
+	switch {
+	case f.Customer < failingCustomers && f.Number == 1 && s.takesOrders.Load():
+		return 3 * failureTime
+	case crc32.ChecksumIEEE([]byte(d.ID))%2 == 0:
+		return failureTime - time.Since(d.Timestamp)
+	}
+	return 0
+}
+
+// writeEffect adds a row each time that it is called. The table has no constraint that would hide a second effect.
+func writeEffect(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, f fact) error {
+	if f.Type == tickType {
+		f.Number = d.Timestamp.Unix()
+	}
+	const insert = "INSERT INTO effects (consumer_group, type, customer, number) VALUES ('%s', '%s', %d, %d)"
+	_, err := tx.ExecContext(ctx, fmt.Sprintf(insert, d.Group, f.Type, f.Customer, f.Number))
+	return err
+}
+
+func (s *shop) printStatus(ctx context.Context) error {
+	for pause(ctx, 500*time.Millisecond) {
+		now, err := s.readStatus(context.WithoutCancel(ctx))
+		if err != nil {
+			return err
+		}
+		s.hasBacklog.Store(max(now.Backlog[orderedGroup], now.Backlog[unorderedGroup]) > mostBacklog)
+		if err := json.NewEncoder(os.Stdout).Encode(now); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *shop) readStatus(ctx context.Context) (status, error) {
+	now := status{
+		Handled: s.handled.Load(), FailedTx: s.failedTx.Load(), LongestTx: s.transactions.readLongest(), TakesOrders: s.takesOrders.Load(),
+	}
+	scheduled, err := s.orders.ScheduleInfo(ctx)
+	if err != nil {
+		return now, err
+	}
+	groups, err := s.orders.Groups(ctx)
+	now.Open = scheduled.Waiting
+	now.Backlog = make(map[string]int64)
+	for i, group := range groups {
+		var failed int64
+		for _, p := range group.Partitions {
+			failed = max(failed, p.Retrying-p.Behind)
+		}
+		if i == 0 || failed < now.Failed {
+			now.Failed = failed
+		}
+		now.Behind += group.Behind
+		now.Open += group.Unfinished
+		now.Backlog[group.Name] = group.Unfinished - group.Retrying
+	}
+	return now, err
+}
+
+// pause reports whether the time has passed before ctx has ended.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// stopwatch finds the longest of several things that happen at the same time.
+type stopwatch struct {
+	mu      sync.Mutex
+	running map[*time.Time]bool // by their start
+	longest time.Duration
+}
+
+func (w *stopwatch) start() (stop func()) {
+	began := time.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.running == nil {
+		w.running = make(map[*time.Time]bool)
+	}
+	w.running[&began] = true
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.running, &began)
+		w.longest = max(w.longest, time.Since(began))
+	}
+}
+
+func (w *stopwatch) readLongest() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	longest := w.longest
+	for began := range w.running {
+		longest = max(longest, time.Since(*began))
+	}
+	return longest
+}
