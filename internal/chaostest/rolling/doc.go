@@ -10,7 +10,8 @@
 //   - Each order and each reminder has had exactly one effect in each group.
 //   - The group with OrderingKey has handled the orders of each customer in order.
 //   - No second has two events of Repeat, and none has been left out since the first new process has started.
-//   - No transaction of the shop has failed or taken more than two seconds, although a backup was running when the migration began.
+//   - No transaction of the shop has taken more than two seconds, although a backup was running when the migration began.
+//   - No order has failed, and on PostgreSQL and MariaDB no transaction of a handler.
 //
 // The shop is this test program, which is compiled a second time inside an archive of the release. So these files must compile with the
 // release, too. What needs a newer name belongs into settings_new_test.go.

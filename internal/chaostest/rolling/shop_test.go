@@ -241,7 +241,9 @@ func (s *shop) handle(ctx context.Context, d *rheo.Delivery) error {
 	}
 	defer s.transactions.start()()
 	if err := s.handler(ctx, d); err != nil {
-		s.failedTx.Add(1)
+		if s.joinTx != nil { // an inbox rolls back on purpose, if a process was killed between the commit and the acknowledgement
+			s.failedTx.Add(1)
+		}
 		return err
 	}
 	s.handled.Add(1)
