@@ -75,7 +75,7 @@ func (m *mysqlStore) findBadViews(ctx context.Context) (bad []string, err error)
 	return bad, nil
 }
 
-// repairViews creates the bad views again, and logs those that are left.
+// repairViews creates the bad views again, and logs the views that stay bad.
 func (m *mysqlStore) repairViews(ctx context.Context) error {
 	found, err := m.findBadViews(ctx)
 	if err != nil || len(found) == 0 {

@@ -32,7 +32,7 @@ func (l *sharedLog) String() string {
 
 func (l *sharedLog) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
-// startProgram calls EnsureSchema in a new store, and returns what that has logged.
+// startProgram calls EnsureSchema in a new store, and returns its log.
 func startProgram(t *testing.T, url, prefix string) (log string, err error) {
 	t.Helper()
 	var l sharedLog
