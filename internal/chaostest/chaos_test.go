@@ -33,6 +33,11 @@ var (
 
 func TestChaos(t *testing.T) {
 	t.Parallel()
+	t.Run("poison", playPoison)
+	t.Run("effects", playEffects)
+}
+
+func playPoison(t *testing.T) {
 	limit := 10*time.Minute + time.Duration(*eventsFlag)*2*time.Millisecond
 	seed := cmp.Or(*seedFlag, 1+rand.Uint64N(1_000_000))
 	t.Logf("STORE=%s %v", *storeFlag, newPlan(seed, *eventsFlag))

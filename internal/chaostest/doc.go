@@ -23,5 +23,8 @@
 // A second campaign schedules, replaces and cancels events while its processes are killed. None may be early, lost, twice in the log, or both
 // cancelled and appended. It has no plan, and ignores the seed.
 //
+// In a third campaign, handlers write their effects in transactions, while a third of the events wait. Each event must have exactly one effect.
+// Redis and files use an inbox in SQLite.
+//
 // The tests also run small campaigns on stores with bugs, to show that a campaign finds them.
 package chaostest

@@ -33,6 +33,7 @@ type assignment struct {
 	IsSteady          bool   // the process runs only handleSteadily
 	Schedules         bool   // the process runs only runScheduling
 	KeepsIDs          bool   // in that campaign, the stream has no limit
+	HasEffects        bool   // the process runs only runWithEffects
 	Deadline          time.Time
 }
 
@@ -105,6 +106,9 @@ func (a *assignment) run(ctx context.Context) (isFinished bool, err error) {
 	}
 	if a.Schedules {
 		return false, a.runScheduling(ctx, s, j)
+	}
+	if a.HasEffects {
+		return a.runWithEffects(ctx, s)
 	}
 	p := &process{assignment: *a, plan: a.makePlan(), journal: j}
 	if a.Bug != "" {
