@@ -58,14 +58,21 @@ func crowdedCases(groups []group) (cases []testCase) {
 			if !isSelected || slices.Contains(neverCrowded, name) {
 				continue
 			}
-			cases = append(cases, testCase{name: name, needs: tc.needs, run: func(s *subject) {
-				s.config = crowdedConfig(s.config)
-				s.useStore(addCrowd(s.store))
-				tc.run(s)
-			}})
+			cases = append(cases, testCase{name: name, run: func(s *subject) { runCrowded(s, tc) }})
 		}
 	}
 	return cases
+}
+
+// runCrowded runs a case in a crowded partition. If the store lacks an ability, the first run of the case has reported the skip.
+func runCrowded(s *subject, tc testCase) {
+	if slices.ContainsFunc(tc.needs, func(a ability) bool { return !a.has(s) }) {
+		s.Logf("the case does not apply to this store")
+		return
+	}
+	s.config = crowdedConfig(s.config)
+	s.useStore(addCrowd(s.store))
+	tc.run(s)
 }
 
 // crowdedConfig returns a configuration whose functions take and return stores with a crowd.
