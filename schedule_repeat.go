@@ -149,10 +149,14 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 	}
 	r.earliest = info.Last[r.partition] + 1
 	nextOnMachine := readAt.Add(next.Sub(due.now))
-	if err := r.keepScheduled(ctx, due.scheduler, next, time.Until(nextOnMachine)); err != nil {
-		return 0, err
+	// A backlog of due events, or a transaction that has locked the waiting event, must not delay the next time.
+	limited, cancelLimited := context.WithTimeout(ctx, max(time.Until(nextOnMachine), idleDueWait))
+	defer cancelLimited()
+	err = r.keepScheduled(limited, due.scheduler, next)
+	if errors.Is(limited.Err(), context.DeadlineExceeded) {
+		return 0, nil // the next call tries again
 	}
-	return waitBefore(time.Until(nextOnMachine)), nil
+	return waitBefore(time.Until(nextOnMachine)), err
 }
 
 // waitBefore returns how long to wait if the next time is so far away.
@@ -242,7 +246,7 @@ func (r *repetition) reopenLostTimes(ctx context.Context, scheduler Scheduler, l
 		return err
 	}
 	if len(lost) == 0 {
-		r.logged = append(older, kept...) //nolint:gocritic // older is the beginning of r.logged
+		r.logged = slices.Concat(older, kept)
 		return nil
 	}
 	kept, lost, err = r.checkLogged(ctx, scheduler, r.logged, last)
@@ -251,14 +255,14 @@ func (r *repetition) reopenLostTimes(ctx context.Context, scheduler Scheduler, l
 	}
 	r.logger.WarnContext(ctx, "the database has lost recurring events; appending them again", slog.Int("count", len(lost)))
 	r.logged = kept
-	r.open = append(lost, r.open...) //nolint:gocritic // the lost times are the earlier ones
+	r.open = slices.Concat(lost, r.open)
 	r.scheduled = time.Time{}
 	r.mayBeOverdue = true
 	return nil
 }
 
-// checkLogged returns the times whose events are where they were, and those that are lost. It leaves out those whose IDs the log has
-// forgotten, for example by retention.
+// checkLogged sorts the times by whether their events are still in their place, or lost. It leaves out a time if the log has only
+// forgotten its ID, for example by retention.
 func (r *repetition) checkLogged(
 	ctx context.Context, scheduler Scheduler, logged []loggedTime, last int64,
 ) (kept []loggedTime, lost []time.Time, err error) {
@@ -291,8 +295,8 @@ func (r *repetition) checkLogged(
 	return kept, lost, nil
 }
 
-// keepScheduled makes sure that the event of the next time waits in the store. That time is so far away as left says.
-func (r *repetition) keepScheduled(ctx context.Context, scheduler Scheduler, next time.Time, left time.Duration) error {
+// keepScheduled makes sure that the event of the next time waits in the store.
+func (r *repetition) keepScheduled(ctx context.Context, scheduler Scheduler, next time.Time) error {
 	if next.Equal(r.scheduled) {
 		waits, err := r.stillWaits(ctx, scheduler)
 		if waits || err != nil {
@@ -300,14 +304,8 @@ func (r *repetition) keepScheduled(ctx context.Context, scheduler Scheduler, nex
 		}
 	}
 	if r.mayBeOverdue {
-		// A store cannot find a scheduled event by its name, so this appends all that are due. They must not delay the next time.
-		limited, cancel := context.WithTimeout(ctx, max(left, idleDueWait))
-		defer cancel()
-		_, err := r.stream.AppendDue(limited)
-		if limited.Err() != nil {
-			return nil //nolint:nilerr // the next call goes on with them
-		}
-		if err != nil {
+		// A store cannot find a scheduled event by its name, so this appends all that are due.
+		if _, err := r.stream.AppendDue(ctx); err != nil {
 			return err
 		}
 		r.mayBeOverdue = false

@@ -118,7 +118,7 @@ func (c *calendar) offsetAt(t time.Time) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// agreeOnTimes returns times that are the same in all processes, at whichever moment each of them asks.
+// agreeOnTimes returns times that are the same in all processes, although they ask at different moments.
 func agreeOnTimes(times Recurrence) (Recurrence, error) {
 	if times == nil {
 		return nil, invalidf("times", "must not be nil")

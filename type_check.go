@@ -84,7 +84,7 @@ type typeCheck[T any] struct {
 	dropped     problemList
 }
 
-// checkStream reads the scheduled events first, so that it misses none that is appended meanwhile.
+// checkStream reads the scheduled events first, so that it does not miss an event that is appended meanwhile.
 func (c *typeCheck[T]) checkStream(ctx context.Context, stream *Stream) error {
 	if c.checked.err != nil {
 		return c.checked.err

@@ -43,7 +43,7 @@ func (f *Finder) Ignored(document []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.compare("", s.document, kept)
+	s.searchValue("", s.document, kept)
 	slices.Sort(s.ignored)
 	return slices.Compact(s.ignored), nil
 }
@@ -62,9 +62,9 @@ type search struct {
 	ignored  []string
 }
 
-// compare looks for ignored fields in a value of the document. Kept is the value at the same place after rewriting, or nil. The prefix
+// searchValue looks for ignored fields in a value of the document. Kept is the value at the same place after rewriting, or nil. The prefix
 // is empty or ends with a dot.
-func (s *search) compare(prefix string, value, kept any) {
+func (s *search) searchValue(prefix string, value, kept any) {
 	switch value := value.(type) {
 	case map[string]any:
 		keptFields, _ := kept.(map[string]any)
@@ -74,7 +74,7 @@ func (s *search) compare(prefix string, value, kept any) {
 			if !isKept && s.isIgnored(path, value, name) {
 				s.ignored = append(s.ignored, path)
 			} else {
-				s.compare(path+".", field, keptField)
+				s.searchValue(path+".", field, keptField)
 			}
 		}
 	case []any:
@@ -84,7 +84,7 @@ func (s *search) compare(prefix string, value, kept any) {
 			if i < len(keptElements) {
 				keptElement = keptElements[i]
 			}
-			s.compare(prefix+"*.", element, keptElement)
+			s.searchValue(prefix+"*.", element, keptElement)
 		}
 	}
 }
