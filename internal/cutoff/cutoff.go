@@ -66,7 +66,7 @@ type disturbance struct {
 	lead int
 }
 
-// rival is what the other process does during the call.
+// rival says what the other process does during the call.
 type rival string
 
 const (

@@ -55,7 +55,7 @@ func (f *fileStore) DeleteGroup(ctx context.Context, stream, name string) error 
 }
 
 // deleteFound commits the first part of a deletion, and then removes the data. If what to delete was not found, notFound says so, and deleteFound
-// only continues earlier deletions: somebody may repeat one that was interrupted.
+// only continues earlier deletions: somebody may repeat an interrupted deletion.
 func (d *directory) deleteFound(ctx context.Context, notFound error, stage func(*batch) error) error {
 	err := notFound
 	if err == nil {
