@@ -1,7 +1,7 @@
 // Package filename notices when an open file loses its name. On Unix, a process can go on writing to a file that somebody has removed, renamed or
 // replaced. Every write succeeds, but the next process finds none of them. So a store checks the name after a write, before it confirms that:
 //
-//	name, err := filename.Remember("data/rheo.db") // when the file is opened
+//	name, err := filename.Remember("data/shop.db") // when the file is opened
 //	...
 //	err = name.Check() // after each commit
 //

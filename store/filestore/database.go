@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/filename"
 	"go.etcd.io/bbolt"
 )
 
@@ -25,7 +24,7 @@ type database struct {
 	path string
 	bolt *bbolt.DB
 	file *os.File // bbolt's own
-	name *filename.Name
+	name fileName
 	// commit is (*bbolt.Tx).Commit, except in tests.
 	commit func(*bbolt.Tx) error
 	// stopReason says why nothing more is written. It is nil if all is well.
@@ -79,7 +78,7 @@ func openBolt(path string, flag int) (db *database, err error) {
 	if err != nil {
 		return db, err
 	}
-	db.name, err = filename.Remember(path)
+	db.name, err = readFileName(db.file)
 	if err != nil {
 		_ = db.bolt.Close() // the first error says more
 	}
@@ -120,7 +119,7 @@ func (db *database) checkWritable() error {
 
 // checkName returns an error of this kind if the file has lost its name. Then it also stops all writes, and with them all fetches.
 func (db *database) checkName(kind error) error {
-	lost := db.name.Check()
+	lost := db.name.check()
 	if lost == nil {
 		return nil
 	}
