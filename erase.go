@@ -71,6 +71,9 @@ func (s *Stream) eraseEvents(ctx context.Context, filter Filter) (int64, error) 
 		return erased, err
 	}
 	for i := range groups {
+		if err := s.Group(groups[i].Name).eraseHolds(ctx); err != nil {
+			return erased, err
+		}
 		n, err := s.eraseEach(ctx, info.ID, s.Group(groups[i].Name).keptEvents(ctx, filter, latest.First))
 		erased += n
 		if err != nil {

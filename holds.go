@@ -3,6 +3,7 @@ package rheo
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 )
@@ -57,7 +58,8 @@ func (c *Client) Holds() []Hold {
 
 // HoldKeeper is a [Store] that shows the holds of all processes in [GroupInfo]. Without it, only their own logs name them.
 type HoldKeeper interface {
-	// SaveHolds replaces the holds of one process in a group. The store shows them for the given time. With no holds, it removes them.
+	// SaveHolds replaces the holds of one process in a group. The store shows them for the given time. With no holds, it removes them. If
+	// consumer is empty, it removes the holds of all processes, also those that it no longer shows. Package settings has the rules.
 	SaveHolds(ctx context.Context, stream, group, consumer string, holds []Hold, keepFor time.Duration) error
 }
 
@@ -69,4 +71,17 @@ func (g *Group) saveHolds(ctx context.Context, holds []Hold, keepFor time.Durati
 		return nil
 	}
 	return keeper.SaveHolds(ctx, g.stream.name, g.name, c.process, holds, keepFor)
+}
+
+// eraseHolds removes the holds of all processes from the store, because they have keys and error texts. Running consumers save theirs again.
+func (g *Group) eraseHolds(ctx context.Context) error {
+	keeper, ok := g.stream.client.ownStore.(HoldKeeper)
+	if !ok {
+		return nil
+	}
+	err := keeper.SaveHolds(ctx, g.stream.name, g.name, "", nil, 0)
+	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrUnsupported) {
+		return nil
+	}
+	return err
 }

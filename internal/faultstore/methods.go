@@ -191,3 +191,11 @@ func (s *Store) SetOrdering(ctx context.Context, stream, group string, ordering 
 	}
 	return rheo.ErrUnsupported
 }
+
+// SaveHolds implements [rheo.HoldKeeper], without faults.
+func (s *Store) SaveHolds(ctx context.Context, stream, group, consumer string, holds []rheo.Hold, keepFor time.Duration) error {
+	if inner, ok := s.inner.(rheo.HoldKeeper); ok {
+		return inner.SaveHolds(ctx, stream, group, consumer, holds, keepFor)
+	}
+	return rheo.ErrUnsupported
+}

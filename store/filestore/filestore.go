@@ -48,6 +48,7 @@ type Store struct{ backend }
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
+	rheo.HoldKeeper
 	rheo.ErasedReader
 	rheo.Scheduler
 	store.Notifier

@@ -38,7 +38,7 @@ func (f *fileStore) Repair(ctx context.Context, r store.RepairRequest) (int64, e
 	}
 	var count int64
 	for isFirst := true; isFirst || len(left) > 0; isFirst = false {
-		n, err := d.repairPart(ctx, g, r.Action, left)
+		n, err := d.repairPart(ctx, g, &r, left)
 		if err != nil {
 			if !isFirst {
 				err = fmt.Errorf("%w: a part of the events was changed: %w", rheo.ErrAmbiguous, err)
@@ -51,7 +51,8 @@ func (f *fileStore) Repair(ctx context.Context, r store.RepairRequest) (int64, e
 }
 
 // repairPart repairs the events of some partitions in one commit. If they have many rows, it leaves the rest in the map.
-func (d *directory) repairPart(ctx context.Context, g *group, action store.RepairAction, left map[int][]store.Range) (count int64, err error) {
+func (d *directory) repairPart(ctx context.Context, g *group, r *store.RepairRequest, left map[int][]store.Range) (count int64, err error) {
+	action := r.Action
 	err = d.committer.commit(ctx, 0, func(b *batch) error {
 		if err := g.checkExists(); err != nil {
 			return err
@@ -71,7 +72,13 @@ func (d *directory) repairPart(ctx context.Context, g *group, action store.Repai
 				}
 				ranges = storekit.RangesOf(letters)
 			}
-			repaired, err := storekit.RepairWithRows(ctx, l, b.stagedRows(), action, ranges, g.stream.partitions[p].last.Load())
+			var repaired storekit.Repaired
+			var err error
+			if action == store.Wake && len(r.Keys) > 0 {
+				repaired, err = storekit.WakeKeys(ctx, l, b.stagedRows(), r.Keys, ranges)
+			} else {
+				repaired, err = storekit.RepairWithRows(ctx, l, b.stagedRows(), action, ranges, g.stream.partitions[p].last.Load())
+			}
 			count += repaired.Count
 			if left[p] = repaired.Rest; len(left[p]) == 0 {
 				delete(left, p)

@@ -41,6 +41,8 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 		err = f.PauseGroup(ctx, r.Stream, r.Group, r.Reason, r.Until)
 	case "SetOrdering":
 		err = f.SetOrdering(settings.WithAuthor(ctx, r.Author), r.Stream, r.Group, r.GroupConfig.Ordering)
+	case "SaveHolds":
+		err = f.SaveHolds(ctx, r.Stream, r.Group, r.Consumer, r.Holds, r.KeepFor)
 	case "KeepAlive":
 		err = f.KeepAlive(ctx, r.Groups)
 	case "Groups":
@@ -149,6 +151,11 @@ func (j *joinedStore) SetOrdering(ctx context.Context, stream, name string, orde
 	return j.sendChange(ctx, &request{Method: "SetOrdering", Stream: stream, Group: name, GroupConfig: rheo.GroupConfig{Ordering: ordering}})
 }
 
+func (j *joinedStore) SaveHolds(ctx context.Context, stream, name, consumer string, holds []rheo.Hold, keepFor time.Duration) error {
+	_, err := j.callOwner(ctx, &request{Method: "SaveHolds", Stream: stream, Group: name, Consumer: consumer, Holds: holds, KeepFor: keepFor})
+	return err
+}
+
 func (j *joinedStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
 	_, err := j.callOwner(ctx, &request{Method: "KeepAlive", Groups: groups})
 	return err
@@ -176,8 +183,17 @@ func (j *joinedStore) Renew(ctx context.Context, r store.RenewRequest) ([]error,
 
 func (j *joinedStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	out, err := j.callOwner(ctx, &request{Method: "Settle", Settle: r})
-	if errors.Is(err, rheo.ErrUnsupported) { // the owner has an older version, which does not know the field After
+	if errors.Is(err, rheo.ErrUnsupported) { // the owner has an older version, which marks no held events
 		r.Settlements = slices.Clone(r.Settlements)
+		for i := range r.Settlements {
+			s := &r.Settlements[i]
+			s.Held = false
+			s.Lease.WasHeld = false
+			s.Lease.WasWoken = false
+		}
+		out, err = j.callOwner(ctx, &request{Method: "Settle", Settle: r})
+	}
+	if errors.Is(err, rheo.ErrUnsupported) { // a still older one does not know the field After
 		for i := range r.Settlements {
 			r.Settlements[i].After = 0
 		}

@@ -66,6 +66,10 @@ type request struct {
 	Pending      store.PendingRequest `json:",omitzero"`
 	Repair       store.RepairRequest  `json:",omitzero"`
 
+	Consumer string        `json:",omitzero"`
+	Holds    []rheo.Hold   `json:",omitzero"`
+	KeepFor  time.Duration `json:",omitzero"`
+
 	Schedule      store.ScheduleRequest  `json:",omitzero"`
 	ScheduledPage store.ScheduledRequest `json:",omitzero"`
 	Scheduled     []rheo.ScheduledEvent  `json:",omitzero"`

@@ -67,6 +67,7 @@ type Store struct{ backend }
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
+	rheo.HoldKeeper
 	store.Notifier
 }
 

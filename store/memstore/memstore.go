@@ -26,6 +26,7 @@ type Store struct{ backend }
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
+	rheo.HoldKeeper
 	rheo.Scheduler
 	store.Notifier
 }

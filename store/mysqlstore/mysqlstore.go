@@ -70,6 +70,7 @@ type Store struct {
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
+	rheo.HoldKeeper
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder

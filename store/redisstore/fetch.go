@@ -169,7 +169,7 @@ func parseFetchNumbers(reply any) *fetchNumbers {
 //
 // It leaves out events that it cannot read. Their leases expire, so in the end they become dead letters.
 func (f *fetch) readReply(partition int, reply any, selected *selection) (*fetchNumbers, error) {
-	const parts, fieldsAgain = 6, 4
+	const parts, fieldsAgain = 6, 5
 	list, _ := reply.([]any)
 	if len(list) < parts {
 		return nil, fetchScript.unexpectedReply()
@@ -199,14 +199,15 @@ func (f *fetch) readReply(partition int, reply any, selected *selection) (*fetch
 		attempt, _ := event[0].(int64)
 		reason, _ := event[1].(string)
 		sequence, _ := event[2].(int64)
-		d.add(sequence, event[3], int(attempt), reason)
+		mark, _ := event[4].(string)
+		d.add(sequence, event[3], int(attempt), reason, mark)
 	}
 	for i, event := range events {
 		sequence := first + int64(i)
 		if !inRow {
 			sequence = sequences[i]
 		}
-		d.add(sequence, event, 1, "")
+		d.add(sequence, event, 1, "", "")
 	}
 	for i := range d.all {
 		f.deliveries = append(f.deliveries, &d.all[i])
@@ -248,11 +249,13 @@ type partitionDeliveries struct {
 	err       error  // of the last event that cannot be read
 }
 
-func (p *partitionDeliveries) add(sequence int64, event any, attempt int, lastError string) {
+func (p *partitionDeliveries) add(sequence int64, event any, attempt int, lastError, mark string) {
 	p.all = append(p.all, rheo.Delivery{Group: p.request.Group, Attempt: attempt, LastError: lastError})
 	d := &p.all[len(p.all)-1]
 	d.Stream, d.Partition, d.Sequence = p.request.Stream, p.partition, sequence
 	d.Lease = store.Lease{Partition: p.partition, Sequence: sequence, ExpiresAt: p.expires, Alone: p.request.Alone}
+	d.Lease.WasHeld = mark != ""
+	d.Lease.WasWoken = mark == "woken"
 	d.Lease.ID, d.Lease.Receipt = leaseID(p.token, p.partition, sequence)
 	text, _ := event.(string)
 	p.bytes += len(text)

@@ -66,7 +66,7 @@ type groupKeys struct {
 	reasons string // hash: sequence → error of the last attempt, for events that are not finished
 	dead    string // sorted set: dead letters by sequence
 	batches string // hash: token → first and last sequence of an untouched batch; settle.lua explains it
-	strikes string // hash: sequence → strikes, for events whose lease has ended without an answer; prelude.lua explains it
+	strikes string // hash: sequence → strikes, and the mark of a held event; prelude.lua explains them
 	keys    string // hash: key → sequences of the events that were leased last with it; fetch_keys.lua explains it
 	// These find the events that are parked; lanes.lua explains them.
 	parked, lanes, turns string

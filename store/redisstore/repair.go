@@ -15,7 +15,7 @@ import (
 var (
 	replayScript        = loadScript("replay", "lanes")
 	discardScript       = loadScript("discard")
-	changeWaitingScript = loadScript("change_waiting", "lanes")
+	changeWaitingScript = loadScript("change_waiting", "lanes", "end_waits")
 	seekGroupScript     = loadScript("seek_group", "lanes", "destroy")
 )
 
@@ -27,6 +27,9 @@ func (rs *redisStore) Repair(ctx context.Context, r store.RepairRequest) (int64,
 	}
 	if err != nil {
 		return 0, err
+	}
+	if r.Action == store.Wake && len(r.Keys) > 0 && r.Ranges == nil {
+		return rs.wakeKeys(ctx, g, r.Keys)
 	}
 	left := make(map[int][]store.Range)
 	for _, p := range storekit.RepairPartitions(r, len(g.keys)) {
@@ -75,10 +78,8 @@ func (rs *redisStore) newRepairCall(g *group, partition int, action store.Repair
 		return newCall(replayScript, keys.all(), appendRanges(last, g.name, formatBool(action == store.Redrive))...), nil
 	case store.Discard:
 		return newCall(discardScript, []string{keys.dead, keys.state}, appendRanges(first)...), nil
-	case store.RetryNow:
-		return newCall(changeWaitingScript, keys.all(), appendRanges(first, g.name, rs.testTime(), "")...), nil
-	case store.GiveUp:
-		return newCall(changeWaitingScript, keys.all(), appendRanges(first, g.name, rs.testTime(), ledger.ReasonGivenUp)...), nil
+	case store.RetryNow, store.Wake, store.GiveUp:
+		return newCall(changeWaitingScript, keys.all(), appendRanges(first, g.name, rs.testTime(), string(action), ledger.ReasonGivenUp)...), nil
 	}
 	return nil, fmt.Errorf("%w: repair action %q is unknown", rheo.ErrInvalid, action)
 }

@@ -36,14 +36,15 @@ func newSettleCall(g *group, p *partitionLeases, testTime string, settlements []
 	args := []any{g.name, testTime}
 	alike := func(a, b int) bool {
 		x, y := &settlements[a], &settlements[b]
-		return x.Outcome == y.Outcome && x.Delay == y.Delay && x.Reason == y.Reason
+		return x.Outcome == y.Outcome && x.Delay == y.Delay && x.Held == y.Held && x.Reason == y.Reason
 	}
 	rest := p.leases
 	p.eachRun(alike, func(first, last heldLease) {
 		s := &settlements[first.item]
 		run := rest[:last.sequence-first.sequence+1]
 		rest = rest[len(run):]
-		args = append(args, first.token, first.sequence, last.sequence, string(s.Outcome), ceilMillis(s.Delay), s.Reason, formatAfters(run, settlements))
+		args = append(args, first.token, first.sequence, last.sequence, string(s.Outcome), ceilMillis(s.Delay), formatBool(s.Held), s.Reason,
+			formatAfters(run, settlements))
 	})
 	k := &g.keys[p.partition]
 	return newCall(settleScript, []string{k.log, k.state, k.reasons, k.dead, k.batches, k.strikes}, args...)

@@ -17,6 +17,7 @@ type Group struct {
 	rheo.GroupConfig
 	storekit.Pause
 	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
+	Holds      []ProcessHolds     `json:"holds,omitempty"`
 
 	document string
 }
@@ -104,12 +105,15 @@ func (g Group) encode() (Group, error) {
 // Document returns the JSON that the store keeps.
 func (g Group) Document() string { return g.document }
 
-// Describe adds the settings and the pause to the description of their group. That has CreatedAt and Idle already, by the same clock as now.
+// Describe adds the settings, the pause and the holds to the description of their group. That has its names, CreatedAt and Idle already, by the same clock as now.
 func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
 	const longestSilence = 2 * time.Minute // consumers report each minute
 	info.Config = g.GroupConfig
 	info.LastChange = cloneChange(g.LastChange)
 	g.AddTo(info, now)
+	for i := range g.Holds {
+		g.Holds[i].addTo(info, now)
+	}
 	hasReported := now.Add(-info.Idle).After(info.CreatedAt) // until the first report, Idle counts from the creation
 	info.HasConsumers = hasReported && info.Idle < longestSilence
 }

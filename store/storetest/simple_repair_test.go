@@ -3,16 +3,21 @@ package storetest_test
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
 func (b *simpleStore) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
+	if r.Action == store.Wake {
+		return 0, fmt.Errorf("%w: repair action %q is unknown", rheo.ErrInvalid, r.Action)
+	}
 	s, g, err := b.lock(ctx, r.Stream, r.Group)
 	if err != nil {
 		return 0, err

@@ -176,6 +176,7 @@ func allGroups() []group {
 		{"reordering", reorderingCases()},
 		{"fairness", fairnessCases()},
 		{"waiting", waitingCases()},
+		{"held", heldCases()},
 		{"replay", replayCases()},
 		{"pause", pauseCases()},
 		{"seek", seekCases()},

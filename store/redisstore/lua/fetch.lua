@@ -38,7 +38,7 @@ local function find_suspect()
   end
 end
 
--- lease_again leases the events that were taken.
+-- lease_again leases the events that were taken, and removes their marks.
 local function lease_again()
   local sequences, out = {}, {}
   for i, event in ipairs(again) do
@@ -50,9 +50,18 @@ local function lease_again()
       set_pending(log, group, consumer, page, expires, token * ATTEMPTS + attempt, 'JUSTID')
     end)
   end
+  local fields, only_marked = load_fields(strikes, sequences), {}
   for i, event in ipairs(again) do
-    out[4 * i - 3], out[4 * i - 2], out[4 * i - 1], out[4 * i] = event[1], found[event[2]] or '', event[2], event[3]
+    local sequence = event[2]
+    local mark = fields[sequence] and parse_mark(fields[sequence])
+    out[5 * i - 4], out[5 * i - 3], out[5 * i - 2], out[5 * i - 1], out[5 * i] = event[1], found[sequence] or '', sequence, event[3], mark or ''
+    if mark and count_strikes(fields[sequence]) > 0 then
+      call('HSET', strikes, sequence, count_strikes(fields[sequence]))
+    elseif mark then
+      only_marked[#only_marked + 1] = sequence
+    end
   end
+  remove_fields(strikes, only_marked)
   return out
 end
 

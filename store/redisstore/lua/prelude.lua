@@ -35,7 +35,8 @@
 -- payload, and a hash has its ID and sequence.
 --
 -- Another hash has the strikes of each event that has any, as a number, with ALONE behind it while the event is handled alone.
--- Package ledger explains strikes and suspects.
+-- Package ledger explains strikes and suspects. The same field has the mark of an event that a consumer holds back, until the next fetch of the
+-- event: '0 held <due time in ms>', and after its wait was ended, '0 woken'. Older versions read only the number, and remove the field with the event.
 
 local call = redis.call
 local floor, min, max = math.floor, math.min, math.max
@@ -271,6 +272,14 @@ end
 -- count_strikes returns the number in a field of the hash of strikes. The field may be missing.
 local function count_strikes(field)
   return tonumber(string.match(field or '0', '^%d+'))
+end
+
+-- parse_mark returns 'held' and the due time, or 'woken', if a field of the hash of strikes has a mark. The field may be missing.
+local function parse_mark(field)
+  local mark, due = string.match(field or '', '^%d+ (%l+) ?(%d*)$')
+  if mark == 'held' or mark == 'woken' then
+    return mark, tonumber(due)
+  end
 end
 
 -- start_of returns the position at which a group begins that was moved to this position: after it, or with the first event that the

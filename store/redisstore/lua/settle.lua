@@ -1,7 +1,7 @@
 -- Ends leases in one partition.
 -- KEYS: log, group, reasons, dead letters, untouched batches, strikes
 -- ARGV: group, time in tests; then, for each run of leases that end alike, token, first and last sequence, outcome, delay in ms,
---       reason, and for each of its events the sequence that must be finished before it or 0, or '' if there are none
+--       1 if the events are held back, reason, and for each of its events the sequence that must be finished before it or 0, or '' if there are none
 -- Returns which leases are lost: their places, counted through all runs. The place is negative if an earlier event is open.
 --
 -- An untouched batch is a lease of several new events in a row, of which nothing has changed since the fetch. The hash of
@@ -10,7 +10,7 @@
 local log, state, reasons, dead, batches, strikes = unpack(KEYS)
 local group = ARGV[1]
 local now = current_time(ARGV[2])
-local FIRST_RUN, RUN_ARGUMENTS = 3, 7
+local FIRST_RUN, RUN_ARGUMENTS = 3, 8
 
 local saved = call('HMGET', state, 'position', 'attempts', 'waits')
 if not saved[1] then
@@ -18,6 +18,7 @@ if not saved[1] then
 end
 local position, max_attempts, waits = tonumber(saved[1]), tonumber(saved[2]), tonumber(saved[3])
 local lost, places, has_retried = {}, 0, false
+local marks = {} -- fields and values for the hash of strikes
 
 -- find_held returns the sequences from first to last whose lease has the token, and their attempts. It notes the others as lost.
 local function find_held(token, first, last)
@@ -110,14 +111,25 @@ local function finish_events(sequences, attempts, reason)
   remove_fields(reasons, retried)
 end
 
--- await_retry makes events wait for the next attempt. It returns the sequences that the log no longer has: they are finished.
-local function await_retry(sequences, attempts, delay)
+-- await_retry makes events wait for the next attempt. It returns the sequences that the log no longer has: they are finished. If the events
+-- are held back, held has their fields of the hash of strikes.
+local function await_retry(sequences, attempts, delay, held)
   if #sequences == 0 then
     return {}
   end
   local due = delay == 0 and 0 or now + delay
   waits, has_retried = min(waits, due), true
-  return set_waiting(log, group, WAITING, sequences, attempts, due)
+  local missing, is_missing = set_waiting(log, group, WAITING, sequences, attempts, due), {}
+  for _, sequence in ipairs(missing) do
+    is_missing[sequence] = true
+  end
+  for _, sequence in ipairs(held and delay > 0 and sequences or {}) do
+    if not is_missing[sequence] then
+      table.insert(marks, sequence)
+      table.insert(marks, count_strikes(held[sequence]) .. ' held ' .. format_integer(due))
+    end
+  end
+  return missing
 end
 
 local function save_reason(sequences, reason)
@@ -134,7 +146,7 @@ local function save_reason(sequences, reason)
 end
 
 -- retry_events makes events wait for the next attempt, or makes them dead letters if there was the last one.
-local function retry_events(sequences, attempts, delay, reason)
+local function retry_events(sequences, attempts, delay, is_held, reason)
   local waiting, waiting_attempts, spent, spent_attempts = {}, {}, {}, {}
   for i, sequence in ipairs(sequences) do
     if max_attempts > 0 and attempts[i] >= max_attempts then
@@ -144,13 +156,13 @@ local function retry_events(sequences, attempts, delay, reason)
     end
   end
   finish_events(spent, spent_attempts, reason)
-  local missing = await_retry(waiting, waiting_attempts, delay)
+  local missing = await_retry(waiting, waiting_attempts, delay, is_held and {})
   save_reason(waiting, reason)
   remove_fields(reasons, missing)
 end
 
 -- release_events makes events available again, as if they had not been fetched. They keep their strikes.
-local function release_events(sequences, attempts, delay)
+local function release_events(sequences, attempts, delay, is_held)
   local released, released_attempts, suspected, suspected_attempts = {}, {}, {}, {}
   local found = load_fields(strikes, sequences)
   for i, sequence in ipairs(sequences) do
@@ -161,7 +173,7 @@ local function release_events(sequences, attempts, delay)
       released[#released + 1], released_attempts[#released + 1] = sequence, attempts[i] - 1
     end
   end
-  remove_fields(reasons, await_retry(released, released_attempts, delay))
+  remove_fields(reasons, await_retry(released, released_attempts, delay, is_held and found))
   if #suspected > 0 then
     set_waiting(log, group, SUSPECT, suspected, suspected_attempts, NEVER)
     local visible = tonumber(call('HGET', state, 'suspects') or NEVER)
@@ -169,7 +181,7 @@ local function release_events(sequences, attempts, delay)
   end
 end
 
-local function settle_run(token, first, last, outcome, delay, reason, afters)
+local function settle_run(token, first, last, outcome, delay, is_held, reason, afters)
   local may_be_untouched = outcome == 'acknowledge' and last > first and (afters == '' or find_frontier(log, group, position) >= first - 1)
   if may_be_untouched and acknowledge_untouched(token, first, last) then
     return
@@ -182,7 +194,7 @@ local function settle_run(token, first, last, outcome, delay, reason, afters)
     call('HDEL', batches, token)
   end
   if outcome == 'release' then
-    return release_events(sequences, attempts, delay)
+    return release_events(sequences, attempts, delay, is_held)
   end
   remove_fields(strikes, sequences)
   if outcome == 'acknowledge' then
@@ -190,14 +202,17 @@ local function settle_run(token, first, last, outcome, delay, reason, afters)
   elseif outcome == 'reject' then
     finish_events(sequences, attempts, reason)
   else
-    retry_events(sequences, attempts, delay, reason)
+    retry_events(sequences, attempts, delay, is_held, reason)
   end
 end
 
 for i = FIRST_RUN, #ARGV, RUN_ARGUMENTS do
-  local token, first, last, outcome, delay, reason, afters = unpack(ARGV, i, i + RUN_ARGUMENTS - 1)
-  settle_run(token, tonumber(first), tonumber(last), outcome, tonumber(delay), reason, afters)
+  local token, first, last, outcome, delay, held, reason, afters = unpack(ARGV, i, i + RUN_ARGUMENTS - 1)
+  settle_run(token, tonumber(first), tonumber(last), outcome, tonumber(delay), held == '1', reason, afters)
 end
+for_each_page(marks, function(page)
+  call('HSET', strikes, unpack(page))
+end)
 if has_retried and waits > now and has_many_waiting(log, group) then
   waits = 0 -- so that the next fetch parks them
 end

@@ -1,0 +1,42 @@
+package mongostore
+
+import (
+	"context"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/settings"
+)
+
+// SaveHolds implements [rheo.HoldKeeper]. It leaves the ledgers as they are, because fetches need no holds.
+func (m *mongoStore) SaveHolds(ctx context.Context, stream, name, consumer string, holds []rheo.Hold, keepFor time.Duration) error {
+	ctx, err := m.begin(ctx)
+	if err != nil {
+		return err
+	}
+	now, err := m.now(ctx)
+	if err != nil {
+		return err
+	}
+	var pause retryPause
+	for {
+		g, err := m.readGroup(ctx, stream, name)
+		if err != nil {
+			return err
+		}
+		edited, err := settings.SaveHolds(consumer, holds, now, keepFor)(g.config)
+		if err != nil || edited.Document() == g.config.Document() {
+			return err
+		}
+		filter := bson.D{{Key: "_id", Value: joinID(g.stream.log, g.name)}, {Key: "id", Value: g.id}, hasText("config", g.stored)}
+		result, err := m.collections.groups.UpdateOne(ctx, filter, setFields(bson.E{Key: "config", Value: edited.Document()}))
+		if err != nil || result.MatchedCount > 0 {
+			return m.writeError(ctx, err)
+		}
+		if err := pause.wait(ctx); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package settings
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// Each process says in the document of a group what its consumer holds back, so that all others can show it. Some stores read the document with
+// each fetch, so it names few holds, and counts the others.
+
+// maxNamedHolds is how many holds the document names. Beyond that, each process still gets one.
+const maxNamedHolds = 20
+
+// ProcessHolds is what one process holds back.
+type ProcessHolds struct {
+	Consumer string `json:"consumer"`
+	// Until is the time of the store's clock from which the holds no longer count, in microseconds since 1970.
+	Until int64        `json:"until"`
+	Holds []StoredHold `json:"holds"`
+	// More is the number of holds that the list leaves out.
+	More int `json:"more,omitempty"`
+}
+
+// StoredHold has the fields of a [rheo.Hold] that differ between the holds of a process.
+type StoredHold struct {
+	Kind   rheo.HoldKind `json:"kind"`
+	Key    string        `json:"key,omitempty"`
+	Type   string        `json:"type,omitempty"`
+	Reason string        `json:"reason"`
+	Since  time.Time     `json:"since"`
+}
+
+// SaveHolds returns what SaveHolds of a [rheo.HoldKeeper] does. Now is the time of the store's clock. It is no change of the settings.
+func SaveHolds(consumer string, holds []rheo.Hold, now time.Time, keepFor time.Duration) GroupEdit {
+	return func(g Group) (Group, error) {
+		kept := slices.DeleteFunc(slices.Clone(g.Holds), func(p ProcessHolds) bool {
+			return consumer == "" || p.Consumer == consumer || p.hasExpired(now)
+		})
+		if len(holds) == 0 && len(kept) == len(g.Holds) {
+			return g, nil
+		}
+		if len(holds) > 0 {
+			room := maxNamedHolds
+			for _, other := range kept {
+				room -= len(other.Holds)
+			}
+			kept = append(kept, newProcessHolds(consumer, holds, max(room, 1), now.Add(keepFor)))
+		}
+		slices.SortFunc(kept, func(a, b ProcessHolds) int { return cmp.Compare(a.Consumer, b.Consumer) })
+		g.Holds = kept
+		return g.encode()
+	}
+}
+
+func newProcessHolds(consumer string, holds []rheo.Hold, room int, until time.Time) ProcessHolds {
+	p := ProcessHolds{Consumer: consumer, Until: until.UnixMicro()}
+	for i := range holds {
+		h := &holds[i]
+		p.More += h.More
+		if i >= room {
+			p.More++
+			continue
+		}
+		p.Holds = append(p.Holds, StoredHold{
+			Kind: h.Kind, Key: h.Key, Type: h.Type, Reason: shorten(h.Reason), Since: h.Since.UTC().Truncate(time.Microsecond),
+		})
+	}
+	return p
+}
+
+func (p *ProcessHolds) hasExpired(now time.Time) bool { return p.Until <= now.UnixMicro() }
+
+// addTo adds the holds to the description of their group, unless they have expired.
+func (p *ProcessHolds) addTo(info *rheo.GroupInfo, now time.Time) {
+	if p.hasExpired(now) || len(p.Holds) == 0 {
+		return
+	}
+	for _, h := range p.Holds {
+		info.Holds = append(info.Holds, rheo.Hold{
+			Stream: info.Stream, Group: info.Name, Consumer: p.Consumer, Kind: h.Kind, Key: h.Key, Type: h.Type, Reason: h.Reason, Since: h.Since,
+		})
+	}
+	info.Holds[len(info.Holds)-1].More = p.More
+}
