@@ -63,12 +63,9 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	page.Consumers = v.listConsumers(id, pending)
 	retries := retriesOf(id, pending)
 	page.BusyKeys, page.HeldUp = findBusyKeys(pending)
-	page.Failing = v.listFailing(id, pending)
+	page.Failing = v.listFailing(g, pending)
 	if page.Failed = int64(len(retries)); len(pending) == maxFailures { // there are more, which only the store has counted
 		page.Failed = max(page.Failed, g.Retrying-max(g.Behind, page.HeldUp)-g.PutOff)
-		if page.HeldUp > 0 {
-			page.HeldUp = max(page.HeldUp, g.Behind)
-		}
 	}
 	page.Waiting = max(0, g.Unfinished-g.InFlight-page.Failed-page.HeldUp-g.PutOff)
 	page.HandlerTime = v.readHandlerTimes()[id]

@@ -4,28 +4,52 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
-// failingRow is a key or a type whose events fail.
-type failingRow struct {
-	Field, Value string // Field is "key" or "type"
-	Reason       string
-	HeldSince    time.Time // zero unless a consumer of this process holds it back
+// mergeHolds returns what the consumers of a group hold back. If the store has no holds, it takes those of this process.
+func (d *Dashboard) mergeHolds(g *rheo.GroupInfo) reasons.Holds {
+	if len(g.Holds) > 0 {
+		return reasons.MergeHolds(g.Holds)
+	}
+	own := slices.DeleteFunc(d.client.Holds(), func(h rheo.Hold) bool { return h.Stream != g.Stream || h.Group != g.Name })
+	return reasons.MergeHolds(own)
 }
 
-// listFailing returns the holds of this process, and the keys that fail in any process. Holds are not in the store.
-func (d *Dashboard) listFailing(id groupID, pending []pendingEvent) []failingRow {
+// describeHolds returns the problem of a group whose consumers hold events back.
+func describeHolds(holds reasons.Holds) *problem {
+	p := &problem{
+		Kind: "retry", Says: "holds back " + holds.Subject(),
+		Intro: "They have kept failing since " + formatTime(holds.Since()) + ":", Error: holds.List[0].Reason,
+		More: "Fix the cause. Consumers try a few events, and go on by themselves when one succeeds. " +
+			"Retry now ends the wait at once, and rheo give-up stops the attempts.",
+	}
+	if holds.List[0].Kind != rheo.HoldEverything {
+		p.More = "Other events go on. " + p.More
+	}
+	return p
+}
+
+// failingRow is a hold, or a key whose events fail.
+type failingRow struct {
+	Field, Value string // Field is "key" or "type". Without a Value, it names the events
+	Reason       string
+	HeldSince    time.Time // zero unless a consumer holds it back
+}
+
+// listFailing returns the holds of a group, and then other keys that fail.
+func (d *Dashboard) listFailing(g *rheo.GroupInfo, pending []pendingEvent) []failingRow {
 	const most = 10
 	var rows []failingRow
-	for _, h := range d.client.Holds() {
-		row := failingRow{Field: "key", Value: h.Key, Reason: h.Reason, HeldSince: h.Since}
-		if h.Key == "" {
-			row.Field, row.Value = "type", h.Type
+	holds := d.mergeHolds(g).List
+	for i := range holds {
+		h := &holds[i]
+		row := failingRow{Field: string(h.Kind), Value: h.Key + h.Type, Reason: h.Reason, HeldSince: h.Since}
+		if row.Value == "" {
+			row.Field = h.Subject()
 		}
-		if (groupID{h.Stream, h.Group}) == id {
-			rows = append(rows, row)
-		}
+		rows = append(rows, row)
 	}
 	var keys reasons.Keys
 	for i := range pending {

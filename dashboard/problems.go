@@ -45,8 +45,11 @@ func (d *Dashboard) findProblems(ctx context.Context, g *rheo.GroupInfo) ([]prob
 		return err
 	}
 	age := ageOf(g.OldestUnfinished)
+	holds := d.mergeHolds(g)
 	if g.Paused != "" {
 		_ = add(describePause(g), nil)
+	} else if len(holds.List) > 0 {
+		_ = add(describeHolds(holds), nil)
 	} else if g.Idle >= unreadAfter && g.InFlight == 0 {
 		_ = add(describeIdle(g, "has had no consumer for "+formatDuration(g.Idle)), nil)
 	} else if g.Retrying > 0 && age > normalAge {

@@ -20,8 +20,8 @@ type GaugeOptions struct {
 	Groups []*rheo.Group
 	// Streams are more streams whose scheduled events you want to see. Each collection counts them. Default: only the streams of Groups.
 	Streams []*rheo.Stream
-	// NameHolds adds rheo.key or rheo.type to the metric rheo.consumer.holds. A consumer has at most 100 holds at a time. Leave it off if keys
-	// are personal data. Default: the metric only counts.
+	// NameHolds adds rheo.key or rheo.type to the metric rheo.consumer.holds. Each held key is then a time series. Leave it off if keys
+	// are many, or personal data. Default: the metric only counts.
 	NameHolds bool
 	// Timeout limits how long a collection waits for the store. Groups that it has not reached by then have no values. Default: 5s.
 	Timeout time.Duration
@@ -32,8 +32,8 @@ type gauges struct {
 	consumerInFlight, holds metric.Int64ObservableGauge
 
 	unfinished, inFlight, retrying, deadLetters, lag, blockedPartitions metric.Int64ObservableGauge
-	behind, putOff                                                      metric.Int64ObservableGauge
-	oldestUnfinished                                                    metric.Float64ObservableGauge
+	behind, putOff, groupHolds                                          metric.Int64ObservableGauge
+	oldestUnfinished, oldestHold                                        metric.Float64ObservableGauge
 
 	scheduled     metric.Int64ObservableGauge
 	scheduledLate metric.Float64ObservableGauge
@@ -47,8 +47,10 @@ func newGauges(meter metric.Meter) gauges {
 		unfinished:        m.newGauge("rheo.group.unfinished", "{event}", "Events that the group still has to handle"),
 		inFlight:          m.newGauge("rheo.group.in_flight", "{event}", "Events that a consumer of the group works on"),
 		retrying:          m.newGauge("rheo.group.retrying", "{event}", "Events that wait for their next attempt"),
-		behind:            m.newGauge("rheo.group.behind", "{event}", "Retrying events that have not failed, and wait behind their key"),
+		behind:            m.newGauge("rheo.group.behind", "{event}", "Retrying events that have not failed, and wait for their turn"),
 		putOff:            m.newGauge("rheo.group.put_off", "{event}", "Retrying events that have not failed, and were given back with a delay"),
+		groupHolds:        m.newGauge("rheo.group.holds", "{hold}", "What the consumers of all processes hold back because it fails, by kind"),
+		oldestHold:        m.newSecondsGauge("rheo.group.oldest_hold", "Time for which consumers of the group have held events back"),
 		deadLetters:       m.newGauge("rheo.group.dead_letters", "{event}", "Events that the group has given up on"),
 		lag:               m.newGauge("rheo.group.lag", "{event}", "Distance from the group's frontier to the end of the stream"),
 		blockedPartitions: m.newGauge("rheo.group.blocked_partitions", "{partition}", "Partitions without new events for the group"),
@@ -61,7 +63,7 @@ func newGauges(meter metric.Meter) gauges {
 func (g *gauges) listInstruments() []metric.Observable {
 	return []metric.Observable{
 		g.consumerInFlight, g.unfinished, g.inFlight, g.retrying, g.deadLetters, g.lag, g.blockedPartitions, g.oldestUnfinished,
-		g.holds, g.behind, g.putOff, g.scheduled, g.scheduledLate,
+		g.holds, g.behind, g.putOff, g.groupHolds, g.oldestHold, g.scheduled, g.scheduledLate,
 	}
 }
 
@@ -186,5 +188,30 @@ func (o *Observer) observeGroup(ctx context.Context, to metric.Observer, g *gaug
 	to.ObserveInt64(g.lag, info.Lag, options...)
 	to.ObserveInt64(g.blockedPartitions, int64(blocked), options...)
 	to.ObserveFloat64(g.oldestUnfinished, age.Seconds(), options...)
+	o.observeGroupHolds(to, g, &info)
 	return nil
+}
+
+// observeGroupHolds reports how many holds of each kind the process with the most of them has, because processes mostly hold back the same.
+func (o *Observer) observeGroupHolds(to metric.Observer, g *gauges, info *rheo.GroupInfo) {
+	type processKind struct {
+		consumer string
+		kind     rheo.HoldKind
+	}
+	counts := make(map[processKind]int64)
+	most := map[rheo.HoldKind]int64{rheo.HoldEverything: 0, rheo.HoldType: 0, rheo.HoldKey: 0, rheo.HoldEarlier: 0}
+	var age time.Duration
+	for i := range info.Holds {
+		h := &info.Holds[i]
+		counts[processKind{h.Consumer, h.Kind}]++
+		counts[processKind{h.Consumer, rheo.HoldKey}] += int64(h.More) // keys come last in the list
+		age = max(age, time.Since(h.Since))
+	}
+	for of, n := range counts {
+		most[of.kind] = max(most[of.kind], n)
+	}
+	for kind, n := range most {
+		to.ObserveInt64(g.groupHolds, n, o.labelOptions(labels{stream: info.Stream, group: info.Name, kind: string(kind)}).observe...)
+	}
+	to.ObserveFloat64(g.oldestHold, age.Seconds(), o.labelOptions(labels{stream: info.Stream, group: info.Name}).observe...)
 }

@@ -98,6 +98,29 @@ func TestHoldGauge(t *testing.T) {
 	}
 }
 
+func TestHoldsOfOtherProcesses(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		shared := newStore()
+		p := newProcess(t, shared, rheootel.Options{})
+		p.createGroup(rheo.GroupConfig{})
+		since := time.Now().Add(-time.Minute)
+		for process, holds := range map[string][]rheo.Hold{
+			"web-1": {{Kind: rheo.HoldType, Type: "refund", Since: since}, {Kind: rheo.HoldKey, Key: "ann", Since: since, More: 4}},
+			"web-2": {{Kind: rheo.HoldKey, Key: "ann", Since: since}},
+		} {
+			p.must(shared.(rheo.HoldKeeper).SaveHolds(t.Context(), "orders", "billing", process, holds, time.Hour))
+		}
+		_, err := p.observer.RegisterGauges(p.client, &rheootel.GaugeOptions{Groups: []*rheo.Group{p.billing}})
+		p.must(err)
+		of := func(kind string) string { return "rheo.group=billing,rheo.kind=" + kind + ",rheo.stream=orders" }
+		p.expect(map[string]map[string]float64{
+			"rheo.group.holds":       {of("everything"): 0, of("type"): 1, of("key"): 5, of("earlier"): 0},
+			"rheo.group.oldest_hold": {inBilling: 60},
+		})
+	})
+}
+
 func TestScheduledGauges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

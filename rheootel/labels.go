@@ -11,7 +11,7 @@ import (
 const outcomeKey = attribute.Key("rheo.outcome")
 
 // labels are the attributes of a metric, without those from [Options]. An empty one is left out.
-type labels struct{ stream, group, operation, outcome, reason, key, eventType string }
+type labels struct{ stream, group, operation, outcome, reason, key, eventType, kind string }
 
 // labelOptions has the same attributes for each kind of measurement.
 type labelOptions struct {
@@ -30,7 +30,7 @@ func (o *Observer) newLabelOptions(l labels) *labelOptions {
 	for _, a := range []attribute.KeyValue{
 		attribute.String("rheo.stream", l.stream), attribute.String("rheo.group", l.group),
 		attribute.String("rheo.operation", l.operation), outcomeKey.String(l.outcome), attribute.String("rheo.reason", l.reason),
-		attribute.String("rheo.key", l.key), attribute.String("rheo.type", l.eventType),
+		attribute.String("rheo.key", l.key), attribute.String("rheo.type", l.eventType), attribute.String("rheo.kind", l.kind),
 	} {
 		if a.Value.AsString() != "" {
 			attributes = append(attributes, a)

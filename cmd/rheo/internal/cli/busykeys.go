@@ -13,20 +13,30 @@ import (
 type busyKeys map[string]*busyKey
 
 type busyKey struct {
-	first  rheo.PendingEvent
-	behind int
+	first            rheo.PendingEvent
+	inFlight, behind int
 }
 
-// add must get the events in the order of the log.
-func (k busyKeys) add(e *rheo.PendingEvent) {
-	if e.Key == "" {
-		return
+// add must get the events in the order of the log. It reports whether the event waits only for earlier ones with its key.
+func (k busyKeys) add(e *rheo.PendingEvent, c *rheo.GroupConfig) (isBehind bool) {
+	isOrdered := c.Ordering != rheo.OrderingNone
+	if e.Key == "" || !isOrdered && c.MaxPerKey <= 0 {
+		return false
 	}
-	if busy := k[e.Key]; busy == nil {
-		k[e.Key] = &busyKey{first: *e}
-	} else if e.Consumer == "" && e.Attempts == 0 {
+	busy, hasEarlier := k[e.Key]
+	if !hasEarlier {
+		busy = &busyKey{first: *e}
+		busy.first.Payload = nil
+		k[e.Key] = busy
+	}
+	if e.Consumer != "" {
+		busy.inFlight++
+	}
+	isBehind = hasEarlier && waitsForTurn(e) && (isOrdered || busy.inFlight >= c.MaxPerKey)
+	if isBehind {
 		busy.behind++
 	}
+	return isBehind
 }
 
 // print shows the keys behind which most events wait.
@@ -64,7 +74,7 @@ func describeHolder(e *rheo.PendingEvent) string {
 	return "waits for a consumer"
 }
 
-// printFailingKeys shows the keys that consumers may hold back. Their holds are not in the store.
+// printFailingKeys shows the keys whose events fail, also if no consumer holds them back.
 func (a *app) printFailingKeys(keys []reasons.Key) error {
 	if len(keys) == 0 {
 		return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+	"github.com/rheo-go/rheo/dashboard/reasons"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -133,6 +134,8 @@ func (d *doctor) checkGroups(_ context.Context, found *database.Findings) error 
 			}
 			found.Addf(database.Warning, "%s is paused until %s, and has %s. The reason is %q.", name, until, left, g.Paused).
 				Advise("To resume it now:", d.commandFor("group resume", g))
+		case len(g.Holds) > 0:
+			d.reportHolds(found, g)
 		case g.Idle >= unreadAfter:
 			found.Addf(database.Warning, "%s has had no consumer for %s, and has %s.", name, formatDuration(g.Idle), left).
 				Advise("Start its consumers. If nobody needs the group, delete it:", d.commandFor("group delete", g))
@@ -152,8 +155,19 @@ func (d *doctor) checkGroups(_ context.Context, found *database.Findings) error 
 				Advise("If the group must get every event, raise --abandoned-after of the stream.", "")
 		}
 	}
-	found.Otherwisef("No group is paused, forgotten or far behind.")
+	found.Otherwisef("No group is paused, holds events back, is forgotten or far behind.")
 	return nil
+}
+
+// reportHolds reports a problem if all events are held back, and else a warning, because the others go on.
+func (d *doctor) reportHolds(found *database.Findings, g *rheo.GroupInfo) {
+	holds, level := reasons.MergeHolds(g.Holds), database.Warning
+	if holds.List[0].Kind == rheo.HoldEverything {
+		level = database.Problem
+	}
+	found.Addf(level, "%s/%s %s, because they keep failing: %.200q.", g.Stream, g.Name, describeHolds(holds), holds.List[0].Reason).
+		Advise("Fix the cause. Consumers then go on by themselves. If the events can never succeed, see rheo give-up. To end the wait at once:",
+			d.commandFor("retry-now", g))
 }
 
 func (d *doctor) checkDeadLetters(ctx context.Context, found *database.Findings) error {

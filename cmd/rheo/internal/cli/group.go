@@ -153,7 +153,7 @@ func (a *app) newGroupListCommand() *cobra.Command {
 				t.add(g.Name, formatNumber(g.Unfinished), formatNumber(g.InFlight), formatNumber(g.Retrying), formatNumber(g.DeadLetters),
 					formatTime(g.CreatedAt))
 			}
-			return errors.Join(a.printTable(t), a.printPauses(groups...))
+			return errors.Join(a.printTable(t), a.printPauses(groups...), a.printHoldLines(groups...))
 		})
 	})
 }
@@ -169,13 +169,12 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 			if a.json {
 				return writeJSON(a.stdout, info)
 			}
-			if err := a.describeGroup(&info); err != nil {
+			waiting, err := readWaiting(ctx, group, &info)
+			if err != nil {
 				return err
 			}
-			if info.InFlight+info.Retrying > 0 {
-				if err := a.printWaiting(ctx, group, &info, args); err != nil {
-					return err
-				}
+			if err := errors.Join(a.describeGroup(&info, waiting), a.printHolds(&info), a.printWaiting(&info, waiting, args)); err != nil {
+				return err
 			}
 			if info.DeadLetters > 0 {
 				a.suggest("to see why there are dead letters", "dead-letters", args)
@@ -192,7 +191,7 @@ func describeAttempts(most int) string {
 	return countOf(most, "attempt") + ", then a dead letter"
 }
 
-func (a *app) describeGroup(g *rheo.GroupInfo) error {
+func (a *app) describeGroup(g *rheo.GroupInfo, waiting *waitingEvents) error {
 	if err := a.printText("group %s of stream %s, created %s\n"+
 		"%s; retries after %s to %s; ordering %s\n"+
 		"%s unfinished, %s of them in flight, %s retrying; %s",
@@ -204,7 +203,7 @@ func (a *app) describeGroup(g *rheo.GroupInfo) error {
 		return err
 	}
 	if g.Behind+g.PutOff > 0 {
-		if err := a.printText("of those retrying: %s", describeWaits(g)); err != nil {
+		if err := a.printText("of those retrying: %s", describeWaits(g, waiting)); err != nil {
 			return err
 		}
 	}

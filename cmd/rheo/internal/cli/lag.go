@@ -44,7 +44,7 @@ func (a *app) newLagCommand() *cobra.Command {
 					t.add(g.Stream, g.Name, formatNumber(g.Unfinished), formatNumber(g.InFlight), formatNumber(g.Retrying),
 						formatAge(g.OldestUnfinished), formatNumber(g.Lag), formatNumber(g.DeadLetters))
 				}
-				return errors.Join(a.printTable(t), a.printPauses(groups...))
+				return errors.Join(a.printTable(t), a.printPauses(groups...), a.printHoldLines(groups...))
 			})
 		})
 	cmd.Long = lagHelp
@@ -89,5 +89,5 @@ func (a *app) printGroupLag(ctx context.Context, group *rheo.Group) error {
 	}
 	t.add("all", formatNumber(info.Unfinished), formatNumber(info.InFlight), formatNumber(info.Retrying),
 		formatAge(info.OldestUnfinished), formatNumber(info.Lag))
-	return errors.Join(a.printTable(t), a.printPauses(info))
+	return errors.Join(a.printTable(t), a.printPauses(info), a.printHoldLines(info))
 }

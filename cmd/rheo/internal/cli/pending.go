@@ -18,22 +18,38 @@ import (
 
 // pendingFilter selects events that a group has begun and not finished.
 type pendingFilter struct {
-	ids    []string
-	reason string
+	ids, keys, types []string
+	reason           string
 }
 
 func (f *pendingFilter) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.ids, "id", nil, "the event with this `ID`; you can repeat it")
+	cmd.Flags().StringArrayVar(&f.keys, "key", nil, "the events with this `KEY`; you can repeat it")
+	cmd.Flags().StringArrayVar(&f.types, "type", nil, "the events of this `TYPE`; you can repeat it")
 	addReason(cmd, &f.reason)
 }
 
-func (f *pendingFilter) selectFrom(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.PendingEvent, error] {
-	return func(yield func(rheo.PendingEvent, error) bool) {
+func (f *pendingFilter) isEmpty() bool {
+	return len(f.ids)+len(f.keys)+len(f.types) == 0 && f.reason == ""
+}
+
+func (f *pendingFilter) selects(e *rheo.PendingEvent) bool {
+	allows := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
+	return allows(f.ids, e.ID) && allows(f.keys, e.Key) && allows(f.types, e.Type) && containsReason(e.LastError, f.reason)
+}
+
+// pendingRow is a pending event, and whether it waits only for earlier ones with its key.
+type pendingRow struct {
+	rheo.PendingEvent
+	isBehindKey bool
+}
+
+func (f *pendingFilter) selectRows(ctx context.Context, group *rheo.Group, config *rheo.GroupConfig) iter.Seq2[pendingRow, error] {
+	return func(yield func(pendingRow, error) bool) {
+		keys := make(busyKeys)
 		for event, err := range group.Pending(ctx) {
-			if err == nil && (len(f.ids) > 0 && !slices.Contains(f.ids, event.ID) || !containsReason(event.LastError, f.reason)) {
-				continue
-			}
-			if !yield(event, err) {
+			row := pendingRow{PendingEvent: event, isBehindKey: limitsKeys(config) && keys.add(&event, config)}
+			if (err != nil || f.selects(&event)) && !yield(row, err) {
 				return
 			}
 		}
@@ -41,9 +57,9 @@ func (f *pendingFilter) selectFrom(ctx context.Context, group *rheo.Group) iter.
 }
 
 const pendingHelp = `Shows the events that a group has begun and not finished. A consumer works on
-them, they have failed and wait for the next attempt, or they wait behind
-their key. Or they are put off without a failure: by the handler, because a
-consumer holds back their key or type, or after a crash.
+them, they have failed and wait for the next attempt, or they wait for their
+turn. Or they are put off without a failure: by the handler, because consumers
+hold them back while others like them fail, or after a crash.
 
 To try them now, use "rheo retry-now". To stop trying, use "rheo give-up".`
 
@@ -58,9 +74,7 @@ func (a *app) newPendingCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return printEvents(a, filter.selectFrom(ctx, group), limit, "pending events", func(p *eventPrinter, e *rheo.PendingEvent) error {
-					return p.printPending(e, limitsKeys(&info.Config))
-				})
+				return printEvents(a, filter.selectRows(ctx, group, &info.Config), limit, "pending events", (*eventPrinter).printPending)
 			})
 		})
 	cmd.Long = pendingHelp
@@ -69,12 +83,13 @@ func (a *app) newPendingCommand() *cobra.Command {
 	return cmd
 }
 
-func (p *eventPrinter) printPending(e *rheo.PendingEvent, limitsKeys bool) error {
+func (p *eventPrinter) printPending(row *pendingRow) error {
+	e := &row.PendingEvent
 	if p.app.json {
 		return writeJSON(p.w, e)
 	}
 	next, why := formatNextAttempt(e), describePending(e)
-	if limitsKeys && e.Key != "" && waitsForTurn(e) {
+	if row.isBehindKey {
 		next, why = "in turn", "waits behind its key"
 	}
 	titles := eventRow{fmt.Sprintf(deadLetterFormat, "PARTITION", "SEQUENCE", "NEXT ATTEMPT", "FAILED"), "TYPE", "KEY", "ID", "REASON"}
@@ -119,50 +134,72 @@ func waitsForTurn(e *rheo.PendingEvent) bool {
 // limitsKeys reports whether events of the group can wait behind others with the same key.
 func limitsKeys(c *rheo.GroupConfig) bool { return c.Ordering == rheo.OrderingKey || c.MaxPerKey > 0 }
 
-// describeWaits splits the events that a group counts as retrying.
-func describeWaits(g *rheo.GroupInfo) string {
-	behind := "waiting for their turn"
-	if limitsKeys(&g.Config) {
-		behind = "behind their key"
-	}
-	return fmt.Sprintf("%s failed, %s %s, %s put off", formatNumber(g.Retrying-g.Behind-g.PutOff), formatNumber(g.Behind), behind, formatNumber(g.PutOff))
+// waitingEvents sums up the first pending events of a group. There may be too many to read them all.
+type waitingEvents struct {
+	seen      int
+	behindKey int64
+	reasons   reasonCounts
+	keys      busyKeys
+	holders   leaseHolders
+	failing   reasons.Keys
 }
 
-// printWaiting prints who holds events of the group, and why others wait. It looks only at the first ones, because there may be many.
-func (a *app) printWaiting(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo, args []string) error {
-	const most = 10_000
-	counts, keys, holders := make(reasonCounts), make(busyKeys), make(leaseHolders)
-	var failing reasons.Keys
-	seen := 0
+const mostWaitingEvents = 10_000
+
+func readWaiting(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo) (*waitingEvents, error) {
+	w := &waitingEvents{reasons: make(reasonCounts), keys: make(busyKeys), holders: make(leaseHolders)}
+	if info.InFlight+info.Retrying == 0 {
+		return w, nil
+	}
 	for event, err := range group.Pending(ctx) {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if waitsForRetry(&event) {
-			counts.add(event.LastError, event.Until)
+			w.reasons.add(event.LastError, event.Until)
 		}
-		if info.Config.Ordering != rheo.OrderingNone || limitsKeys(&info.Config) {
-			keys.add(&event)
+		if w.keys.add(&event, &info.Config) && limitsKeys(&info.Config) {
+			w.behindKey++
 		}
 		if event.Consumer == "" {
-			failing.Add(event.Key, event.Attempts, event.LastError)
+			w.failing.Add(event.Key, event.Attempts, event.LastError)
 		}
-		holders.add(&event)
-		seen++
-		if seen == most {
+		w.holders.add(&event)
+		w.seen++
+		if w.seen == mostWaitingEvents {
 			break
 		}
 	}
-	if all := info.InFlight + info.Retrying; seen == most && all > most {
-		if err := a.printText("\nwhat follows counts only the first %s of %s pending events", formatNumber(most), formatNumber(all)); err != nil {
+	return w, nil
+}
+
+// describeWaits splits the events that a group counts as retrying. The store does not know which of those that wait for their turn are behind
+// their key, so it names only those that it has seen there.
+func describeWaits(g *rheo.GroupInfo, w *waitingEvents) string {
+	text := formatNumber(g.Retrying-g.Behind-g.PutOff) + " failed, "
+	behindKey := min(w.behindKey, g.Behind)
+	if behindKey > 0 {
+		text += formatNumber(behindKey) + " behind their key, "
+	}
+	if behindKey < g.Behind {
+		text += formatNumber(g.Behind-behindKey) + " waiting for their turn, "
+	}
+	return text + formatNumber(g.PutOff) + " put off"
+}
+
+// printWaiting prints who has events of the group, and why others wait.
+func (a *app) printWaiting(info *rheo.GroupInfo, w *waitingEvents, args []string) error {
+	isCut := w.seen == mostWaitingEvents
+	if all := info.InFlight + info.Retrying; isCut && all > mostWaitingEvents {
+		if err := a.printText("\nwhat follows counts only the first %s of %s pending events", formatNumber(w.seen), formatNumber(all)); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(holders.print(a, seen == most), keys.print(a), a.printFailingKeys(failing.Failing())); err != nil || len(counts) == 0 {
+	if err := errors.Join(w.holders.print(a, isCut), w.keys.print(a), a.printFailingKeys(w.failing.Failing())); err != nil || len(w.reasons) == 0 {
 		return err
 	}
 	t := newTable(">COUNT", ">NEXT ATTEMPT", "REASON")
-	for _, r := range counts.listSimilar() {
+	for _, r := range w.reasons.listSimilar() {
 		next := "now"
 		if time.Until(r.First) > 0 {
 			next = "in " + formatDuration(time.Until(r.First))
@@ -176,6 +213,8 @@ func (a *app) printWaiting(ctx context.Context, group *rheo.Group, info *rheo.Gr
 		return err
 	}
 	a.suggest("to see each event", "pending", args)
-	a.suggest("to try them now", "retry-now", args)
+	if len(info.Holds) == 0 { // or printHolds has said it
+		a.suggest("to try them now", "retry-now", args)
+	}
 	return nil
 }

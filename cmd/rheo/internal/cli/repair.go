@@ -147,20 +147,22 @@ func lettersOf(events []rheo.Event) []rheo.DeadLetter {
 	return letters
 }
 
-const retryNowHelp = `Ends the wait of events that have failed, so that the next consumer tries them
-at once. Their attempts stay counted. Use it when the cause is fixed. Without
-flags, it concerns all events of the group that wait for a retry.`
+const retryNowHelp = `Ends the wait of events that have failed, or that consumers hold back, so that
+the next consumer tries them at once. Their attempts stay counted. Use it when
+the cause is fixed. Without flags, it concerns all such events of the group.`
 
 func (a *app) newRetryNowCommand() *cobra.Command {
 	var filter pendingFilter
-	cmd := a.newRepairCommand("retry-now", "Try events now that wait for a retry", &repair{
+	cmd := a.newRepairCommand("retry-now", "Try events now that have failed or are held back", &repair{
 		thing: "event", result: "%s of stream %s will be delivered to group %s at once", field: "retried",
-		ids: &filter.ids, find: filter.findFailed,
+		ids: &filter.ids, find: filter.findDelayed,
 		change: func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
+			if filter.isEmpty() {
+				return group.RetryNow(ctx)
+			}
 			if len(events) == 0 {
 				return 0, nil
 			}
-			// Group.RetryNow concerns all events.
 			return c.store.Repair(ctx, store.RepairRequest{
 				Stream: group.Stream().Name(), Group: group.Name(), Action: store.RetryNow, Ranges: rangesOf(events),
 			})
@@ -184,6 +186,9 @@ func rangesOf(events []rheo.Event) map[int][]store.Range {
 
 const giveUpHelp = `Makes dead letters of events that wait for a retry, so that they are not tried
 again. Without flags, it concerns all events of the group that wait for a retry.
+With --key or --type, it also concerns those that wait without having failed,
+for example because consumers hold them back.
+
 Use "rheo redrive" if you change your mind.`
 
 func (a *app) newGiveUpCommand() *cobra.Command {
@@ -191,7 +196,7 @@ func (a *app) newGiveUpCommand() *cobra.Command {
 	cmd := a.newRepairCommand("give-up", "Make dead letters of events that wait for a retry", &repair{
 		thing: "event", result: "gave up %s of stream %s in group %s", field: "given_up",
 		warning: "this makes dead letters of %s that group %s would try again",
-		ids:     &filter.ids, find: filter.findFailed,
+		ids:     &filter.ids, find: filter.findHopeless,
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			pending := make([]rheo.PendingEvent, len(events))
 			for i := range events {
@@ -207,14 +212,26 @@ func (a *app) newGiveUpCommand() *cobra.Command {
 	return cmd
 }
 
-// findFailed returns the selected events that have failed and wait for the next attempt.
-func (f *pendingFilter) findFailed(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
+// findDelayed returns the selected events that have failed or are put off. Only the store knows which of the latter are held back. Without a
+// filter it returns none, because the store then needs no list.
+func (f *pendingFilter) findDelayed(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
+	if f.isEmpty() {
+		return func(func(rheo.Event, error) bool) {}
+	}
+	return f.findWaiting(ctx, group, func(e *rheo.PendingEvent) bool { return !waitsForTurn(e) })
+}
+
+// findHopeless returns the selected events that have failed. If the filter names keys or types, it returns all of their events that wait.
+func (f *pendingFilter) findHopeless(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
+	return f.findWaiting(ctx, group, func(e *rheo.PendingEvent) bool { return waitsForRetry(e) || len(f.keys)+len(f.types) > 0 })
+}
+
+// findWaiting returns the selected events that no consumer has, and that are wanted.
+func (f *pendingFilter) findWaiting(ctx context.Context, group *rheo.Group, isWanted func(*rheo.PendingEvent) bool) iter.Seq2[rheo.Event, error] {
 	return func(yield func(rheo.Event, error) bool) {
-		for event, err := range f.selectFrom(ctx, group) {
-			if err == nil && !waitsForRetry(&event) {
-				continue
-			}
-			if !yield(event.Event, err) {
+		for event, err := range group.Pending(ctx) {
+			isChosen := event.Consumer == "" && f.selects(&event) && isWanted(&event)
+			if (err != nil || isChosen) && !yield(event.Event, err) {
 				return
 			}
 		}

@@ -1,0 +1,39 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+func (s *countingStore) SaveHolds(ctx context.Context, stream, group, consumer string, holds []rheo.Hold, keepFor time.Duration) error {
+	return s.Store.(rheo.HoldKeeper).SaveHolds(ctx, stream, group, consumer, holds, keepFor)
+}
+
+// Client.Holds has no such hold, so the pages can only have it from the store.
+func TestEverythingIsHeld(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		var keys []string
+		for i := range 200 {
+			keys = append(keys, strconv.Itoa(i))
+		}
+		group := b.createBilling(1, nil, keys...)
+		ctx, stop := context.WithCancel(b.Context())
+		defer stop()
+		done := make(chan error)
+		go func() {
+			done <- rheo.NewConsumer(group, func(context.Context, *rheo.Delivery) error { return errors.New("no route") }, nil).Run(ctx)
+		}()
+		b.pass(20 * time.Second)
+		b.see("", "billing</a> holds back all events", "They have kept failing since", "<code>no route</code>", "Fix the cause")
+		b.see(billingPage, "billing holds back all events", `<td>all events</td><td class="soft">Held back since`, "Fix the cause")
+		stop()
+		if err := <-done; err != nil {
+			b.Error(err)
+		}
+	})
+}
