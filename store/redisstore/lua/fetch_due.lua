@@ -5,7 +5,7 @@
 -- ARGV: group, consumer, token, maximum of events, lease duration in ms, time in tests, 1 for a suspect, 1 if the fetch has a filter,
 --       the ID of the group, the digest of its filter, the limit in bytes or 0, 1 if open events go first; and a selection if Rheo has
 --       compared new events with the filter; select.go explains it
--- Returns when the leases expire, in ms; attempt, reason, sequence and event of each event that comes again; the new events; the
+-- Returns when the leases expire, in ms; attempt, reason, sequence, event and mark of each event that comes again; the new events; the
 -- sequence of the first new event, or the sequences of all if they are not in a row; sequence and attempts of each event that has
 -- become a dead letter; the numbers that fetchNumbers in fetch.go names; and if it has leased events, the field "ordered". The lists are flat,
 -- because a table for each event would cost the server more than everything else that it does for it.
