@@ -100,7 +100,7 @@ func (c *Client) Stream(name string) *Stream {
 
 // EnsureStream creates the stream if it does not exist, and otherwise changes it to fit config. Call it when your program starts; many
 // processes may do so at the same time. Fields of config that are zero mean the default for a new stream, and the present value for an existing
-// one.
+// one. It logs each change. To keep an old process from undoing it, set [StreamConfig].Revision.
 //
 // It returns [ErrConflict] if the stream exists with another number of partitions, which cannot be changed.
 func (c *Client) EnsureStream(ctx context.Context, name string, config *StreamConfig) (*Stream, error) {

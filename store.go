@@ -36,8 +36,8 @@ type Store interface {
 	// Capabilities returns what the store can do. It is always the same.
 	Capabilities() store.Capabilities
 
-	// EnsureStream creates a stream, or changes its configuration. storekit.MergeStreamConfig says what the new one is, or that it cannot
-	// be changed like this.
+	// EnsureStream creates a stream, or changes its configuration in one atomic step. Package settings says what the new one is, or that it
+	// cannot be changed like this.
 	EnsureStream(ctx context.Context, name string, config StreamConfig) error
 	// DeleteStream removes a stream with its events and groups. At once, all other calls on it return [ErrNotFound], also in other
 	// processes, and the name can be used for a new stream. It removes the events in small steps, so that it delays nobody. If it fails
@@ -67,7 +67,7 @@ type Store interface {
 	// group they are finished: Erase ends their leases, and removes their dead letters and the reasons of their failures.
 	Erase(ctx context.Context, r store.EraseRequest) (int64, error)
 
-	// EnsureGroup creates a group, or changes its configuration; see storekit.MergeGroupConfig. After has, for each partition, the sequence
+	// EnsureGroup creates a group, or changes its configuration; see package settings. After has, for each partition, the sequence
 	// after which a new group begins. If the log no longer has the next event, the group begins with the first one.
 	EnsureGroup(ctx context.Context, stream, name string, config GroupConfig, after []int64) error
 	// DeleteGroup removes a group with its progress and its dead letters. All other calls on it return [ErrNotFound].

@@ -22,7 +22,7 @@ type Author struct {
 	Time    time.Time
 }
 
-// Result is what a call has done to a configuration C. If it has changed nothing, Before equals After.
+// Result describes the effect of a call on a configuration C. If it has changed nothing, Before equals After.
 type Result[C any] struct {
 	IsNew         bool // the call has created the stream or the group, and Before is zero
 	Before, After C
