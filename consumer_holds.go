@@ -145,7 +145,7 @@ func (h *holder) keepFree(batches [][]*heldLease, wanted int) (free [][]*heldLea
 	h.heldInFetch = 0
 	for i, batch := range batches {
 		if !isFree[i] {
-			h.heldInFetch += len(batch)
+			h.heldInFetch++
 			batch[0].isTry.Store(true)
 			unwanted = append(unwanted, batch[1:]...) // in the store, they wait behind the first
 			continue
@@ -242,7 +242,7 @@ func (h *holder) describeStatus() holds.Status {
 // beginTries passes tries to the handlers. A handler gets several in a chain, so that slow failures leave half of the handlers free.
 func (h *holder) beginTries(to dispatcher, step *holds.Step) {
 	if newest := h.findKept(step.TryNewest); len(newest) > 0 {
-		h.newestTry = newest[0]
+		h.newestTry = newest[len(newest)-1]
 		to.dispatch([][]*heldLease{newest})
 	}
 	others := h.findKept(step.TryOthers)

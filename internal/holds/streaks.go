@@ -62,7 +62,9 @@ func (r *Rules) Failed(f *Failure, now time.Time) Verdict {
 		}
 	}
 	verdict := Verdict{Delay: f.Delay, CountsAttempt: true, IsNews: len(r.holds) > holdsBefore}
-	if !isExplained && (!f.WasHeld || r.areFewWaiting()) {
+	// An event that keeps failing during a trouble probably belongs to it. Its next retry could come long after the end.
+	belongsToTrouble := f.WasHeld || r.InTrouble() && !f.IsAsked && f.Attempt > 1 && f.Delay > time.Minute
+	if !isExplained && (!belongsToTrouble || r.areFewWaiting()) {
 		return verdict
 	}
 	r.noteTrouble(now)

@@ -9,7 +9,7 @@ import (
 // Of the events that a consumer would give back, it keeps a few leased, and replaces them when a better one comes. In each round it
 // tries them:
 //
-//   - the newest event that has no mark, because new events may work although the backlog does not,
+//   - the newest event, because new events may work although the backlog does not; after a search, also the newest that it has woken,
 //   - one of the type that has gone longest without a try,
 //   - two of the keys that have gone longest without a try.
 //
@@ -24,7 +24,7 @@ const (
 
 // tries has the events that are kept for the next round.
 type tries struct {
-	newest []Event // at most one
+	newest []Event // at most one that is new, and one that was woken
 	others []Event
 	// The newest event has rounds of its own, so that it need not wait for the others.
 	nextNewest, nextOthers time.Time
@@ -69,10 +69,8 @@ func (r *Rules) Sort(fetched []Event, now time.Time) (isFree []bool, giveBack []
 		}
 	}
 	for _, e := range r.keepBest(held) {
-		for _, s := range e.scopes() {
-			if h := r.holds[s]; h != nil && r.isNew(&e) {
-				h.hasNew = true
-			}
+		if r.isNew(&e) {
+			r.noteNewHeld(&e, now)
 		}
 		giveBack = append(giveBack, GiveBack{Place: e.Place, Delay: r.chooseDelay(&e, now)})
 	}
@@ -97,11 +95,18 @@ func (r *Rules) noteHeld(e *Event, blocking *hold, now time.Time) {
 			h.seen = now
 		}
 	}
-	if r.isNew(e) {
-		r.touchRecord(Scope{Key, e.Key}, now).newHeld++
-	}
 	if e.WasWoken && blocking.Field == Key {
 		r.trouble.waking.noteFailure()
+	}
+}
+
+// noteNewHeld notes an event that is given back for the first time.
+func (r *Rules) noteNewHeld(e *Event, now time.Time) {
+	r.touchRecord(Scope{Key, e.Key}, now).newHeld++
+	for _, s := range e.scopes() {
+		if h := r.holds[s]; h != nil {
+			h.hasNew = true
+		}
 	}
 }
 
@@ -109,9 +114,12 @@ func (r *Rules) noteHeld(e *Event, blocking *hold, now time.Time) {
 func (r *Rules) keepBest(held []Event) (rest []Event) {
 	t := &r.trouble.tries
 	t.newest, t.others = nil, nil
-	if best := findBest(held, compareNovelty); best >= 0 && !held[best].isMarked() {
-		t.newest = []Event{held[best]}
-		held = slices.Delete(held, best, best+1)
+	for _, wantsNew := range [...]bool{true, false} {
+		best := r.findNewest(held, wantsNew)
+		if best >= 0 && t.countKept() < r.maxKept {
+			t.newest = append(t.newest, held[best])
+			held = slices.Delete(held, best, best+1)
+		}
 	}
 	var candidates []Event
 	for i := range held {
@@ -136,11 +144,8 @@ func addsNothing(e, newest *Event) bool {
 	return !e.isMarked() && e.Key == newest.Key && e.Type == newest.Type
 }
 
-// findBest returns the index of the first of the least events, or -1 if there are none.
+// findBest returns the index of the first of the least events. There must be one.
 func findBest(events []Event, compare func(a, b *Event) int) int {
-	if len(events) == 0 {
-		return -1
-	}
 	best := 0
 	for i := 1; i < len(events); i++ {
 		if compare(&events[i], &events[best]) < 0 {
@@ -150,15 +155,21 @@ func findBest(events []Event, compare func(a, b *Event) int) int {
 	return best
 }
 
-// compareNovelty puts events without a mark first, among them those that have never failed, and among those the newest.
-func compareNovelty(a, b *Event) int {
-	rank := func(e *Event) int {
-		if e.isMarked() {
-			return 3
+// findNewest returns the index of the newest event that is new, or of the newest that was woken. It returns -1 if there is none.
+func (r *Rules) findNewest(events []Event, wantsNew bool) int {
+	best := -1
+	for i := range events {
+		e := &events[i]
+		if !e.isMarked() && r.isNew(e) == wantsNew && (best < 0 || compareNovelty(e, &events[best]) < 0) {
+			best = i
 		}
-		return min(e.Attempt, 2)
 	}
-	return cmp.Or(cmp.Compare(rank(a), rank(b)), b.Time.Compare(a.Time), cmp.Compare(b.Sequence, a.Sequence))
+	return best
+}
+
+// compareNovelty puts events first that have never failed, and among those the newest.
+func compareNovelty(a, b *Event) int {
+	return cmp.Or(cmp.Compare(min(a.Attempt, 2), min(b.Attempt, 2)), b.Time.Compare(a.Time), cmp.Compare(b.Sequence, a.Sequence))
 }
 
 // compareByType puts the type first that has gone longest without a try.
@@ -184,7 +195,7 @@ func (r *Rules) planTries(step *Step, status Status, now time.Time) {
 	if len(t.newest) > 0 && status.MayTryNewest && step.isDue(t.nextNewest, now) {
 		step.TryNewest = r.noteTries(t.newest, now)
 		t.newest = nil
-		t.nextNewest = now.Add(newestRoundTime)
+		t.nextNewest = now.Add(newestRoundTime * time.Duration(len(step.TryNewest)))
 	}
 	if len(t.others) > 0 && status.MayTryOthers && step.isDue(t.nextOthers, now) {
 		step.TryOthers = r.noteTries(t.others, now)

@@ -74,6 +74,7 @@ func (r *Rules) recoverAfter(e *Event) (isNews bool) {
 		s.hasEverSuccess = true
 		s.failuresInRow = 0
 	}
+	hadKeyHold := r.holds[Scope{Key, e.Key}] != nil
 	othersMayWork := e.isMarked() || e.IsTry && r.findHold(e) == nil
 	for _, s := range e.scopes() {
 		h := r.holds[s]
@@ -90,7 +91,7 @@ func (r *Rules) recoverAfter(e *Event) (isNews bool) {
 	}
 	// A new event says less about the older ones of its key. So only the first one that works wakes them.
 	key := r.findRecord(Scope{Key, e.Key})
-	isFirstOfKey := !key.hasWorked && (isNews || !e.WasHeld && key.newHeld > 0)
+	isFirstOfKey := !key.hasWorked && (hadKeyHold || !e.WasWoken && key.newHeld > 0)
 	if e.Key != "" && (e.isMarked() || isFirstOfKey) {
 		t.waking.keys = append(t.waking.keys, e.Key)
 		isNews = true

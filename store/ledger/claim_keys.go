@@ -130,6 +130,7 @@ func (f *fetch) takeByKey(e *editor) bool {
 		done := untouched
 		_, hasTurn := f.turnThrough(&e.cur)
 		isDue := e.cur.At <= f.horizon && f.left > 0
+		wasHeld := e.cur.State == Available && isHeldAt(e.cur.At)
 		switch {
 		case isDue && !f.keys.isFree(sequence, key):
 			f.KeyWaits, f.Blocked = true, ExtendRanges(f.Blocked, sequence)
@@ -139,6 +140,9 @@ func (f *fetch) takeByKey(e *editor) bool {
 		switch done {
 		case leasedAgain:
 			f.keys.addLeased(key)
+			if wasHeld && f.keys.isInOrder() { // it will probably fail again, so the events behind it would be leased in vain
+				f.keys.addWaiting(key)
+			}
 		case untouched:
 			f.passBlocked(e, key)
 			f.keys.addWaiting(key)
