@@ -17,6 +17,8 @@ type holder struct {
 	run *run
 	// While nothing fails, these two let handlers and fetches go on without the lock.
 	hasFailures, inTrouble atomic.Bool
+	// expectsWoken is true from a call that has woken events until a fetch that finds none of them.
+	expectsWoken atomic.Bool
 
 	mu    sync.Mutex
 	rules *holds.Rules
@@ -133,6 +135,7 @@ func (h *holder) keepFree(batches [][]*heldLease, wanted int) (free [][]*heldLea
 	if h == nil || !h.inTrouble.Load() && h.heldInFetch == 0 && !slices.ContainsFunc(batches, wasHeld) {
 		return batches
 	}
+	h.expectsWoken.Store(slices.ContainsFunc(batches, func(batch []*heldLease) bool { return batch[0].lease.WasWoken }))
 	firsts := make([]holds.Event, len(batches))
 	for i, batch := range batches {
 		firsts[i] = batch[0].describeForHolds()
@@ -232,6 +235,7 @@ func (h *holder) describeStatus() holds.Status {
 	if !h.rules.IsWaking() {
 		return status
 	}
+	status.HasWoken = h.expectsWoken.Load()
 	for _, l := range h.run.leases.list() {
 		status.HasWoken = status.HasWoken || l.lease.WasWoken && !l.isTry.Load()
 		status.IsHoldingBack = status.IsHoldingBack || l.isHeldBack.Load()
@@ -293,10 +297,11 @@ func (h *holder) beginWake(ctx context.Context, wake *holds.Wake) {
 	h.waker.Go(func() {
 		defer cancel()
 		count, err := r.client.store.Repair(ctx, request) // a store that cannot wake events refuses, and they come at their own time
-		h.change(func(now time.Time) { h.rules.Woke(count, !isTemporary(err), now) })
 		if count > 0 {
+			h.expectsWoken.Store(true)
 			trySend(r.wakeups.events)
 		}
+		h.change(func(now time.Time) { h.rules.Woke(count, !isTemporary(err), now) })
 		trySend(r.wakeups.plans)
 	})
 }

@@ -347,9 +347,9 @@ type TxFinisher interface {
 	FinishTx(ctx context.Context, stream, group string, leases []Lease) error
 }
 
-// Confirmer is a store whose reads can show a change before it is durable, for example while its commit waits for a replica.
+// Confirmer is a store whose reads can show a change before it is durable or complete, for example while its commit waits for a replica.
 type Confirmer interface {
-	// Confirm returns when all changes of the stream that a read can show are as durable as a new write. Rheo calls it before it reports that
+	// Confirm returns when all changes of the stream that a read can show are complete, and as durable as a new write. Rheo calls it before it reports that
 	// there is nothing to erase: an interrupted call may have erased the events.
 	Confirm(ctx context.Context, stream string) error
 }

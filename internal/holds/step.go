@@ -11,7 +11,7 @@ type Status struct {
 	// MayTryNewest and MayTryOthers are false while earlier tries keep their share of the handlers busy.
 	MayTryNewest, MayTryOthers bool
 	// The consumer need set the next two only if [Rules.IsWaking] returns true.
-	HasWoken      bool // it has a woken event that the handler has not finished
+	HasWoken      bool // it has a woken event that the handler has not finished, or has yet to fetch some
 	IsHoldingBack bool // the store does not yet have all events that it has held back
 }
 

@@ -51,10 +51,9 @@ type search struct {
 	partitions []Partition
 	reach      int64 // on each side of the center, in each partition; 0 before the first step
 
-	stepBegan      time.Time // zero if the last step has woken nothing
-	hasSuccess     bool      // in this step
-	hasEverSuccess bool
-	failuresInRow  int
+	stepBegan     time.Time // zero if the last step has woken nothing
+	hasSuccess    bool      // in this step
+	failuresInRow int
 }
 
 func (w *waking) isBusy() bool { return len(w.keys) > 0 || w.search != nil || w.call != nil }
@@ -71,7 +70,6 @@ func (r *Rules) recoverAfter(e *Event) (isNews bool) {
 	t := &r.trouble
 	if s := t.waking.search; s != nil && e.WasWoken {
 		s.hasSuccess = true
-		s.hasEverSuccess = true
 		s.failuresInRow = 0
 	}
 	hadKeyHold := r.holds[Scope{Key, e.Key}] != nil
@@ -188,7 +186,7 @@ func (r *Rules) continueSearch(step *Step, status Status, now time.Time) *Wake {
 		if status.HasWoken {
 			end = s.stepBegan.Add(mostStepTime)
 		}
-		if status.HasWoken && !s.hasEverSuccess || !step.isDue(end, now) {
+		if status.HasWoken && !s.hasSuccess || !step.isDue(end, now) {
 			return nil
 		}
 	}
