@@ -47,11 +47,11 @@ func run(ctx context.Context, url string) error {
 		return err
 	}
 	client := rheo.New(store, &rheo.Options{ProcessName: os.Getenv("POD_NAME")})
-	orders, err := client.EnsureStream(ctx, "orders", nil)
+	orders, err := client.EnsureStream(ctx, "orders", &rheo.StreamConfig{MaxAge: 7 * 24 * time.Hour, Revision: 1})
 	if err != nil {
 		return err
 	}
-	billing, err := orders.EnsureGroup(ctx, "billing", nil)
+	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{MaxAttempts: 20, Revision: 1})
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package redisstore_test
+package chaostest_test
 
 import (
 	"errors"
@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/testservers"
@@ -53,9 +55,13 @@ func TestCopyOfCrowdedGroup(t *testing.T) {
 	settleNext(waiting, store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: "down"})
 	settleNext(1, store.Settlement{Outcome: store.Acknowledge}) // this fetch parks the events that wait
 
-	redis := redisstore.New(newClient(t, testservers.Redis(t).URL()), &redisstore.Options{Prefix: newPrefix()})
-	defer redis.Close()
-	stores := []rheo.Store{source, redis, memstore.New(nil)}
+	options, err := redis.ParseURL(testservers.Redis(t).URL())
+	noError(err)
+	connection := redis.NewClient(options)
+	defer connection.Close()
+	inRedis := redisstore.New(connection, &redisstore.Options{Prefix: fmt.Sprint("crowded-copy-", time.Now().UnixNano())})
+	defer inRedis.Close()
+	stores := []rheo.Store{source, inRedis, memstore.New(nil)}
 	for i, to := range stores[1:] {
 		_, err := rheocopy.Copy(ctx, stores[i], to, "s", nil)
 		noError(err)
