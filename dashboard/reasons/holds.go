@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Holds is what the consumers of a group hold back. If twenty processes hold back the same key, people want to read that once.
+// Holds sums up the holds of all consumers of a group. If twenty processes hold back the same key, people want to read that once.
 type Holds struct {
 	// List has each hold once: the widest first, and then the oldest.
 	List []Hold

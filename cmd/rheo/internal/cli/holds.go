@@ -55,7 +55,7 @@ func (a *app) printHolds(g *rheo.GroupInfo) error {
 	case rheo.HoldType:
 		a.suggest("if nobody will handle a type", "give-up", args, "--type", quoteWord(first.Type))
 	default:
-		a.suggest("to stop trying those that have failed", "give-up", args)
+		a.suggest("to stop trying the failed events", "give-up", args)
 	}
 	return nil
 }

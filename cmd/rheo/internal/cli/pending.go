@@ -33,7 +33,7 @@ func (f *pendingFilter) isEmpty() bool {
 	return len(f.ids)+len(f.keys)+len(f.types) == 0 && f.reason == ""
 }
 
-func (f *pendingFilter) selects(e *rheo.PendingEvent) bool {
+func (f *pendingFilter) selectsEvent(e *rheo.PendingEvent) bool {
 	allows := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
 	return allows(f.ids, e.ID) && allows(f.keys, e.Key) && allows(f.types, e.Type) && containsReason(e.LastError, f.reason)
 }
@@ -49,7 +49,7 @@ func (f *pendingFilter) selectRows(ctx context.Context, group *rheo.Group, confi
 		keys := make(busyKeys)
 		for event, err := range group.Pending(ctx) {
 			row := pendingRow{PendingEvent: event, isBehindKey: limitsKeys(config) && keys.add(&event, config)}
-			if (err != nil || f.selects(&event)) && !yield(row, err) {
+			if (err != nil || f.selectsEvent(&event)) && !yield(row, err) {
 				return
 			}
 		}

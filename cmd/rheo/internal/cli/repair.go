@@ -230,7 +230,7 @@ func (f *pendingFilter) findHopeless(ctx context.Context, group *rheo.Group) ite
 func (f *pendingFilter) findWaiting(ctx context.Context, group *rheo.Group, isWanted func(*rheo.PendingEvent) bool) iter.Seq2[rheo.Event, error] {
 	return func(yield func(rheo.Event, error) bool) {
 		for event, err := range group.Pending(ctx) {
-			isChosen := event.Consumer == "" && f.selects(&event) && isWanted(&event)
+			isChosen := event.Consumer == "" && f.selectsEvent(&event) && isWanted(&event)
 			if (err != nil || isChosen) && !yield(event.Event, err) {
 				return
 			}
