@@ -39,3 +39,21 @@ func TestStaleMarkEndsNoDelay(t *testing.T) {
 		}
 	}
 }
+
+// Each key has a parked event, and a backlog behind it.
+func TestBacklogOfManyWaitingKeysIsPassedInFewFetches(t *testing.T) {
+	t.Parallel()
+	const keys, events = 200, 3000
+	s := newSubject(t, redisstore.Options{})
+	s.createKeyed(t, rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.appendKeyed(t, events, func(i int) string { return strconv.Itoa(i % keys) })
+	s.appendKeyed(t, 1, oneKey("healthy"))
+	s.retry(t, time.Hour, s.fetchPast(t, keys)...)
+	for range 5 {
+		if deliveries := s.fetchEvents(t, "g", 100); len(deliveries) > 0 {
+			expectSequences(t, "events behind the backlog", deliveries, events+1)
+			return
+		}
+	}
+	t.Error("five fetches have not passed the backlog")
+}

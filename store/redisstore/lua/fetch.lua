@@ -188,7 +188,8 @@ local function lease_new()
             break
           end
         else
-          passed, busy_keys = passed + 1, busy_keys + (is_busy[key] and 0 or 1)
+          local is_only_parked = has_lane[key] and not (blockers[key] and blockers[key].in_flight > 0) -- then no other fetch has the key
+          passed, busy_keys = passed + 1, busy_keys + ((is_busy[key] or is_only_parked) and 0 or 1)
           is_busy[key], must_stop = true, busy_keys == MOST_BUSY_KEYS
           if must_stop then
             break
