@@ -283,6 +283,11 @@ const maxWakeTime = time.Minute
 // beginWake makes held events due. That may take seconds, so another goroutine does it while the loop goes on fetching.
 func (h *holder) beginWake(ctx context.Context, wake *holds.Wake) {
 	r := h.run
+	if !r.client.store.Capabilities().WakesHeld { // the events come at their own time
+		h.change(func(now time.Time) { h.rules.Woke(0, true, now) })
+		trySend(r.wakeups.plans)
+		return
+	}
 	request := store.RepairRequest{Stream: r.group.stream.name, Group: r.group.name, Action: store.Wake, Keys: wake.Keys}
 	if wake.Ranges != nil {
 		request.Ranges = make(map[int][]store.Range)
@@ -296,7 +301,7 @@ func (h *holder) beginWake(ctx context.Context, wake *holds.Wake) {
 	h.cancelWake = cancel
 	h.waker.Go(func() {
 		defer cancel()
-		count, err := r.client.store.Repair(ctx, request) // a store that cannot wake events refuses, and they come at their own time
+		count, err := r.client.store.Repair(ctx, request)
 		if count > 0 {
 			h.expectsWoken.Store(true)
 			trySend(r.wakeups.events)

@@ -19,6 +19,9 @@ type Capabilities struct {
 	// RecordsChanges is true if the store leaves all changes of settings to package settings, which tells the client what has changed.
 	// Otherwise the client reads the settings before and after a call.
 	RecordsChanges bool `json:"-"`
+	// WakesHeld is true if the store marks held events, and knows the repair action [Wake]. Otherwise consumers do not ask for it, and held
+	// events come again at their own time.
+	WakesHeld bool `json:"-"`
 }
 
 // Guarantees are the promises that differ between stores.
@@ -251,8 +254,8 @@ const (
 	Discard RepairAction = "discard"
 	// RetryNow ends the wait of events that have failed, or that a consumer has held back. Their attempts stay counted.
 	RetryNow RepairAction = "retry_now"
-	// Wake ends the wait of the events that a consumer has held back, and of no others; see [Settlement].Held. It is optional: if the store
-	// returns rheo.ErrInvalid, as for any action that it does not know, held events come again at their own time.
+	// Wake ends the wait of the events that a consumer has held back, and of no others; see [Settlement].Held. It is optional: see
+	// [Capabilities].WakesHeld.
 	Wake RepairAction = "wake"
 	// GiveUp makes dead letters of events that wait for a consumer or for their next attempt.
 	GiveUp RepairAction = "give_up"

@@ -31,7 +31,7 @@ var (
 	seedFlag     = flag.Uint64("seed", 1, "makes the plan; 0 chooses one")
 )
 
-func TestChaos(t *testing.T) {
+func TestChaos(t *testing.T) { //nolint:tparallel // each campaign needs the whole machine and its own servers
 	t.Parallel()
 	t.Run("poison", playPoison)
 	t.Run("effects", playEffects)

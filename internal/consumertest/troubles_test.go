@@ -224,11 +224,10 @@ func (s plainStore) Settle(ctx context.Context, r store.SettleRequest) ([]error,
 	return s.Store.Settle(ctx, r)
 }
 
-func (s plainStore) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
-	if r.Action == store.Wake {
-		return 0, fmt.Errorf("%w: repair action %q is unknown", rheo.ErrInvalid, r.Action)
-	}
-	return s.Store.Repair(ctx, r)
+func (s plainStore) Capabilities() store.Capabilities {
+	c := s.Store.Capabilities()
+	c.WakesHeld = false
+	return c
 }
 
 // With a store that cannot wake events, healthy ones go on all the same, and the others come within half an hour of the trouble's end.
@@ -249,6 +248,9 @@ func TestHoldsWithPlainStore(t *testing.T) {
 		b.pass(31 * time.Minute)
 		run.stop()
 		b.expectLag(0)
+		if calls := b.store.Calls(faultstore.Repair); len(calls) > 0 { // it might take the unknown action for another one
+			t.Errorf("the consumer has asked the store for %d repairs", len(calls))
+		}
 	})
 }
 

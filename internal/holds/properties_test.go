@@ -194,7 +194,7 @@ func (s *scene) checkProgressAndCost() {
 
 // Whatever fails, and whenever consumers restart: healthy events are handled within a minute, failing calls stay few, no good event becomes
 // a dead letter, held events are due two minutes after their trouble, and no asked delay is cut short.
-func TestRandomTroubles(t *testing.T) {
+func TestRandomTroubles(t *testing.T) { //nolint:tparallel // the steps of each seed decide whether another one follows
 	t.Parallel()
 	first, steps := testSeed(t), 0
 	for seed := first; steps < 3_000_000; seed++ {

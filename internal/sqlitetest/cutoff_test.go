@@ -2,6 +2,7 @@ package sqlitetest_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/rheo-go/rheo/internal/cutoff"
@@ -32,11 +33,11 @@ func TestCutOff(t *testing.T) {
 	config.Caller = newStore(t, cutPool, o)
 	config.Other = other
 	config.CountRecords = func(ctx context.Context) (n int, err error) {
-		query := "SELECT 0"
+		var counts []string
 		for _, table := range []string{"events", "ledgers", "waiting", "dead_letters", "scheduled"} {
-			query += " + (SELECT count(*) FROM rheo_" + table + ")"
+			counts = append(counts, "(SELECT count(*) FROM rheo_"+table+")")
 		}
-		err = db.QueryRowContext(ctx, query).Scan(&n)
+		err = db.QueryRowContext(ctx, "SELECT "+strings.Join(counts, " + ")).Scan(&n)
 		return n, err
 	}
 	cutoff.Run(t, config)

@@ -187,6 +187,7 @@ func (f *fileStore) Capabilities() store.Capabilities {
 		Mechanisms: []string{"notifications"},
 
 		RecordsChanges: true,
+		WakesHeld:      true,
 	}
 }
 

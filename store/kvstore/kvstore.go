@@ -97,6 +97,7 @@ func (k *kvStore) Capabilities() store.Capabilities {
 		Mechanisms: []string{"serializable transactions"},
 
 		RecordsChanges: true,
+		WakesHeld:      true,
 	}
 }
 

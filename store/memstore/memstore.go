@@ -56,6 +56,7 @@ func (m *memStore) Capabilities() store.Capabilities {
 		Mechanisms: []string{"notifications"},
 
 		RecordsChanges: true,
+		WakesHeld:      true,
 	}
 }
 

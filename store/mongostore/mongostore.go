@@ -173,6 +173,7 @@ func (m *mongoStore) Capabilities() store.Capabilities {
 		Timing:     store.Timing{PollInterval: poll},
 
 		RecordsChanges: true,
+		WakesHeld:      true,
 	}
 }
 

@@ -3,6 +3,7 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
+	"strings"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
@@ -32,11 +33,11 @@ func TestCutOff(t *testing.T) {
 	config.Caller = open(cutPool)
 	config.Other = open(db)
 	config.CountRecords = func(ctx context.Context) (n int, err error) {
-		query := "SELECT 0"
+		var counts []string
 		for _, table := range []string{"events", "keys", "kept", "ledgers", "waiting", "rejected", "scheduled"} {
-			query += " + (SELECT count(*) FROM rheo_" + table + ")"
+			counts = append(counts, "(SELECT count(*) FROM rheo_"+table+")")
 		}
-		err = db.QueryRowContext(ctx, query).Scan(&n)
+		err = db.QueryRowContext(ctx, "SELECT "+strings.Join(counts, " + ")).Scan(&n)
 		return n, err
 	}
 	cutoff.Run(t, config)

@@ -136,5 +136,6 @@ func (m *mysqlStore) Capabilities() store.Capabilities {
 		Timing:     store.Timing{PollInterval: m.options.PollInterval},
 
 		RecordsChanges: true,
+		WakesHeld:      true,
 	}
 }

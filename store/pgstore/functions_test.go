@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"context"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -34,7 +35,7 @@ func TestMigrationsLeadToFunctions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _ = conn.Close(t.Context()) }()
+		t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(t.Context())) })
 		run := func(sql string) {
 			t.Helper()
 			if _, err := conn.Exec(t.Context(), sql); err != nil {

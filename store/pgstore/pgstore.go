@@ -166,5 +166,6 @@ func (p *pgStore) Capabilities() store.Capabilities {
 		Timing:     store.Timing{PollInterval: p.options.PollInterval},
 
 		RecordsChanges: true,
+		WakesHeld:      true,
 	}
 }

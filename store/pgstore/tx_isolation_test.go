@@ -196,6 +196,7 @@ func (m *leaseModel) takeLease() {
 func TestBatchesCommitAtEachLevel(t *testing.T) {
 	t.Parallel()
 	atEachLevel(t, func(t *testing.T, level pgx.TxIsoLevel) {
+		t.Helper()
 		const batches, each = 8, 3
 		ctx := t.Context()
 		e := newEffects(t, batches*each+1)
@@ -228,6 +229,7 @@ func TestBatchesCommitAtEachLevel(t *testing.T) {
 func TestHandlePgxTxAtEachLevel(t *testing.T) {
 	t.Parallel()
 	atEachLevel(t, func(t *testing.T, level pgx.TxIsoLevel) {
+		t.Helper()
 		ctx := t.Context()
 		e := newEffects(t, rowstest.Events+10)
 		e.parkEvents()

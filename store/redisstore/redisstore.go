@@ -172,6 +172,7 @@ func (rs *redisStore) Capabilities() store.Capabilities {
 		Timing:     store.Timing{PollInterval: rs.options.PollInterval},
 
 		RecordsChanges: true,
+		WakesHeld:      true,
 	}
 }
 

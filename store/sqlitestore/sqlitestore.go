@@ -183,6 +183,7 @@ func (s *sqliteStore) Capabilities() store.Capabilities {
 		Timing:     store.Timing{PollInterval: s.options.PollInterval},
 
 		RecordsChanges: true,
+		WakesHeld:      true,
 	}
 }
 

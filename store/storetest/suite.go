@@ -156,7 +156,7 @@ func Cases() []string {
 }
 
 func allGroups() []group {
-	return []group{
+	groups := []group{
 		{"log", logCases()},
 		{"append", appendCases()},
 		{"json", jsonCases()},
@@ -197,4 +197,5 @@ func allGroups() []group {
 		{"sharing", append(sharingCases(), sharedScheduleCase())},
 		{"transactions", slices.Concat(transactionCases(), scheduleTxCases(), lateCommitCases())},
 	}
+	return append(groups, group{"crowded", crowdedCases(groups)})
 }

@@ -18,7 +18,7 @@ import (
 func buildRelease(t *testing.T) string {
 	t.Helper()
 	const root, here = "../../..", "internal/chaostest/rolling"
-	commit, err := os.ReadFile(filepath.Join(root, ".ci/released-api/commit.txt"))
+	commit, err := os.ReadFile(filepath.Join(root, ".ci", "released-api", "commit.txt"))
 	noError(t, err)
 	run := func(dir, program string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), program, args...)

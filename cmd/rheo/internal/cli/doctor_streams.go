@@ -102,7 +102,7 @@ func (d *doctor) checkRetention(_ context.Context, found *database.Findings) err
 				level = database.Warning
 			}
 			found.Addf(level, "%s has %s and no limit, so it grows forever.", name, countOf(s.Events, "event")).
-				Advise("If you do not need old events, set a limit:", d.app.formatCommand("stream create", name, "--max-age 30d"))
+				Advise("If you do not need old events, set a limit:", d.app.formatCommand("stream set", name, "--max-age 30d"))
 		case s.Overdue > 0:
 			found.Addf(database.Warning, "%s keeps %s beyond its limit, because the group %s is behind.",
 				name, countOf(s.Overdue, "event"), quoteWord(s.HeldBy)).

@@ -127,7 +127,8 @@ func TestSuggestedCommands(t *testing.T) {
 	t.Parallel()
 	for _, word := range []string{hostileText, "it's", `\'; exit 1; \`, "$HOME *  ~ {a,b}", "~", "=ls", "", "zoë", "\xff", "--store=memory:", "-\n"} {
 		command := new(app).formatCommand("cancel", "s", quoteWord(word), "--key", quoteWord(word))
-		if expectPrintable(t, word, command); strings.Contains(command, "\n") {
+		expectPrintable(t, word, command)
+		if strings.Contains(command, "\n") {
 			t.Errorf("%q has several lines", command)
 		}
 		script := `rheo() { printf '%s\0' "$@"; }; ` + wrapLines("  "+command, 20)
