@@ -189,7 +189,7 @@ func (h *holder) findKept(places []holds.Place) (leases []*heldLease) {
 	return leases
 }
 
-// heldPlan is what the fetch loop needs to know of the holds.
+// heldPlan tells the fetch loop when the holds let it fetch, and when they need it again.
 type heldPlan struct {
 	pace      holds.Pace
 	until     time.Time // when to take the next step at the latest; zero if the time does not matter

@@ -67,7 +67,7 @@ const (
 	maxSavedHolds = 10
 )
 
-// savedHolds is what the store has of this consumer's holds.
+// savedHolds remembers which holds this consumer has saved in the store.
 type savedHolds struct {
 	holds   []Hold
 	savedAt time.Time

@@ -46,7 +46,7 @@ func (r *Rules) planAttempt(f *Failure, now time.Time) (delay time.Duration, cou
 // countsAttempt reports whether the failure of a held event counts, if the event comes again after the delay.
 //
 // Say that its retry would come after 45 minutes. Then the failure counts if the clock passes a multiple of 45 minutes during the delay.
-// That happens once in 45 minutes, however often the event is tried and by whichever process, and nothing needs to be remembered.
+// That happens once in 45 minutes, however often any process tries the event, and nothing needs to be remembered.
 // A woken event has not waited for its whole delay, so only its first failure counts.
 func (r *Rules) countsAttempt(e *Event, delay time.Duration, now time.Time) bool {
 	if e.WasWoken {

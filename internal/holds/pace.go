@@ -88,7 +88,7 @@ func (r *Rules) ChooseRest() time.Duration {
 	return roundTime - time.Duration(r.random.Int64N(int64(roundTime/4)))
 }
 
-// Progress is what a look at the group shows.
+// Progress has the result of a look at the group.
 type Progress struct {
 	Waiting int64 // events that were fetched, and wait in the store
 	// Open is the number of events that were fetched and have not succeeded: waiting, in flight or dead letters.

@@ -57,7 +57,7 @@ func (f *failing) newEvent(w *world) storedEvent {
 }
 
 // chooseTroubles returns one or two troubles. The second may begin and end during the first. If payloads fail, there is no second, because
-// events inside such a backlog cannot be told from it.
+// the consumer cannot find other events inside such a backlog.
 func chooseTroubles(random *rand.Rand) (all []failing) {
 	kinds := []string{"everything", "keys", "type", "payload"}
 	for i := range 1 + random.IntN(2) {

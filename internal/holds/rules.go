@@ -108,7 +108,7 @@ type Rules struct {
 	trouble trouble
 	// recoveries counts the successes that have ended a hold or were tries. After each, a hold lets woken events through until one fails.
 	recoveries int
-	// news is what the next step tells the caller.
+	// news collects the parts of the next step that results have caused.
 	news Step
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Status is what the rules need to know of the consumer.
+// Status tells the rules about the handlers and leases of the consumer.
 type Status struct {
 	// MayTryNewest and MayTryOthers are false while earlier tries keep their share of the handlers busy.
 	MayTryNewest, MayTryOthers bool

@@ -131,7 +131,7 @@ func (r *Rules) isLongEnough(s Scope, failed *streak) bool {
 
 // addFailure adds an event to a streak, or replaces its last failure.
 //
-// Bad events come again and again for hours. So one that had failed before the streak began counts only for 10 seconds: twenty of them
+// Bad events come again and again for hours. So an event that had failed before the streak began counts only for 10 seconds: twenty of them
 // begin a hold only if they come faster than two a second.
 func (r *Rules) addFailure(s *streak, f *Failure, now time.Time) {
 	const oldTime = 10 * time.Second

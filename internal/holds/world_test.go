@@ -38,7 +38,7 @@ type storedEvent struct {
 	due        time.Duration
 	mark       mark
 	isLeased   bool
-	version    int // changes with due, so that old entries of the heap can be told
+	version    int // changes with due, so that a fetch can skip old entries of the heap
 	askedUntil time.Duration
 	leases     int
 	isDone     bool

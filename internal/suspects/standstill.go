@@ -9,7 +9,7 @@ import "time"
 // lookDelay is the time until the first look. The second follows after one to three times as long, so that processes look at different times.
 const lookDelay = 250 * time.Millisecond
 
-// Progress is what one look shows of a group.
+// Progress has the result of one look at a group.
 type Progress struct {
 	Fetched   int64 // the sum of the cursors
 	HasNew    bool  // events wait that nobody has fetched

@@ -35,7 +35,7 @@ const (
 	PollTime = 10 * time.Millisecond
 )
 
-// Process is what the consumers of one process share. The zero value is ready.
+// Process has the state that the consumers of one process share. The zero value is ready.
 type Process struct {
 	isolating   *Consumer // nil if all consumers may fetch
 	since       time.Time // when it began
@@ -73,7 +73,7 @@ func NewConsumer(p *Process, random *rand.Rand) *Consumer {
 	return &Consumer{process: p, random: random}
 }
 
-// Status is what the rules need to know of the consumer and its process.
+// Status tells the rules about the handlers and leases of the consumer and its process.
 type Status struct {
 	HasFreeHandler bool
 	IsProcessEmpty bool // no consumer of the process has leases, or is about to get some

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	waker      = ability{"the repair action Wake", (*subject).canWake}
+	waker      = ability{"the repair action Wake", func(s *subject) bool { return s.store.Capabilities().WakesHeld }}
 	holdKeeper = ability{"rheo.HoldKeeper", func(s *subject) bool { return hasInterface[rheo.HoldKeeper](s.store) }}
 )
 
@@ -40,13 +40,6 @@ func heldCases() []testCase {
 		{name: "holds change no settings", run: holdsChangeNoSettings},
 		{name: "an erasure removes the holds", run: eraseRemovesHolds},
 	})...)
-}
-
-// canWake creates the stream of the case, because a store may look for the group before it looks at the action.
-func (s *subject) canWake() bool {
-	s.createStream(1, "probe")
-	_, err := s.store.Repair(s.Context(), store.RepairRequest{Stream: s.stream.Name(), Group: "probe", Action: store.Wake})
-	return !errors.Is(err, rheo.ErrInvalid)
 }
 
 func (s *subject) holdBack(deliveries ...*rheo.Delivery) {
