@@ -46,7 +46,14 @@ func transactionWaitsForEarlier(s *subject) {
 	s.checkEarly("the result of the handler", receiver.Settle(s.Context(), store.ErrEarlierOpen, d[1]))
 	s.noError(receiver.Close())
 	s.expireLeases()
-	for _, again := range s.fetchAll("g", 1, 2, 3) {
-		equal(s, "attempt", again.Attempt, 1)
+	var again []*rheo.Delivery
+	for range 3 { // if the later events wait in rows, they come only when the first is finished
+		fetched := s.fetchEvents("g", 10)
+		for _, one := range fetched {
+			equal(s, "attempt", one.Attempt, 1)
+			s.ack(one)
+		}
+		again = append(again, fetched...)
 	}
+	equalList(s, "sequences that come again", sequencesOf(again), []int64{1, 2, 3})
 }
