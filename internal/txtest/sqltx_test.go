@@ -98,6 +98,7 @@ func TestLostAnswer(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t)
 	orders, billing := d.newGroup(t)
+	d.logs.Reset() // it says that the group was created
 	_, err := orders.Append(t.Context(), newEvents(1)...)
 	must(t, err)
 	proxy := testservers.NewProxy(t, testservers.Postgres(t).Address())

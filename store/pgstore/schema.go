@@ -110,10 +110,14 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := p.repairSchema(ctx); err != nil {
-		return err
+	err = p.repairSchema(ctx)
+	if err == nil {
+		err = p.ensurePayloadIndex(ctx)
 	}
-	return p.ensurePayloadIndex(ctx)
+	if err != nil && len(state.missing) > 0 && !errors.Is(err, rheo.ErrAmbiguous) {
+		return fmt.Errorf("%w: the schema was migrated, but not checked; call EnsureSchema again: %w", rheo.ErrAmbiguous, err)
+	}
+	return err
 }
 
 // planMigrations is a [schemaPlan] for the missing migrations.
