@@ -62,7 +62,7 @@ func (j *joinedStore) Close() error {
 func (j *joinedStore) sendChange(ctx context.Context, r *request) error {
 	r.Author = settings.FindAuthor(ctx)
 	_, err := j.callOwner(ctx, r)
-	if errors.Is(err, rheo.ErrUnsupported) { // an owner of an earlier release refuses the field
+	if errors.Is(err, rheo.ErrUnsupported) && !errors.Is(err, errOtherProtocol) { // an owner of an earlier release refuses the field
 		r.Author = settings.Author{}
 		_, err = j.callOwner(ctx, r)
 	}
@@ -142,6 +142,9 @@ func (j *joinedStore) findOwner(ctx context.Context) (connection, error) {
 	}
 }
 
+// errOtherProtocol means that the owner understands no request of this release, so that another form of it cannot help.
+var errOtherProtocol = errors.New("its protocol has version")
+
 // dialOwner connects to the socket, and reads the greeting.
 func (j *joinedStore) dialOwner(ctx context.Context) (connection, error) {
 	dir, err := filepath.Abs(j.local.path)
@@ -155,7 +158,7 @@ func (j *joinedStore) dialOwner(ctx context.Context) (connection, error) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	var g greeting
 	if err = json.NewDecoder(conn).Decode(&g); err == nil && g.Version != protocolVersion {
-		err = unknownRequestError(fmt.Errorf("its protocol has version %d, not %d", g.Version, protocolVersion))
+		err = unknownRequestError(fmt.Errorf("%w %d, not %d", errOtherProtocol, g.Version, protocolVersion))
 	}
 	if err != nil {
 		_ = conn.Close() // nothing was sent

@@ -118,6 +118,7 @@ func markOutlastsRestart(s *subject) {
 }
 
 func wakeFreesPartition(s *subject) {
+	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingPartition})
 	s.fillPartition(0, 3)
 	d := s.fetchNext("g", 1, 2)
@@ -147,6 +148,7 @@ func (s *subject) finishWoken(n int, keys string) (last int64) {
 
 // The events of the keys a and b are held. For those of c, a handler has asked for the delay.
 func wakeFindsHeld(s *subject, ordering rheo.Ordering, perKey int) {
+	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: ordering})
 	s.appendCycle(3*perKey, "abc")
 	var settlements []store.Settlement
