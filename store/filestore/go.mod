@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261226212654-800bac23d8a6
+	github.com/rheo-go/rheo v0.0.0-20261226230502-7dc188725c81
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
