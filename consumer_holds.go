@@ -318,7 +318,7 @@ func (h *holder) lookAtProgress(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	progress := holds.Progress{Waiting: info.Retrying, Open: info.Retrying + info.InFlight + info.DeadLetters}
+	progress := holds.Progress{Waiting: info.Retrying - info.Behind, Open: info.Retrying + info.InFlight + info.DeadLetters}
 	for i := range info.Partitions {
 		p := &info.Partitions[i]
 		if len(r.partitions) == 0 || slices.Contains(r.partitions, p.Partition) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -267,4 +268,29 @@ func TestWakeIsRepeated(t *testing.T) {
 		run.stop()
 		b.expectLag(0)
 	})
+}
+
+// Bad events are held back with all others during an outage. Afterwards they are single failures again, and use up their attempts at their own pace.
+func TestBadEventsAfterOutage(t *testing.T) {
+	t.Parallel()
+	for _, bad := range []int{12, 60} {
+		config := rheo.GroupConfig{Ordering: rheo.OrderingKey, MinRetryDelay: 10 * time.Millisecond, MaxRetryDelay: time.Second}
+		withConfig(t, 4, config, func(b *testbed) {
+			b.appendEach("e", 6000, withKeys("customer", 600))
+			end := time.Now().Add(15 * time.Second)
+			run := b.start(func(_ context.Context, d *rheo.Delivery) error {
+				passTime(100 * time.Millisecond)
+				number, _ := strconv.Atoi(d.ID[1:])
+				if time.Now().Before(end) || number%10 == 0 && number < 10*bad {
+					return errHandler
+				}
+				return nil
+			}, nil)
+			b.pass(150 * time.Second)
+			run.stop()
+			if info := b.info(); info.Unfinished > 0 || info.DeadLetters != int64(bad) {
+				t.Errorf("%d events are unfinished, and %d of %d bad ones are dead letters", info.Unfinished, info.DeadLetters, bad)
+			}
+		})
+	}
 }

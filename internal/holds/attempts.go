@@ -21,22 +21,12 @@ func (g *Group) shortestDelay(attempt int) time.Duration {
 	return delay - delay/4
 }
 
-// timeToReach returns the least time from the first failure of an event to the given attempt, but no more than about a day.
-func (g *Group) timeToReach(attempt int) (sum time.Duration) {
-	const mostSummed = 100
-	for failed := 1; failed < min(attempt, mostSummed) && sum < 24*time.Hour; failed++ {
-		sum += g.shortestDelay(failed)
-	}
-	return sum
-}
-
 // planAttempt returns when a held event comes again after a failure, and whether the failure counts as an attempt.
 //
 // If the failing events seem gone for good, each try should count. So the event waits for its ordinary retry, unless the queues of its key
 // and type are nearly empty and need it.
 func (r *Rules) planAttempt(f *Failure, now time.Time) (delay time.Duration, counts bool) {
 	if r.seemsGone() && !f.WasWoken && r.hasFullQueues(&f.Event, now) {
-		r.trouble.looks.heldSince++
 		return max(r.group.shortestDelay(f.Attempt), leastDelay), true
 	}
 	delay = r.chooseDelay(&f.Event, now)
@@ -60,7 +50,7 @@ func (r *Rules) countsAttempt(e *Event, delay time.Duration, now time.Time) bool
 func (r *Rules) sparesLastAttempt(e *Event, now time.Time) bool {
 	t := &r.trouble
 	isLast := r.group.MaxAttempts > 0 && e.Attempt >= r.group.MaxAttempts
-	if !isLast || r.group.OrderedPartitions > 0 { // there, a single bad event can be all that fails
+	if !isLast || r.group.OrderedPartitions > 0 || r.areFewWaiting() { // then a few bad events can be all that fails
 		return false
 	}
 	nothingWorks := t.stall.isOn() || t.lastSuccess.IsZero()

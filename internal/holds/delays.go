@@ -54,7 +54,9 @@ func (r *Rules) spacingOf(f Field) time.Duration {
 // chooseDelay returns for how long to give a held event back.
 func (r *Rules) chooseDelay(e *Event, now time.Time) time.Duration {
 	t := &r.trouble
-	t.looks.heldSince++
+	if !e.WasHeld {
+		t.looks.heldSince++
+	}
 	if t.stall.isAside(now) { // another process should get it soon
 		return leastDelay
 	}

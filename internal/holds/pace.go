@@ -90,7 +90,7 @@ func (r *Rules) ChooseRest() time.Duration {
 
 // Progress has the result of a look at the group.
 type Progress struct {
-	Waiting int64 // events that were fetched, and wait in the store
+	Waiting int64 // events that have failed or were put off, and wait in the store
 	// Open is the number of events that were fetched and have not succeeded: waiting, in flight or dead letters.
 	Open       int64
 	Partitions []Partition // from which the consumer fetches
@@ -107,7 +107,7 @@ type looks struct {
 	last      Progress
 	at        time.Time // of the last look that has worked; zero if there was none
 	triedAt   time.Time
-	heldSince int // how many events this consumer has given back since then
+	heldSince int // how many more events this consumer has held back since then
 }
 
 // countWaiting returns about how many events of the group wait.
@@ -118,7 +118,8 @@ func (r *Rules) countWaiting() int {
 
 // areFewWaiting reports whether so few events wait that they are single failures.
 func (r *Rules) areFewWaiting() bool {
-	return !r.trouble.looks.at.IsZero() && r.countWaiting() < Threshold/2
+	const few = Threshold * 3 / 4 // some more may be in flight
+	return !r.trouble.looks.at.IsZero() && r.countWaiting() < few
 }
 
 // planLook adds a look at the group to the step, if one is due.
@@ -137,6 +138,15 @@ func (r *Rules) planLook(step *Step, now time.Time) {
 	}
 }
 
+// endKeyHolds lets the few events that are left fail at their own pace. It keeps a hold whose first failures may not be in the store yet.
+func (r *Rules) endKeyHolds(now time.Time) {
+	for _, h := range r.holds {
+		if h.Field == Key && now.Sub(h.Since) >= roundTime {
+			r.endHold(h)
+		}
+	}
+}
+
 // Looked notes what a look at the group has shown.
 func (r *Rules) Looked(p Progress, now time.Time) {
 	t := &r.trouble
@@ -145,6 +155,9 @@ func (r *Rules) Looked(p Progress, now time.Time) {
 		t.stall.asideUntil = now.Add(asideTime)
 	}
 	t.looks = looks{last: p, at: now, triedAt: now}
+	if r.areFewWaiting() {
+		r.endKeyHolds(now)
+	}
 	if s := t.waking.search; s != nil && s.partitions == nil {
 		s.partitions = append([]Partition{}, p.Partitions...)
 		t.waking.searched = make(map[int]int64)

@@ -205,7 +205,7 @@ func (r *Rules) beginHold(s Scope, reason string, now time.Time) {
 	r.holds[s] = &hold{Hold: Hold{Scope: s, Reason: reason, Since: now}, seen: now, failedIn: r.recoveries}
 	r.noteTrouble(now)
 	if s.Field != Key {
-		r.trouble.waking.stopSearch()
+		r.trouble.waking.noteWideHold()
 	}
 }
 

@@ -31,16 +31,13 @@ type Verdict struct {
 
 // streak has the different events of a scope that have failed since its last success.
 type streak struct {
-	began    time.Time
 	failures []failure
-	calls    int // that have failed, retries included, apart from those of old events
+	calls    int // that have failed, with the retries of these events
 }
 
 type failure struct {
 	Event
-	at    time.Time
-	due   time.Time // of its retry; zero if the handler has asked for the delay, or the event is marked
-	isOld bool      // the event had failed before the streak began
+	due time.Time // of its retry; zero if the handler has asked for the delay, or the event is marked
 }
 
 // Failed notes a failure, and returns what becomes of the event.
@@ -48,7 +45,7 @@ func (r *Rules) Failed(f *Failure, now time.Time) Verdict {
 	r.forgetOld(now)
 	holdsBefore := len(r.holds)
 	if f.WasWoken {
-		r.trouble.waking.noteFailure()
+		r.trouble.waking.noteFailure(f.Place, r.findHold(&f.Event))
 	}
 	if r.findHold(&f.Event) == nil && !f.IsRepeat {
 		r.countFailure(f, now)
@@ -62,9 +59,7 @@ func (r *Rules) Failed(f *Failure, now time.Time) Verdict {
 		}
 	}
 	verdict := Verdict{Delay: f.Delay, CountsAttempt: true, IsNews: len(r.holds) > holdsBefore}
-	// An event that keeps failing during a trouble probably belongs to it. Its next retry could come long after the end.
-	belongsToTrouble := f.WasHeld || r.InTrouble() && !f.IsAsked && f.Attempt > 1 && f.Delay > time.Minute
-	if !isExplained && (!belongsToTrouble || r.areFewWaiting()) {
+	if !isExplained && !r.belongsToTrouble(f) {
 		return verdict
 	}
 	r.noteTrouble(now)
@@ -80,6 +75,21 @@ func (r *Rules) Failed(f *Failure, now time.Time) Verdict {
 	return verdict
 }
 
+// belongsToTrouble reports whether a failed event is held back although no hold explains it.
+func (r *Rules) belongsToTrouble(f *Failure) bool {
+	const wokenInRow = 3
+	switch {
+	case r.areFewWaiting():
+		return false
+	case f.isMarked():
+		return true
+	case f.WasWoken && r.trouble.waking.failuresInRow >= wokenInRow: // among woken events that work, it would be a single failure
+		return true
+	}
+	// An event that keeps failing during a trouble probably belongs to it. Its next retry could come long after the end.
+	return r.InTrouble() && !f.IsAsked && f.Attempt > 1 && f.Delay > time.Minute
+}
+
 // countFailure adds a failure that no hold explains to the streaks of its scopes, and begins holds for those that are long enough.
 func (r *Rules) countFailure(f *Failure, now time.Time) {
 	if r.group.OrderedPartitions > 0 {
@@ -87,7 +97,8 @@ func (r *Rules) countFailure(f *Failure, now time.Time) {
 		return
 	}
 	key, eventType := Scope{Key, f.Key}, Scope{Type, f.Type}
-	if known := r.findRecord(key); f.Key != "" && known.newHeld > 1 && !known.hasWorked {
+	known := r.findRecord(key)
+	if f.Key != "" && known.newHeld > 1 && !known.hasWorked {
 		// A wider hold has kept several events of this key, and none has worked since. Nineteen more failures would tell nothing new.
 		r.beginHold(key, f.Reason, now)
 		return
@@ -97,16 +108,16 @@ func (r *Rules) countFailure(f *Failure, now time.Time) {
 		if isExplained || s != everything && s.Value == "" {
 			continue
 		}
-		known := r.touchRecord(s, now)
+		known = r.touchRecord(s, now)
 		if f.isMarked() && known.hasWorked { // it has failed for a reason that new events of the scope do not share
 			continue
 		}
-		r.addFailure(&known.streak, f, now)
+		known.streak.add(f, now)
 		if s != everything {
 			known.streak.failures = slices.DeleteFunc(known.streak.failures, func(old failure) bool { return r.findHold(&old.Event) != nil })
 		}
 		if !r.isLongEnough(s, &known.streak) {
-			if s == key && r.trouble.stall.isOn() { // it is the next failure after 20 in a row
+			if s == key && r.trouble.stall.isOn() && len(known.streak.failures) > 0 { // it is the next failure after 20 in a row
 				r.retrySoon(&known.streak, now)
 				r.beginHold(key, f.Reason, now)
 			}
@@ -129,28 +140,25 @@ func (r *Rules) isLongEnough(s Scope, failed *streak) bool {
 	return len(failed.failures) >= Threshold || isShared
 }
 
-// addFailure adds an event to a streak, or replaces its last failure.
+// add adds an event to a streak, or replaces its last failure.
 //
-// Bad events come again and again for hours. So an event that had failed before the streak began counts only for 10 seconds: twenty of them
-// begin a hold only if they come faster than two a second.
-func (r *Rules) addFailure(s *streak, f *Failure, now time.Time) {
-	const oldTime = 10 * time.Second
-	if len(s.failures) == 0 {
-		s.began = now
+// Bad events come again and again for hours, and in a quiet night they fail in a row. So a retry counts only if the streak has its event.
+func (s *streak) add(f *Failure, now time.Time) {
+	at := slices.IndexFunc(s.failures, func(old failure) bool { return old.Place == f.Place })
+	if at < 0 && f.Attempt > 1 && !f.WasHeld {
+		return
 	}
-	added := failure{Event: f.Event, at: now}
+	added := failure{Event: f.Event}
 	added.Key = strings.Clone(f.Key)
 	added.Type = strings.Clone(f.Type)
-	added.isOld = !f.WasHeld && r.group.timeToReach(f.Attempt) > now.Sub(s.began)
 	if !f.IsAsked && !f.WasHeld {
 		added.due = now.Add(f.Delay)
 	}
-	s.failures = slices.DeleteFunc(s.failures, func(old failure) bool {
-		return old.Place == f.Place || old.isOld && now.Sub(old.at) > oldTime
-	})
-	s.failures = append(s.failures, added)
-	if !added.isOld {
-		s.calls++
+	s.calls++
+	if at < 0 {
+		s.failures = append(s.failures, added)
+	} else {
+		s.failures[at] = added
 	}
 }
 

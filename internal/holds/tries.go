@@ -95,8 +95,8 @@ func (r *Rules) noteHeld(e *Event, blocking *hold, now time.Time) {
 			h.seen = now
 		}
 	}
-	if e.WasWoken && blocking.Field == Key {
-		r.trouble.waking.noteFailure()
+	if e.WasWoken {
+		r.trouble.waking.noteFailure(e.Place, blocking)
 	}
 }
 

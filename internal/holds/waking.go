@@ -10,7 +10,7 @@ import (
 // over all of them. So the consumer wakes those that are most like the success:
 //
 //   - the events of its key,
-//   - its neighbours in the log: 8 on each side, then 16, 32 and so on, until a step brings only failures. That is the search.
+//   - its neighbours in the log: 8 on each side, then 16, 32 and so on, each side until a step brings only failures there. That is the search.
 //
 // After an outage, the search reaches the whole backlog within seconds. If only the newest events work, it stops where the bad ones begin.
 
@@ -35,6 +35,8 @@ type Wake struct {
 }
 
 type waking struct {
+	failuresInRow int // of woken events
+
 	keys       []string      // to wake
 	search     *search       // nil if there is none
 	call       *Wake         // under way, or to be repeated
@@ -45,34 +47,88 @@ type waking struct {
 }
 
 type search struct {
+	// isForKey is true if only a key has recovered. Then the events of other held keys stop the search. Otherwise it passes them, because
+	// what has recovered may lie behind them.
+	isForKey bool
+	// hasMetHold is true if a hold has begun meanwhile, and may have given woken events back.
+	hasMetHold bool
+
 	center       Place
 	laterCenters []Place // tries that have succeeded during the search
 	// partitions has the extent of the log. It is nil until the rules have got it from a look at the group.
-	partitions []Partition
-	reach      int64 // on each side of the center, in each partition; 0 before the first step
+	partitions   []Partition
+	reach        int64     // on each side of the center, in each partition; 0 before the first step
+	stepBegan    time.Time // zero if the last step has woken nothing
+	older, newer side
+}
 
-	stepBegan     time.Time // zero if the last step has woken nothing
-	hasSuccess    bool      // in this step
+// side is one direction of a search. Each stops by itself, because older events may still fail while newer ones work.
+type side struct {
+	hasSuccess    bool // in this step
 	failuresInRow int
+	isStopped     bool
+	reach         int64 // how far it has come
+}
+
+// sideOf returns the side on which an event lies.
+func (s *search) sideOf(at Place) *side {
+	if s.fromEnd(at) < s.fromEnd(s.center) {
+		return &s.newer
+	}
+	return &s.older
+}
+
+// stopFailingSides stops the sides whose last step has brought only failures.
+func (s *search) stopFailingSides() {
+	for _, one := range [...]*side{&s.older, &s.newer} {
+		one.isStopped = one.isStopped || !one.hasSuccess && one.failuresInRow >= failuresToStop
+		one.hasSuccess = false
+	}
 }
 
 func (w *waking) isBusy() bool { return len(w.keys) > 0 || w.search != nil || w.call != nil }
 
-// noteFailure notes that a woken event has failed, or that its key still fails.
-func (w *waking) noteFailure() {
+// noteFailure notes that a woken event has failed, or that a hold keeps it from the handler. Explaining is nil if no hold has the event.
+func (w *waking) noteFailure(at Place, explaining *hold) {
+	if explaining == nil {
+		w.failuresInRow++
+	}
+	s := w.search
+	if s != nil && (explaining == nil || explaining.Field == Key && s.isForKey) {
+		s.sideOf(at).failuresInRow++
+	}
+}
+
+// noteWideHold notes that a hold of a type or of everything has begun. The side whose events have caused it stops after this step.
+func (w *waking) noteWideHold() {
+	s := w.search
+	if s == nil {
+		return
+	}
+	s.older.hasSuccess = false
+	s.newer.hasSuccess = false
+	s.dropReachedCenters()
+	s.hasMetHold = true
+}
+
+// noteSuccess notes that a woken event has succeeded.
+func (w *waking) noteSuccess(at Place) {
+	w.failuresInRow = 0
 	if w.search != nil {
-		w.search.failuresInRow++
+		worked := w.search.sideOf(at)
+		worked.hasSuccess = true
+		worked.failuresInRow = 0
 	}
 }
 
 // recoverAfter ends the holds of an event that has succeeded, and plans what to wake. It reports whether there is something to do.
 func (r *Rules) recoverAfter(e *Event) (isNews bool) {
 	t := &r.trouble
-	if s := t.waking.search; s != nil && e.WasWoken {
-		s.hasSuccess = true
-		s.failuresInRow = 0
+	if !r.isNew(e) && !e.isMarked() { // it was woken, even if a release has removed the mark since
+		t.waking.noteSuccess(e.Place)
 	}
 	hadKeyHold := r.holds[Scope{Key, e.Key}] != nil
+	hadWideHold := r.holds[Scope{Type, e.Type}] != nil || r.holds[everything] != nil
 	othersMayWork := e.isMarked() || e.IsTry && r.findHold(e) == nil
 	for _, s := range e.scopes() {
 		h := r.holds[s]
@@ -100,30 +156,35 @@ func (r *Rules) recoverAfter(e *Event) (isNews bool) {
 	r.recoveries++
 	t.tries.nextNewest, t.tries.nextOthers = time.Time{}, time.Time{}
 	if s := t.waking.search; s != nil {
-		if len(s.laterCenters) < maxLaterCenters {
-			s.laterCenters = append(s.laterCenters, e.Place)
-		}
+		s.isForKey = s.isForKey && hadKeyHold && !hadWideHold
+		s.laterCenters = append(s.laterCenters, e.Place)
+		s.laterCenters = s.laterCenters[max(len(s.laterCenters)-maxLaterCenters, 0):]
 		return true
 	}
-	t.waking.search = &search{center: e.Place}
+	t.waking.search = &search{center: e.Place, isForKey: hadKeyHold && !hadWideHold}
 	t.queues.restart()
 	return true
 }
 
-// stopSearch ends the search because events fail. If a try has succeeded meanwhile where the search has not been, a new one begins there.
-func (w *waking) stopSearch() {
+// endSearch ends a search that can go no further. If a try has succeeded meanwhile where it has not been, a new one begins there.
+func (w *waking) endSearch() {
 	s := w.search
 	w.search = nil
-	if s == nil {
+	s.dropReachedCenters()
+	if len(s.laterCenters) > 0 {
+		w.search = &search{center: s.laterCenters[0], laterCenters: s.laterCenters[1:], isForKey: s.isForKey}
+	}
+}
+
+// dropReachedCenters forgets the later centers whose neighbours the search has woken.
+func (s *search) dropReachedCenters() {
+	if s.hasMetHold || s.reach == 0 {
 		return
 	}
-	unreached := slices.DeleteFunc(s.laterCenters, func(at Place) bool {
+	s.laterCenters = slices.DeleteFunc(s.laterCenters, func(at Place) bool {
 		distance := s.fromEnd(at) - s.fromEnd(s.center)
-		return s.reach > 0 && max(distance, -distance) <= s.reach
+		return max(distance, -distance) <= s.sideOf(at).reach
 	})
-	if len(unreached) > 0 {
-		w.search = &search{center: unreached[0], laterCenters: unreached[1:]}
-	}
 }
 
 // findRareKeys returns the keys of which a wide hold has kept far fewer events than of the others. If a few customers have filled the log
@@ -186,20 +247,16 @@ func (r *Rules) continueSearch(step *Step, status Status, now time.Time) *Wake {
 		if status.HasWoken {
 			end = s.stepBegan.Add(mostStepTime)
 		}
-		if status.HasWoken && !s.hasSuccess || !step.isDue(end, now) {
+		if status.HasWoken && !s.older.hasSuccess && !s.newer.hasSuccess || !step.isDue(end, now) {
 			return nil
 		}
 	}
-	if !s.hasSuccess && s.failuresInRow >= failuresToStop {
-		r.trouble.waking.stopSearch()
-		return nil
-	}
+	s.stopFailingSides()
 	ranges := s.widen()
 	if len(ranges) == 0 {
-		r.trouble.waking.search = nil
+		r.trouble.waking.endSearch()
 		return nil
 	}
-	s.hasSuccess = false
 	return &Wake{Ranges: ranges}
 }
 
@@ -217,13 +274,24 @@ func (s *search) fromEnd(at Place) int64 {
 func (s *search) widen() map[int][]Range {
 	before := s.reach
 	s.reach = max(2*before, firstReach/int64(max(len(s.partitions), 1)), 1)
+	for _, one := range [...]*side{&s.older, &s.newer} {
+		if !one.isStopped {
+			one.reach = s.reach
+		}
+	}
 	fromEnd := s.fromEnd(s.center)
 	ranges := make(map[int][]Range)
 	for _, p := range s.partitions {
 		center := max(p.Last-fromEnd, p.Frontier)
-		added := []Range{{center - s.reach, center + s.reach}}
-		if before > 0 {
-			added = []Range{{center - s.reach, center - before - 1}, {center + before + 1, center + s.reach}}
+		var added []Range
+		if before == 0 {
+			added = append(added, Range{center - s.reach, center + s.reach})
+		}
+		if before > 0 && !s.older.isStopped {
+			added = append(added, Range{center - s.reach, center - before - 1})
+		}
+		if before > 0 && !s.newer.isStopped {
+			added = append(added, Range{center + before + 1, center + s.reach})
 		}
 		for _, a := range added {
 			open := Range{From: max(a.From, p.Frontier+1), To: min(a.To, p.Last)}

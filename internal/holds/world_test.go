@@ -90,7 +90,7 @@ type consumer struct {
 	kept      map[Place]Event
 	restUntil time.Duration
 	expected  int // held events of the last fetch
-	failures  int
+	failures  int // apart from the ordinary retries of events that had failed before a hold
 }
 
 func newWorld(t *testing.T, seed uint64, consumers, partitions int) *world {
@@ -220,7 +220,9 @@ func (w *world) handle(c *consumer, leased *Event) {
 		c.rules.Succeeded(leased, w.time())
 		return
 	}
-	c.failures++
+	if leased.Attempt == 1 || leased.WasHeld || leased.IsTry {
+		c.failures++
+	}
 	failure := Failure{Event: *leased, Reason: "down", Delay: w.group.shortestDelay(leased.Attempt) * 4 / 3}
 	if e.asks > 0 {
 		failure.Delay = e.asks
