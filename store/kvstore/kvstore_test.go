@@ -58,6 +58,13 @@ func (d *faultyDB) Update(_ context.Context, run func(kvstore.Tx) error) error {
 	return d.commitErr
 }
 
+// byHand reads or changes the data between two transactions. A receiver uses the store in the background at any time.
+func (d *faultyDB) byHand(use func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	use()
+}
+
 func (d *faultyDB) countCall() error {
 	d.calls++
 	if d.calls == d.failAt {
@@ -108,17 +115,19 @@ func TestDataChangedByHand(t *testing.T) {
 		},
 		Join: func(*testing.T, rheo.Store, storekit.Clock) rheo.Store { return kvstore.New(db, nil) },
 		BackUp: func(_ *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
-			data := maps.Clone(db.data)
+			var backup map[string][]byte
+			db.byHand(func() { backup = maps.Clone(db.data) })
 			return func() rheo.Store {
-				db.data = data
+				db.byHand(func() { db.data = backup })
 				return s
 			}
 		},
-		Empty: func(*testing.T, rheo.Store) { clear(db.data) },
+		Empty: func(*testing.T, rheo.Store) { db.byHand(func() { clear(db.data) }) },
 		RemoveRows: func(_ *testing.T, _ rheo.Store, _ string, partition int, sequences []int64) {
 			for _, sequence := range sequences {
 				suffix := fmt.Sprintf("/events/%04d/%019d", partition, sequence)
-				maps.DeleteFunc(db.data, func(key string, _ []byte) bool { return strings.HasSuffix(key, suffix) })
+				isEvent := func(key string, _ []byte) bool { return strings.HasSuffix(key, suffix) }
+				db.byHand(func() { maps.DeleteFunc(db.data, isEvent) })
 			}
 		},
 	})
