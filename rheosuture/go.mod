@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/rheosuture
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261226233521-626d6d2b332a
+	github.com/rheo-go/rheo v0.0.0-20261227003154-ff9f98c424fb
 	github.com/thejerf/suture/v4 v4.0.6
 	go.uber.org/goleak v1.3.0
 )

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/mattn/go-sqlite3 v1.14.53
-	github.com/rheo-go/rheo v0.0.0-20261226233521-626d6d2b332a
+	github.com/rheo-go/rheo v0.0.0-20261227003154-ff9f98c424fb
 	go.uber.org/goleak v1.3.0
 	modernc.org/sqlite v1.62.0
 )

@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261226233521-626d6d2b332a
+	github.com/rheo-go/rheo v0.0.0-20261227003154-ff9f98c424fb
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
