@@ -1,7 +1,6 @@
 package storetest
 
 import (
-	"context"
 	"errors"
 
 	"github.com/rheo-go/rheo"
@@ -83,16 +82,10 @@ func settlementFollowsLostLease(s *subject) {
 	s.fetchAll("g", 2, 3)
 }
 
-// withoutKeepAlive keeps a receiver from writing in the background, while the test copies the data or puts it back.
-type withoutKeepAlive struct{ rheo.Store }
-
-func (withoutKeepAlive) KeepAlive(context.Context, []store.GroupName) error { return nil }
-
 // receiveAll returns a receiver of group g, and the n events that its first fetch has leased.
 func (s *subject) receiveAll(n int) (*rheo.Receiver, []*rheo.Delivery) {
 	s.Helper()
-	group := newClient(withoutKeepAlive{s.store}).Stream(s.stream.Name()).Group("g")
-	receiver := rheo.NewReceiver(group, &rheo.ReceiverOptions{LeaseDuration: leaseDuration})
+	receiver := rheo.NewReceiver(s.stream.Group("g"), &rheo.ReceiverOptions{LeaseDuration: leaseDuration})
 	s.Cleanup(func() { _ = receiver.Close() })
 	deliveries, err := receiver.Receive(s.Context(), n)
 	s.noError(err)
