@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/rheosuture
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261227003154-ff9f98c424fb
+	github.com/rheo-go/rheo v0.0.0-20261227044421-bdf85949cf5c
 	github.com/thejerf/suture/v4 v4.0.6
 	go.uber.org/goleak v1.3.0
 )

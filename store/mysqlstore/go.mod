@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/rheo-go/rheo v0.0.0-20261227003154-ff9f98c424fb
+	github.com/rheo-go/rheo v0.0.0-20261227044421-bdf85949cf5c
 	go.uber.org/goleak v1.3.0
 )
 
