@@ -17,8 +17,7 @@ import (
 // [ErrConflict] and stores nothing: read and decide again. Events of other keys do not matter. After any other error, append the returned events
 // again: they have IDs, so they are stored once.
 //
-// Create the stream with [StreamConfig].IndexKeys. Without the index, each call reads all events of the partition after last. If many
-// processes append to the same partition at once, they make each other try again. More partitions help.
+// Create the stream with [StreamConfig].IndexKeys. Without the index, each call reads all events of the partition after last.
 func (s *Stream) AppendExpecting(ctx context.Context, key string, last int64, events ...Event) ([]Event, error) {
 	stored, err := s.observeAppend(ctx, observe.OperationAppend, events, func(ctx context.Context, metadata map[string]string) ([]Event, int, error) {
 		keyed := slices.Clone(events)
@@ -36,7 +35,8 @@ func (s *Stream) AppendExpecting(ctx context.Context, key string, last int64, ev
 	return stored, s.wrapError("append to", err)
 }
 
-// appendExpecting compares the events of the key up to the end of the partition, and appends if nobody has moved that end meanwhile.
+// appendExpecting compares the events of the key up to the end of the partition, and appends if the key has no event after that end. So
+// the store has to look only at the few events that have arrived meanwhile.
 func (s *Stream) appendExpecting(
 	ctx context.Context, key string, last int64, events []Event, metadata map[string]string,
 ) (stored []Event, duplicates int, err error) {
@@ -58,7 +58,7 @@ func (s *Stream) appendExpecting(
 			return nil, 0, fmt.Errorf("%w: the key %q has a later event with sequence %d; read its events and decide again",
 				ErrConflict, key, later[0].Sequence)
 		}
-		r := store.AppendRequest{Stream: s.name, Partitions: info.Config.Partitions, Expected: map[int]int64{partition: end}}
+		r := store.AppendRequest{Stream: s.name, Partitions: info.Config.Partitions, Expected: map[int]int64{partition: end}, OnlyKey: key}
 		stored, duplicates, err = s.storeEvents(ctx, s.client.store, r, partition, events, metadata)
 		if errors.Is(err, ErrNotFound) && !isRepeated { // the store has remembered a deleted stream
 			isRepeated, events = true, stored

@@ -88,6 +88,9 @@ type AppendRequest struct {
 	// whose last event has another sequence, it returns rheo.ErrConflict and ErrOtherLast, and stores nothing. Partitions that are not in the
 	// map have no such condition.
 	Expected map[int]int64
+	// OnlyKey loosens Expected: a partition may have later events, as long as none of them has this key. So writers of different keys do not
+	// collide. A store may ignore the field. Then Rheo reads the later events, and repeats the append.
+	OnlyKey string `json:",omitzero"`
 }
 
 // ReadRequest asks for up to Limit events of a partition that follow the sequence After.

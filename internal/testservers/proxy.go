@@ -17,6 +17,7 @@ type Proxy struct {
 	swallow  atomic.Bool
 	refuse   atomic.Bool
 	cut      atomic.Pointer[cut]
+	between  atomic.Pointer[func()]
 	running  sync.WaitGroup
 
 	mu       sync.Mutex
@@ -65,6 +66,14 @@ func (p *Proxy) Address() string { return p.listener.Addr().String() }
 // Trips is how often, so far, a client has sent something after it had received
 // something: its round trips.
 func (p *Proxy) Trips() int64 { return p.trips.Load() }
+
+// BetweenTrips makes the call. Whenever a round trip begins meanwhile, it holds the request back and calls look, on another goroutine. So look
+// sees the server as others do while the messages of the call cross the network.
+func (p *Proxy) BetweenTrips(look func(), call func()) {
+	p.between.Store(&look)
+	defer p.between.Store(nil)
+	call()
+}
 
 // MoveTo leads new connections to another server, as a name does after a failover. The others stay where they are.
 func (p *Proxy) MoveTo(target string) { p.target.Store(&target) }
@@ -184,6 +193,9 @@ func (p *Proxy) serveClient(client net.Conn) {
 		p.forwardBytes(client, server, silent, func() bool {
 			if answered.Swap(false) {
 				p.trips.Add(1)
+				if look := p.between.Load(); look != nil {
+					(*look)()
+				}
 			}
 			return !p.isCut(false)
 		})

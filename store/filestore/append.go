@@ -232,9 +232,8 @@ func (a *appendCall) stageEvents(b *batch) error {
 		} else if exists {
 			return errStoredMeanwhile
 		}
-		want, expected := a.request.Expected[p.number]
-		if last := p.ids.lastSequence(); expected && want != last {
-			return storekit.UnexpectedLast(p.number, want, last)
+		if err := b.checkExpected(p, a.request); err != nil {
+			return err
 		}
 	}
 	for _, part := range a.parts {
@@ -250,6 +249,25 @@ func (a *appendCall) stageEvents(b *batch) error {
 	}
 	b.wakes = append(b.wakes, a.stream.watchers)
 	return nil
+}
+
+// checkExpected returns [rheo.ErrConflict] if the partition has other events than the request expects.
+func (b *batch) checkExpected(p *partition, r store.AppendRequest) error {
+	want, isExpected := r.Expected[p.number]
+	last := p.ids.lastSequence()
+	if !isExpected || want == last {
+		return nil
+	}
+	if want < last && r.OnlyKey != "" {
+		hasKey, err := b.hasKeyAfter(p, r.OnlyKey, want)
+		if err != nil {
+			return b.dir.db.damageError(err, "the log of stream %q, partition %d", p.stream.name, p.number)
+		}
+		if !hasKey {
+			return nil
+		}
+	}
+	return storekit.UnexpectedLast(p.number, want, last)
 }
 
 // hasStoredID reports whether the partition has an event with one of the IDs, on disk or staged.

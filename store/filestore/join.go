@@ -62,11 +62,16 @@ func (j *joinedStore) Close() error {
 func (j *joinedStore) sendChange(ctx context.Context, r *request) error {
 	r.Author = settings.FindAuthor(ctx)
 	_, err := j.callOwner(ctx, r)
-	if errors.Is(err, rheo.ErrUnsupported) && !errors.Is(err, errOtherProtocol) { // an owner of an earlier release refuses the field
+	if isUnknownField(err) {
 		r.Author = settings.Author{}
 		_, err = j.callOwner(ctx, r)
 	}
 	return err
+}
+
+// isUnknownField reports whether an owner of an earlier release has refused a request because of a field that it does not know.
+func isUnknownField(err error) bool {
+	return errors.Is(err, rheo.ErrUnsupported) && !errors.Is(err, errOtherProtocol)
 }
 
 func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) {

@@ -34,6 +34,61 @@ func appendKeyEntries(entries [][]byte, heads []byte, r store.Range) ([][]byte, 
 	return entries, nil
 }
 
+// listStagedKeys returns the entries of the staged events.
+func (p *partition) listStagedKeys() (entries [][]byte, err error) {
+	r := store.Range{To: p.last.Load()}
+	for _, events := range p.staged {
+		r = store.Range{From: r.To + 1, To: r.To + int64(len(events.ends))}
+		entries, err = appendKeyEntries(entries, events.heads, r)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return entries, nil
+}
+
+// listStoredKeys returns the entries of events in the log, which must have the whole range.
+func (p *partition) listStoredKeys(log *bbolt.Bucket, r store.Range) (entries [][]byte, err error) {
+	for at := r.From; at <= r.To; {
+		block, err := p.findBlock(log, at)
+		if err != nil {
+			return nil, err
+		}
+		to := min(r.To, block.last)
+		piece, err := block.sliceEvents(at, to)
+		if err != nil {
+			return nil, err
+		}
+		entries, err = appendKeyEntries(entries, piece.heads, store.Range{From: at, To: to})
+		if err != nil {
+			return nil, err
+		}
+		at = to + 1
+	}
+	return entries, nil
+}
+
+// hasKeyAfter reports whether an event after the sequence has the key, on disk or staged. It needs no index.
+func (b *batch) hasKeyAfter(p *partition, key string, sequence int64) (bool, error) {
+	log, err := findBucket(b.tx, p.events)
+	if err != nil {
+		return false, err
+	}
+	stored, err := p.listStoredKeys(log, store.Range{From: max(sequence+1, p.nextFirst), To: p.last.Load()})
+	if err != nil {
+		return false, err
+	}
+	staged, err := p.listStagedKeys()
+	if err != nil {
+		return false, err
+	}
+	first := encodeKeyEntry(key, sequence+1)
+	ofKey := first[:len(first)-sequenceSize]
+	return slices.ContainsFunc(append(stored, staged...), func(entry []byte) bool {
+		return bytes.HasPrefix(entry, ofKey) && bytes.Compare(entry, first) >= 0
+	}), nil
+}
+
 // indexKeys adds the staged events of a partition to its index by key, if it has one.
 func (b *batch) indexKeys(p *partition) error {
 	if p.keys == nil {
@@ -43,13 +98,9 @@ func (b *batch) indexKeys(p *partition) error {
 	if err != nil {
 		return err
 	}
-	var entries [][]byte
-	r := store.Range{To: p.last.Load()}
-	for _, events := range p.staged {
-		r = store.Range{From: r.To + 1, To: r.To + int64(len(events.ends))}
-		if entries, err = appendKeyEntries(entries, events.heads, r); err != nil {
-			return err
-		}
+	entries, err := p.listStagedKeys()
+	if err != nil {
+		return err
 	}
 	slices.SortFunc(entries, bytes.Compare) // bbolt moves all later entries of a page for each new one
 	for _, entry := range entries {
@@ -69,21 +120,9 @@ func (b *batch) unindexKeys(p *partition, log *bbolt.Bucket, r store.Range) erro
 	if err != nil {
 		return err
 	}
-	var entries [][]byte
-	for at := r.From; at <= r.To; {
-		block, err := p.findBlock(log, at)
-		if err != nil {
-			return err
-		}
-		to := min(r.To, block.last)
-		piece, err := block.sliceEvents(at, to)
-		if err != nil {
-			return err
-		}
-		if entries, err = appendKeyEntries(entries, piece.heads, store.Range{From: at, To: to}); err != nil {
-			return err
-		}
-		at = to + 1
+	entries, err := p.listStoredKeys(log, r)
+	if err != nil {
+		return err
 	}
 	for _, entry := range entries {
 		if err := index.Delete(entry); err != nil {

@@ -110,6 +110,10 @@ func (j *joinedStore) Streams(ctx context.Context, names ...string) ([]rheo.Stre
 
 func (j *joinedStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) ([]rheo.Event, int, error) {
 	out, err := j.callOwner(ctx, &request{Method: "Append", Append: r, Events: events})
+	if r.OnlyKey != "" && isUnknownField(err) {
+		r.OnlyKey = ""
+		return j.Append(ctx, r, events)
+	}
 	return out.Events, out.Duplicates, err
 }
 

@@ -16,7 +16,7 @@ func (k *kvStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 			return nil, err
 		}
 		result = slices.Clone(events)
-		duplicates, err = s.appendEvents(result, r.Expected)
+		duplicates, err = s.appendEvents(result, r)
 		return result, err
 	})
 	if err != nil {
@@ -27,7 +27,7 @@ func (k *kvStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 }
 
 // appendEvents gives each new event its sequence, and replaces each duplicate by the stored event.
-func (s *stream) appendEvents(events []rheo.Event, expected map[int]int64) (duplicates int, err error) {
+func (s *stream) appendEvents(events []rheo.Event, r store.AppendRequest) (duplicates int, err error) {
 	grown := make(map[int]bounds)
 	for i := range events {
 		e, p := &events[i], events[i].Partition
@@ -46,8 +46,8 @@ func (s *stream) appendEvents(events []rheo.Event, expected map[int]int64) (dupl
 		b, ok := grown[p]
 		if !ok {
 			b = s.getBounds(p)
-			if want, ok := expected[p]; ok && want != b.Last {
-				return 0, storekit.UnexpectedLast(p, want, b.Last)
+			if !s.isAsExpected(r, p, b.Last) {
+				return 0, storekit.UnexpectedLast(p, r.Expected[p], b.Last)
 			}
 		}
 		b.Last++
@@ -59,4 +59,21 @@ func (s *stream) appendEvents(events []rheo.Event, expected map[int]int64) (dupl
 		s.tx.putJSON(s.boundsKey(p), b)
 	}
 	return duplicates, nil
+}
+
+// isAsExpected reports whether the request may add events to a partition that ends with last.
+func (s *stream) isAsExpected(r store.AppendRequest, p int, last int64) bool {
+	want, isExpected := r.Expected[p]
+	if !isExpected || want == last {
+		return true
+	}
+	if want > last || r.OnlyKey == "" {
+		return false
+	}
+	for e := range s.scanEvents(p, want+1, last) {
+		if e.Key == r.OnlyKey {
+			return false
+		}
+	}
+	return true
 }

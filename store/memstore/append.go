@@ -67,7 +67,7 @@ func partitionsOf(events []rheo.Event) []int {
 func (p *partition) checkExpected(r store.AppendRequest, events []rheo.Event) error {
 	want, expected := r.Expected[p.number]
 	last := p.viewLocked().last()
-	if !expected || want == last {
+	if !expected || want == last || want < last && r.OnlyKey != "" && !p.hasKeyAfter(r.OnlyKey, want) {
 		return nil
 	}
 	for i := range events {
@@ -76,6 +76,17 @@ func (p *partition) checkExpected(r store.AppendRequest, events []rheo.Event) er
 		}
 	}
 	return nil
+}
+
+// hasKeyAfter reports whether an event after the sequence has the key.
+func (p *partition) hasKeyAfter(key string, sequence int64) bool {
+	v := p.viewLocked()
+	for e := range v.walkEvents(sequence+1, v.last(), false) {
+		if e.Key == key {
+			return true
+		}
+	}
+	return false
 }
 
 // checkDuplicate returns ErrConflict if the partition has another event with the same ID.

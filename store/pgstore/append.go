@@ -3,7 +3,6 @@ package pgstore
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -18,7 +17,7 @@ func (p *pgStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	if err != nil {
 		return nil, 0, err
 	}
-	call := &appendCall{columns: columns, expected: r.Expected}
+	call := &appendCall{columns: columns, request: r}
 	err = p.withStream(ctx, r.Stream, func(s *stream) (err error) {
 		if err := p.pool.checkEncoding(events...); err != nil {
 			return err
@@ -27,9 +26,10 @@ func (p *pgStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 		case storekit.CheckPartitions(r.Partitions, s.partitions) != nil:
 			err = p.dropStream(s)
 		case len(events) == 0:
-		case len(r.Expected) > 0:
+		case len(r.Expected) > 0 || columns.bytes > maxStatementBytes:
 			err = p.appendCalls(ctx, s, []*appendCall{call})
 		default:
+			columns.copyPayloads()
 			_, err = s.combinerFor(columns).Do(ctx, call, storekit.Size{Events: len(events), Bytes: columns.bytes})
 		}
 		return err
@@ -62,9 +62,9 @@ func (s *stream) combinerFor(columns *eventColumns) *storekit.Combiner[*appendCa
 
 // appendCall is one call of Append.
 type appendCall struct {
-	columns  *eventColumns
-	expected map[int]int64
-	events   []*newEvent // by row; events with the same ID share one
+	columns *eventColumns
+	request store.AppendRequest
+	events  []*newEvent // by row; events with the same ID share one
 }
 
 // newEvent is an event that is being appended.
@@ -99,11 +99,15 @@ func (c *appendCall) storedEvents(events []rheo.Event) (stored []rheo.Event, dup
 	stored = make([]rheo.Event, len(events))
 	for i, e := range c.events {
 		switch {
+		case e.existing != nil && c.columns.bytes > maxStatementBytes: // the call has run alone
+			stored[i] = *e.existing
+			duplicates++
 		case e.existing != nil:
 			stored[i] = storekit.CloneEvent(e.existing)
 			duplicates++
 		case e.call != c || e.row != i:
-			stored[i] = e.toEvent()
+			first := e.toEvent()
+			stored[i] = storekit.CloneEvent(&first)
 			stored[i].Stream, stored[i].Sequence = events[i].Stream, e.sequence
 			duplicates++
 		default:
@@ -148,22 +152,25 @@ func (p *pgStore) appendCalls(ctx context.Context, s *stream, calls []*appendCal
 	if err != nil {
 		return err
 	}
-	if err := p.writeEvents(ctx, s, events, calls[0].expected, true); !errors.Is(err, errPending) {
+	if err := p.writeEvents(ctx, s, events, calls[0].request, true); !errors.Is(err, errPending) {
 		return err
 	}
 	if err := s.mover.MoveAll(ctx); err != nil {
 		return err
 	}
-	return p.writeEvents(ctx, s, events, calls[0].expected, false) // events that are pending now were committed after the calls began
+	return p.writeEvents(ctx, s, events, calls[0].request, false) // events that are pending now were committed after the calls began
 }
 
 var errPending = errors.New("the events of committed transactions must come first")
 
 // writeEvents adds the events to the log. If yields is true and the stream may have pending events, it returns errPending instead.
-func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent, expected map[int]int64, yields bool) error {
-	w := newLogWrite(events, expected)
-	if len(expected) > 0 && len(w.partitions) > 1 || s.checkDuplicatesFirst.Add(-1) >= 0 {
-		return p.appendAfterCheck(ctx, s, events, expected, yields, nil)
+//
+// Each way to write locks the partitions in its last round trip, which also commits. So no writer waits while another one's messages cross the
+// network.
+func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent, r store.AppendRequest, yields bool) error {
+	w := newLogWrite(events, r)
+	if w.columns.bytes > maxStatementBytes || s.checkDuplicatesFirst.Add(-1) >= 0 {
+		return p.appendAfterCheck(ctx, s, events, r, yields)
 	}
 	err := p.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) { p.queueWrite(batch, s, w, yields) })
 	switch {
@@ -172,70 +179,85 @@ func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent
 		s.checkDuplicatesFirst.Store(checks)
 	case err != nil:
 		return err
-	case len(w.before) == len(w.partitions):
+	case w.isStored():
 		w.setSequences(s)
 		return nil
-	case yields && len(expected) == 0:
+	case yields && len(r.Expected) == 0:
 		return errPending
 	}
-	return p.appendAfterCheck(ctx, s, events, expected, yields, nil)
+	return p.appendAfterCheck(ctx, s, events, r, yields)
 }
 
-// appendAfterCheck appends in two round trips. The first one locks the partitions and finds out which events they have. If there is a
-// source, it appends only the events that it can take from there.
-func (p *pgStore) appendAfterCheck(
-	ctx context.Context, s *stream, events []*newEvent, expected map[int]int64, yields bool, source *scheduledSource,
-) error {
-	partitions := newLogWrite(events, nil).partitions
-	inPartitions, ids := make([]int32, len(events)), make([]string, len(events))
-	for i, e := range events {
-		inPartitions[i], ids[i] = e.call.columns.partition[e.row], e.call.columns.id[e.row]
+// appendAfterCheck finds out which events the partitions have, and appends the others. Another writer can store some of the same events in
+// between. So after a refusal it begins again, for as long as it finds more of them.
+func (p *pgStore) appendAfterCheck(ctx context.Context, s *stream, events []*newEvent, r store.AppendRequest, yields bool) error {
+	for known := -1; ; {
+		found, err := p.appendMissing(ctx, s, events, r, yields)
+		mayBeStored := hasCode(err, codeUnique) || errors.Is(err, store.ErrOtherLast)
+		if !mayBeStored || found <= known {
+			return err
+		}
+		known = found
 	}
-	last := make(map[int32]int64)
+}
+
+// appendMissing is one attempt of appendAfterCheck. It returns how many of the events the partitions had.
+func (p *pgStore) appendMissing(ctx context.Context, s *stream, events []*newEvent, r store.AppendRequest, yields bool) (found int, err error) {
 	var existing []rheo.Event
 	var w *logWrite
 	var exists, isPending bool
-	err := p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
-		existing = nil
+	err = p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
+		batch.Queue("SET LOCAL idle_in_transaction_session_timeout = '1min'") // nobody waits for us, and large events can take long to arrive
 		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, &isPending))
-		batch.Queue(p.sql("append_lock"), s.id, partitions).Query(readNumbers(last))
-		batch.Queue("SET LOCAL enable_sort = off")
-		if source != nil {
-			source.queueLock(batch, s)
-		}
-		if source == nil || source.checksIDs {
-			batch.Queue(p.sql("append_duplicates"), s.id, inPartitions, ids).Query(readEvents(s.name, &existing))
-		}
-	}, func(batch *pgx.Batch, _ sender) error {
-		if !exists || len(last) < len(partitions) {
+		p.queueFindExisting(batch, s, events, &existing)
+	}, func(batch *pgx.Batch, send sender) error {
+		if !exists {
 			return p.dropStream(s)
 		}
 		if yields && isPending {
 			return errPending
 		}
-		added := events
-		if source != nil {
-			added = source.take(batch, s, events)
-		}
-		added, err := withoutExisting(added, existing)
+		added, err := withoutExisting(events, existing)
 		if err != nil {
 			return err
 		}
-		w = newLogWrite(added, nil)
-		for _, partition := range w.partitions {
-			if want, ok := expected[int(partition)]; ok && want != last[partition] {
-				return storekit.UnexpectedLast(int(partition), want, last[partition])
+		w = newLogWrite(added, r)
+		if len(added) == 0 { // the lock makes the commit wait for the standby, which may lack the events
+			batch.Queue(p.sql("append_lock"), s.id, []int32{events[0].uniqueKey().partition})
+			return nil
+		}
+		if w.columns.bytes > maxStatementBytes {
+			if err := p.stageEvents(ctx, send, s, w); err != nil {
+				return err
 			}
 		}
-		if len(w.events) > 0 {
-			p.queueWrite(batch, s, w, false)
-		}
+		p.queueWrite(batch, s, w, false)
 		return nil
 	})
-	if err == nil {
+	switch {
+	case err != nil:
+	case w.isStored():
 		w.setSequences(s)
+	case len(w.locked) < len(w.partitions):
+		err = p.dropStream(s)
+	default:
+		err = w.explainRefusal()
 	}
-	return err
+	return len(existing), err
+}
+
+// queueFindExisting reads the events of the log that have the IDs of the given ones.
+func (p *pgStore) queueFindExisting(batch *pgx.Batch, s *stream, events []*newEvent, existing *[]rheo.Event) {
+	partitions := make([]int32, len(events))
+	ids := make([]string, len(events))
+	for i, e := range events {
+		key := e.uniqueKey()
+		partitions[i] = key.partition
+		ids[i] = key.id
+	}
+	*existing = nil
+	batch.Queue(followIndexes)
+	batch.Queue(p.sql("append_duplicates"), s.id, partitions, ids).Query(readEvents(s.name, existing))
 }
 
 // withoutExisting sets the field existing of all events, and returns the new events. If an existing event has another content, it
@@ -253,87 +275,4 @@ func withoutExisting(events []*newEvent, existing []rheo.Event) (added []*newEve
 		}
 	}
 	return added, nil
-}
-
-// logWrite is a statement that adds events to the log.
-type logWrite struct {
-	events     []*newEvent
-	columns    *eventColumns
-	numbers    []int64         // of each event among those of its partition, from 1
-	partitions []int32         // ascending
-	counts     []int64         // the number of events for each of the partitions
-	expected   []int64         // the sequence that the last event of each of the partitions must have, or -1
-	before     map[int32]int64 // the result: the last sequence of each partition before the write
-}
-
-func newLogWrite(events []*newEvent, expected map[int]int64) *logWrite {
-	w := &logWrite{events: events, numbers: make([]int64, len(events)), before: make(map[int32]int64)}
-	if n := len(events); n > 0 && events[0].call.columns.len() == n && events[n-1].call == events[0].call {
-		w.columns = events[0].call.columns // one call, with all of its events
-	} else {
-		w.columns = emptyColumns(n)
-		for _, e := range events {
-			w.columns.copyRow(e.call.columns, e.row)
-		}
-	}
-	counts := make(map[int32]int64)
-	for i, partition := range w.columns.partition {
-		counts[partition]++
-		w.numbers[i] = counts[partition]
-		if counts[partition] == 1 {
-			w.partitions = append(w.partitions, partition)
-		}
-	}
-	slices.Sort(w.partitions)
-	for _, partition := range w.partitions {
-		want, ok := expected[int(partition)]
-		if !ok {
-			want = -1
-		}
-		w.counts, w.expected = append(w.counts, counts[partition]), append(w.expected, want)
-	}
-	return w
-}
-
-// queueWrite queues the statement. It locks several partitions in ascending order first, as all writers do, so that no two of
-// them wait for each other.
-func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bool) {
-	if c := w.columns; c.len() == 1 && yields && w.expected[0] < 0 {
-		batch.Queue("SELECT set_config('enable_seqscan', 'off', true)")
-		batch.Queue(p.sql("append_one"), s.id, c.partition[0], c.ts[0], c.id[0], c.key[0], c.kind[0], c.metadata[0], c.payload[0]).
-			Query(readNumbers(w.before))
-		return
-	}
-	if len(w.partitions) == 1 {
-		arguments := append([]any{s.id, w.partitions[0], w.counts[0], w.expected[0]}, w.columns.partitionArguments()...)
-		batch.Queue(p.sql("append_partition"), append(arguments, yields)...).Query(readNumbers(w.before))
-		return
-	}
-	batch.Queue(p.sql("append_lock"), s.id, w.partitions)
-	arguments := append([]any{s.id, w.partitions, w.counts, w.expected}, w.columns.columnArguments()...)
-	batch.Queue(p.sql("append"), append(arguments, w.numbers, yields)...).Query(readNumbers(w.before))
-}
-
-// setSequences gives the events their sequences after the write.
-func (w *logWrite) setSequences(s *stream) {
-	for i, partition := range w.partitions {
-		s.appended[partition].Store(w.before[partition] + w.counts[i])
-	}
-	for i, e := range w.events {
-		e.sequence = w.before[w.columns.partition[i]] + w.numbers[i]
-	}
-}
-
-// readNumbers returns a function that reads rows of a partition and a number.
-func readNumbers(into map[int32]int64) func(pgx.Rows) error {
-	clear(into)
-	return func(rows pgx.Rows) error {
-		var partition int32
-		var number int64
-		_, err := pgx.ForEachRow(rows, []any{&partition, &number}, func() error {
-			into[partition] = number
-			return nil
-		})
-		return err
-	}
 }

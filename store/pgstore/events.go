@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -13,8 +14,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// eventColumns are events in the form in which statements insert them: a slice for each column. They share no memory with the
-// events that they were made from.
+// eventColumns are events in the form in which statements insert them: a slice for each column. They share the payloads with the
+// events that they were made from, until you call copyPayloads.
 type eventColumns struct {
 	ts        []time.Time
 	partition []int32
@@ -22,7 +23,7 @@ type eventColumns struct {
 	key       []string
 	kind      []string
 	metadata  []*string
-	payload   []string
+	payload   [][]byte
 	bytes     int // approximate size
 }
 
@@ -40,7 +41,7 @@ func emptyColumns(capacity int) *eventColumns {
 	return &eventColumns{
 		ts: make([]time.Time, 0, capacity), partition: make([]int32, 0, capacity), id: make([]string, 0, capacity),
 		key: make([]string, 0, capacity), kind: make([]string, 0, capacity), metadata: make([]*string, 0, capacity),
-		payload: make([]string, 0, capacity),
+		payload: make([][]byte, 0, capacity),
 	}
 }
 
@@ -57,9 +58,34 @@ func (c *eventColumns) add(e *rheo.Event) error {
 	c.key = append(c.key, e.Key)
 	c.kind = append(c.kind, e.Type)
 	c.metadata = append(c.metadata, metadata)
-	c.payload = append(c.payload, string(e.Payload))
-	c.bytes += len(e.Payload) + len(e.Key) + len(e.ID)
+	c.payload = append(c.payload, e.Payload)
+	c.bytes += c.rowBytes(c.len() - 1)
 	return nil
+}
+
+// rowBytes returns the approximate size of a row.
+func (c *eventColumns) rowBytes(row int) int {
+	n := len(c.payload[row]) + len(c.key[row]) + len(c.id[row])
+	if c.metadata[row] != nil {
+		n += len(*c.metadata[row])
+	}
+	return n
+}
+
+// copyPayloads is for an append that may go on after its caller has left.
+func (c *eventColumns) copyPayloads() {
+	for row := range c.payload {
+		c.payload[row] = bytes.Clone(c.payload[row])
+	}
+}
+
+// payloadTexts returns the payloads as an argument. The simple protocol would send bytes as bytea.
+func (c *eventColumns) payloadTexts() []string {
+	texts := make([]string, len(c.payload))
+	for row := range texts {
+		texts[row] = string(c.payload[row])
+	}
+	return texts
 }
 
 // encodeMetadata returns nil if the event has no metadata.
@@ -84,13 +110,14 @@ func (c *eventColumns) copyRow(from *eventColumns, row int) {
 	c.kind = append(c.kind, from.kind[row])
 	c.metadata = append(c.metadata, from.metadata[row])
 	c.payload = append(c.payload, from.payload[row])
+	c.bytes += from.rowBytes(row)
 }
 
-// eventAt returns the event of a row, without its stream and sequence.
+// eventAt returns the event of a row, without its stream and sequence. It shares the payload with the row.
 func (c *eventColumns) eventAt(row int) rheo.Event {
 	e := rheo.Event{
 		ID: c.id[row], Partition: int(c.partition[row]), Timestamp: c.ts[row], Key: c.key[row], Type: c.kind[row],
-		Payload: []byte(c.payload[row]),
+		Payload: c.payload[row],
 	}
 	if c.metadata[row] != nil {
 		if err := json.Unmarshal([]byte(*c.metadata[row]), &e.Metadata); err != nil {
@@ -112,7 +139,7 @@ func (c *eventColumns) singlePartition() (partition int, ok bool) {
 
 // columnArguments returns the columns in the order in which statements have them.
 func (c *eventColumns) columnArguments() []any {
-	return []any{c.ts, c.partition, c.id, c.key, c.kind, c.metadata, c.payload}
+	return []any{c.ts, c.partition, c.id, c.key, c.kind, c.metadata, c.payloadTexts()}
 }
 
 // partitionArguments returns the columns for the statement that appends to one partition. If all rows of a column are
@@ -124,7 +151,7 @@ func (c *eventColumns) partitionArguments() []any {
 	if !slices.ContainsFunc(metadata, func(m *string) bool { return m != nil }) {
 		metadata = nil
 	}
-	return []any{c.ts, c.id, keys, key, kinds, kind, metadata, c.payload}
+	return []any{c.ts, c.id, keys, key, kinds, kind, metadata, c.payloadTexts()}
 }
 
 func compactColumn(column []string) (single string, each []string) {

@@ -3,7 +3,6 @@ package pgstore
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -141,78 +140,6 @@ func (p *pgStore) FindIDs(ctx context.Context, stream string, ids map[int][]stri
 // FindIDs implements [rheo.Scheduler].
 func (t *txStore) FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
 	return functionCalls{t.pgStore, t.callFunction}.findIDs(ctx, stream, ids)
-}
-
-// AppendScheduled implements [rheo.Scheduler]. The locks of the partitions make two calls take turns.
-func (p *pgStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (int, error) {
-	columns, err := newEventColumns(storekit.EventsOf(events))
-	if err != nil || len(events) == 0 {
-		return 0, err
-	}
-	added, err := collectEvents([]*appendCall{{columns: columns}})
-	if err != nil {
-		return 0, err
-	}
-	source := &scheduledSource{store: p, events: events}
-	err = p.withStream(ctx, name, func(s *stream) error {
-		for yields := true; ; {
-			switch err := p.appendAfterCheck(ctx, s, added, nil, yields, source); {
-			case errors.Is(err, errPending):
-				if err := s.mover.MoveAll(ctx); err != nil {
-					return err
-				}
-				yields = false
-			case hasCode(err, codeUnique) && !source.checksIDs:
-				source.checksIDs = true
-			default:
-				return err
-			}
-		}
-	})
-	if err != nil || source.taken == 0 {
-		return 0, err
-	}
-	p.notifyWatchers(name)
-	return source.taken, nil
-}
-
-// scheduledSource takes the events of an append from the table of scheduled events, in the transaction of the append.
-type scheduledSource struct {
-	store     *pgStore
-	events    []rheo.ScheduledEvent
-	checksIDs bool              // otherwise the unique index refuses an ID that the log has, which is rare
-	locations map[string]string // of the locked rows, by version
-	taken     int
-}
-
-// queueLock locks the rows from the first event to the last one. That costs less than a search for each of them.
-func (c *scheduledSource) queueLock(batch *pgx.Batch, s *stream) {
-	first, last := &c.events[0], &c.events[len(c.events)-1]
-	c.locations = make(map[string]string, len(c.events))
-	batch.Queue(c.store.sql("scheduled_lock"), s.id, first.At, first.Version, last.At, last.Version).Query(func(rows pgx.Rows) error {
-		var version, location string
-		_, err := pgx.ForEachRow(rows, []any{&version, &location}, func() error {
-			c.locations[version] = location
-			return nil
-		})
-		return err
-	})
-}
-
-// take returns those of the events whose rows are locked, and queues their removal.
-func (c *scheduledSource) take(batch *pgx.Batch, s *stream, events []*newEvent) (taken []*newEvent) {
-	var locations, versions []string
-	for _, e := range events {
-		version := c.events[e.row].Version
-		if location, ok := c.locations[version]; ok {
-			taken = append(taken, e)
-			locations = append(locations, location)
-			versions = append(versions, version)
-		}
-	}
-	batch.Queue(c.store.sql("scheduled_remove_locked"), locations, s.id, versions)
-	c.taken = len(taken)
-	return taken
 }
 
 // Scheduled implements [rheo.Scheduler].

@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,7 +29,7 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 		isStored, err = t.appendOne(ctx, r, &events[0], *location)
 	}
 	if err == nil && !isStored {
-		err = t.appendAll(ctx, r, events, channel, traffic)
+		err = t.appendInPieces(ctx, r, events, channel, traffic)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -72,6 +73,39 @@ type txEvent struct {
 	Type      string            `json:"type"`
 	Metadata  map[string]string `json:"metadata"`
 	Payload   string            `json:"payload"`
+}
+
+// appendInPieces calls appendAll once, or for each piece of a large append. If a piece fails, it takes back the earlier ones, because you may
+// still commit.
+func (t *txStore) appendInPieces(ctx context.Context, r store.AppendRequest, events []rheo.Event, channel string, traffic *txTraffic) error {
+	if countUpTo(events, maxStatementBytes) == len(events) {
+		return t.appendAll(ctx, r, events, channel, traffic)
+	}
+	if _, err := t.querier.exec(ctx, "SAVEPOINT rheo_append"); err != nil {
+		return t.txError(ctx, err)
+	}
+	var err error
+	for rest := events; len(rest) > 0 && err == nil; {
+		n := countUpTo(rest, pieceBytes)
+		err = t.appendAll(ctx, r, rest[:n], channel, traffic)
+		rest = rest[n:]
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+	defer cancel()
+	if err != nil {
+		_, _ = t.querier.exec(ctx, "ROLLBACK TO SAVEPOINT rheo_append") // if it fails, your transaction cannot commit
+	}
+	_, releaseErr := t.querier.exec(ctx, "RELEASE SAVEPOINT rheo_append")
+	return cmp.Or(err, t.txError(ctx, releaseErr))
+}
+
+// countUpTo returns how many of the first events it takes to reach a size.
+func countUpTo(events []rheo.Event, bytes int) int {
+	n := 0
+	for ; n < len(events) && bytes > 0; n++ {
+		bytes -= storekit.EventBytes(&events[n])
+	}
+	return n
 }
 
 func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events []rheo.Event, channel string, traffic *txTraffic) error {

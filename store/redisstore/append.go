@@ -190,7 +190,7 @@ func (a *partitionAppend) separateRepeats(events []rheo.Event) {
 func (rs *redisStore) newAppendCall(a *partitionAppend, r store.AppendRequest, events []rheo.Event) *call {
 	expected := ""
 	if sequence, ok := r.Expected[a.part.number]; ok {
-		expected = formatInt(sequence)
+		expected = formatInt(sequence) + separator + r.OnlyKey
 	}
 	keys, args := rs.appendArguments(a, expected, events)
 	return newCall(appendScript, keys, args...)

@@ -25,7 +25,7 @@ func (s *sqliteStore) Append(
 	if err != nil {
 		return nil, 0, err
 	}
-	a := newAppendCall(st, events, rows, r.Expected)
+	a := newAppendCall(st, events, rows, r)
 	err = s.write(ctx, func(ctx context.Context, tx *transaction) error {
 		if err := a.run(ctx, tx); err != nil {
 			return err
@@ -45,7 +45,7 @@ type appendCall struct {
 	stream     *stream
 	events     []rheo.Event
 	rows       []eventRow // of the events
-	expected   map[int]int64
+	request    store.AppendRequest
 	partitions []partitionRows
 
 	sequences []int64             // the new sequence of each row
@@ -62,8 +62,8 @@ type partitionRows struct {
 	ends   *partition
 }
 
-func newAppendCall(s *stream, events []rheo.Event, rows []eventRow, expected map[int]int64) *appendCall {
-	a := &appendCall{stream: s, events: events, rows: rows, expected: expected}
+func newAppendCall(s *stream, events []rheo.Event, rows []eventRow, r store.AppendRequest) *appendCall {
+	a := &appendCall{stream: s, events: events, rows: rows, request: r}
 	indexes := make(map[int]int, 1)
 	for i := range rows {
 		p, exists := indexes[rows[i].partition]
@@ -125,9 +125,16 @@ func (a *appendCall) checkPartition(ctx context.Context, tx *transaction, p *par
 	if p.ends.last+int64(len(p.rows)) > maxSequence {
 		return fmt.Errorf("%w: partition %d would have more than %d events", rheo.ErrRefused, p.number, int64(maxSequence))
 	}
-	want, expected := a.expected[p.number]
+	want, expected := a.request.Expected[p.number]
 	if !expected || want == p.ends.last {
 		return nil
+	}
+	if key := a.request.OnlyKey; key != "" && want < p.ends.last {
+		after, last := a.stream.placeOf(p.number, want), a.stream.placeOf(p.number, p.ends.last)
+		hasKey, err := tx.queryRow(ctx, "find-key", []any{new(int64)}, after, last, key)
+		if err != nil || !hasKey {
+			return err
+		}
 	}
 	for _, i := range p.rows {
 		place, err := a.findID(ctx, tx, i)

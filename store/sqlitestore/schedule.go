@@ -91,7 +91,7 @@ func (s *sqliteStore) AppendScheduled(ctx context.Context, name string, events [
 		if err != nil {
 			return err
 		}
-		a := newAppendCall(st, waiting, rows, nil)
+		a := newAppendCall(st, waiting, rows, store.AppendRequest{})
 		if err := a.run(ctx, tx); err != nil {
 			return err
 		}

@@ -34,6 +34,8 @@ func appendCases() []testCase {
 		{name: "each partition has its own expected sequence", run: expectedSequences},
 		{name: "of concurrent appends that expect the same sequence one succeeds", run: oneExpectedAppendSucceeds},
 		{name: "an append with an expected sequence can be repeated", run: expectedAppendRepeated},
+		{name: "an append that expects a sequence for one key is refused after an event of that key", run: onlyKeyRefuses},
+		{name: "an append that expects a sequence for one key passes other keys", run: onlyKeyPassesOthers},
 		{name: "changes of a key conflict only with each other", run: keysConflictAlone},
 		{name: "the key decides the partition, or else the ID", run: keyDecidesPartition},
 		{name: "keys belong to the same partitions as in Erlang", run: partitionsAsInErlang},

@@ -1,8 +1,7 @@
 WITH counted AS (
     UPDATE {partitions} p SET high = p.high + c.events
-    FROM unnest($2::integer[], $3::bigint[], $4::bigint[]) AS c(partition, events, expected)
-    WHERE p.stream_id = $1::bigint AND p.partition = c.partition AND (c.expected < 0 OR p.high = c.expected)
-      AND NOT ($13::boolean AND {has_pending}($1::bigint))
+    FROM unnest($2::integer[], $3::bigint[]) AS c(partition, events)
+    WHERE p.stream_id = $1::bigint AND p.partition = c.partition AND NOT ($4::boolean AND {has_pending}($1::bigint))
     RETURNING p.partition, p.high - c.events AS last, p.indexed_stream
 ), inserted AS (
     INSERT INTO {events} (stream_id, sequence, ts, partition, id, key, type, metadata, payload, indexed_stream)

@@ -1,7 +1,6 @@
 WITH counted AS (
     UPDATE {partitions} p SET high = p.high + $3::bigint
-    WHERE p.stream_id = $1::bigint AND p.partition = $2::integer AND ($4::bigint < 0 OR p.high = $4::bigint)
-      AND NOT ($13::boolean AND {has_pending}($1::bigint))
+    WHERE p.stream_id = $1::bigint AND p.partition = $2::integer AND NOT ($4::boolean AND {has_pending}($1::bigint))
     RETURNING p.partition, p.high - $3::bigint AS last, p.indexed_stream
 ), inserted AS (
     INSERT INTO {events} (stream_id, sequence, ts, partition, id, key, type, metadata, payload, indexed_stream)

@@ -1,7 +1,8 @@
 -- Appends a batch of events to a partition: all of them in a row, or none.
 -- KEYS: metadata, log, the two hashes of IDs, late batches, erased events, IDs of erased events, index by key
--- ARGV: time in tests; idempotency window in ms; expected last sequence, or ''; 1 if each timestamp is the same as the one before
---       or later; 1 if the IDs are ascending UUIDv7s; the ID of the stream; and then the events, all with different IDs
+-- ARGV: time in tests; idempotency window in ms; the expected last sequence, a zero byte and perhaps the only key that counts, or '';
+--       1 if each timestamp is the same as the one before or later;
+--       1 if the IDs are ascending UUIDv7s; the ID of the stream; and then the events, all with different IDs
 -- Returns the last sequence before the append; and place in the batch, sequence and entry of each event that the partition
 -- already has. In place of that list it returns false if the last sequence is not the expected one. If it also returns 1, it has
 -- appended nothing, because one of these events has another content than the one in the log. Rheo must then compare them as JSON.
@@ -148,7 +149,27 @@ for _, duplicate in ipairs(duplicates) do
     return {base, duplicates, 1}
   end
 end
-if argv[3] ~= '' and tonumber(argv[3]) ~= base then
+
+-- is_as_expected returns whether the partition ends with the expected sequence, or none of its later events has the key that counts.
+local function is_as_expected()
+  local expected, key = string.match(argv[3], '^(-?%d+)%z(.*)$')
+  local seen = tonumber(expected)
+  if key == '' or seen >= base then
+    return seen == base
+  end
+  repeat
+    local entries = call('XRANGE', log, format_integer(seen + 1), '+', 'COUNT', 100)
+    for _, entry in ipairs(entries) do
+      if string.match(fields_of(entry) or '', '^-?%d+%z[^%z]*%z([^%z]*)') == key then
+        return false
+      end
+      seen = sequence_of(entry[1])
+    end
+  until #entries < 100
+  return true
+end
+
+if argv[3] ~= '' and not is_as_expected() then
   return {base, false}
 end
 

@@ -28,6 +28,9 @@ UPDATE {partitions} SET low = ?, high = ? WHERE log = ?;
 -- name: place-of-id
 SELECT place FROM {events} WHERE id = ? AND log = ?;
 
+-- name: find-key
+SELECT place FROM {events} WHERE place > ? AND place <= ? AND key = ? LIMIT 1;
+
 -- name: insert-events
 INSERT INTO {events} (place, stream_id, log, id, timestamp, key, type, metadata, payload) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)
 ON CONFLICT (id, log) DO NOTHING;

@@ -1,0 +1,90 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// AppendScheduled implements [rheo.Scheduler]. The locks of the partitions make two calls take turns.
+func (p *pgStore) AppendScheduled(ctx context.Context, name string, scheduled []rheo.ScheduledEvent) (taken int, err error) {
+	columns, err := newEventColumns(storekit.EventsOf(scheduled))
+	if err != nil || len(scheduled) == 0 {
+		return 0, err
+	}
+	events, err := collectEvents([]*appendCall{{columns: columns}})
+	if err != nil {
+		return 0, err
+	}
+	err = p.withStream(ctx, name, func(s *stream) (err error) {
+		taken, err = p.moveScheduled(ctx, s, scheduled, newLogWrite(events, store.AppendRequest{}))
+		return err
+	})
+	if err != nil || taken == 0 {
+		return 0, err
+	}
+	p.notifyWatchers(name)
+	return taken, nil
+}
+
+// moveScheduled calls writeScheduled until neither pending events nor IDs that the log has are in the way. Both are rare.
+func (p *pgStore) moveScheduled(ctx context.Context, s *stream, scheduled []rheo.ScheduledEvent, w *logWrite) (int, error) {
+	yields := true
+	var existing []rheo.Event
+	for {
+		if _, err := withoutExisting(w.events, existing); err != nil {
+			return 0, err
+		}
+		taken, writeErr := p.writeScheduled(ctx, s, scheduled, w, yields)
+		switch {
+		case errors.Is(writeErr, errPending):
+			if err := s.mover.MoveAll(ctx); err != nil {
+				return 0, err
+			}
+			yields = false
+		case hasCode(writeErr, codeUnique):
+			known := len(existing)
+			if err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) { p.queueFindExisting(batch, s, w.events, &existing) }); err != nil {
+				return 0, err
+			}
+			if len(existing) <= known {
+				return 0, writeErr
+			}
+		default:
+			return taken, writeErr
+		}
+	}
+}
+
+// writeScheduled moves the events that still wait to the log, in one round trip. It returns how many these are.
+func (p *pgStore) writeScheduled(ctx context.Context, s *stream, scheduled []rheo.ScheduledEvent, w *logWrite, yields bool) (taken int, err error) {
+	versions := make([]string, len(w.events))
+	isNew := make([]bool, len(w.events))
+	for i, e := range w.events {
+		versions[i] = scheduled[e.row].Version
+		isNew[i] = e.existing == nil
+	}
+	first, last := &scheduled[0], &scheduled[len(scheduled)-1]
+	arguments := append([]any{s.id, yields, first.At, first.Version, last.At, last.Version, versions, isNew}, w.columns.columnArguments()...)
+	locked := make(map[int32]int64)
+	var hasYielded bool
+	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+		batch.Queue(followIndexes)
+		batch.Queue(p.sql("append_lock"), s.id, w.partitions).Query(readNumbers(locked))
+		batch.Queue(p.sql("append_scheduled"), arguments...).QueryRow(scanRow(new(bool), &hasYielded, &taken))
+	})
+	switch {
+	case err != nil:
+		return 0, err
+	case len(locked) < len(w.partitions):
+		return 0, p.dropStream(s)
+	case hasYielded:
+		return 0, errPending
+	}
+	return taken, nil
+}

@@ -1,0 +1,31 @@
+-- This is append.sql with two more abilities. The events can be staged in the table of pending events, under the serials $13. And it stores
+-- nothing if a partition has events after its expected sequence in $14, unless none of them has the key $15.
+WITH wanted AS (
+    SELECT * FROM unnest($2::integer[], $3::bigint[], $14::bigint[]) AS c(partition, events, expected)
+), unexpected AS (
+    SELECT FROM wanted c JOIN {partitions} p ON p.stream_id = $1::bigint AND p.partition = c.partition
+    WHERE c.expected >= 0 AND p.high <> c.expected AND (p.high < c.expected OR $15::text = '' OR (
+        SELECT e.sequence FROM {events} e
+        WHERE e.stream_id = $1::bigint AND e.partition = c.partition AND e.sequence > c.expected AND e.key = $15::text
+        ORDER BY e.sequence LIMIT 1) IS NOT NULL)
+), counted AS (
+    UPDATE {partitions} p SET high = p.high + c.events
+    FROM wanted c
+    WHERE p.stream_id = $1::bigint AND p.partition = c.partition AND NOT ($4::boolean AND {has_pending}($1::bigint))
+      AND NOT EXISTS (SELECT FROM unexpected)
+    RETURNING p.partition, p.high - c.events AS last, p.indexed_stream
+), input AS (
+    SELECT i.ts, i.partition, i.id, i.key, i.type, i.metadata::jsonb, i.payload::jsonb, i.number
+    FROM unnest($5::timestamptz[], $6::integer[], $7::text[], $8::text[], $9::text[], $10::text[], $11::text[], $12::bigint[])
+         AS i(ts, partition, id, key, type, metadata, payload, number)
+    WHERE i.id IS NOT NULL
+    UNION ALL
+    SELECT w.ts, w.partition, w.id, w.key, w.type, w.metadata, w.payload, i.number
+    FROM unnest($13::bigint[], $12::bigint[]) AS i(serial, number)
+    CROSS JOIN LATERAL (SELECT * FROM {pending} w WHERE w.stream_id = $1::bigint AND w.serial = i.serial LIMIT 1) w
+), inserted AS (
+    INSERT INTO {events} (stream_id, sequence, ts, partition, id, key, type, metadata, payload, indexed_stream)
+    SELECT $1::bigint, c.last + i.number, i.ts, i.partition, i.id, i.key, i.type, i.metadata, i.payload, c.indexed_stream
+    FROM input i JOIN counted c ON c.partition = i.partition
+)
+SELECT partition, last FROM counted

@@ -1,0 +1,10 @@
+-- It returns the serials in the order of the events.
+WITH staged AS (
+    INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload, new_id)
+    SELECT $1::bigint, i.ts, i.partition, i.id, i.key, i.type, i.metadata::jsonb, i.payload::jsonb, true
+    FROM unnest($2::timestamptz[], $3::integer[], $4::text[], $5::text[], $6::text[], $7::text[], $8::text[])
+         WITH ORDINALITY AS i(ts, partition, id, key, type, metadata, payload, number)
+    ORDER BY i.number
+    RETURNING serial
+)
+SELECT serial FROM staged ORDER BY serial

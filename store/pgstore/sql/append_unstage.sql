@@ -1,0 +1,1 @@
+DELETE FROM {pending} w WHERE w.stream_id = $1::bigint AND w.serial = ANY ($2::bigint[])
