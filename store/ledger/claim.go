@@ -244,6 +244,8 @@ func (f *fetch) takeRun(e *editor, last int64) takeResult {
 		run = run.afterExpiry()
 	}
 	switch isSuspect := run.Strikes >= suspectStrikes; {
+	case run.IsGivenUp():
+		return f.rejectRun(e, &run, ReasonGivenUp)
 	case run.Strikes >= MaxStrikes:
 		return f.rejectRun(e, &run, ReasonProcessEnded)
 	case f.MaxAttempts > 0 && run.Attempt >= f.MaxAttempts:

@@ -25,7 +25,8 @@
 //	    └────────────── replay (Reopen, also from leased) ◀─────────────┘
 //
 // If a lease expires, its consumer can still settle or renew it until another fetch takes the event. That fetch counts a strike,
-// not an attempt; see [MaxStrikes].
+// not an attempt; see [MaxStrikes]. An event that a person gives up in flight stays leased until its handler has stopped; see
+// [Ledger.GiveUpLeases].
 //
 // # Fencing
 //

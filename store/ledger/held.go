@@ -36,7 +36,7 @@ func (l *Ledger) Wake(ranges []Range) (n int64) {
 
 // endWait makes the selected events of the ranges due, and returns how many.
 func (l *Ledger) endWait(ranges []Range, isSelected func(*Run) bool) (n int64) {
-	l.editWaiting(ranges, func(e *editor, to int64) bool {
+	l.editRuns(ranges, Available, func(e *editor, to int64) bool {
 		run := e.cur
 		if !isSelected(&run) {
 			return false

@@ -16,7 +16,7 @@ func (l *Ledger) RetryNow(ranges []Range) (n int64) {
 
 // GiveUp rejects the events of the ranges that wait for a consumer. The ranges are ascending and do not overlap.
 func (l *Ledger) GiveUp(ranges []Range) (dead []Dead) {
-	l.editWaiting(ranges, func(e *editor, to int64) bool {
+	l.editRuns(ranges, Available, func(e *editor, to int64) bool {
 		dead = appendDead(dead, Dead{
 			From: e.cur.From, To: to, Attempts: e.cur.Attempt, Reason: cmp.Or(e.cur.Reason, ReasonGivenUp),
 		})
@@ -26,15 +26,15 @@ func (l *Ledger) GiveUp(ranges []Range) (dead []Dead) {
 	return dead
 }
 
-// editWaiting calls change for each run of available events in the ranges. Change edits the run up to and including to, or returns
+// editRuns calls change for each run in the ranges that has the state. Change edits the run up to and including to, or returns
 // false.
-func (l *Ledger) editWaiting(ranges []Range, change func(e *editor, to int64) bool) {
+func (l *Ledger) editRuns(ranges []Range, state State, change func(e *editor, to int64) bool) {
 	e := l.runs.newEditor()
 	for _, r := range ranges {
 		e.seek(max(r.From, 1))
 		for e.next() && e.cur.From <= r.To {
 			to := min(e.cur.To, r.To)
-			if e.cur.State == Available && change(&e, to) {
+			if e.cur.State == state && change(&e, to) {
 				continue
 			}
 			if to == e.cur.To {

@@ -46,6 +46,7 @@ type Settlement struct {
 	NotBefore int64  // Nack and Release; 0 is at once
 	Reason    string // Nack and Reject
 	After     int64  // an earlier event that must be finished first, or 0; Release ignores it
+	Continues bool   // Release only: Reason replaces the stored one, and the strikes are cleared, because the process has survived
 }
 
 // Settled is the result of a batch of settlements.
@@ -54,11 +55,13 @@ type Settled struct {
 	Dead []Dead // ascending; neighbours with the same attempts and reason are one entry
 	// Early has the indexes of the items that have changed nothing because their event After is open. Their leases stay.
 	Early []int
+	// GivenUp has the indexes of the acknowledgements that have changed nothing because their event was given up. Their leases stay.
+	GivenUp []int
 }
 
 // Settle settles each delivery that is still leased under the claim of its item, even if the lease has expired. It reports the
 // other items as not held, and ignores them. An item is also not held if an earlier item has settled its delivery, or if its
-// outcome is unknown, or if it is early; see [Settled].
+// outcome is unknown, or if it is early or given up; see [Settled].
 //
 // A Nack of attempt maxAttempts or above rejects, with the same reason; if
 // maxAttempts is below 1 there is no bound.
@@ -99,6 +102,10 @@ func (s *settleBatch) settleFrom(i int) int {
 	if item.Outcome < Ack || item.Outcome > Release || !s.edit.seekLease(item.Ref) {
 		return i + 1
 	}
+	if item.Outcome == Ack && s.edit.cur.isGivenUpUnder(item.Claim) {
+		s.GivenUp = append(s.GivenUp, at)
+		return i + 1
+	}
 	s.Held[at] = true
 	to := item.Sequence
 	for i++; i < len(s.batch); i++ {
@@ -119,7 +126,7 @@ func (s *settleBatch) settleFrom(i int) int {
 
 // equalExceptSequence reports whether two settlements differ in nothing but the sequence.
 func (a *Settlement) equalExceptSequence(b *Settlement) bool {
-	return a.Claim == b.Claim && a.Outcome == b.Outcome && a.NotBefore == b.NotBefore && a.Reason == b.Reason
+	return a.Claim == b.Claim && a.Outcome == b.Outcome && a.NotBefore == b.NotBefore && a.Reason == b.Reason && a.Continues == b.Continues
 }
 
 // settleThrough settles the editor's run up to and including to.
@@ -129,6 +136,11 @@ func (s *settleBatch) settleThrough(item *Settlement, to int64) {
 	switch {
 	case item.Outcome == Ack:
 		s.edit.dropThrough(to)
+	case run.IsGivenUp():
+		s.Dead = appendDead(s.Dead, Dead{From: run.From, To: to, Attempts: run.Attempt, Reason: ReasonGivenUp})
+		s.edit.dropThrough(to)
+	case item.Outcome == Release && item.Continues:
+		s.edit.replaceThrough(to, Run{State: Available, Attempt: run.Attempt - 1, At: item.NotBefore, Reason: item.Reason})
 	case item.Outcome == Release:
 		s.edit.replaceThrough(to, Run{
 			State: Available, Attempt: run.Attempt - 1, At: item.NotBefore, Reason: run.Reason, Strikes: run.Strikes,
@@ -143,5 +155,5 @@ func (s *settleBatch) settleThrough(item *Settlement, to int64) {
 
 // seekLease moves to the delivery named, and reports whether it is held.
 func (e *editor) seekLease(ref Ref) bool {
-	return e.seek(ref.Sequence) && e.cur.State == Leased && e.cur.Claim == ref.Claim
+	return e.seek(ref.Sequence) && e.cur.State == Leased && (e.cur.Claim == ref.Claim || e.cur.isGivenUpUnder(ref.Claim))
 }

@@ -28,6 +28,10 @@ func (l *Ledger) findEarly(batch []Settlement, order []int) (early []int) {
 		if run == nil || item.Sequence > run.To {
 			run = l.findRun(item.Sequence)
 		}
+		if run != nil && run.isGivenUpUnder(item.Claim) && item.Outcome != Ack { // a person may give up events in any order
+			finished = ExtendRanges(finished, item.Sequence)
+			continue
+		}
 		if run == nil || run.State != Leased || run.Claim != item.Claim || item.Sequence == settled {
 			continue
 		}

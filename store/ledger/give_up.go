@@ -1,0 +1,52 @@
+package ledger
+
+// A person can give up an event while a handler works on it. To remove the lease would not do: the next event of the key would begin at once,
+// and the handler would learn only seconds later that it must stop. So the event stays leased, and changes in two ways:
+//
+//   - Its claim is inverted. So nobody can acknowledge it, neither a transaction nor a process of an earlier release.
+//   - It gets givenUpStrikes. So if its lease ends without an answer, the next claim of any release makes it a dead letter.
+//
+// The consumer can still renew the lease while its handler runs. Then it settles the event with any outcome but Ack, which makes the dead letter:
+//
+//	claim 5 leases event 7 → GiveUpLeases → renew 5: held, and IsGivenUp → ack 5: refused → release 5: dead letter
+//
+// Both changes fit into the fields that every run has, so they need no new encoding.
+
+// givenUpStrikes is more than an event can collect: one with 9 strikes gets at most 4 more, and is not leased again.
+const givenUpStrikes = maxStrikes
+
+// IsGivenUp reports whether a person has given up the events while they were in flight.
+func (r *Run) IsGivenUp() bool { return r.Strikes == givenUpStrikes }
+
+// isGivenUpUnder reports whether the events were given up while this claim had leased them, and are still leased.
+func (r *Run) isGivenUpUnder(claim uint64) bool {
+	return r.State == Leased && r.IsGivenUp() && r.Claim == ^claim
+}
+
+// IsGivenUp reports whether [Ledger.GiveUpLeases] has given up the event while it had this lease, and the lease has not ended.
+func (l *Ledger) IsGivenUp(ref Ref) bool {
+	run := l.findRun(ref.Sequence)
+	return run != nil && run.isGivenUpUnder(ref.Claim)
+}
+
+// GiveUpLeases gives up the leased events of the ranges, which are ascending and do not overlap. Those whose lease has expired are dead at
+// once. The others stay leased until their handlers have stopped; stopping is how many of these were not given up before.
+func (l *Ledger) GiveUpLeases(ranges []Range, now int64) (stopping int64, dead []Dead) {
+	l.editRuns(ranges, Leased, func(e *editor, to int64) bool {
+		run := e.cur
+		switch {
+		case !run.inFlight(now):
+			dead = appendDead(dead, Dead{From: run.From, To: to, Attempts: run.Attempt - 1, Reason: ReasonGivenUp})
+			e.dropThrough(to)
+		case run.IsGivenUp():
+			return false
+		default:
+			stopping += to - run.From + 1
+			run.Claim = ^run.Claim
+			run.Strikes = givenUpStrikes
+			e.replaceThrough(to, run)
+		}
+		return true
+	})
+	return stopping, dead
+}
