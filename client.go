@@ -35,6 +35,8 @@ type Client struct {
 
 	scheduledSoon chan struct{} // receives a value when this process has scheduled an event that is due soon
 
+	watches groupWatches // of the groups that somebody waits for
+
 	allRuns *processRuns // of all clients in the process
 }
 

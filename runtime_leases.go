@@ -25,6 +25,7 @@ type heldLease struct {
 	index    int           // of the lease in its batch
 	since    time.Time     // when it was fetched
 	size     int           // of the event, in bytes
+	marked   leaseContext  // see markContext
 
 	// isTry is true if the event is held back. If a handler gets it all the same, that is to see whether it works again.
 	isTry atomic.Bool
@@ -83,6 +84,9 @@ func (l *heldLease) beginWork(cancel context.CancelCauseFunc) (ok bool) {
 // decideOutcome notes that a handler or caller has decided how to settle the lease. It returns false if the lease was lost or
 // given back before.
 func (l *heldLease) decideOutcome() (ok bool) {
+	if l.ackedTx.Load() { // the transaction has finished the event, so waiters need not wait for the settler
+		l.run.client.watches.noteSettled(l.run.group, l)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.moveTo(decided)
@@ -149,7 +153,7 @@ func (l *heldLease) remove() (ok bool) {
 
 // newContext returns a context that ends with the lease.
 func (l *heldLease) newContext(parent context.Context) context.Context {
-	ctx, cancel := context.WithCancelCause(parent)
+	ctx, cancel := context.WithCancelCause(withLeases(parent, l))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.cause != nil {
@@ -279,6 +283,7 @@ func (s *leaseSet) list() []*heldLease {
 // the next events of its partition.
 func (r *run) removeLeases(leases []*heldLease) {
 	r.leases.remove(leases)
+	r.client.watches.noteSettled(r.group, leases...)
 	for _, l := range leases {
 		if isLast := l.remove() && l.batch.removeOne(); isLast || r.keyWaits.Load() {
 			trySend(r.wakeups.events)

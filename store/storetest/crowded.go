@@ -46,6 +46,8 @@ var neverCrowded = []string{
 
 // alsoCrowded has the cases of other groups that run a second time. Most cases of scheduled events have no group.
 var alsoCrowded = []string{
+	"wait - Wait passes over other events that fail",
+	"wait - Wait waits again after a replay, a redrive or a seek",
 	"schedule - a scheduled event is appended once, and never early",
 	"schedule - a scheduled event waits behind an earlier event of its key",
 }

@@ -182,6 +182,7 @@ func allGroups() []group {
 		{"seek", seekCases()},
 		{"deadletters", deadLetterCases()},
 		{"pending", pendingCases()},
+		{"wait", groupWaitCases()},
 		{"missing", missingCases()},
 		{"restore", restoreCases()},
 		{"retention", retentionCases()},
@@ -195,7 +196,7 @@ func allGroups() []group {
 		{"due", dueCases()},
 		{"durability", append(durabilityCases(), durableScheduleCase(), durableWaitingCase())},
 		{"sharing", append(sharingCases(), sharedScheduleCase())},
-		{"transactions", slices.Concat(transactionCases(), scheduleTxCases(), lateCommitCases())},
+		{"transactions", slices.Concat(transactionCases(), scheduleTxCases(), lateCommitCases(), groupWaitTxCases())},
 	}
 	return append(groups, group{"crowded", crowdedCases(groups)})
 }

@@ -1,0 +1,252 @@
+package storetest
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/store"
+)
+
+// Wait and WaitFor need no call of their own. They rely on Groups, Pending and DeadLetters to agree about each event.
+func groupWaitCases() []testCase {
+	return []testCase{
+		{name: "Wait returns when the group has finished the events", run: waitUntilFinished},
+		{name: "Wait passes over other events that fail", run: waitBehindFailures},
+		{name: "Wait finds its events among many that wait", run: waitAmongMany},
+		{name: "Wait returns the reason of a dead letter", run: waitForDeadLetter},
+		{name: "Wait finds an event by its key and ID", run: waitByID},
+		{name: "Wait returns for events that are filtered or erased", run: waitForSkipped},
+		{name: "Wait waits again after a replay, a redrive or a seek", run: waitAfterReplay},
+		{name: "Wait ends if the group is deleted", run: waitForDeleted},
+		{name: "WaitFor returns when all events before the position are finished", run: waitForPosition},
+	}
+}
+
+func groupWaitTxCases() []testCase {
+	return addNeed(transactions, []testCase{{name: "Wait works for events and acknowledgements of transactions", run: waitForTransactions}})
+}
+
+// waitCall is a call of Wait or WaitFor.
+type waitCall func(ctx context.Context, g *rheo.Group) error
+
+func forEvents(events ...rheo.Event) waitCall {
+	return func(ctx context.Context, g *rheo.Group) error { return g.Wait(ctx, events...) }
+}
+
+func forPosition(p rheo.Position) waitCall {
+	return func(ctx context.Context, g *rheo.Group) error { return g.WaitFor(ctx, p) }
+}
+
+// lookCounter closes looked when a wait has surely ended its first look at the group: one look describes the group at most twice.
+type lookCounter struct {
+	descriptions atomic.Int64
+	looked       chan struct{}
+}
+
+func (c *lookCounter) Start(ctx context.Context, operation observe.Operation) context.Context {
+	if operation.Name == "store.groups" && c.descriptions.Add(1) == 3 {
+		close(c.looked)
+	}
+	return ctx
+}
+
+func (*lookCounter) End(context.Context, observe.Operation, observe.Result) {}
+func (*lookCounter) Notice(context.Context, observe.Notice)                 {}
+
+// beginWait makes the call for the group g, and fails the test unless it goes on waiting. The function result waits for its end. If
+// the store can be shared, the call comes from another process.
+func (s *subject) beginWait(ctx context.Context, call waitCall) (result func() error) {
+	s.Helper()
+	from := s.store
+	if s.config.Join != nil {
+		from = s.joinStore()
+	}
+	counter := &lookCounter{looked: make(chan struct{})}
+	group := rheo.New(from, &rheo.Options{Observer: counter}).Stream(s.stream.Name()).Group("g")
+	var err error
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		err = call(ctx, group)
+	}()
+	result = func() error {
+		<-ended
+		return err
+	}
+	select {
+	case <-counter.looked:
+	case <-ended:
+		s.Fatalf("the wait has ended too early, with the error %v", err)
+	}
+	return result
+}
+
+// checkWaits fails the test unless the call goes on waiting, and gives this reason when its context ends.
+func (s *subject) checkWaits(call waitCall, reason string) {
+	s.Helper()
+	ctx, cancel := context.WithCancel(s.Context())
+	defer cancel()
+	result := s.beginWait(ctx, call)
+	cancel()
+	if err := result(); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), reason) {
+		s.Fatalf("the wait has ended with the error %v, want that of the context and %q", err, reason)
+	}
+}
+
+func (s *subject) tryWait(events ...rheo.Event) error {
+	return s.stream.Group("g").Wait(s.Context(), events...)
+}
+
+func waitUntilFinished(s *subject) {
+	s.createStream(2, "g")
+	events := append(s.appendTo(0, newEvent("a")), s.appendTo(1, newEvent("b"))...)
+	s.pauseGroup("maintenance", time.Time{})
+	s.checkWaits(forEvents(events...), `event "a" has not been delivered yet; unfinished events in its partition: 1; the group is paused: maintenance`)
+	s.noError(s.stream.Group("g").Resume(s.Context()))
+
+	s.ack(s.fetchOnce("g", store.FetchRequest{Partitions: []int{0}})...)
+	s.noError(s.tryWait(events[0]))
+	last := s.fetchOnce("g", store.FetchRequest{Partitions: []int{1}})
+	s.checkWaits(forEvents(events...), `event "b" is in flight in consumer`)
+	result := s.beginWait(s.Context(), forEvents(events...))
+	s.ack(last...)
+	s.noError(result())
+}
+
+func waitBehindFailures(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	failing := s.appendEvents(rheo.Event{ID: "failing", Key: "a"})
+	s.retry("the bank is down", time.Hour, s.fetchAll("g", 1)...)
+	later := s.appendEvents(rheo.Event{ID: "behind", Key: "a"}, rheo.Event{ID: "other", Key: "b"})
+	s.ack(s.fetchAll("g", 3)...)
+	s.noError(s.tryWait(later[1]))
+	s.checkWaits(forEvents(failing...), "waits for a retry, after attempt 1 has failed: the bank is down")
+	s.checkWaits(forEvents(later...), `event "behind"`)
+
+	s.clock.Advance(2 * time.Hour)
+	s.finishAll("g")
+	s.noError(s.tryWait(failing[0], later[0]))
+}
+
+func waitAmongMany(s *subject) {
+	const failed = 1200 // enough for waiting rows
+	s.createWaiting(rheo.GroupConfig{}, failed, "ab")
+	events := s.readPartition(0)
+	s.replay("g", where("sequence", "=", failed/2))
+	s.ack(s.fetchAll("g", failed/2)...)
+	finished := []rheo.Event{events[failed/2-1], events[failed]}
+	s.noError(s.tryWait(finished...))
+	s.checkWaits(forEvents(append(finished, events[failed-1])...), events[failed-1].ID+`" waits for a retry`)
+}
+
+func waitForDeadLetter(s *subject) {
+	s.createStream(1, "g")
+	events := s.appendEvents(newEvents("a", "b", "c")...)
+	deliveries := s.fetchAll("g", 1, 2, 3)
+	result := s.beginWait(s.Context(), forEvents(events...))
+	s.reject("no such customer", deliveries[1])
+	var dead *rheo.DeadLetterError
+	if err := result(); !errors.As(err, &dead) || !errors.Is(err, rheo.ErrDeadLetter) {
+		s.Fatalf("the wait has ended with the error %v, want a dead letter", err)
+	}
+	equal(s, "the dead letter", dead.Letter.ID+": "+dead.Letter.Reason, "b: no such customer")
+
+	s.ack(deliveries[0], deliveries[2])
+	s.noError(s.tryWait(events[0], events[2]))
+	_, err := s.stream.Group("g").Discard(s.Context(), dead.Letter)
+	s.noError(err)
+	s.noError(s.tryWait(events...))
+}
+
+func waitByID(s *subject) {
+	s.createStream(4, "g")
+	events := []rheo.Event{{ID: "o-1", Key: "alice"}, {ID: "without a key"}}
+	s.appendEvents(events...)
+	s.checkWaits(forEvents(events[0]), "has not been delivered yet")
+	s.finishAll("g")
+	s.noError(s.tryWait(events...))
+	s.checkError("an unknown ID", s.tryWait(rheo.Event{ID: "o-2", Key: "alice"}), rheo.ErrNotFound)
+	s.checkError("a sequence after the end", s.tryWait(rheo.Event{Sequence: 3}), rheo.ErrNotFound)
+	s.checkInvalid("an event without an ID", s.tryWait(rheo.Event{Key: "alice"}), "ID")
+}
+
+func waitForSkipped(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Filter: rheo.Filter{Keys: []string{"alice", "bob"}}})
+	events := s.appendEvents(rheo.Event{Key: "alice"}, rheo.Event{Key: "bob"}, rheo.Event{Key: "carol"}, rheo.Event{Key: "bob"})
+	s.retry("down", time.Hour, s.fetchAll("g", 1, 2, 4)...)
+	s.noError(s.tryWait(events[2]))
+	result := s.beginWait(s.Context(), forEvents(events[1:]...))
+	s.erase("bob")
+	s.noError(result())
+}
+
+func waitAfterReplay(s *subject) {
+	s.createStream(1, "g")
+	events := s.appendEvents(newEvents("a", "b", "c")...)
+	s.finishAll("g")
+	s.replay("g", sequencesFrom(2))
+	s.noError(s.tryWait(events[0]))
+	s.checkWaits(forEvents(events[2]), `event "c"`)
+
+	deliveries := s.fetchAll("g", 2, 3)
+	s.reject("bad", deliveries[0])
+	s.ack(deliveries[1])
+	s.repair("g", store.Redrive, nil)
+	s.noError(s.tryWait(events[2]))
+	s.checkWaits(forEvents(events[1]), `event "b"`)
+
+	s.seek("g", rheo.Beginning)
+	result := s.beginWait(s.Context(), forEvents(events[0]))
+	s.finishAll("g")
+	s.noError(result())
+}
+
+func waitForDeleted(s *subject) {
+	s.createStream(1, "g")
+	events := s.appendEvents(newEvent("a"))
+	result := s.beginWait(s.Context(), forEvents(events...))
+	s.noError(s.stream.Group("g").Delete(s.Context()))
+	s.checkMissing("a wait during the deletion", result(), "group")
+	s.checkMissing("a later wait", s.stream.Group("g").WaitFor(s.Context(), rheo.End), "group")
+}
+
+func waitForPosition(s *subject) {
+	s.createStream(2, "g")
+	s.noError(s.stream.Group("g").WaitFor(s.Context(), rheo.End))
+	s.fillPartition(0, 1)
+	s.fillPartition(1, 1)
+	s.ack(s.fetchOnce("g", store.FetchRequest{Partitions: []int{0}})...)
+	s.retry("down", time.Hour, s.fetchAll("g", 1)...)
+	s.noError(s.stream.Group("g").WaitFor(s.Context(), "1.0"))
+	s.checkWaits(forPosition(rheo.End), "event 1 of partition 1 waits for a retry, after attempt 1 has failed: down")
+
+	result := s.beginWait(s.Context(), forPosition(rheo.End))
+	s.fillPartition(0, 1) // after the position
+	s.repair("g", store.GiveUp, nil)
+	s.noError(result())
+}
+
+func waitForTransactions(s *subject) {
+	s.createStream(1, "g")
+	rolledBack := s.beginTx()
+	s.appendTx(rolledBack, "a")
+	s.noError(rolledBack.Rollback())
+	s.checkError("a wait after a rollback", s.tryWait(newEvent("a")), rheo.ErrNotFound)
+
+	appending := s.beginTx()
+	s.appendTx(appending, "a")
+	s.noError(appending.Commit())
+	result := s.beginWait(s.Context(), forEvents(newEvent("a")))
+	deliveries := s.fetchAll("g", 1)
+	acknowledging := s.beginTx()
+	s.noError(errors.Join(s.settleTx(acknowledging, store.Acknowledge, deliveries...)...))
+	s.noError(acknowledging.Commit())
+	s.noError(result())
+}
