@@ -124,7 +124,9 @@ func (a *app) newRootCommand() *cobra.Command {
 			a.newExportCommand(), a.newImportCommand(), a.newCopyCommand(), a.newTrimCommand(), a.newEraseCommand(),
 		}},
 		{"Events at a chosen time:", []*cobra.Command{a.addWatch(a.newScheduledCommand()), a.newCancelCommand()}},
-		{"Groups:", []*cobra.Command{a.newGroupCommand(), a.newConsumeCommand(), a.addWatch(a.newLagCommand()), a.newReplayCommand()}},
+		{"Groups:", []*cobra.Command{
+			a.newGroupCommand(), a.newConsumeCommand(), a.addWatch(a.newLagCommand()), a.newWaitCommand(), a.newReplayCommand(),
+		}},
 		{"Events that fail:", []*cobra.Command{
 			a.addWatch(a.newPendingCommand()), a.newRetryNowCommand(), a.newGiveUpCommand(),
 			a.addWatch(a.newDeadLettersCommand()), a.newRedriveCommand(), a.newDiscardCommand(),

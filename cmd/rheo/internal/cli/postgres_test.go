@@ -49,6 +49,7 @@ var everyCommand = [][]string{
 	{"consume", "n", "g"},
 	{"consume", "n", "g", "--until-empty"},
 	{"lag", "n", "g"},
+	{"wait", "n", "g"},
 	{"pending", "n", "g"},
 	{"retry-now", "n", "g"},
 	{"give-up", "n", "g", "--confirm"},

@@ -1,0 +1,67 @@
+//go:build unix
+
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+)
+
+func TestWait(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(s *shellOf) {
+		s.createOne(s.t)
+		s.ok("wait", "n", "g", "beginning")
+		expectFailure := func(code int, text string, args ...string) {
+			s.t.Helper()
+			r := s.run(append([]string{"wait", "n"}, args...)...)
+			if r.code != code || !strings.Contains(r.stderr, text) {
+				s.t.Errorf("wait n %q: exit %d, want %d and %q\n%s", args, r.code, code, text, r.stderr)
+			}
+		}
+		expectFailure(exitFailed, "deadline exceeded", "g", "--timeout", "50ms")
+		expectFailure(exitFailed, "has no group", "missing")
+		expectFailure(exitFailed, `no event with the ID "o-1"`, "g", "--id", "o-1")
+		expectFailure(exitFailed, `does not have event "o-1"`, "g", "--id", "o-1", "--key", "alice")
+		expectFailure(exitUsage, "--key needs --id", "g", "--key", "alice")
+		expectFailure(exitUsage, "--id has no value", "g", "--id", "")
+		expectFailure(exitUsage, "not both", "g", "end", "--id", "o-1")
+		expectFailure(exitUsage, "the position", "g", "")
+
+		id := events(s.t, s.ok("query", "n", "--json"))[0].ID
+		s.ok("consume", "n", "g", "--limit", "1")
+		contains(s.t, s.ok("wait", "n", "g"), "has caught up, with 0 dead letters")
+		contains(s.t, s.ok("wait", "n", "g", "--id", id), "has finished event "+id)
+		s.ok("replay", "n", "g", "--id", id)
+		s.ok("consume", "n", "g", "--limit", "1", "--exec", "exit 65")
+		contains(s.t, s.ok("wait", "n", "g", "--timeout", "5m"), "with 1 dead letter")
+		expectFailure(exitFailed, "is a dead letter", "g", "--id", id)
+	})
+}
+
+func TestWaitShowsProgress(t *testing.T) {
+	t.Parallel()
+	s := newSQLite(t)
+	s.createOne(t)
+	notes, stderr := io.Pipe()
+	var stdout bytes.Buffer
+	exited := make(chan int, 1)
+	go func() {
+		defer stderr.Close()
+		exited <- Run(t.Context(), s.args([]string{"wait", "n", "g"}), strings.NewReader(""), &stdout, stderr)
+	}()
+	first, err := bufio.NewReader(notes).ReadString('\n')
+	if err != nil {
+		t.Fatal(err)
+	}
+	contains(t, first, "1 event unfinished, 0 in flight, 0 retrying; no consumer runs")
+	s.ok("consume", "n", "g", "--limit", "1")
+	_, _ = io.Copy(io.Discard, notes)
+	if code := <-exited; code != exitDone {
+		t.Errorf("exit %d", code)
+	}
+	contains(t, stdout.String(), "has caught up")
+}
