@@ -3,6 +3,7 @@ package rheotest
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"sync"
@@ -14,11 +15,28 @@ import (
 
 // Handle calls the handler once with the event, as a consumer would, and returns what it decided. It does not wait for a retry.
 //
-// The event is in a stream of its own, whose name is event.Stream, or else "events". The name of the group is "test".
+// The event is in a stream of its own, whose name is event.Stream, or else "events". The name of the group is "test". The stream is in
+// memory, so use [HandleIn] for a handler that finishes its event in a transaction.
 func Handle(tb testing.TB, handler rheo.Handler, event rheo.Event) Result {
 	tb.Helper()
 	name := cmp.Or(event.Stream, "events")
-	stream := New(tb, name).Stream(name)
+	return handleOnce(tb, New(tb, name).Stream(name), handler, event)
+}
+
+// HandleIn is like [Handle], but the event is in the store of the client. So the handler can finish it in a transaction of that database.
+//
+// Each call creates a stream for its event, whose name begins with "rheotest-". Your own streams get only what the handler appends, and you
+// can pass the same event twice.
+func HandleIn(tb testing.TB, client *rheo.Client, handler rheo.Handler, event rheo.Event) Result {
+	tb.Helper()
+	stream, err := client.EnsureStream(tb.Context(), "rheotest-"+rand.Text(), nil)
+	requireNoError(tb, err)
+	return handleOnce(tb, stream, handler, event)
+}
+
+// handleOnce calls the handler for the first event of an empty stream.
+func handleOnce(tb testing.TB, stream *rheo.Stream, handler rheo.Handler, event rheo.Event) Result {
+	tb.Helper()
 	group, err := stream.EnsureGroup(tb.Context(), "test", nil)
 	requireNoError(tb, err)
 	_, err = stream.Append(tb.Context(), event)

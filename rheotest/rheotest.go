@@ -4,6 +4,9 @@
 // [testing/synctest.Test]. Time jumps there, so hours of retries pass in less than a second. [Events] and [RequireAppended] show what
 // your code has appended.
 //
+// Code with transactions needs a real database. Get its client from the package pgstoretest, mysqlstoretest or sqlitestoretest, and use
+// [HandleIn] in place of Handle. All other functions work with every store.
+//
 // Your handler runs in a real consumer, so it behaves as in production. If a call of Rheo fails, these functions end the test with
 // t.Fatalf. Call them from the goroutine of the test.
 package rheotest
@@ -24,7 +27,14 @@ import (
 // If you use [testing/synctest.Test], call New inside it.
 func New(tb testing.TB, streams ...string) *rheo.Client {
 	tb.Helper()
-	client := rheo.New(memstore.New(nil), &rheo.Options{Logger: slog.New(slog.NewTextHandler(tb.Output(), nil))})
+	return NewClient(tb, memstore.New(nil), streams...)
+}
+
+// NewClient is like [New], for a store that you have opened. For SQL databases, the packages pgstoretest, mysqlstoretest and
+// sqlitestoretest also open the store and clean up.
+func NewClient(tb testing.TB, store rheo.Store, streams ...string) *rheo.Client {
+	tb.Helper()
+	client := rheo.New(store, &rheo.Options{Logger: slog.New(slog.NewTextHandler(tb.Output(), nil))})
 	for _, name := range streams {
 		_, err := client.EnsureStream(tb.Context(), name, nil)
 		requireNoError(tb, err)

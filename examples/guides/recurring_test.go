@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/rheo-go/rheo/rheotest"
 	"github.com/rheo-go/rheo/store/memstore"
 	"github.com/rheo-go/rheo/store/sqlitestore"
+	"github.com/rheo-go/rheo/store/sqlitestore/sqlitestoretest"
 )
 
 func signUp(ctx context.Context, tx *sql.Tx, users *rheo.Stream, customer string) error {
@@ -117,18 +117,9 @@ func publishOnWorkdays(ctx context.Context, reports *rheo.Stream) error {
 // openShop returns a database with the tables of the examples, and a client with the streams.
 func openShop(t *testing.T, streams ...string) (*sql.DB, *rheo.Client) {
 	t.Helper()
-	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "shop.db")+"?_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=synchronous(OFF)")
+	client, db := sqlitestoretest.New(t, "sqlite", streams...)
+	_, err := db.ExecContext(t.Context(), "CREATE TABLE customers (name, needs_reminder); CREATE TABLE orders (id, state)")
 	must(t, err)
-	store := sqlitestore.New(db, nil)
-	t.Cleanup(func() { _, _ = store.Close(), db.Close() })
-	must(t, store.EnsureSchema(t.Context()))
-	_, err = db.ExecContext(t.Context(), "CREATE TABLE customers (name, needs_reminder); CREATE TABLE orders (id, state)")
-	must(t, err)
-	client := rheo.New(store, nil)
-	for _, name := range streams {
-		_, err := client.EnsureStream(t.Context(), name, nil)
-		must(t, err)
-	}
 	return db, client
 }
 

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/testservers"
 	"github.com/rheo-go/rheo/rheotest"
+	"github.com/rheo-go/rheo/store/pgstore/pgstoretest"
 )
 
 func TestNegativeTotal(t *testing.T) {
@@ -54,4 +56,25 @@ func TestSixHoursOfOutage(t *testing.T) {
 			t.Errorf("attempt %d: %s", last.Attempt, last)
 		}
 	})
+}
+
+func testDatabaseURL(t *testing.T) string {
+	t.Helper()
+	return testservers.Postgres(t).Database(t)
+}
+
+func TestOutbox(t *testing.T) {
+	t.Parallel()
+	client, pool := pgstoretest.New(t, testDatabaseURL(t), "orders")
+	if _, err := pool.Exec(t.Context(), "CREATE TABLE orders (id text); CREATE TABLE invoices (order_id text UNIQUE)"); err != nil {
+		t.Fatal(err)
+	}
+	orders := client.Stream("orders")
+	if err := placeOrder(t.Context(), pool, orders, Order{ID: "o-1", Customer: "alice"}); err != nil {
+		t.Fatal(err)
+	}
+	placed := rheotest.RequireAppended(t, orders, rheo.Filter{})
+	if result := rheotest.HandleIn(t, client, writeInvoice(pool), placed); result.Err != nil {
+		t.Fatal(result)
+	}
 }

@@ -53,7 +53,11 @@ var layers = map[string]layer{
 	"inbox":         integration,
 	"dashboard":     integration,
 
-	"rheotest": testkit,
+	"rheotest":                          testkit,
+	"store/pgstore/pgstoretest":         testkit,
+	"store/mysqlstore/mysqlstoretest":   testkit,
+	"store/sqlitestore/sqlitestoretest": testkit,
+
 	"cmd":      command,
 	"examples": example,
 	"bench":    bench,
@@ -78,7 +82,7 @@ var mayImport = map[layer][]layer{
 	internal:    {core, contract, ledger, kit, internal},
 	integration: {core, contract, kit, internal},
 	command:     {core, contract, suite, store, integration}, // rheo prove runs the suite
-	testkit:     {core, contract, store},
+	testkit:     {core, contract, store, testkit},
 	example:     {core, contract, store, integration},
 	bench:       {core, contract, ledger, kit, internal, suite, store, integration},
 }
