@@ -25,7 +25,7 @@ import (
 //
 // After the commit, the result of the handler no longer matters. If the transaction fails, return the error, so that the event is retried
 // soon. If you return nil then, the event comes again when its lease ends, after about 15s. The errors of AckTx are:
-//   - [ErrStaleLease]: another consumer has got one of the events meanwhile, or an earlier event of its key must be handled again. Roll back
+//   - [ErrStaleLease]: another consumer has got one of the events meanwhile, it was given up, or an earlier event of its key must be handled again. Roll back
 //     and return the error. On PostgreSQL, a lease can also be lost later. Then the commit fails.
 //   - [ErrInvalid]: an event does not come from a consumer or receiver, or the events belong to several groups.
 //   - [ErrUnsupported]: the store has no transactions, or the transaction belongs to another kind of database. Package inbox helps.
@@ -50,6 +50,9 @@ func ackTx(ctx context.Context, tx Tx, deliveries []*Delivery) error {
 		}
 		if !isSameGroup(d.held.run.group, deliveries[0].held.run.group) {
 			return invalidf("deliveries", "belong to several groups; call AckTx for each group")
+		}
+		if err := d.held.givenUpError(); err != nil { // an inbox does not ask the store
+			return err
 		}
 		settlements[i] = store.Settlement{Lease: d.held.lease, Outcome: store.Acknowledge, After: d.held.commitsAfter()}
 	}

@@ -110,7 +110,7 @@ func (r *consumerRun) handleBatch(w *worker, leases []*heldLease) {
 	r.settler.submitBatch(decided...)
 }
 
-// beginBatch returns the leases that were neither lost nor given back. Cancel is called when all of them are lost.
+// beginBatch returns the leases that were neither lost nor given back. Cancel is called when all of them are lost, or one is given up.
 func (r *consumerRun) beginBatch(leases []*heldLease, cancel context.CancelCauseFunc) (batch []*heldLease) {
 	if r.isStopping() {
 		r.settler.releaseUnstarted(leases)
@@ -119,7 +119,7 @@ func (r *consumerRun) beginBatch(leases []*heldLease, cancel context.CancelCause
 	var held atomic.Int64
 	held.Store(int64(len(leases)))
 	loseOne := func(cause error) {
-		if held.Add(-1) == 0 {
+		if held.Add(-1) == 0 || errors.Is(cause, ErrGivenUp) {
 			cancel(cause)
 		}
 	}

@@ -70,7 +70,7 @@ func (h *holder) recordResults(batch []pendingSettle) {
 	isNews := false
 	h.change(func(now time.Time) {
 		for i := range batch {
-			if batch[i].decision.outcome == store.Acknowledge {
+			if batch[i].decision.outcome == store.Acknowledge || batch[i].decision.continues {
 				e := batch[i].lease.describeForHolds()
 				isNews = h.rules.Succeeded(&e, now) || isNews
 			}

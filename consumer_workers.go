@@ -193,7 +193,7 @@ func (r *consumerRun) decideOutcome(ctx context.Context, err error, l *heldLease
 	isInterrupted := errors.Is(cause, errInterrupted) || r.isStopping() && errors.Is(err, context.Canceled)
 	switch {
 	case d.outcome == store.Acknowledge, d.outcome == store.Release:
-	case isInterrupted:
+	case isInterrupted, errors.Is(cause, ErrGivenUp) && l.givenUpError() == nil: // the latter: another event of its batch was given up
 		return decision{outcome: store.Release}
 	case d.outcome == store.Retry && errors.Is(cause, r.overtime):
 		d.reason = storedReason(cause.Error() + ": " + d.reason)

@@ -19,12 +19,13 @@ import (
 //   - [Reject]: the event becomes a dead letter at once.
 //   - [RetryAfter]: the event is delivered again after the time that you choose.
 //   - [Release]: the same, but this attempt does not count.
+//   - [Continue]: a part of the work is done. The event is delivered again, with the progress that you have stored.
 //
 // If a handler panics or calls runtime.Goexit, the event is retried. An event may be delivered more than once, for example after a crash, so a handler
 // must be able to run twice. To avoid that, see [AckTx].
 //
-// ctx ends when HandlerTimeout is over, when another consumer has got the event, and, if the process stops, when StopTimeout is
-// over. Pass it on to what you call, and return soon after it has ended. If the process stops, the attempt does not count then.
+// ctx ends when HandlerTimeout is over, when another consumer has got the event, when somebody gives it up, and, if the process stops, when
+// StopTimeout is over. Pass it on to what you call, and return soon after it has ended. If the process stops, the attempt does not count then.
 type Handler func(ctx context.Context, d *Delivery) error
 
 // BatchHandler handles several events at once. It returns like a [Handler], and the result applies to all events of the batch.
@@ -61,6 +62,8 @@ type Delivery struct {
 	Attempt int
 	// LastError is the error of the previous attempt, if a handler returned one.
 	LastError string
+	// Progress is the text that the handler has last passed to [Continue] for this event. It is empty at first.
+	Progress string `json:",omitzero"`
 	// Lease is the right of this consumer to handle the event. Only stores need it.
 	Lease store.Lease
 
@@ -146,9 +149,10 @@ func retryForNewerVersion(d *Delivery, err error) error {
 
 // outcomeError is the error of a handler that asks for an outcome.
 type outcomeError struct {
-	outcome store.Outcome
-	delay   time.Duration
-	cause   error // nil only for Release
+	outcome  store.Outcome
+	delay    time.Duration
+	cause    error   // nil only for Release
+	progress *string // nil except for Continue
 }
 
 func (e *outcomeError) Error() string {
@@ -198,6 +202,8 @@ type decision struct {
 	reason     string
 	isOwnDelay bool // the event has failed, and the handler has not asked for the delay
 	isQuiet    bool // the log has said before that everything fails
+	continues  bool // the handler has returned [Continue], with this progress
+	progress   string
 }
 
 // comesAgain reports whether the event will be delivered again.
@@ -206,6 +212,9 @@ func (d *decision) comesAgain() bool { return d.outcome == store.Retry || d.outc
 // decisionFor returns what the result of a handler means. Like the handler it may panic: the error is the handler's, and so are
 // its methods.
 func decisionFor(err error, l *heldLease, retry backoff) decision {
+	if l.givenUpError() != nil {
+		return decision{outcome: store.Reject, reason: reasonGivenUp}
+	}
 	if err == nil || l.isRepeated.Load() {
 		return decision{outcome: store.Acknowledge}
 	}
@@ -216,6 +225,9 @@ func decisionFor(err error, l *heldLease, retry backoff) decision {
 	}
 	var asked *outcomeError
 	if errors.As(err, &asked) {
+		if asked.progress != nil {
+			return decisionToContinue(l, *asked.progress)
+		}
 		d.outcome, d.delay = asked.outcome, asked.delay
 		return d
 	}

@@ -16,6 +16,10 @@ type PendingEvent struct {
 	// Attempts is the number of attempts that have failed, and LastError the error of the last one.
 	Attempts  int    `json:"attempts"`
 	LastError string `json:"last_error,omitempty"`
+	// Progress is the text that the handler has last passed to [Continue].
+	Progress string `json:"progress,omitempty"`
+	// GivenUp is true after [Group.GiveUpInFlight]. The event becomes a dead letter when its handler has stopped.
+	GivenUp bool `json:"given_up,omitempty"`
 	// Consumer is the process that has the event now. It is empty if the event waits.
 	Consumer string `json:"consumer,omitempty"`
 	// Until is the time when the lease of the consumer ends, unless it renews it, or the time of the next attempt. It is zero if
@@ -110,12 +114,16 @@ func (g *Group) RetryNow(ctx context.Context) (int64, error) {
 }
 
 // GiveUp makes dead letters of events that wait for their next attempt, and returns how many. It ignores finished events, and events that a
-// consumer has now. [Group.Pending] returns the events.
+// consumer has now; for these, use [Group.GiveUpInFlight]. [Group.Pending] returns the events.
 func (g *Group) GiveUp(ctx context.Context, events ...PendingEvent) (int, error) {
+	n, err := g.repairEvents(ctx, store.GiveUp, placesOfPending(events))
+	return n, g.wrapError("give up events of", err)
+}
+
+func placesOfPending(events []PendingEvent) []place {
 	places := make([]place, len(events))
 	for i := range events {
 		places[i] = place{events[i].Partition, events[i].Sequence}
 	}
-	n, err := g.repairEvents(ctx, store.GiveUp, places)
-	return n, g.wrapError("give up events of", err)
+	return places
 }

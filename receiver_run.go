@@ -211,7 +211,7 @@ func (r *receiverRun) submitSettlements(deliveries []*Delivery, decisions []deci
 	for i, d := range deliveries {
 		l := d.held
 		if !l.decideOutcome() { // the caller settles it again, or it was lost: the store knows
-			l = &heldLease{run: l.run, lease: l.lease, event: l.event}
+			l = &heldLease{run: l.run, lease: l.lease, event: l.event, storedText: l.storedText}
 		}
 		batch = append(batch, pendingSettle{lease: l, decision: decisions[i], caller: call, index: i})
 		if decisions[i].comesAgain() {

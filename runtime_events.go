@@ -145,7 +145,7 @@ func (r *reporter) eventsDied(ctx context.Context, dead []store.DeadRange) {
 	for _, d := range dead {
 		r.reportDeadLetters(ctx, eventLine{
 			event:  observe.Event{Partition: d.Partition, Sequence: d.From, Attempt: d.Attempts},
-			reason: d.Reason, count: int(d.To - d.From + 1),
+			reason: reasonOfDeadLetter(d.Reason), count: int(d.To - d.From + 1),
 		})
 	}
 }

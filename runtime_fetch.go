@@ -87,6 +87,8 @@ func (r *run) holdDeliveries(ctx context.Context, deliveries []*Delivery) [][]*h
 		l.run, l.delivery, l.lease, l.event, l.since = r, d, d.Lease, describeEvent(d), now
 		d.held = l
 		l.key = d.Key
+		l.storedText = d.LastError
+		d.LastError, d.Progress = splitProgress(l.storedText)
 		l.size = sizeOf(&d.Event)
 		bytes += l.size
 		leases[i] = l

@@ -25,7 +25,10 @@ type heldLease struct {
 	index    int           // of the lease in its batch
 	since    time.Time     // when it was fetched
 	size     int           // of the event, in bytes
-	marked   leaseContext  // see markContext
+
+	// storedText has the last error and the progress, as the store has returned them; see joinProgress.
+	storedText string
+	marked     leaseContext // see markContext
 
 	// isTry is true if the event is held back. If a handler gets it all the same, that is to see whether it works again.
 	isTry atomic.Bool

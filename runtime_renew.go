@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -9,7 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// renewer renews all leases of a run when a third of their time is over. If a lease was lost, it ends the context of the handler.
+// renewer renews all leases of a run when a third of their time is over. If a lease was lost or given up, it ends the context of the
+// handler. While a handler is slow, it renews at least every slowRenewInterval.
 type renewer struct {
 	run      *run
 	duration time.Duration // of a lease
@@ -27,20 +29,26 @@ func newRenewer(r *run, duration time.Duration) *renewer {
 
 // renewRegularly renews until ctx ends.
 func (r *renewer) renewRegularly(ctx context.Context) {
-	timer := time.NewTimer(r.duration / 3)
+	next := time.Now().Add(r.duration / 3)
+	timer := time.NewTimer(min(r.duration/3, slowRenewInterval))
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
+			if left := time.Until(next); left > 0 && !r.run.hasSlowHandler() {
+				timer.Reset(min(left, slowRenewInterval))
+				continue
+			}
 		case <-r.now:
 		}
-		next := time.Now().Add(r.duration / 3) // a slow store must not delay the next renewal
+		began := time.Now() // a slow store must not delay the next renewal
+		next = began.Add(r.duration / 3)
 		if failures := r.renewAll(ctx); failures > 0 {
 			next = earlierOf(next, time.Now().Add(storeBackoff.delay(failures)))
 		}
-		timer.Reset(time.Until(next))
+		timer.Reset(time.Until(earlierOf(next, began.Add(slowRenewInterval))))
 	}
 }
 
@@ -90,6 +98,8 @@ func (r *renewer) renewLeases(ctx context.Context, leases []*heldLease) (failure
 	var reasons []error
 	for i, err := range r.callStore(ctx, leases) {
 		switch {
+		case errors.Is(err, ErrGivenUp):
+			r.run.stopGivenUp(leases[i], err)
 		case err == nil, isLost(err) && (leases[i].ackedTx.Load() || leases[i].isDecided()): // it may just have been settled
 		case isLost(err):
 			lost, reasons = append(lost, leases[i]), append(reasons, err)

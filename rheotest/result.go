@@ -21,11 +21,17 @@ type Result struct {
 	Err error
 	// Attempt is 1 for the first attempt.
 	Attempt int
+	// Continues is true if the handler has returned [rheo.Continue], with the text Progress. The outcome is then "release".
+	Continues bool
+	Progress  string
 }
 
-// String describes the decision in one line, for example "acknowledge", "reject: no such customer", "release after 1m0s" or
-// "retry after 1h0m0s: card service is down".
+// String describes the decision in one line, for example "acknowledge", "reject: no such customer", "release after 1m0s",
+// "continue: page 2" or "retry after 1h0m0s: card service is down".
 func (r Result) String() string {
+	if r.Continues {
+		return "continue: " + r.Progress
+	}
 	text := string(r.Outcome)
 	if r.Delay > 0 {
 		text += " after " + r.Delay.String()
@@ -40,6 +46,10 @@ func newResult(d *rheo.Delivery, err error) Result {
 	result := Result{Event: d.Event, Outcome: store.Retry, Err: err, Attempt: d.Attempt}
 	var asked interface {
 		Outcome() (store.Outcome, time.Duration)
+	}
+	var step interface{ Progress() (string, bool) }
+	if errors.As(err, &step) {
+		result.Progress, result.Continues = step.Progress()
 	}
 	switch {
 	case err == nil:

@@ -45,7 +45,7 @@ func (b *blocked) ended(t *testing.T, cause error) int {
 	return n
 }
 
-// While a handler works, no other consumer gets its event. The lease is renewed at a third of its time.
+// While a handler works, no other consumer gets its event. The lease of a slow handler is renewed every 4s.
 func TestRenewal(t *testing.T) {
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
@@ -59,11 +59,11 @@ func TestRenewal(t *testing.T) {
 		}, nil)
 		time.Sleep(99 * time.Second)
 		for i, c := range b.store.Calls(faultstore.Renew) {
-			if due := time.Duration(i+1) * 5 * time.Second; c.At.Sub(seen.start) != due || len(c.Leases) != 5 {
+			if due := time.Duration(i+1) * 4 * time.Second; c.At.Sub(seen.start) != due || len(c.Leases) != 5 {
 				b.t.Errorf("renewal %d after %v of %d leases, want after %v of all 5", i+1, c.At.Sub(seen.start), len(c.Leases), due)
 			}
 		}
-		if n := b.store.Count(faultstore.Renew); n != 19 {
+		if n := b.store.Count(faultstore.Renew); n != 24 {
 			b.t.Errorf("%d renewals in 99 s", n)
 		}
 		rival.stop()
@@ -103,7 +103,7 @@ func TestSlowRenewal(t *testing.T) {
 		time.Sleep(61 * time.Second)
 		run.stop()
 		for i, c := range b.store.Calls(faultstore.Renew) {
-			if due := time.Duration(i+1) * 5 * time.Second; c.At.Sub(seen.start) != due {
+			if due := time.Duration(i+1) * 4 * time.Second; c.At.Sub(seen.start) != due {
 				b.t.Errorf("renewal %d after %v, want %v", i+1, c.At.Sub(seen.start), due)
 			}
 		}

@@ -80,6 +80,9 @@ func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.
 	if r.Action == store.Wake && len(r.Keys) > 0 {
 		return storekit.WakeKeys(ctx, c.Ledger, rows, r.Keys, ranges)
 	}
+	if r.Action == store.GiveUpInFlight {
+		return storekit.GiveUpInFlight(ctx, c.Ledger, rows, ranges, s.now)
+	}
 	if rows != nil && len(ranges) > 0 && (r.Action == store.Replay || r.Action == store.Redrive) {
 		w, err := waiting.MakeRoom(ctx, c.Ledger, m.newRowStorage(s.reader, c.Partition, rows), s.config.settings.KeyOrdered, s.now.UnixMicro())
 		if w != nil || err != nil {

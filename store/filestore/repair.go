@@ -74,9 +74,12 @@ func (d *directory) repairPart(ctx context.Context, g *group, r *store.RepairReq
 			}
 			var repaired storekit.Repaired
 			var err error
-			if action == store.Wake && len(r.Keys) > 0 {
+			switch {
+			case action == store.Wake && len(r.Keys) > 0:
 				repaired, err = storekit.WakeKeys(ctx, l, b.stagedRows(), r.Keys, ranges)
-			} else {
+			case action == store.GiveUpInFlight:
+				repaired, err = storekit.GiveUpInFlight(ctx, l, b.stagedRows(), ranges, d.currentTime())
+			default:
 				repaired, err = storekit.RepairWithRows(ctx, l, b.stagedRows(), action, ranges, g.stream.partitions[p].last.Load())
 			}
 			count += repaired.Count

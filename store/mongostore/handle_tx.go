@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // HandleSessionTx returns a handler that runs handle in a transaction, and acknowledges the event in it. So what handle changes in your
@@ -26,7 +27,7 @@ func HandleSessionTx[T any](client *mongo.Client, handle func(ctx context.Contex
 			session := mongo.SessionFromContext(ctx)
 			_, err := session.WithTransaction(ctx, func(ctx context.Context) (any, error) {
 				if err := handle(ctx, d, payload); err != nil {
-					return nil, err
+					return nil, storekit.RefuseContinue(err)
 				}
 				return nil, rheo.AckTx(ctx, SessionTx(session), d)
 			}, durable)

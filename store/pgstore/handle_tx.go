@@ -47,7 +47,7 @@ func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx 
 		}
 		defer func() { _ = tx.Rollback(ctx) }() // does nothing after the commit
 		if err := handle(ctx, tx, d, payload); err != nil {
-			return err
+			return storekit.RefuseContinue(err)
 		}
 		end := &handlerEnd{txStore: &txStore{pgStore: own}, tx: tx}
 		return cmp.Or(rheo.AckTx(ctx, end, d), end.doubt)

@@ -216,23 +216,28 @@ func (f *fetch) readReply(partition int, reply any, selected *selection) (*fetch
 	return numbers, d.err
 }
 
-// addToReport adds what a fetch has found in one partition. Dead has the sequence and the attempts of each event that has become a dead letter.
+// addToReport adds what a fetch has found in one partition. Dead has three numbers for each event that has become a dead letter: its sequence, its
+// attempts, and 1 if it was given up.
 func (f *fetch) addToReport(partition int, dead []int64, n *fetchNumbers) {
 	f.report.SuspectDue = f.report.SuspectDue || n.suspectDue
 	f.report.Skipped += n.skipped
 	f.report.Missed += n.missed
 	f.report.Deleted += n.deleted
 	f.report.KeyWaits = f.report.KeyWaits || n.keyWaits
-	for event := range slices.Chunk(dead, 2) {
+	for event := range slices.Chunk(dead, 3) {
 		sequence, attempts := event[0], int(event[1])
+		reason := ledger.ReasonProcessEnded
+		if event[2] == 1 {
+			reason = ledger.ReasonGivenUp
+		}
 		if last := len(f.report.Dead) - 1; last >= 0 {
-			if d := &f.report.Dead[last]; d.Partition == partition && d.To == sequence-1 && d.Attempts == attempts {
+			if d := &f.report.Dead[last]; d.Partition == partition && d.To == sequence-1 && d.Attempts == attempts && d.Reason == reason {
 				d.To = sequence
 				continue
 			}
 		}
 		f.report.Dead = append(f.report.Dead, store.DeadRange{
-			Partition: partition, Range: store.Range{From: sequence, To: sequence}, Attempts: attempts, Reason: ledger.ReasonProcessEnded,
+			Partition: partition, Range: store.Range{From: sequence, To: sequence}, Attempts: attempts, Reason: reason,
 		})
 	}
 }

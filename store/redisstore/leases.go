@@ -109,7 +109,7 @@ func (p *partitionLeases) eachRun(alike func(a, b int) bool, f func(first, last 
 }
 
 // loseLeases sets the results of leases that a script has reported as lost, by their places. A negative place means that the
-// lease is held, but an earlier event is open.
+// lease is held, but an earlier event is open. The reply ends with a list of the places whose events were given up.
 func (p *partitionLeases) loseLeases(reply any, results []error) {
 	for _, place := range leadingIntegers(reply) {
 		if place < 0 {
@@ -117,5 +117,10 @@ func (p *partitionLeases) loseLeases(reply any, results []error) {
 			continue
 		}
 		results[p.leases[place-1].item] = storekit.ErrLeaseLost
+	}
+	if list, _ := reply.([]any); len(list) > 0 {
+		for _, place := range leadingIntegers(list[len(list)-1]) {
+			results[p.leases[place-1].item] = storekit.ErrGivenUp
+		}
 	}
 }

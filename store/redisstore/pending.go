@@ -20,7 +20,7 @@ func (rs *redisStore) Pending(ctx context.Context, r store.PendingRequest) ([]st
 	after := r.AfterSequence
 	for p := r.AfterPartition; p < len(g.keys) && len(page) < r.Limit; p++ {
 		k := &g.keys[p]
-		c := newCall(listPendingScript, []string{k.meta, k.log, k.state, k.reasons, k.parked},
+		c := newCall(listPendingScript, []string{k.meta, k.log, k.state, k.reasons, k.parked, k.strikes},
 			g.name, rs.testTime(), formatInt(after), r.Limit-len(page))
 		if _, err := rs.runOnGroup(ctx, readOnly, g, []int{p}, c); err != nil {
 			return nil, err
@@ -36,7 +36,7 @@ func (rs *redisStore) Pending(ctx context.Context, r store.PendingRequest) ([]st
 // appendPending appends the events of one partition until the page is full. The reply has the events in the pending list, and the
 // first and last sequence of the events that a replay has made new again.
 func appendPending(page []store.PendingEvent, partition, limit int, reply any) ([]store.PendingEvent, error) {
-	const parts, fields = 3, 5
+	const parts, fields = 3, 6
 	list, _ := reply.([]any)
 	if len(list) != parts {
 		return nil, listPendingScript.unexpectedReply()

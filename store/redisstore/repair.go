@@ -8,7 +8,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -78,8 +77,8 @@ func (rs *redisStore) newRepairCall(g *group, partition int, action store.Repair
 		return newCall(replayScript, keys.all(), appendRanges(last, g.name, formatBool(action == store.Redrive))...), nil
 	case store.Discard:
 		return newCall(discardScript, []string{keys.dead, keys.state}, appendRanges(first)...), nil
-	case store.RetryNow, store.Wake, store.GiveUp:
-		return newCall(changeWaitingScript, keys.all(), appendRanges(first, g.name, rs.testTime(), string(action), ledger.ReasonGivenUp)...), nil
+	case store.RetryNow, store.Wake, store.GiveUp, store.GiveUpInFlight:
+		return newCall(changeWaitingScript, keys.all(), appendRanges(first, g.name, rs.testTime(), string(action))...), nil
 	}
 	return nil, fmt.Errorf("%w: repair action %q is unknown", rheo.ErrInvalid, action)
 }

@@ -3,6 +3,7 @@ package storekit
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 
 	"github.com/rheo-go/rheo"
@@ -50,9 +51,23 @@ func RunSQLTx(ctx context.Context, db *sql.DB, run func(tx *sql.Tx) error) error
 	}
 	defer func() { _ = tx.Rollback() }() // does nothing after the commit
 	if err := run(tx); err != nil {
-		return err
+		return RefuseContinue(err)
 	}
 	return tx.Commit()
+}
+
+// RefuseContinue returns the result of a handler whose transaction is rolled back because of err. That is err, unless it is [rheo.Continue]: the
+// next step would then skip the work that was rolled back. So the event is rejected.
+func RefuseContinue(err error) error {
+	var asked interface{ Progress() (string, bool) }
+	if !errors.As(err, &asked) {
+		return err
+	}
+	if _, continues := asked.Progress(); !continues {
+		return err
+	}
+	return rheo.Reject(fmt.Errorf("%w: Continue rolls back the transaction of this handler; use a plain handler that commits each step, "+
+		"and returns Continue after the commit", rheo.ErrInvalid))
 }
 
 // CheckSQLTx returns [rheo.ErrInvalid] if tx is not a transaction of database/sql, or if it would change the statements of a store.

@@ -66,11 +66,14 @@ func (n *Renew) Partitions() []int {
 func (n *Renew) Apply(partition int, l *ledger.Ledger) (changed bool) {
 	part := n.findPart(partition)
 	for i, held := range l.Renew(part.refs, n.expires.UnixMicro()) {
-		if held {
-			n.results[part.items[i]] = nil
-			changed = true
-		} else {
+		changed = changed || held
+		switch {
+		case !held:
 			n.results[part.items[i]] = ErrLeaseLost
+		case l.IsGivenUp(part.refs[i]):
+			n.results[part.items[i]] = ErrGivenUp
+		default:
+			n.results[part.items[i]] = nil
 		}
 	}
 	return changed

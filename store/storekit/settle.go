@@ -125,6 +125,9 @@ func (s *Settle) Apply(partition int, l *ledger.Ledger, maxAttempts int) (dead [
 	for _, i := range settled.Early {
 		s.results[part.items[i]] = ErrEarlierOpen
 	}
+	for _, i := range settled.GivenUp {
+		s.results[part.items[i]] = ErrGivenUp
+	}
 	return settled.Dead, changed
 }
 

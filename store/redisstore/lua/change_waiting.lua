@@ -1,11 +1,11 @@
--- Changes events that wait for a consumer: it makes them due now, or makes dead letters of them.
+-- Changes events that wait for a consumer: it makes them due now, or makes dead letters of them. It also gives up events in flight.
 -- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns
--- ARGV: group; time in tests; 'retry_now', 'wake' or 'give_up'; reason of a dead letter that has no other; and the first and last
---       sequence of each range, in order
+-- ARGV: group; time in tests; 'retry_now', 'wake', 'give_up' or 'give_up_in_flight'; and the first and last sequence of each range, in order
 -- Returns how many events it has changed, and the first and last sequence of what is left for another run.
 local meta, log, state, reasons, dead, batches, strikes = unpack(KEYS)
-local group, now, action, given_up = ARGV[1], current_time(ARGV[2]), ARGV[3], ARGV[4]
-local FIRST_RANGE = 5
+local group, now, action = ARGV[1], current_time(ARGV[2]), ARGV[3]
+local gives_up = action == 'give_up' or action == 'give_up_in_flight'
+local FIRST_RANGE = 4
 
 local high = tonumber(call('HGET', meta, 'high'))
 if not high then
@@ -21,7 +21,7 @@ local g = open_partition(group, now, saved[3])
 -- If a replay has moved the position back, the events after it wait, too, but they are not in the pending list. So they must get
 -- there first.
 local last_wanted = min(tonumber(ARGV[#ARGV]), cursor, high)
-if action == 'give_up' and position < last_wanted then
+if gives_up and position < last_wanted then
   local sequences = {}
   for sequence = position + 1, min(last_wanted, position + MOST) do
     sequences[#sequences + 1] = sequence
@@ -43,27 +43,47 @@ local function make_due(list)
   end)
 end
 
+-- mark_given_up changes a valid lease as package ledger explains, and returns whether it was not given up before.
+local function mark_given_up(p, expires)
+  local sequence, token = sequence_of(p[1]), floor(p[4] / ATTEMPTS)
+  if count_strikes(call('HGET', strikes, sequence)) == GIVEN_UP_STRIKES then
+    return false
+  end
+  call('HSET', strikes, sequence, GIVEN_UP_STRIKES)
+  call('HDEL', batches, format_integer(token))
+  set_pending(log, group, p[2], {sequence}, expires, given_up_token(token) * ATTEMPTS + p[4] % ATTEMPTS, 'JUSTID')
+  return true
+end
+
 local function give_up(list)
-  local sequences, letters = {}, {}
+  local sequences, letters, stopping = {}, {}, 0
+  local listed_at = action == 'give_up_in_flight' and list[1] and find_list_time(log, group, list[1])
   for _, p in ipairs(list) do
+    local expires = listed_at and listed_at - p[3] + TEN_YEARS
     if is_waiting(p) then
       sequences[#sequences + 1] = sequence_of(p[1])
       letters[#letters + 1] = {sequences[#sequences], p[4]}
+    elseif expires and expires <= now then
+      sequences[#sequences + 1] = sequence_of(p[1])
+      letters[#letters + 1] = {sequences[#sequences], p[4] % ATTEMPTS - 1, GIVEN_UP}
+      call('HDEL', batches, format_integer(floor(p[4] / ATTEMPTS)))
+    elseif expires and mark_given_up(p, expires) then
+      stopping = stopping + 1
     end
   end
   local found = load_fields(reasons, sequences)
   for _, letter in ipairs(letters) do
-    letter[3] = found[letter[1]] or given_up
+    letter[3] = letter[3] or found[letter[1]] or GIVEN_UP
   end
   remove_pending(log, group, sequences)
   change_lanes(g.lanes, sequences)
   add_dead_letters(dead, letters, now)
   remove_fields(reasons, sequences)
   remove_fields(strikes, sequences)
-  return #sequences
+  return #sequences + stopping
 end
 
-local change = action == 'give_up' and give_up or make_due
+local change = gives_up and give_up or make_due
 local count, seen, next = 0, 0, nil
 for i = FIRST_RANGE, #ARGV, 2 do
   local last = tonumber(ARGV[i + 1])

@@ -10,12 +10,12 @@ local function find_quiet_time(only_consumer)
   return now
 end
 
--- reject_spent makes dead letters of events that have ended their process too often. It returns their sequences and attempts.
+-- reject_spent makes dead letters of events that have ended their process too often, or were given up. It returns their part of the reply.
 local function reject_spent()
   local sequences, out = {}, {}
   for i, event in ipairs(spent) do
     sequences[i] = event[1]
-    out[2 * i - 1], out[2 * i] = event[1], event[2]
+    out[3 * i - 2], out[3 * i - 1], out[3 * i] = event[1], event[2], event[3] == GIVEN_UP and 1 or 0
   end
   remove_pending(log, group, sequences)
   add_dead_letters(dead, spent, now)

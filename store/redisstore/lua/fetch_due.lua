@@ -6,7 +6,7 @@
 --       the ID of the group, the digest of its filter, the limit in bytes or 0, 1 if open events go first; and a selection if Rheo has
 --       compared new events with the filter; select.go explains it
 -- Returns when the leases expire, in ms; attempt, reason, sequence, event and mark of each event that comes again; the new events; the
--- sequence of the first new event, or the sequences of all if they are not in a row; sequence and attempts of each event that has
+-- sequence of the first new event, or the sequences of all if they are not in a row; sequence, attempts and 1 if it was given up, of each event that has
 -- become a dead letter; the numbers that fetchNumbers in fetch.go names; and if it has leased events, the field "ordered". The lists are flat,
 -- because a table for each event would cost the server more than everything else that it does for it.
 --
@@ -150,7 +150,7 @@ local function take_expired(p, only_end)
     if #spent == MAX_DEAD then
       return false
     end
-    spent[#spent + 1] = {sequence, attempt - 1, PROCESS_ENDED}
+    spent[#spent + 1] = {sequence, attempt - 1, count_strikes(field) == GIVEN_UP_STRIKES and GIVEN_UP or PROCESS_ENDED}
   elseif n >= SUSPECT_STRIKES then
     suspected[#suspected + 1], suspected_attempts[#suspected + 1] = sequence, attempt - 1
   elseif only_end then

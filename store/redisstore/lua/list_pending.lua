@@ -1,9 +1,9 @@
 -- Lists events that a group has begun and not finished.
--- KEYS: metadata, log, group, reasons, parked
+-- KEYS: metadata, log, group, reasons, parked, strikes
 -- ARGV: group, time in tests, sequence after which to continue, maximum of events
--- Returns sequence, failed attempts, reason, consumer, and the time until which it waits or is leased, in ms, of each event in
--- the pending list; and the first and last sequence of the events after them that a replay has made new again.
-local meta, log, state, reasons, parked = unpack(KEYS)
+-- Returns sequence, failed attempts, reason, consumer, the time until which it waits or is leased, in ms, and 1 if it was given up,
+-- of each event in the pending list; and the first and last sequence of the events after them that a replay has made new again.
+local meta, log, state, reasons, parked, strikes = unpack(KEYS)
 local group, after, limit = ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
 local high = tonumber(call('HGET', meta, 'high'))
 if not high then
@@ -24,6 +24,7 @@ for i, p in ipairs(list) do
   sequences[i] = sequence_of(p[1])
 end
 local found, parked_events = load_fields(reasons, sequences), find_parked({parked = parked}, sequences)
+local struck = load_fields(strikes, sequences)
 for i, p in ipairs(list) do
   local attempts, due, consumer = p[4] % ATTEMPTS, server - p[3] + TEN_YEARS, ''
   if p[2] == SUSPECT then
@@ -39,5 +40,6 @@ for i, p in ipairs(list) do
   local n = #out
   out[n + 1], out[n + 2], out[n + 3] = sequences[i], attempts, found[sequences[i]] or ''
   out[n + 4], out[n + 5] = consumer, due > now and due or 0
+  out[n + 6] = count_strikes(struck[sequences[i]]) == GIVEN_UP_STRIKES and 1 or 0
 end
 return {out, max(position, after) + 1, min(cursor, high)}

@@ -50,6 +50,8 @@ local PARKED = BEHIND .. '*'   -- the Redis consumer of all parked events
 local MOST_WAITING = 64        -- if more events wait in a partition, they are parked
 local FENCE = 'parked '        -- older versions would deliver parked events too early. With this in place of a number, their fetch fails
 local SUSPECT_STRIKES = 2      -- with this number of strikes, an event is a suspect
+local GIVEN_UP_STRIKES = 15    -- the strikes of an event that was given up in flight; package ledger explains it
+local GIVEN_UP = 'given up by hand' -- the reason of its dead letter
 local ALONE = ' alone'
 local NEVER = 9007199254740991
 local PAGE = 1000              -- the largest number of entries in one command
@@ -272,6 +274,16 @@ end
 -- count_strikes returns the number in a field of the hash of strikes. The field may be missing.
 local function count_strikes(field)
   return tonumber(string.match(field or '0', '^%d+'))
+end
+
+-- given_up_token returns the token that a lease has after its event was given up in flight. Tokens are 1 to 2^33 - 1.
+local function given_up_token(token)
+  return token % 8589934591 + 1
+end
+
+-- is_given_up returns whether an entry of the pending list was given up in flight while its lease had the token.
+local function is_given_up(strikes, p, token)
+  return floor(p[4] / ATTEMPTS) == given_up_token(token) and count_strikes(call('HGET', strikes, sequence_of(p[1]))) == GIVEN_UP_STRIKES
 end
 
 -- parse_mark returns 'held' and the due time, or 'woken', if a field of the hash of strikes has a mark. The field may be missing.

@@ -2,7 +2,7 @@
 -- KEYS: log, group, strikes
 -- ARGV: group, time in tests, lease duration in ms; then, for each run of leases, token, first and last sequence, and 1 if the
 --       event is still handled alone
--- Returns which leases are lost: their places, counted through all runs.
+-- Returns which leases are lost: their places, counted through all runs. A list of the places of given up events follows.
 local log, state, strikes = unpack(KEYS)
 local group = ARGV[1]
 local expires = current_time(ARGV[2]) + ARGV[3]
@@ -14,7 +14,7 @@ if not field then
 end
 local lapses, has_parked = parse_lapses(field)
 
-local lost, places, renewed = {}, 0, false
+local lost, given_up, places, renewed = {}, {}, 0, false
 
 -- extend_leases extends the leases from first to last that have the token. If alone is false, they are ordinary leases from now
 -- on.
@@ -27,7 +27,11 @@ local function extend_leases(token, first, last, alone)
     end
   end
   for _, p in ipairs(call('XPENDING', log, group, first, last, last - first + 1)) do
-    if floor(p[4] / ATTEMPTS) == token then
+    local must_stop = is_given_up(strikes, p, token)
+    if must_stop then
+      given_up[#given_up + 1] = places + sequence_of(p[1]) - first + 1
+    end
+    if must_stop or floor(p[4] / ATTEMPTS) == token then
       local sequence, key = sequence_of(p[1]), p[2] .. ' ' .. format_integer(p[4])
       lose_until(sequence)
       next = sequence + 1
@@ -59,4 +63,5 @@ if renewed and expires < lapses then
 elseif not renewed then
   call('HDEL', state, '') -- changes nothing, but fails on a former master, which does not know the leases of the new one
 end
+lost[#lost + 1] = given_up
 return lost

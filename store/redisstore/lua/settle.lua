@@ -1,8 +1,9 @@
 -- Ends leases in one partition.
 -- KEYS: log, group, reasons, dead letters, untouched batches, strikes
--- ARGV: group, time in tests; then, for each run of leases that end alike, token, first and last sequence, outcome, delay in ms,
+-- ARGV: group, time in tests; then, for each run of leases that end alike, token, first and last sequence, outcome or 'continue', delay in ms,
 --       1 if the events are held back, reason, and for each of its events the sequence that must be finished before it or 0, or '' if there are none
--- Returns which leases are lost: their places, counted through all runs. The place is negative if an earlier event is open.
+-- Returns which leases are lost: their places, counted through all runs. The place is negative if an earlier event is open. A list follows,
+-- with the places of the acknowledgements that do not count because their events were given up.
 --
 -- An untouched batch is a lease of several new events in a row, of which nothing has changed since the fetch. The hash of
 -- untouched batches has its token, and its first and last sequence. To acknowledge the beginning of such a batch, the script
@@ -17,12 +18,13 @@ if not saved[1] then
   return missing_key('LOSTGROUP', state)
 end
 local position, max_attempts, waits = tonumber(saved[1]), tonumber(saved[2]), tonumber(saved[3])
-local lost, places, has_retried = {}, 0, false
+local lost, refused, places, has_retried = {}, {}, 0, false
 local marks = {} -- fields and values for the hash of strikes
 
--- find_held returns the sequences from first to last whose lease has the token, and their attempts. It notes the others as lost.
+-- find_held returns the sequences from first to last whose lease has the token, and their attempts. It returns those that were given up
+-- apart, each with its sequence, attempt and place, and notes the others as lost.
 local function find_held(token, first, last)
-  local sequences, attempts, n, next = {}, {}, 0, first
+  local sequences, attempts, given_up, n, next = {}, {}, {}, 0, first
   local low, high = token * ATTEMPTS, (token + 1) * ATTEMPTS
   local function lose_until(sequence)
     while next < sequence do
@@ -43,12 +45,17 @@ local function find_held(token, first, last)
         end
         n, next = n + 1, sequence + 1
         sequences[n], attempts[n] = sequence, count - low
+      elseif is_given_up(strikes, list[i], token) then
+        local sequence = sequence_of(list[i][1])
+        lose_until(sequence)
+        next = sequence + 1
+        given_up[#given_up + 1] = {sequence = sequence, attempt = count % ATTEMPTS, place = places + sequence - first + 1}
       end
     end
   end
   lose_until(last + 1)
   places = places + last - first + 1
-  return sequences, attempts
+  return sequences, attempts, given_up
 end
 
 -- remove_early takes the result of find_held, and leaves out the events that follow an open one. Package ledger explains why.
@@ -102,13 +109,19 @@ local function finish_events(sequences, attempts, reason)
     end
     add_dead_letters(dead, letters, now)
   end
-  local retried = {} -- only these can have a reason
-  for i = 1, #attempts do
-    if attempts[i] > 1 then
-      retried[#retried + 1] = sequences[i]
+  remove_fields(reasons, sequences)
+end
+
+-- end_given_up makes dead letters of events that were given up in flight, unless the consumer wants to acknowledge them.
+local function end_given_up(events, outcome)
+  for _, e in ipairs(events) do
+    if outcome == 'acknowledge' then
+      refused[#refused + 1] = e.place
+    else
+      finish_events({e.sequence}, {e.attempt}, GIVEN_UP)
+      call('HDEL', strikes, e.sequence)
     end
   end
-  remove_fields(reasons, retried)
 end
 
 -- await_retry makes events wait for the next attempt. It returns the sequences that the log no longer has: they are finished. If the events
@@ -181,12 +194,24 @@ local function release_events(sequences, attempts, delay, is_held)
   end
 end
 
+-- continue_events makes events available again without counting the attempt, and replaces their reason.
+local function continue_events(sequences, attempts, delay, reason)
+  local failed = {}
+  for i, attempt in ipairs(attempts) do
+    failed[i] = attempt - 1
+  end
+  local missing = await_retry(sequences, failed, delay)
+  save_reason(sequences, reason)
+  remove_fields(reasons, missing)
+end
+
 local function settle_run(token, first, last, outcome, delay, is_held, reason, afters)
   local may_be_untouched = outcome == 'acknowledge' and last > first and (afters == '' or find_frontier(log, group, position) >= first - 1)
   if may_be_untouched and acknowledge_untouched(token, first, last) then
     return
   end
-  local sequences, attempts = find_held(tonumber(token), first, last)
+  local sequences, attempts, given_up = find_held(tonumber(token), first, last)
+  end_given_up(given_up, outcome)
   if afters ~= '' then
     sequences, attempts = remove_early(sequences, attempts, first, last, afters, outcome ~= 'retry')
   end
@@ -201,6 +226,8 @@ local function settle_run(token, first, last, outcome, delay, is_held, reason, a
     finish_events(sequences, attempts)
   elseif outcome == 'reject' then
     finish_events(sequences, attempts, reason)
+  elseif outcome == 'continue' then
+    continue_events(sequences, attempts, delay, reason)
   else
     retry_events(sequences, attempts, delay, is_held, reason)
   end
@@ -221,4 +248,5 @@ if #lost < places then
 else
   call('HDEL', state, '') -- changes nothing, but fails on a former master, which does not know the leases of the new one
 end
+lost[#lost + 1] = refused
 return lost
