@@ -28,6 +28,7 @@ func publishInvoice(invoices *rheo.Stream) rheo.Handler {
 
 func TestStepNamesItsCause(t *testing.T) {
 	invoices := rheotest.New(t, "invoices").Stream("invoices")
-	rheotest.Consume(t, newGroup(t, newOrders(t, 12), "billing"), publishInvoice(invoices))
-	expect(t, rheotest.RequireAppended(t, invoices, rheo.Filter{}).Metadata["causation_id"], "o-1/placed")
+	consumeAndReplay(t, newGroup(t, newOrders(t, 12), "billing"), publishInvoice(invoices), func() {
+		expect(t, rheotest.RequireAppended(t, invoices, rheo.Filter{}).Metadata["causation_id"], "o-1/placed")
+	})
 }

@@ -149,7 +149,7 @@ func commit(t *testing.T, db *sql.DB, change func(*sql.Tx) error) {
 	must(t, tx.Commit())
 }
 
-// consumeAndReplay lets a group catch up, and then handle everything again. It calls check after each of the two.
+// consumeAndReplay lets a group catch up as after a pause, and then handle everything again. It calls check after each of the two.
 func consumeAndReplay(t *testing.T, group *rheo.Group, handler rheo.Handler, check func()) {
 	t.Helper()
 	rheotest.Consume(t, group, handler)

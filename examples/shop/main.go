@@ -1,82 +1,142 @@
-// Shop stores orders with GORM on PostgreSQL, publishes an event for each, and writes exactly one invoice per order.
+// Shop is an order service for many tenants, on PostgreSQL. Start as many processes of it as you like.
 //
-//	DATABASE_URL=postgres://localhost/shop go run ./shop
+//	go run ./shop --database postgres://localhost/shop
+//	curl -X PUT -d '{"cents": 1250}' http://127.0.0.1:8080/acme/orders/o-1
+//	curl http://127.0.0.1:8080/acme/orders
+//	curl -X PUT http://127.0.0.1:8080/acme/orders/o-1/payment
+//
+// Its only tables are the orders, and the list that it shows of them. Rheo does the rest:
+//
+//	events.go    typed events, and the upgrade of an old one
+//	orders.go    the outbox, and the timeout for the payment
+//	lists.go     a read model, and its rebuild
+//	receipts.go  a quota for each tenant
+//	http.go      reads its own writes
+//
+// Before a deploy, run it with --check. That says whether this version can read all stored orders.
 package main
 
 import (
 	"context"
+	_ "embed"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
 	"log"
-	"os"
+	"net"
+	"strings"
+	"time"
 
-	"gorm.io/driver/postgres"
-	"gorm.io/gorm"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/examples/internal/demo"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-type Order struct {
-	ID, Total int
-	Customer  string
+//go:embed schema.sql
+var schema string
+
+// config has what differs between deployments, and in tests.
+type config struct {
+	lists       []string      // the versions of the order list to keep; requests read the first
+	patience    time.Duration // how long a request waits for a group
+	sendReceipt func(ctx context.Context, d *rheo.Delivery, order OrderName) error
 }
 
-type Invoice struct{ ID, OrderID, Total int }
+// shop is one process of the service.
+type shop struct {
+	config
+	pool             *pgxpool.Pool
+	orders, receipts *rheo.Stream
+	checkout, list   *rheo.Group
+	handlers         map[*rheo.Group]rheo.Handler
+}
 
-func main() { log.Fatal(run(context.Background(), os.Getenv("DATABASE_URL"))) }
+func main() { demo.Main(run) }
 
-func run(ctx context.Context, url string) error {
-	db, err := gorm.Open(postgres.Open(url))
-	if err != nil {
+func run(ctx context.Context, args []string, out io.Writer) error {
+	flags := flag.NewFlagSet("shop", flag.ContinueOnError)
+	url := flags.String("database", "", "the URL of a PostgreSQL database")
+	address := flags.String("listen", "127.0.0.1:8080", "the address to serve")
+	lists := flags.String("lists", "v1", "the versions of the order list to keep, such as v1,v2; requests read the first")
+	check := flags.Bool("check", false, "only check that this version can read all stored orders")
+	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if err := db.AutoMigrate(&Order{}, &Invoice{}); err != nil {
-		return err
-	}
-	pool, err := db.DB()
+	pool, err := openPool(ctx, *url)
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	pool.SetMaxIdleConns(16)
-	store := pgstore.NewSQL(pool, nil)
+	store := pgstore.New(pool, nil)
 	defer store.Close()
+	client := rheo.New(store, nil)
+	if *check {
+		return checkStoredOrders(ctx, client.Stream("orders"), out)
+	}
 	if err := store.EnsureSchema(ctx); err != nil {
 		return err
 	}
-	orders, err := rheo.New(store, nil).EnsureStream(ctx, "orders", nil)
-	if err != nil {
-		return err
-	}
-	billing, err := orders.EnsureGroup(ctx, "billing", nil)
-	if err != nil {
-		return err
-	}
-	if err := placeOrder(ctx, db, orders, Order{Customer: "alice", Total: 12}); err != nil {
-		return err
-	}
-	return rheo.NewConsumer(billing, rheo.HandleJSON(writeInvoice(db)), nil).Run(ctx)
-}
-
-// placeOrder stores an order and publishes its event: both or neither.
-func placeOrder(ctx context.Context, db *gorm.DB, orders *rheo.Stream, order Order) error {
-	return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-		if err := tx.Create(&order).Error; err != nil {
-			return err
-		}
-		placed := rheo.Event{Type: "order.placed", Key: order.Customer, Payload: rheo.JSON(order)}
-		return orders.AppendTx(ctx, pgstore.SQLTx(tx.Statement.ConnPool), placed)
+	s, err := newShop(ctx, client, pool, config{
+		lists:       strings.Split(*lists, ","),
+		patience:    2 * time.Second,
+		sendReceipt: printReceipt(log.New(out, "", 0)),
 	})
+	if err != nil {
+		return err
+	}
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", *address)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "listening on http://%s\n", listener.Addr())
+	all, ctx := errgroup.WithContext(ctx)
+	all.Go(func() error { return s.consume(ctx) })
+	all.Go(func() error { return demo.Serve(ctx, listener, s.routes()) })
+	return all.Wait()
 }
 
-// writeInvoice writes an invoice and finishes the event of its order: both or neither.
-func writeInvoice(db *gorm.DB) func(context.Context, *rheo.Delivery, Order) error {
-	return func(ctx context.Context, d *rheo.Delivery, order Order) error {
-		log.Printf("invoice for order %d of %s", order.ID, d.Key)
-		return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-			if err := tx.Create(&Invoice{OrderID: order.ID, Total: order.Total}).Error; err != nil {
-				return err
-			}
-			return rheo.AckTx(ctx, pgstore.SQLTx(tx.Statement.ConnPool), d)
-		})
+func openPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
+	if url == "" {
+		return nil, errors.New("name a database: --database postgres://localhost/shop")
 	}
+	poolConfig, err := pgxpool.ParseConfig(url)
+	if err != nil {
+		return nil, err
+	}
+	poolConfig.MaxConns = 24 // for the handlers with transactions, the requests, and Rheo
+	return pgxpool.NewWithConfig(ctx, poolConfig)
+}
+
+// newShop creates the tables, streams and groups that do not exist yet.
+func newShop(ctx context.Context, client *rheo.Client, pool *pgxpool.Pool, c config) (*shop, error) {
+	s := &shop{config: c, pool: pool, handlers: make(map[*rheo.Group]rheo.Handler)}
+	_, err := pool.Exec(ctx, schema)
+	if err != nil {
+		return nil, err
+	}
+	s.orders, err = client.EnsureStream(ctx, "orders", &rheo.StreamConfig{Partitions: 4}) // kept forever, so that a list can be rebuilt
+	if err != nil {
+		return nil, err
+	}
+	s.receipts, err = client.EnsureStream(ctx, "receipts", &rheo.StreamConfig{MaxAge: 30 * 24 * time.Hour})
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(s.addCheckout(ctx), s.addLists(ctx), s.addMailer(ctx)); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// consume runs a consumer for each group, until ctx ends.
+func (s *shop) consume(ctx context.Context) error {
+	all, ctx := errgroup.WithContext(ctx)
+	for group, handler := range s.handlers {
+		all.Go(func() error { return rheo.NewConsumer(group, handler, &rheo.ConsumerOptions{Concurrency: 4}).Run(ctx) })
+	}
+	return all.Wait()
 }

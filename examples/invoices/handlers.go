@@ -16,7 +16,7 @@ import (
 
 // These are other ways to write the invoices.
 
-const insertInvoice = "INSERT INTO invoices (order_id, total) VALUES ($1, $2)"
+const insertInvoice = "INSERT INTO invoices (order_id, total) VALUES ($1, $2) ON CONFLICT (order_id) DO NOTHING"
 
 func newSQLHandler(db *sql.DB) rheo.Handler {
 	return pgstore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, order Order) error {
@@ -31,7 +31,7 @@ func newPgxHandler(pool *pgxpool.Pool, invoices *rheo.Stream) rheo.Handler {
 		if _, err := tx.Exec(ctx, insertInvoice, order.ID, order.Total); err != nil {
 			return err
 		}
-		written := rheo.Event{Type: "invoice.written", Payload: d.Payload}.CausedBy(d.Event)
+		written := rheo.Event{ID: d.ID + "/invoice", Type: "invoice.written", Payload: d.Payload}.CausedBy(d.Event)
 		return invoices.AppendTx(ctx, pgstore.PgxTx(tx), written)
 	})
 }
@@ -48,7 +48,7 @@ func newBatchHandler(db *gorm.DB) rheo.BatchHandler {
 			written[i] = Invoice{OrderID: order.ID, Total: order.Total}
 		}
 		return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-			if err := tx.Create(&written).Error; err != nil {
+			if err := tx.Save(&written).Error; err != nil {
 				return err
 			}
 			return rheo.AckTx(ctx, pgstore.SQLTx(tx.Statement.ConnPool), batch...)

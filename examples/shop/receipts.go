@@ -1,0 +1,35 @@
+package main
+
+import (
+	"context"
+	"log"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/pgstore"
+)
+
+// The mail service allows each tenant only two calls at a time. The limit counts by key, so receipts have a stream of their own, whose key is the tenant.
+
+func (s *shop) requestReceipt(ctx context.Context, tx pgx.Tx, order OrderName) error {
+	return s.receipts.AppendTx(ctx, pgstore.PgxTx(tx), ReceiptDue.New(order.Tenant, order))
+}
+
+// addMailer adds the group that sends receipts. All processes together keep the quota, and a tenant that has used it up delays no other.
+func (s *shop) addMailer(ctx context.Context) error {
+	mailer, err := s.receipts.EnsureGroup(ctx, "mailer", &rheo.GroupConfig{MaxPerKey: 2})
+	if err != nil {
+		return err
+	}
+	s.handlers[mailer] = rheo.Route(ReceiptDue.Handle(s.sendReceipt))
+	return nil
+}
+
+// printReceipt stands for the mail service. Give a real one d.ID as its idempotency key, because an event can be delivered twice.
+func printReceipt(out *log.Logger) func(context.Context, *rheo.Delivery, OrderName) error {
+	return func(_ context.Context, _ *rheo.Delivery, order OrderName) error {
+		out.Printf("receipt for order %s of %s", order.ID, order.Tenant)
+		return nil
+	}
+}
