@@ -1,0 +1,82 @@
+package rheo
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// Rate is a number of events in a period, such as 100 a minute. It counts the events that handlers get, retries included, in all processes
+// together.
+//
+// The events are spread evenly, so 100 a minute is one every 0.6 seconds, and idle time earns no credit. A period can have more events than the rate
+// says: at most those of a quarter of a second, rounded up.
+type Rate struct {
+	// Events is 1 to 1,000,000,000.
+	Events int `json:"events"`
+	// Per is 1ms to 365 days.
+	Per time.Duration `json:"per"`
+}
+
+// periods has the names of the usual periods.
+var periods = map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour, "d": 24 * time.Hour}
+
+// ParseRate reads a rate such as "10/s", "100/m", "1000/h", "5000/d" or "30/15m". The text "none" returns the rate that removes a limit.
+func ParseRate(text string) (Rate, error) {
+	if text == "none" {
+		return Rate{Events: -1}, nil
+	}
+	events, period, _ := strings.Cut(text, "/")
+	n, err := strconv.Atoi(events)
+	per, isNamed := periods[period]
+	if err == nil && !isNamed {
+		per, err = time.ParseDuration(period)
+	}
+	if err != nil || n < 1 {
+		return Rate{}, invalidf("rate", "is %q, must be a number of events and a period, such as 10/s, 100/m or 30/15m, or none", text)
+	}
+	rate := Rate{Events: n, Per: per}
+	if err := rate.check("rate"); err != nil {
+		return Rate{}, err
+	}
+	return rate, nil
+}
+
+// String returns the rate as [ParseRate] reads it.
+func (r Rate) String() string {
+	if r.Events <= 0 {
+		return "none"
+	}
+	for name, per := range periods {
+		if per == r.Per {
+			return fmt.Sprintf("%d/%s", r.Events, name)
+		}
+	}
+	period := r.Per.String()
+	if r.Per%time.Minute == 0 {
+		period = strings.TrimSuffix(period, "0s")
+	}
+	if r.Per%time.Hour == 0 {
+		period = strings.TrimSuffix(period, "0m")
+	}
+	return fmt.Sprintf("%d/%s", r.Events, period)
+}
+
+func (r Rate) check(field string) error {
+	const maxEvents = 1_000_000_000
+	switch {
+	case r == Rate{}, r.Events == -1:
+		return nil
+	case r.Events < 1 || r.Events > maxEvents:
+		return invalidf(field, "has %d events, must have 1 to %d, or -1 for no limit", r.Events, maxEvents)
+	case r.Per < time.Millisecond || r.Per > store.MaxDelay:
+		return invalidf(field, "has the period %v, must have one of 1ms to 365 days", r.Per)
+	}
+	return nil
+}
+
+// Throttle delivers the event again after delay, without counting the attempt. Return it from a handler if a service says that it gets too many requests.
+func Throttle(delay time.Duration) error { return Release(delay) }
