@@ -1,8 +1,8 @@
 package mysqlstore
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -10,29 +10,32 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// appendCall is one call of Append.
+// appendCall is one call of Append, or several that run together.
 type appendCall struct {
-	events   []*rheo.Event // copies, because the append may go on after the context of the caller has ended
-	expected map[int]int64
-	stored   eventsByID // the result; calls that run together share it
+	request store.AppendRequest
+	events  []*rheo.Event // copies, because the append may go on after the context of the caller has ended
+	// steps run in the transaction of the append, after it has locked the partitions. They run even if all events are duplicates.
+	steps  []step
+	yields bool       // if the stream has pending events, the append ends with errPending
+	stored eventsByID // the result; calls that run together share it
 }
 
 // Append implements [rheo.Store]. Calls that arrive together share a transaction.
 func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
-	copies, size := make([]rheo.Event, len(events)), storekit.Size{Events: len(events)}
-	for i := range events {
-		copies[i] = storekit.CloneEvent(&events[i])
-		size.Bytes += eventSize(&events[i])
-	}
-	call := &appendCall{events: pointersTo(copies), expected: r.Expected}
+	call := &appendCall{request: r, events: pointersTo(slices.Clone(events))}
+	size := storekit.Size{Events: len(events), Bytes: totalSize(call.events)}
+	isLarge := size.Bytes > maxScriptBytes // then it runs alone, and needs no copies of the payloads
 	err = m.withStream(ctx, r.Stream, func(s *stream) (err error) {
 		switch {
 		case storekit.CheckPartitions(r.Partitions, s.partitions) != nil:
 			err = storekit.ErrNoStream
 		case len(events) == 0:
-		case len(r.Expected) > 0:
+		case len(r.Expected) > 0 || isLarge:
 			err = m.appendCalls(ctx, s, []*appendCall{call})
 		default:
+			for _, e := range call.events {
+				*e = storekit.CloneEvent(e)
+			}
 			_, err = s.combinerFor(call.events).Do(ctx, call, size)
 		}
 		return err
@@ -43,14 +46,18 @@ func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events [
 	m.watcher.wakeStream(r.Stream)
 	stored = slices.Clone(events)
 	for i, e := range call.events {
-		if first := call.stored[uniqueIDOf(e)]; first == e {
+		switch first := call.stored[uniqueIDOf(e)]; {
+		case first == e:
 			stored[i].Sequence = e.Sequence
-		} else {
+		case isLarge:
+			stored[i] = *first
+			duplicates++
+		default:
 			stored[i] = storekit.CloneEvent(first)
 			duplicates++
 		}
 	}
-	if duplicates > 0 && duplicates == len(events) { // the transaction may have written nothing
+	if duplicates > 0 && duplicates == len(events) { // the append may have written nothing
 		if err := m.Confirm(ctx, r.Stream); err != nil {
 			return nil, 0, err
 		}
@@ -78,146 +85,115 @@ func (s *stream) combinerFor(events []*rheo.Event) *storekit.Combiner[*appendCal
 
 // appendCalls appends the events of all calls in one transaction. Only a call that runs alone can expect sequences.
 func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*appendCall) error {
-	all := &appendCall{expected: calls[0].expected}
+	all := &appendCall{request: calls[0].request}
 	for _, c := range calls {
 		all.events = append(all.events, c.events...)
 	}
-	if err := m.writeAfterPending(ctx, s, all); err != nil {
+	if err := m.appendAfterPending(ctx, s, all); err != nil {
 		return err
 	}
 	for _, c := range calls {
 		c.stored = all.stored
 	}
+	s.appendsAlone.Add(1)
 	for _, e := range all.events {
-		if all.stored[uniqueIDOf(e)] == e {
-			s.appended[e.Partition].Store(e.Sequence)
+		if all.stored[uniqueIDOf(e)] != e {
+			continue
+		}
+		if s.appended[e.Partition].Swap(e.Sequence) != e.Sequence-1 {
+			s.appendsAlone.Store(0)
 		}
 	}
 	return nil
 }
 
+// chooseForm returns how an append travels. A script costs the server a fifth more for each event, which outweighs the saved round trips in a
+// large append. So that goes one statement at a time if the stream seems to have no other writer who would wait.
+func (m *mysqlStore) chooseForm(ctx context.Context, s *stream, c *appendCall) (scriptForm, error) {
+	const large, aloneAfter = 16 << 10, 8
+	if len(c.steps) == 0 && s.appendsAlone.Load() >= aloneAfter && totalSize(c.events) > large {
+		return oneByOne, nil
+	}
+	return m.findScriptForm(ctx)
+}
+
 // repeats is the number of appends that expect pending events or duplicates after one has met some. A program often goes on as it began.
 const repeats = 32
 
-// writeAfterPending adds the events to the log, after those of all transactions that have committed before.
-func (m *mysqlStore) writeAfterPending(ctx context.Context, s *stream, c *appendCall) error {
-	if s.movePendingFirst.Add(-1) < 0 {
-		look := m.lookForPending(ctx, s)
-		if err := m.writeCall(ctx, s, c, look); look() == nil {
+// appendAfterPending adds the events to the log, after those of all transactions that have committed before.
+func (m *mysqlStore) appendAfterPending(ctx context.Context, s *stream, c *appendCall) error {
+	c.yields = s.movePendingFirst.Add(-1) < 0 && totalSize(c.events) <= maxScriptBytes // large events are too expensive to send twice
+	if c.yields {
+		if err := m.appendMissing(ctx, s, c); !errors.Is(err, errPending) {
 			return err
 		}
 		s.movePendingFirst.Store(repeats)
+		c.yields = false
 	}
 	if err := s.mover.MoveAll(ctx); err != nil {
 		return err
 	}
-	return m.writeCall(ctx, s, c, func() error { return nil })
+	return m.appendMissing(ctx, s, c)
 }
 
-// writeCall adds the events to the log. It commits only if mayCommit returns nil.
-func (m *mysqlStore) writeCall(ctx context.Context, s *stream, c *appendCall, mayCommit func() error) error {
-	run := func(write func(context.Context, *session, *appendCall) error) error {
-		return m.runTransaction(ctx, anyLevel, func(q *session) error {
-			if err := write(ctx, q, c); err != nil {
+// appendMissing adds those of the events that the log lacks. Usually it lacks all, so the first attempt does not look, and the unique index
+// refuses it otherwise. A look takes no lock, so another writer can store some of the same events before we do. Therefore appendMissing begins
+// again after each refusal, for as long as it finds more of them.
+func (m *mysqlStore) appendMissing(ctx context.Context, s *stream, c *appendCall) error {
+	form, err := m.chooseForm(ctx, s, c)
+	if err != nil {
+		return err
+	}
+	mayCommit := func() error { return nil }
+	if c.yields && form == oneByOne {
+		mayCommit = m.lookForPending(ctx, s)
+		defer func() { _ = mayCommit() }() // waits for its goroutine
+	}
+	looks := s.checkDuplicatesFirst.Add(-1) >= 0
+	for known := -1; ; looks = true {
+		found := -1
+		err := m.withRetries(ctx, func(q *session) (err error) {
+			c.stored = make(eventsByID, len(c.events))
+			if looks {
+				c.stored, err = s.readStored(ctx, q, c.events)
+				if err != nil {
+					return err
+				}
+				found = len(c.stored)
+			}
+			added, _, err := c.stored.addNew(c.events)
+			if err != nil || len(added) == 0 && len(c.steps) == 0 {
 				return err
 			}
-			return mayCommit()
+			if form == oneByOne {
+				return s.writeOneByOne(ctx, q, c, added, mayCommit)
+			}
+			return s.writeAtOnce(ctx, q, form, c, added)
 		})
-	}
-	if len(c.expected) == 0 && s.checkDuplicatesFirst.Add(-1) < 0 {
-		if err := run(s.appendNew); errorCode(err) != codeDuplicate {
+		if errorCode(err) == codeDuplicate {
+			s.checkDuplicatesFirst.Store(repeats)
+		} else if !errors.Is(err, store.ErrOtherLast) {
 			return err
 		}
-		s.checkDuplicatesFirst.Store(repeats)
-	}
-	return run(s.appendAfterCheck)
-}
-
-// appendNew assumes that the log has none of the IDs. Otherwise its unique index refuses the events.
-func (s *stream) appendNew(ctx context.Context, q *session, c *appendCall) error {
-	c.stored = make(eventsByID, len(c.events))
-	added, _, err := c.stored.addNew(c.events)
-	if err != nil {
-		return err
-	}
-	partitions := partitionsOf(added)
-	if len(partitions) == 1 {
-		return s.extendPartition(ctx, q, added)
-	}
-	last, err := s.lockPartitions(ctx, q, "lock-partitions", partitions)
-	if err != nil {
-		return err
-	}
-	return s.extendLocked(ctx, q, added, last)
-}
-
-// appendAfterCheck locks the partitions, and finds out which events they have.
-func (s *stream) appendAfterCheck(ctx context.Context, q *session, c *appendCall) error {
-	last, err := s.lockPartitions(ctx, q, "lock-partitions", partitionsOf(c.events))
-	if err != nil {
-		return err
-	}
-	if c.stored, err = s.readByID(ctx, q, "events-by-id", c.events); err != nil {
-		return err
-	}
-	added, _, err := c.stored.addNew(c.events)
-	if err != nil {
-		return err
-	}
-	for _, partition := range partitionsOf(added) {
-		if want, ok := c.expected[partition]; ok && want != last[partition] {
-			return storekit.UnexpectedLast(partition, want, last[partition])
+		if looks && found <= known {
+			return err
 		}
+		known = found
 	}
-	return s.extendLocked(ctx, q, added, last)
 }
 
-// extendPartition gives sequences to events of one partition, and inserts them. It needs one round trip less than a lock and extendLocked.
-func (s *stream) extendPartition(ctx context.Context, q *session, events []*rheo.Event) error {
-	result, err := q.execStatement(ctx, q.store.newStatement("reserve-sequences", s.id, events[0].Partition, len(events)))
-	if err != nil {
-		return err
+// readStored returns the events of the log that have the IDs of the given ones.
+func (s *stream) readStored(ctx context.Context, q *session, events []*rheo.Event) (eventsByID, error) {
+	stored, err := s.readByID(ctx, q, "events-by-id", events)
+	if err == nil && len(stored) > 0 {
+		_, _, err = s.readPartitions(ctx, q) // the events of a deleted stream stay for a while
 	}
-	if n, err := result.RowsAffected(); err != nil || n == 0 {
-		return cmp.Or(err, storekit.ErrNoStream)
-	}
-	last, err := result.LastInsertId()
-	if err != nil {
-		return err
-	}
-	for i, e := range events {
-		e.Sequence = last - int64(len(events)-1-i)
-	}
-	return s.writeLog(ctx, q, events)
+	return stored, err
 }
 
-// extendLocked gives sequences to events, and inserts them. Last is the result of lockPartitions.
-func (s *stream) extendLocked(ctx context.Context, q *session, events []*rheo.Event, last map[int]int64) error {
-	if len(events) == 0 {
-		return nil
-	}
+func totalSize(events []*rheo.Event) (bytes int) {
 	for _, e := range events {
-		last[e.Partition]++
-		e.Sequence = last[e.Partition]
+		bytes += eventSize(e)
 	}
-	if err := s.writeLog(ctx, q, events); err != nil {
-		return err
-	}
-	partitions := partitionsOf(events)
-	_, err := q.exec(ctx, "set-last", s.id, commaList(partitions), byPartition(partitions, func(i int) any { return last[partitions[i]] }))
-	return err
-}
-
-// writeLog inserts events that have their sequences, and their keys if the stream has IndexKeys.
-func (s *stream) writeLog(ctx context.Context, q *session, events []*rheo.Event) error {
-	if err := s.insertEvents(ctx, q, "insert-events", events); err != nil || !s.indexKeys {
-		return err
-	}
-	var rows []clause
-	for _, e := range events {
-		if e.Key != "" {
-			rows = append(rows, newRow(s.id, e.Partition, e.Sequence, e.Key))
-		}
-	}
-	return q.insertRows(ctx, "insert-keys", rows, store.MaxKeyBytes)
+	return bytes
 }

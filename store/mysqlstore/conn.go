@@ -74,8 +74,12 @@ type scanner[T any] func(*sql.Rows, *T) error
 func scanNumber(rows *sql.Rows, n *int64) error { return rows.Scan(n) }
 
 // queryRows runs a named statement, and returns its rows.
-func queryRows[T any](ctx context.Context, q *session, scan scanner[T], name string, args ...any) (all []T, err error) {
-	err = q.sendStatement(ctx, q.store.newStatement(name, args...), reading, func(conn SQLExecutor, text string, parameters []any) (err error) {
+func queryRows[T any](ctx context.Context, q *session, scan scanner[T], name string, args ...any) ([]T, error) {
+	return queryStatement(ctx, q, scan, q.store.newStatement(name, args...))
+}
+
+func queryStatement[T any](ctx context.Context, q *session, scan scanner[T], statement clause) (all []T, err error) {
+	err = q.sendStatement(ctx, statement, reading, func(conn SQLExecutor, text string, parameters []any) (err error) {
 		all, err = scanRows(ctx, conn, scan, text, parameters)
 		return err
 	})
@@ -123,17 +127,24 @@ func (q *session) sendStatement(ctx context.Context, statement clause, does inte
 	if err != nil {
 		return err
 	}
-	e := newEncoder(server.prefix+q.tag, q.usesParameters)
+	return q.sendText(ctx, server, server.addOverrides(statement), does, send)
+}
+
+var errTooLarge = errors.New("too large for the server")
+
+// sendText is like sendStatement, but changes no setting of the server.
+func (q *session) sendText(ctx context.Context, server *server, statement clause, does intent, send func(SQLExecutor, string, []any) error) error {
+	e := newEncoder(q.tag, q.usesParameters)
 	defer encoders.Put(e)
-	e.writeArgument(server.addHints(statement))
+	e.writeArgument(statement)
 	if size := len(e.text) + e.parameterBytes; size+q.spareBytes > server.maxStatement { // the server would close the connection
-		return fmt.Errorf("%w: a statement has %d bytes, which is too large for the server; raise max_allowed_packet, and restart your program",
-			rheo.ErrRefused, size)
+		return fmt.Errorf("%w: a statement has %d bytes, which is %w; raise max_allowed_packet, and restart your program",
+			rheo.ErrRefused, size, errTooLarge)
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err = send(q.conn, string(e.text), e.parameters)
+	err := send(q.conn, string(e.text), e.parameters)
 	if err != nil && q.tag != "" && errorCode(err) == 0 {
 		q.isBroken = true
 		q.store.life.Go(func() { q.store.killAbandoned(q.tag) })
@@ -233,18 +244,28 @@ const (
 // It does not use sql.Tx: its commit cannot be interrupted, and on Galera the first statement needs the prefix of the server.
 func (m *mysqlStore) runTransaction(ctx context.Context, level isolation, run func(*session) error) error {
 	return m.withRetries(ctx, func(q *session) error {
-		err := q.beginTransaction(ctx, level)
-		if err == nil {
-			err = run(q)
-		}
-		if err == nil {
-			err = q.controlTransaction(ctx, "commit", writing)
-		}
-		if err != nil && !q.isBroken {
-			q.isBroken = q.controlTransaction(ctx, "rollback", reading) != nil
-		}
-		return err
+		return q.runTransaction(ctx, level, func() error { return run(q) })
 	})
+}
+
+// runTransaction is one attempt on this connection. Run may end the transaction with a script.
+func (q *session) runTransaction(ctx context.Context, level isolation, run func() error) error {
+	err := q.beginTransaction(ctx, level)
+	if err == nil {
+		err = run()
+	}
+	if err == nil && q.inTransaction {
+		err = q.controlTransaction(ctx, "commit", writing)
+	}
+	if err != nil && !q.isBroken {
+		q.rollback(ctx)
+	}
+	q.inTransaction = false
+	return err
+}
+
+func (q *session) rollback(ctx context.Context) {
+	q.isBroken = q.controlTransaction(ctx, "rollback", reading) != nil
 }
 
 func (q *session) beginTransaction(ctx context.Context, level isolation) error {
@@ -252,7 +273,7 @@ func (q *session) beginTransaction(ctx context.Context, level isolation) error {
 	if err != nil {
 		return err
 	}
-	if level == readCommitted || server.isSerializable {
+	if server.needsLevel(level) {
 		if err := q.controlTransaction(ctx, "read-committed", reading); err != nil {
 			return err
 		}

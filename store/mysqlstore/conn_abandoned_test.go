@@ -76,7 +76,11 @@ func TestAbandonedStatementEndsAfterAnOutage(t *testing.T) {
 			direct.waitForStatement("FOR UPDATE", "")
 			network.isDown.Store(true)
 			network.forEachConn((*net.TCPConn).CloseRead)
-			checkError(t, <-result, rheo.ErrUnavailable, "")
+			if call == "Append" {
+				checkError(t, <-result, rheo.ErrAmbiguous, "") // the server has got the commit, too
+			} else {
+				checkError(t, <-result, rheo.ErrUnavailable, "")
+			}
 			waitUntil(t, "the store looks for the statement", func() bool { return network.refused.Load() > 0 })
 			network.isDown.Store(false)
 			waitUntil(t, "the statement has ended", func() bool {

@@ -33,6 +33,7 @@ const (
 	codeNoDatabase         = 1049
 	codeNoColumn           = 1054
 	codeDuplicate          = 1062
+	codeSyntax             = 1064
 	codeTooBigSelect       = 1104
 	codeTableFull          = 1114
 	codeHostDenied         = 1130
@@ -46,6 +47,7 @@ const (
 	codeLockTimeout        = 1205
 	codeDeadlock           = 1213 // also a conflict between nodes of Galera
 	codeUserLimit          = 1226
+	codeManyRows           = 1242
 	codeReadOnlyOption     = 1290
 	codeInterrupted        = 1317
 	codeNoDefault          = 1364

@@ -59,20 +59,26 @@ func (s *stream) insertEvents(ctx context.Context, q *session, statement string,
 	for some := range splitBySize(events, eventSize) {
 		rows := make([]clause, len(some))
 		for i, e := range some {
-			var sequence, metadata any
+			var sequence any
 			if e.Sequence > 0 {
 				sequence = e.Sequence
 			}
-			if len(e.Metadata) > 0 {
-				metadata = encodeJSON(e.Metadata)
-			}
-			rows[i] = newRow(s.id, e.Partition, sequence, e.Timestamp.UnixMicro(), &e.ID, &e.Key, &e.Type, metadata, (*[]byte)(&e.Payload))
+			rows[i] = s.newEventRow(e, sequence)
 		}
 		if _, err := q.exec(ctx, statement, commaList(rows)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// newEventRow returns the values of an event for insert-events and insert-pending. The sequence is an argument of a clause.
+func (s *stream) newEventRow(e *rheo.Event, sequence any) clause {
+	var metadata any
+	if len(e.Metadata) > 0 {
+		metadata = encodeJSON(e.Metadata)
+	}
+	return newRow(s.id, e.Partition, sequence, e.Timestamp.UnixMicro(), &e.ID, &e.Key, &e.Type, metadata, (*[]byte)(&e.Payload))
 }
 
 func eventSize(e *rheo.Event) int {

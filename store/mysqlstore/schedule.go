@@ -57,25 +57,25 @@ func (q *session) insertScheduled(ctx context.Context, r store.ScheduleRequest, 
 	return nil
 }
 
-// tableOfNames returns a table with the index, the key and the name of each event.
+// tableOfNames returns a table with the index, the key, the name and the version of each event.
 func tableOfNames(events []rheo.ScheduledEvent) list {
 	rows := make([]clause, len(events))
 	for i := range events {
-		rows[i] = newClause("SELECT $1 AS number, $2 AS event_key, $3 AS name", i, &events[i].Key, &events[i].Name)
+		rows[i] = newClause("SELECT $1 AS number, $2 AS event_key, $3 AS name, $4 AS version", i, &events[i].Key, &events[i].Name, &events[i].Version)
 	}
 	return joinList(" UNION ALL ", rows)
 }
 
 // takeScheduled removes those of the events that still wait, and returns them with their IDs. If an open transaction has changed one, it
-// waits for that unless option is SKIP LOCKED.
-func (s *stream) takeScheduled(ctx context.Context, q *session, events []rheo.ScheduledEvent, option string) (taken []rheo.ScheduledEvent, err error) {
+// waits for that.
+func (s *stream) takeScheduled(ctx context.Context, q *session, events []rheo.ScheduledEvent) (taken []rheo.ScheduledEvent, err error) {
 	type row struct {
 		index       int
 		id, version string
 	}
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.index, &r.id, &r.version) }
 	for some := range slices.Chunk(events, maxListed) {
-		rows, err := queryRows(ctx, q, scan, "lock-scheduled", s.id, tableOfNames(some), newClause(option))
+		rows, err := queryRows(ctx, q, scan, "lock-scheduled", s.id, tableOfNames(some))
 		if err != nil {
 			return nil, err
 		}
@@ -105,7 +105,7 @@ func (m *mysqlStore) Unschedule(ctx context.Context, r store.ScheduleRequest, ev
 	}
 	var taken []rheo.ScheduledEvent
 	err = m.runTransaction(ctx, readCommitted, func(q *session) (err error) {
-		taken, err = s.takeScheduled(ctx, q, events, "")
+		taken, err = s.takeScheduled(ctx, q, events)
 		return err
 	})
 	if err != nil {
@@ -123,7 +123,7 @@ func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, event
 	if err != nil {
 		return nil, err
 	}
-	taken, err := s.takeScheduled(ctx, t.tx, events, "")
+	taken, err := s.takeScheduled(ctx, t.tx, events)
 	return idsOf(taken), err
 }
 
@@ -135,32 +135,6 @@ func idsOf(events []rheo.ScheduledEvent) (ids []string) {
 		}
 	}
 	return ids
-}
-
-// AppendScheduled implements [rheo.Scheduler]. It locks the partitions first, so that two calls take turns.
-func (m *mysqlStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (int, error) {
-	s, err := m.readStream(ctx, name)
-	if err == nil {
-		err = s.mover.MoveAll(ctx) // the events of committed transactions come first
-	}
-	if err != nil {
-		return 0, err
-	}
-	var taken []rheo.ScheduledEvent
-	err = m.runTransaction(ctx, readCommitted, func(q *session) (err error) {
-		if _, err := s.lockPartitions(ctx, q, "lock-partitions", partitionsOf(pointersTo(storekit.EventsOf(events)))); err != nil {
-			return err
-		}
-		if taken, err = s.takeScheduled(ctx, q, events, "SKIP LOCKED"); len(taken) == 0 {
-			return err
-		}
-		return s.appendAfterCheck(ctx, q, &appendCall{events: pointersTo(storekit.EventsOf(taken))})
-	})
-	if err != nil {
-		return 0, err
-	}
-	m.watcher.wakeStream(name)
-	return len(taken), nil
 }
 
 // Scheduled implements [rheo.Scheduler]. It first reads from the index how many events fit into the page.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
 )
@@ -18,6 +19,17 @@ type server struct {
 	hints        string // do the same on MySQL, which has no such prefix
 	// isSerializable is true if a transaction locks all that it reads, unless it has asked for another isolation level.
 	isSerializable bool
+	form           atomic.Int32 // a scriptForm
+}
+
+// needsLevel reports whether a transaction must ask for READ COMMITTED.
+func (s *server) needsLevel(level isolation) bool { return level == readCommitted || s.isSerializable }
+
+// addOverrides returns the statement with what changes the settings for it.
+func (s *server) addOverrides(statement clause) clause {
+	statement = s.addHints(statement)
+	statement.text = s.prefix + statement.text
+	return statement
 }
 
 // findServer describes the server. It asks only the first time.
@@ -64,9 +76,14 @@ func newServer(settings map[string]string) (*server, error) {
 	}
 	const reserve = 1024 // for the protocol
 	s := &server{maxStatement: packet - reserve, isSerializable: level == "SERIALIZABLE"}
+	isMariaDB := strings.Contains(settings["version"], "MariaDB")
+	// In the mode ORACLE, blocks have another syntax. Galera has its own ways to repeat the statements of a block after a conflict.
+	if isMariaDB && settings["wsrep_on"] != "ON" && !strings.Contains(settings["sql_mode"], "ORACLE") {
+		s.form.Store(int32(asBlock))
+	}
 	switch {
 	case len(overrides) == 0:
-	case strings.Contains(settings["version"], "MariaDB"):
+	case isMariaDB:
 		s.prefix = "SET STATEMENT " + strings.Join(overrides, ", ") + " FOR "
 	default:
 		s.hints = "/*+ SET_VAR(" + strings.Join(overrides, ") SET_VAR(") + ") */"

@@ -31,6 +31,7 @@ type stream struct {
 	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
 	checkDuplicatesFirst atomic.Int64
 	movePendingFirst     atomic.Int64          // the number of appends that move pending events before they write
+	appendsAlone         atomic.Int64          // how many appends in a row have found no events of others before their own
 	lastKept             atomic.Pointer[place] // after which removeKept continues
 }
 
@@ -283,8 +284,8 @@ func (s *stream) readPartitions(ctx context.Context, q *session) (first, last []
 }
 
 // lockPartitions returns the last sequence of each partition, and keeps others from appending to them.
-func (s *stream) lockPartitions(ctx context.Context, q *session, statement string, partitions []int) (last map[int]int64, err error) {
-	rows, err := queryRows(ctx, q, scanPartition, statement, s.id, commaList(partitions))
+func (s *stream) lockPartitions(ctx context.Context, q *session, partitions []int) (last map[int]int64, err error) {
+	rows, err := queryRows(ctx, q, scanPartition, "lock-partitions", s.id, commaList(partitions))
 	if err != nil || len(rows) < len(partitions) {
 		return nil, cmp.Or(err, storekit.ErrNoStream)
 	}

@@ -24,19 +24,17 @@ func TestRoundTrips(t *testing.T) {
 		_, err := p.tryFetch(1)
 		noError(t, err)
 	}
-	busy := beginTx(t, p.db)
-	fetchNothing() // finds the group, and opens the second connection of an append
-	noError(t, busy.Rollback())
+	fetchNothing() // finds the group
 	var leases []store.Lease
 	checkTrips("fetch nothing", 1, fetchNothing)
-	checkTrips("append", 5, func() { p.appendTo(make([]int, 100)...) })
+	checkTrips("append", 1, func() { p.appendTo(make([]int, 100)...) })
 	checkTrips("fetch", 3, func() { leases = p.fetchLeases(100) })
 	checkTrips("renew", 1, func() {
 		_, err := p.store.Renew(t.Context(), store.RenewRequest{Stream: "orders", Group: "g", Leases: leases, LeaseDuration: time.Hour})
 		noError(t, err)
 	})
 	checkTrips("settle", 1, func() { p.ackLeases(leases) })
-	checkTrips("append to several partitions", 6, func() { p.appendTo(0, 1) })
+	checkTrips("append to several partitions", 1, func() { p.appendTo(0, 1) })
 	checkTrips("fetch from several partitions", 5, func() { leases = p.fetchLeases(2) })
 	checkTrips("settle in several partitions", 3, func() { p.ackLeases(leases) })
 	checkTrips("look at 100 groups", 1, func() {

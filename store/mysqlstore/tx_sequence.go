@@ -32,7 +32,8 @@ var errPending = errors.New("the stream may have pending events")
 // lookForPending asks whether the stream has pending events, and returns a function that waits for the answer: nil or errPending. Call it at least
 // once. The question has a connection before lookForPending returns, so you can wait for the answer while you hold another one.
 //
-// So an append need not wait for the answer before it writes. Its own statements cannot ask, because they would wait for open transactions.
+// So an append that sends one statement at a time need not wait for the answer before it writes. Its own statements cannot ask, because they
+// would wait for open transactions.
 func (m *mysqlStore) lookForPending(ctx context.Context, s *stream) func() error {
 	conn, err := m.db.Conn(ctx)
 	if err != nil {
@@ -55,25 +56,28 @@ func (m *mysqlStore) lookForPending(ctx context.Context, s *stream) func() error
 	return sync.OnceValue(func() error { return <-answer })
 }
 
+// pendingRow is an event in the table of pending events.
+type pendingRow struct {
+	arrival   int64
+	partition int
+}
+
+func scanPendingRow(rows *sql.Rows, r *pendingRow) error { return rows.Scan(&r.arrival, &r.partition) }
+
 // pendingBatch is the oldest pending events of a stream.
 type pendingBatch struct {
-	arrivals   []int64 // ascending
-	partitions []int   // ascending
-	newest     int64   // see [storekit.Moved]
+	rows   []pendingRow // by arrival
+	newest int64        // see [storekit.Moved]
 }
 
 // step is a [storekit.MoveStep]. It is safe to repeat, so an interrupted call counts as reading.
 func (p *pendingMove) step(ctx context.Context, wait bool) (storekit.Moved, error) {
 	m, s := p.store, p.stream
 	batch, err := p.chooseBatch(ctx)
-	if err != nil || len(batch.arrivals) == 0 {
+	if err != nil || len(batch.rows) == 0 {
 		return storekit.Moved{}, err
 	}
-	var dropped []*rheo.Event
-	err = m.runTransaction(ctx, readCommitted, func(q *session) (err error) {
-		dropped, err = s.moveBatch(ctx, q, batch, wait)
-		return err
-	})
+	dropped, err := p.moveRows(ctx, batch.rows, wait)
 	switch {
 	case errors.Is(err, storekit.ErrNoStream): // it was deleted, or the step has skipped a locked partition
 		return storekit.Moved{IsBusy: !wait}, nil
@@ -88,14 +92,14 @@ func (p *pendingMove) step(ctx context.Context, wait bool) (storekit.Moved, erro
 			(*report)(ctx, store.DroppedEvent{Stream: s.name, Partition: e.Partition, ID: e.ID, Type: e.Type})
 		}
 	}
-	return storekit.Moved{Last: batch.arrivals[len(batch.arrivals)-1], Newest: batch.newest}, nil
+	return storekit.Moved{Last: batch.rows[len(batch.rows)-1].arrival, Newest: batch.newest}, nil
 }
 
 // chooseBatch locks nothing. If another process moves some of the events meanwhile, the others are still the next ones.
 func (p *pendingMove) chooseBatch(ctx context.Context) (batch pendingBatch, err error) {
 	type row struct {
-		arrival          int64
-		partition, bytes int
+		pendingRow
+		bytes int
 	}
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.arrival, &r.partition, &r.bytes) }
 	rows, err := queryRows(ctx, p.store.pool, scan, "oldest-pending", p.stream.id, p.limit)
@@ -103,56 +107,127 @@ func (p *pendingMove) chooseBatch(ctx context.Context) (batch pendingBatch, err 
 		return batch, err
 	}
 	for i, bytes := 0, 0; i < len(rows) && bytes < storekit.MaxMovedBytes; i++ {
-		batch.arrivals, batch.partitions = append(batch.arrivals, rows[i].arrival), append(batch.partitions, rows[i].partition)
-		batch.newest, bytes = rows[i].arrival, bytes+rows[i].bytes
+		batch.rows = append(batch.rows, rows[i].pendingRow)
+		batch.newest = rows[i].arrival
+		bytes += rows[i].bytes
 	}
-	slices.Sort(batch.partitions)
-	batch.partitions = slices.Compact(batch.partitions)
-	if len(batch.arrivals) == len(rows) && len(rows) < p.limit {
+	if len(batch.rows) == len(rows) && len(rows) < p.limit {
 		return batch, nil
 	}
-	p.limit = min(2*len(batch.arrivals), storekit.MaxMovedEvents)
+	p.limit = min(2*len(batch.rows), storekit.MaxMovedEvents)
 	newest, err := queryRows(ctx, p.store.pool, scanNumber, "newest-pending", p.stream.id)
 	batch.newest = slices.Max(append(newest, batch.newest))
 	return batch, err
 }
 
-// moveBatch moves the events that are still pending. It drops events whose ID the log has, and returns those with another content.
-func (s *stream) moveBatch(ctx context.Context, q *session, batch pendingBatch, wait bool) (dropped []*rheo.Event, err error) {
-	lock := "lock-free-partitions"
+var errTakenMeanwhile = errors.New("another transaction has taken some of the events")
+
+// moveRows moves the events that are still pending. It drops events whose ID the log has, and returns those with another content.
+//
+// It plans without a lock, and its script fails if the plan no longer fits. Each new plan has fewer events to add, so it comes to an end.
+func (p *pendingMove) moveRows(ctx context.Context, rows []pendingRow, wait bool) (dropped []*rheo.Event, err error) {
+	m, s := p.store, p.stream
+	option := "SKIP LOCKED"
 	if wait {
-		lock = "lock-partitions"
+		option = ""
 	}
-	last, err := s.lockPartitions(ctx, q, lock, batch.partitions)
-	if err != nil {
-		return nil, err
+	for added := rows; len(rows) > 0; {
+		among := m.newStatement("pending-among", commaList(arrivalsOf(rows)))
+		steps := []step{m.newLock(s, partitionsOfRows(rows), option), newCheck(among, len(rows), errTakenMeanwhile)}
+		_, failure := m.runScript(ctx, script{level: readCommitted, steps: append(steps, m.listMoves(s, rows, added)...)})
+		switch before := len(added); {
+		case errors.Is(failure, errTakenMeanwhile):
+			rows, err = queryRows(ctx, m.pool, scanPendingRow, "still-pending", among)
+			added = rows
+			dropped = nil
+		case errorCode(failure) == codeDuplicate:
+			added, dropped, err = p.findNew(ctx, rows)
+			if err == nil && len(added) >= before {
+				err = failure
+			}
+		default:
+			return dropped, failure
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
-	pending, err := queryRows(ctx, q, s.scanEvent, "read-pending", commaList(batch.arrivals))
-	if err != nil || len(pending) == 0 {
-		return nil, err
-	}
-	events, arrivals := pointersTo(pending), make([]int64, len(pending))
-	for i, e := range events {
-		arrivals[i] = e.Sequence // the statement returns it in this column
-	}
-	known, err := s.readByID(ctx, q, "events-by-id", events)
-	if err != nil {
-		return nil, err
-	}
-	added, dropped, _ := known.addNew(events) // it is too late to refuse them
-	if err := s.extendLocked(ctx, q, added, last); err != nil {
-		return nil, err
-	}
-	return dropped, q.removePending(ctx, arrivals)
+	return nil, nil
 }
 
-func (q *session) removePending(ctx context.Context, arrivals []int64) error {
+// findNew returns the rows whose IDs are new to the log, and the events that differ from the first one with their ID.
+func (p *pendingMove) findNew(ctx context.Context, rows []pendingRow) (added []pendingRow, dropped []*rheo.Event, err error) {
+	q, s := p.store.pool, p.stream
+	pending, err := queryRows(ctx, q, s.scanEvent, "read-pending", commaList(arrivalsOf(rows)))
+	if err != nil {
+		return nil, nil, err
+	}
+	events := pointersTo(pending)
+	known, err := s.readByID(ctx, q, "events-by-id", events)
+	if err != nil {
+		return nil, nil, err
+	}
+	events, dropped, _ = known.addNew(events) // it is too late to refuse them
+	for _, e := range events {
+		added = append(added, pendingRow{arrival: e.Sequence, partition: e.Partition}) // the statement returns the arrival in this column
+	}
+	return added, dropped, nil
+}
+
+// listMoves returns steps that remove rows from the table of pending events, and add some of them to their partitions, which must be locked.
+func (m *mysqlStore) listMoves(s *stream, removed, added []pendingRow) (steps []step) {
+	counts := make(map[int]int)
+	for some := range slices.Chunk(added, maxListed) {
+		places := make([]clause, len(some))
+		for i, r := range some {
+			counts[r.partition]++
+			places[i] = newClause("WHEN $1 THEN $2", r.arrival, counts[r.partition])
+		}
+		from := m.newStatement("moved-rows", s.id, commaList(arrivalsOf(some)))
+		steps = append(steps, step{statement: m.newStatement("move-events", s.id, joinList(" ", places), from)})
+		if s.indexKeys {
+			steps = append(steps, step{statement: m.newStatement("move-keys", s.id, joinList(" ", places), from)})
+		}
+	}
+	if len(added) > 0 {
+		steps = append(steps, m.newExtension(s, counts))
+	}
+	for some := range slices.Chunk(removed, maxListed) {
+		steps = append(steps, step{statement: m.newRemoval(arrivalsOf(some))})
+	}
+	return steps
+}
+
+// newRemoval returns a statement that removes pending events.
+func (m *mysqlStore) newRemoval(arrivals []int64) clause {
 	rows := make([]clause, len(arrivals))
 	for i, arrival := range arrivals {
 		rows[i] = newClause("SELECT $1 AS arrival", arrival)
 	}
-	_, err := q.exec(ctx, "remove-pending", joinList(" UNION ALL ", rows))
+	return m.newStatement("remove-pending", joinList(" UNION ALL ", rows))
+}
+
+func (q *session) removePending(ctx context.Context, arrivals []int64) error {
+	_, err := q.execStatement(ctx, q.store.newRemoval(arrivals))
 	return err
+}
+
+func arrivalsOf(rows []pendingRow) []int64 {
+	arrivals := make([]int64, len(rows))
+	for i, r := range rows {
+		arrivals[i] = r.arrival
+	}
+	return arrivals
+}
+
+// partitionsOfRows returns the partitions of the rows, ascending.
+func partitionsOfRows(rows []pendingRow) []int {
+	partitions := make([]int, len(rows))
+	for i, r := range rows {
+		partitions[i] = r.partition
+	}
+	slices.Sort(partitions)
+	return slices.Compact(partitions)
 }
 
 // OnDrop implements [store.DropNotifier].

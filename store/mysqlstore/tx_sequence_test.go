@@ -47,24 +47,28 @@ func TestAStepMovesFewLargeEvents(t *testing.T) {
 	checkEqual(t, "moved events", queryValue[int64](t, p.db, "SELECT COUNT(*) FROM rheo_events"), 5)
 }
 
-// An append looks for pending events while it writes. It must begin again if there are some, also if the pool has one connection.
+// An append looks for pending events before or while it writes. It must begin again if there are some, also if the pool has one connection.
 func TestAppendYieldsToPendingEvents(t *testing.T) {
 	for _, conns := range []int{1, 2} {
-		p := newProcess(t, newDatabase(t), nil)
-		p.db.SetMaxOpenConns(conns)
-		for round := range int64(2) { // the second append expects them
-			p.commitEvents(rheo.Event{Key: "k"})
-			stored, err := p.stream.Append(t.Context(), rheo.Event{Key: "k"})
-			noError(t, err)
-			checkEqual(t, "the sequence of the later event", stored[0].Sequence, 2*round+2)
-		}
+		forEachForm(t, allForms, func(t *testing.T, dsn string) {
+			p := newProcess(t, dsn, nil)
+			p.db.SetMaxOpenConns(conns)
+			for round := range int64(2) { // the second append expects them
+				p.commitEvents(rheo.Event{Key: "k"})
+				stored, err := p.stream.Append(t.Context(), rheo.Event{Key: "k"})
+				noError(t, err)
+				checkEqual(t, "the sequence of the later event", stored[0].Sequence, 2*round+2)
+			}
+		})
 	}
 }
 
 func TestAppendStoresNothingIfItCannotLookForPendingEvents(t *testing.T) {
-	p := newProcess(t, newDatabase(t), nil)
-	execSQL(t, p.db, "DROP TABLE rheo_pending")
-	_, err := p.tryAppend(t.Context(), 0)
-	checkError(t, err, rheo.ErrRefused, "rheo_pending")
-	checkEqual(t, "events", queryValue[int64](t, p.db, "SELECT COUNT(*) FROM rheo_events"), 0)
+	forEachForm(t, allForms, func(t *testing.T, dsn string) {
+		p := newProcess(t, dsn, nil)
+		execSQL(t, p.db, "DROP TABLE rheo_pending")
+		_, err := p.tryAppend(t.Context(), 0)
+		checkError(t, err, rheo.ErrRefused, "rheo_pending")
+		checkEqual(t, "events", queryValue[int64](t, p.db, "SELECT COUNT(*) FROM rheo_events"), 0)
+	})
 }

@@ -37,8 +37,25 @@ SELECT part, first_seq, last_seq FROM {partitions} WHERE stream_id = $1 ORDER BY
 -- name: lock-partitions
 SELECT part, first_seq, last_seq FROM {partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE;
 
--- name: lock-free-partitions
-SELECT part, first_seq, last_seq FROM {partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE SKIP LOCKED;
+-- name: locked-partitions
+{partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND part IN ($2) FOR UPDATE $3;
+
+-- name: partition-as-expected
+-- It has a row if the partition ends with the sequence $3, or if none of its later events has the key $4.
+{partitions} WHERE stream_id = $1 AND part = $2 AND (last_seq = $3 OR last_seq > $3 AND LENGTH($4) > 0 AND NOT EXISTS (
+    SELECT 1 FROM {events} e FORCE INDEX (PRIMARY) WHERE e.stream_id = $1 AND e.part = $2 AND e.seq > $3 AND e.event_key = $4));
+
+-- name: note-lasts
+SELECT $3 INTO $4 FROM {partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND part IN ($2);
+
+-- name: last-of
+MAX(CASE part WHEN $1 THEN last_seq END);
+
+-- name: lasts
+SELECT last_seq FROM {partitions} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND part IN ($2) ORDER BY part;
+
+-- name: add-to-last
+UPDATE {partitions} FORCE INDEX (PRIMARY) SET last_seq = last_seq + $3 WHERE stream_id = $1 AND part IN ($2);
 
 -- name: reserve-sequences
 -- The reply has the argument of LAST_INSERT_ID, which saves a SELECT.
@@ -105,6 +122,31 @@ WHERE stream_id = $1 ORDER BY arrival LIMIT $2;
 
 -- name: newest-pending
 SELECT arrival FROM {pending} FORCE INDEX (by_stream) WHERE stream_id = $1 ORDER BY arrival DESC LIMIT 1;
+
+-- name: any-pending
+DUAL WHERE EXISTS (SELECT 1 FROM {pending} FORCE INDEX (by_stream) WHERE stream_id = $1);
+
+-- name: all-pending
+SELECT arrival, part FROM {pending} FORCE INDEX (by_stream) WHERE stream_id = $1 ORDER BY arrival;
+
+-- name: pending-among
+{pending} FORCE INDEX (PRIMARY) WHERE arrival IN ($1);
+
+-- name: still-pending
+SELECT arrival, part FROM $1 ORDER BY arrival;
+
+-- name: moved-rows
+{pending} w FORCE INDEX (PRIMARY) STRAIGHT_JOIN {partitions} p FORCE INDEX (PRIMARY) ON p.stream_id = $1 AND p.part = w.part
+WHERE w.arrival IN ($2);
+
+-- name: move-events
+-- $2 says which place each event has among those of its partition. With a join in place of CASE, MariaDB copies all payloads to a temporary table.
+INSERT INTO {events} (stream_id, part, seq, ts, id, event_key, type, metadata, payload)
+SELECT $1, w.part, p.last_seq + CASE w.arrival $2 END, w.ts, w.id, w.event_key, w.type, w.metadata, w.payload FROM $3;
+
+-- name: move-keys
+INSERT INTO {keys} (stream_id, part, seq, event_key)
+SELECT $1, w.part, p.last_seq + CASE w.arrival $2 END, w.event_key FROM $3 AND LENGTH(w.event_key) > 0;
 
 -- name: read-pending
 SELECT part, arrival, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (PRIMARY) WHERE arrival IN ($1) ORDER BY arrival;

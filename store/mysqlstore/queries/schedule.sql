@@ -11,7 +11,14 @@ VALUES ($1, $2, $3, 9223372036854775807, x'', 0, 0, 0, x'', x'', x'') ON DUPLICA
 -- name: lock-scheduled
 SELECT given.number, w.id, w.version
 FROM ($2) given STRAIGHT_JOIN {scheduled} w FORCE INDEX (PRIMARY) ON w.stream_id = $1 AND w.event_key = given.event_key AND w.name = given.name
-FOR UPDATE $3;
+FOR UPDATE;
+
+-- name: scheduled-among
+($2) given STRAIGHT_JOIN {scheduled} w FORCE INDEX (PRIMARY) ON w.stream_id = $1 AND w.event_key = given.event_key AND w.name = given.name
+WHERE w.version = given.version $3;
+
+-- name: still-scheduled
+SELECT given.number FROM $1;
 
 -- name: remove-scheduled
 DELETE w FROM ($2) given STRAIGHT_JOIN {scheduled} w FORCE INDEX (PRIMARY) ON w.stream_id = $1 AND w.event_key = given.event_key AND w.name = given.name;

@@ -6,7 +6,7 @@
 SHOW SESSION VARIABLES WHERE Variable_name IN (
     'version', 'max_allowed_packet', 'autocommit', 'tx_isolation', 'transaction_isolation', 'innodb_snapshot_isolation',
     'wsrep_on', 'wsrep_sync_wait', 'sql_select_limit', 'max_join_size', 'sql_safe_updates', 'sql_auto_is_null', 'unique_checks',
-    'max_sort_length', 'log_bin', 'binlog_format');
+    'max_sort_length', 'log_bin', 'binlog_format', 'sql_mode');
 
 -- name: any-stream
 SELECT id FROM {streams} LIMIT 1;
@@ -59,6 +59,29 @@ COMMIT AND NO CHAIN NO RELEASE;
 
 -- name: rollback
 ROLLBACK AND NO CHAIN NO RELEASE;
+
+-- name: two-statements
+DO 1; DO 2;
+
+-- name: block
+BEGIN NOT ATOMIC
+DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK AND NO CHAIN NO RELEASE; RESIGNAL; END;
+$1;
+END;
+
+-- name: count
+SELECT COUNT(*) FROM $1;
+
+-- name: count-for-check
+-- $1 is the comment by which find-abandoned knows the statement. The server shows each statement of a script by itself.
+SELECT $1 COUNT(*), $2 INTO @rheo_count, @rheo_check FROM $3;
+
+-- name: fail-unless-count
+-- MySQL has IF and SIGNAL only in stored procedures. But a subquery with two rows is an error everywhere.
+SET @rheo_passed = (SELECT 1 UNION ALL SELECT 1 FROM DUAL WHERE @rheo_count <> $1);
+
+-- name: last-check
+SELECT @rheo_check, @rheo_count;
 
 -- name: find-abandoned
 SELECT id FROM information_schema.processlist WHERE LOCATE($1, CAST(LEFT(info, 200) AS BINARY)) > 0;

@@ -1,0 +1,217 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// maxScriptBytes limits the events in the text of one script, which needs six times as much memory until it is sent.
+const maxScriptBytes = 7 << 20
+
+// writeAtOnce adds new events of a call to the log. It locks their partitions and commits in one round trip.
+func (s *stream) writeAtOnce(ctx context.Context, q *session, form scriptForm, c *appendCall, added []*rheo.Event) error {
+	m := q.store
+	sc := script{level: c.level()}
+	if c.yields {
+		sc.before = []step{newCheck(m.newStatement("any-pending", s.id), 0, errPending)}
+	}
+	first := append([]step{m.newLock(s, partitionsOf(c.events), "")}, m.listChecks(s, c, added)...)
+	if len(added) == 0 {
+		sc.steps = first
+		_, err := q.runScript(ctx, form, sc)
+		return err
+	}
+	partitions := partitionsOf(added)
+	readLasts := step{statement: m.newStatement("lasts", s.id, commaList(partitions)), isQuery: true}
+	var lasts []int64
+	err := errTooLarge
+	if totalSize(added) <= maxScriptBytes {
+		sc.steps = slices.Concat(first, m.listInserts(s, added), []step{readLasts})
+		lasts, err = q.runScript(ctx, form, sc)
+	}
+	if errors.Is(err, errTooLarge) {
+		err = q.runTransaction(ctx, readCommitted, func() error {
+			staged, err := q.stageEvents(ctx, added)
+			if err != nil {
+				return err
+			}
+			sc.steps = slices.Concat(first, m.listMoves(s, staged, staged), []step{readLasts})
+			lasts, err = q.runScript(ctx, form, sc)
+			return err
+		})
+	}
+	if err != nil {
+		return err
+	}
+	for _, e := range slices.Backward(added) {
+		i, _ := slices.BinarySearch(partitions, e.Partition)
+		e.Sequence = lasts[i]
+		lasts[i]--
+	}
+	return nil
+}
+
+// level returns the isolation level of the call's transaction. Its steps may search for rows that are gone.
+func (c *appendCall) level() isolation {
+	if len(c.steps) > 0 {
+		return readCommitted
+	}
+	return anyLevel
+}
+
+// newLock returns a step that keeps others from appending to the partitions. The option is empty, or SKIP LOCKED.
+func (m *mysqlStore) newLock(s *stream, partitions []int, option string) step {
+	return newCheck(m.newStatement("locked-partitions", s.id, commaList(partitions), newClause(option)), len(partitions), storekit.ErrNoStream)
+}
+
+// listChecks returns what must happen between the lock and the insert: the steps of the call, and a check of each expected sequence.
+func (m *mysqlStore) listChecks(s *stream, c *appendCall, added []*rheo.Event) []step {
+	steps := slices.Clone(c.steps)
+	if len(c.request.Expected) == 0 {
+		return steps
+	}
+	for _, partition := range partitionsOf(added) {
+		if want, isExpected := c.request.Expected[partition]; isExpected {
+			failure := fmt.Errorf("%w: %w: the last event of partition %d does not have the sequence %d", rheo.ErrConflict, store.ErrOtherLast, partition, want)
+			steps = append(steps, newCheck(m.newStatement("partition-as-expected", s.id, partition, want, c.request.OnlyKey), 1, failure))
+		}
+	}
+	return steps
+}
+
+// listInserts returns steps that add events to locked partitions. The program does not know where these end, so variables of the connection
+// have that.
+func (m *mysqlStore) listInserts(s *stream, events []*rheo.Event) []step {
+	partitions := partitionsOf(events)
+	lasts := make([]clause, len(partitions))
+	variables := make([]clause, len(partitions))
+	for i, partition := range partitions {
+		lasts[i] = m.newStatement("last-of", partition)
+		variables[i] = newClause("@rheo_last_" + strconv.Itoa(i))
+	}
+	counts := make(map[int]int)
+	rows := make([]clause, len(events))
+	var keys []clause
+	for i, e := range events {
+		counts[e.Partition]++
+		at, _ := slices.BinarySearch(partitions, e.Partition)
+		sequence := newClause("$1+$2", variables[at], counts[e.Partition])
+		rows[i] = s.newEventRow(e, sequence)
+		if s.indexKeys && e.Key != "" {
+			keys = append(keys, newRow(s.id, e.Partition, sequence, &e.Key))
+		}
+	}
+	steps := []step{
+		{statement: m.newStatement("note-lasts", s.id, commaList(partitions), commaList(lasts), commaList(variables))},
+		{statement: m.newStatement("insert-events", commaList(rows))},
+	}
+	if len(keys) > 0 {
+		steps = append(steps, step{statement: m.newStatement("insert-keys", commaList(keys))})
+	}
+	return append(steps, m.newExtension(s, counts))
+}
+
+// newExtension returns a step that moves the end of each partition by its count.
+func (m *mysqlStore) newExtension(s *stream, counts map[int]int) step {
+	partitions := slices.Sorted(maps.Keys(counts))
+	count := byPartition(partitions, func(i int) any { return counts[partitions[i]] })
+	return step{statement: m.newStatement("add-to-last", s.id, commaList(partitions), count)}
+}
+
+// stageEvents sends events that are too large for a script to the table of pending events, which needs no lock. The same transaction moves
+// them to the log, so nobody else ever sees them there.
+func (q *session) stageEvents(ctx context.Context, events []*rheo.Event) ([]pendingRow, error) {
+	for _, e := range events {
+		e.Sequence = 0
+	}
+	unused := &stream{id: storekit.RandomVersion()}
+	if err := unused.insertEvents(ctx, q, "insert-pending", events); err != nil {
+		return nil, err
+	}
+	return queryRows(ctx, q, scanPendingRow, "all-pending", unused.id)
+}
+
+// writeOneByOne is writeAtOnce for a server that takes one statement at a time. It needs fewer statements than a script, because it reads their
+// results. It commits only if mayCommit returns nil.
+func (s *stream) writeOneByOne(ctx context.Context, q *session, c *appendCall, added []*rheo.Event, mayCommit func() error) error {
+	partitions := partitionsOf(c.events)
+	checks := q.store.listChecks(s, c, added)
+	write := func() error {
+		if len(partitions) == 1 && len(checks) == 0 {
+			return s.extendPartition(ctx, q, added)
+		}
+		last, err := s.lockPartitions(ctx, q, partitions)
+		if err != nil {
+			return err
+		}
+		if _, err := q.runSteps(ctx, checks); err != nil {
+			return err
+		}
+		return s.extendLocked(ctx, q, added, last)
+	}
+	return q.runTransaction(ctx, c.level(), func() error {
+		if err := write(); err != nil {
+			return err
+		}
+		return mayCommit()
+	})
+}
+
+// extendPartition gives sequences to events of one partition, and inserts them. It needs one round trip less than a lock and extendLocked.
+func (s *stream) extendPartition(ctx context.Context, q *session, events []*rheo.Event) error {
+	result, err := q.execStatement(ctx, q.store.newStatement("reserve-sequences", s.id, events[0].Partition, len(events)))
+	if err != nil {
+		return err
+	}
+	if n, err := result.RowsAffected(); err != nil || n == 0 {
+		return cmp.Or(err, storekit.ErrNoStream)
+	}
+	last, err := result.LastInsertId()
+	if err != nil {
+		return err
+	}
+	for i, e := range events {
+		e.Sequence = last - int64(len(events)-1-i)
+	}
+	return s.writeLog(ctx, q, events)
+}
+
+// extendLocked gives sequences to events, and inserts them. Last is the result of lockPartitions.
+func (s *stream) extendLocked(ctx context.Context, q *session, events []*rheo.Event, last map[int]int64) error {
+	if len(events) == 0 {
+		return nil
+	}
+	for _, e := range events {
+		last[e.Partition]++
+		e.Sequence = last[e.Partition]
+	}
+	if err := s.writeLog(ctx, q, events); err != nil {
+		return err
+	}
+	partitions := partitionsOf(events)
+	_, err := q.exec(ctx, "set-last", s.id, commaList(partitions), byPartition(partitions, func(i int) any { return last[partitions[i]] }))
+	return err
+}
+
+// writeLog inserts events that have their sequences, and their keys if the stream has IndexKeys.
+func (s *stream) writeLog(ctx context.Context, q *session, events []*rheo.Event) error {
+	if err := s.insertEvents(ctx, q, "insert-events", events); err != nil || !s.indexKeys {
+		return err
+	}
+	var rows []clause
+	for _, e := range events {
+		if e.Key != "" {
+			rows = append(rows, newRow(s.id, e.Partition, e.Sequence, e.Key))
+		}
+	}
+	return q.insertRows(ctx, "insert-keys", rows, store.MaxKeyBytes)
+}

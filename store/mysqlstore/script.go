@@ -1,0 +1,202 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"slices"
+)
+
+// script is a transaction whose statements are all known before it begins. If the server gets them in one round trip, it holds their locks only
+// while it works. Otherwise all other writers of a partition wait while each message crosses the network.
+//
+// A script cannot ask the program what to do next. In place of that it has checks, which end it with a rollback and an error:
+//
+//	script{steps: []step{
+//		newCheck(partitionsForUpdate, 2, storekit.ErrNoStream), // locks two rows, if both exist
+//		{statement: insert},
+//	}}
+type script struct {
+	level  isolation
+	before []step // run before the transaction begins
+	steps  []step
+}
+
+// step is a statement of a script.
+type step struct {
+	statement clause
+	isQuery   bool // the statement selects one column of numbers, which are added to the result of the script
+	// If failure is set, the step is a check, and its statement is what follows FROM. The script fails unless that has so many rows.
+	rows    int
+	failure error
+}
+
+func newCheck(from clause, rows int, failure error) step {
+	return step{statement: from, rows: rows, failure: failure}
+}
+
+// scriptForm is how a script travels to the server.
+type scriptForm int32
+
+const (
+	unknownForm    scriptForm = iota
+	oneByOne                  // a round trip for each statement
+	asBlock                   // a compound statement, which only MariaDB takes outside of a stored procedure
+	withSemicolons            // needs multiStatements in the connection string
+)
+
+// findScriptForm returns the best form that the server and the pool allow. It asks only the first time.
+func (m *mysqlStore) findScriptForm(ctx context.Context) (form scriptForm, err error) {
+	if server := m.server.Load(); server != nil && server.scriptForm() != unknownForm {
+		return server.scriptForm(), nil
+	}
+	err = m.withConn(ctx, "", func(q *session) error {
+		server, err := m.findServer(ctx, q.conn)
+		if err != nil {
+			return err
+		}
+		if server.scriptForm() == unknownForm {
+			switch err := q.controlTransaction(ctx, "two-statements", reading); {
+			case err == nil:
+				server.form.Store(int32(withSemicolons))
+			case errorCode(err) == codeSyntax:
+				server.form.Store(int32(oneByOne))
+			default:
+				return err
+			}
+		}
+		form = server.scriptForm()
+		return nil
+	})
+	return form, err
+}
+
+func (s *server) scriptForm() scriptForm { return scriptForm(s.form.Load()) }
+
+// runScript runs a script on a connection of the pool. It begins again after a deadlock.
+func (m *mysqlStore) runScript(ctx context.Context, sc script) (result []int64, err error) {
+	form, err := m.findScriptForm(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = m.withRetries(ctx, func(q *session) (err error) {
+		result, err = q.runScript(ctx, form, sc)
+		return err
+	})
+	return result, err
+}
+
+// runScript runs a script, and commits. If the session is in a transaction, the script continues that.
+func (q *session) runScript(ctx context.Context, form scriptForm, sc script) (result []int64, err error) {
+	if form != oneByOne {
+		return q.sendScript(ctx, form, sc)
+	}
+	if _, err := q.runSteps(ctx, sc.before); err != nil {
+		return nil, err
+	}
+	err = q.runTransaction(ctx, sc.level, func() (err error) {
+		result, err = q.runSteps(ctx, sc.steps)
+		return err
+	})
+	return result, err
+}
+
+// runSteps makes a round trip for each step.
+func (q *session) runSteps(ctx context.Context, steps []step) (result []int64, err error) {
+	for _, s := range steps {
+		var numbers []int64
+		switch {
+		case s.failure != nil:
+			numbers, err = queryRows(ctx, q, scanNumber, "count", s.statement)
+			if err == nil && numbers[0] != int64(s.rows) {
+				err = s.failure
+			}
+		case s.isQuery:
+			numbers, err = queryStatement(ctx, q, scanNumber, s.statement)
+			result = append(result, numbers...)
+		default:
+			_, err = q.execStatement(ctx, s.statement)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return result, nil
+}
+
+// sendScript runs a script in one round trip.
+func (q *session) sendScript(ctx context.Context, form scriptForm, sc script) (result []int64, err error) {
+	m, server := q.store, q.store.server.Load()
+	var begin []step
+	if !q.inTransaction {
+		begin = []step{{statement: m.newStatement("begin")}}
+	}
+	steps := slices.Concat(sc.before, begin, sc.steps)
+	var statements []clause
+	for i, s := range steps {
+		if len(begin) > 0 && i == len(sc.before) && server.needsLevel(sc.level) {
+			statements = append(statements, m.newStatement("read-committed"))
+		}
+		if s.failure == nil {
+			statements = append(statements, server.addOverrides(s.statement))
+			continue
+		}
+		count := m.newStatement("count-for-check", newClause(q.tag), i, s.statement)
+		statements = append(statements, server.addOverrides(count), m.newStatement("fail-unless-count", s.rows))
+	}
+	statements = append(statements, m.newStatement("commit"))
+	whole := newClause("$1", joinList(";\n", statements))
+	if form == asBlock {
+		whole = m.newStatement("block", whole)
+	}
+	isSent := false
+	err = q.sendText(ctx, server, whole, writing, func(conn SQLExecutor, text string, _ []any) (err error) {
+		isSent = true
+		result, err = readAllNumbers(ctx, conn, text)
+		return err
+	})
+	if !isSent {
+		return nil, err
+	}
+	q.inTransaction = false
+	if err == nil || q.isBroken {
+		return result, err
+	}
+	q.rollback(ctx)
+	if errorCode(err) == codeManyRows {
+		return nil, cmp.Or(q.findFailure(ctx, steps), err)
+	}
+	return nil, err
+}
+
+// findFailure returns the error of the check that has ended a script, or nil if its last check has passed.
+func (q *session) findFailure(ctx context.Context, steps []step) error {
+	type check struct{ step, rows int }
+	last, err := queryRows(ctx, q, func(rows *sql.Rows, c *check) error { return rows.Scan(&c.step, &c.rows) }, "last-check")
+	if err != nil {
+		return err
+	}
+	if c := last[0]; c.step < len(steps) && c.rows != steps[c.step].rows {
+		return steps[c.step].failure
+	}
+	return nil
+}
+
+// readAllNumbers returns the rows of all results. It reads to the end, because the last result is that of the commit.
+func readAllNumbers(ctx context.Context, conn SQLExecutor, text string) (numbers []int64, err error) {
+	rows, err := conn.QueryContext(ctx, text)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = rows.Close() }() // Err returns its error
+	for hasResult := true; hasResult; hasResult = rows.NextResultSet() {
+		for rows.Next() {
+			var n int64
+			if err := rows.Scan(&n); err != nil {
+				return nil, err
+			}
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers, rows.Err()
+}
