@@ -26,8 +26,16 @@ func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []
 	if err != nil {
 		return nil, 0, err
 	}
+	bytes := 0
+	for i := range events {
+		bytes += len(events[i].Payload)
+	}
+	isLarge := bytes > maxCommitSize
+	if isLarge {
+		ctx = context.WithoutCancel(ctx) // the caller must not get its memory back before the commit has ended
+	}
 	for {
-		a := &appendCall{stream: s, request: r, events: events}
+		a := &appendCall{stream: s, request: r, events: events, isLarge: isLarge}
 		for i := range events {
 			if _, err := s.findPartition(events[i].Partition); err != nil {
 				return nil, 0, err
@@ -66,7 +74,8 @@ type appendCall struct {
 	duplicates int
 	repeated   []repeatedEvent
 	parts      []*appendPart
-	size       int // in bytes
+	size       int  // in bytes
+	isLarge    bool // the committer reads the payloads from the memory of the caller
 }
 
 // repeatedEvent is an event whose ID an earlier event of the same append has. Both are indexes.
@@ -77,7 +86,7 @@ type appendPart struct {
 	partition *partition
 	items     []int // the index of each event in the append
 	ids       []string
-	encoded   encodedEvents
+	encoded   []*encodedEvents
 	check     idCheck
 }
 
@@ -97,8 +106,14 @@ func (a *appendCall) prepareParts(db *database) error {
 		if len(part.items) == 0 {
 			continue
 		}
-		part.encodeEvents(a.events)
-		a.size += part.encoded.len()
+		if a.isLarge {
+			part.referToEvents(a.events)
+		} else {
+			part.encodeEvents(a.events)
+		}
+		for _, encoded := range part.encoded {
+			a.size += encoded.len()
+		}
 		a.parts = append(a.parts, part)
 	}
 	return nil
@@ -208,7 +223,7 @@ func (part *appendPart) encodeEvents(events []rheo.Event) {
 		heads += perHead + len(events[i].ID) + len(events[i].Key) + len(events[i].Type)
 		payloads += len(events[i].Payload)
 	}
-	part.encoded = encodedEvents{
+	encoded := &encodedEvents{
 		heads:    make([]byte, 0, heads),
 		payloads: make([]byte, 0, payloads),
 		ends:     make([]offset, 0, len(part.items)),
@@ -216,7 +231,18 @@ func (part *appendPart) encodeEvents(events []rheo.Event) {
 	}
 	var buffer []byte
 	for _, i := range part.items {
-		buffer = part.encoded.add(&events[i], buffer)
+		buffer = encoded.add(&events[i], buffer)
+	}
+	part.encoded = []*encodedEvents{encoded}
+}
+
+// referToEvents is like encodeEvents, but does not copy the payloads. The blocks and the pages of bbolt are two copies already.
+func (part *appendPart) referToEvents(events []rheo.Event) {
+	for _, i := range part.items {
+		e := &events[i]
+		encoded := &encodedEvents{payloads: e.Payload}
+		encoded.addHead(e, nil)
+		part.encoded = append(part.encoded, encoded)
 	}
 }
 
@@ -244,7 +270,7 @@ func (a *appendCall) stageEvents(b *batch) error {
 		if len(p.staged) == 0 {
 			b.partitions = append(b.partitions, p)
 		}
-		p.staged = append(p.staged, &part.encoded)
+		p.staged = append(p.staged, part.encoded...)
 		p.ids.push(part.ids)
 	}
 	b.wakes = append(b.wakes, a.stream.watchers)

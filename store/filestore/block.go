@@ -266,6 +266,12 @@ type encodedEvents struct {
 
 // add encodes an event. It uses the memory of buffer, and returns it for the next event.
 func (p *encodedEvents) add(e *rheo.Event, buffer []byte) []byte {
+	p.payloads = append(p.payloads, e.Payload...)
+	return p.addHead(e, buffer)
+}
+
+// addHead is like add, for an event whose payload is at the end of the payloads already.
+func (p *encodedEvents) addHead(e *rheo.Event, buffer []byte) []byte {
 	head := binary.LittleEndian.AppendUint64(buffer[:0], uint64(e.Timestamp.UnixMicro()))
 	head = appendString(head, e.ID)
 	head = appendString(head, e.Key)
@@ -277,7 +283,6 @@ func (p *encodedEvents) add(e *rheo.Event, buffer []byte) []byte {
 	p.heads = binary.AppendUvarint(p.heads, uint64(len(head)))
 	p.heads = binary.AppendUvarint(p.heads, uint64(len(e.Payload)))
 	p.heads = append(p.heads, head...)
-	p.payloads = append(p.payloads, e.Payload...)
 	p.ends = append(p.ends, offset{len(p.heads), len(p.payloads)})
 	p.times = append(p.times, e.Timestamp.UnixMicro())
 	return head

@@ -3,6 +3,7 @@ package sqlitestore
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -168,19 +169,23 @@ func (a *appendCall) insertAdded(ctx context.Context, tx *transaction) (inserted
 
 // insertRows returns how many of the rows had a new ID.
 func (a *appendCall) insertRows(ctx context.Context, tx *transaction, rows []int) (inserted int64, err error) {
-	const columns = 9
+	const columns, largePayload = 9, 64 << 10
 	names := batchNames
 	if a.stream.config.IndexKeys {
 		names = indexedBatchNames
 	}
 	args := make([]any, 0, columns*min(len(rows), batchSizes[0]))
-	for _, size := range batchSizes {
+	sizes := batchSizes
+	if slices.ContainsFunc(rows, func(i int) bool { return len(a.rows[i].payload) > largePayload }) {
+		sizes = []int{1} // the driver copies all values of a statement, and SQLite does so again
+	}
+	for _, size := range sizes {
 		for ; len(rows) >= size; rows = rows[size:] {
 			args = args[:0]
 			for _, i := range rows[:size] {
 				r := &a.rows[i]
 				args = append(args, a.stream.placeOf(r.partition, a.sequences[i]), a.stream.id, a.stream.logOf(r.partition),
-					r.id, r.timestamp, r.key, r.class, r.metadata, r.payload)
+					r.id, r.timestamp, r.key, r.class, r.metadata, string(r.payload))
 			}
 			n, err := tx.write(ctx, names[size], args...)
 			if err != nil {

@@ -15,8 +15,8 @@ type eventRow struct {
 	partition      int
 	id, key, class string
 	timestamp      int64
-	metadata       any // a JSON object as a string, or nil
-	payload        string
+	metadata       any    // a JSON object as a string, or nil
+	payload        []byte // of the caller; each statement makes its own copy, so that a large append is never copied as a whole
 }
 
 // newRows encodes events on the goroutine of the caller, because the goroutine that writes is busier.
@@ -26,7 +26,7 @@ func newRows(events []rheo.Event) ([]eventRow, error) {
 		e := &events[i]
 		rows[i] = eventRow{
 			partition: e.Partition, id: e.ID, key: e.Key, class: e.Type,
-			timestamp: e.Timestamp.UnixMicro(), payload: string(e.Payload),
+			timestamp: e.Timestamp.UnixMicro(), payload: e.Payload,
 		}
 		if len(e.Metadata) == 0 {
 			continue

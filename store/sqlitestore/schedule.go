@@ -40,7 +40,7 @@ func (s *sqliteStore) Schedule(ctx context.Context, r store.ScheduleRequest, eve
 		for i := 0; i < len(events) && err == nil; i++ {
 			e, row := &events[i], &rows[i]
 			_, err = tx.write(ctx, "schedule",
-				st.id, e.Key, e.Name, e.At.UnixMicro(), e.Version, e.Partition, e.ID, row.timestamp, e.Type, row.metadata, row.payload)
+				st.id, e.Key, e.Name, e.At.UnixMicro(), e.Version, e.Partition, e.ID, row.timestamp, e.Type, row.metadata, string(row.payload))
 		}
 		return err
 	})
