@@ -26,7 +26,18 @@ that stay there. The rows:
 
 Each row ends after --events events or after --time. ALLOCS are the allocations
 for each event. P50 and P99 are milliseconds from the append to the handler. In
-a cycle, most of that is waiting, because the callers append without a pause.`
+a cycle, most of that is waiting, because the callers append without a pause.
+
+With --processes, it shows whether more processes do more work on your server.
+Each simulated process has its own connections. Run it where your service runs,
+so that the network is the same. It deletes its streams. The rows:
+
+  append        each process appends one event after the other
+  consume       each process runs a consumer of one group, on a backlog
+
+BUSY is the share of the time in which the handlers had an event. For example:
+
+  rheo --store URL bench --processes 20 --handler-time 100ms --partitions 1`
 
 type benchOptions struct {
 	events, partitions, payload int
@@ -35,11 +46,17 @@ type benchOptions struct {
 	limit                       time.Duration
 	payloadJSON                 []byte
 	streamPrefix                string
+	processes                   []int
+	handlerTime                 time.Duration
 }
 
 func (a *app) newBenchCommand() *cobra.Command {
 	var o benchOptions
-	cmd := a.newCommand("bench [flags]", "Measure how fast a store is", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	var cmd *cobra.Command
+	cmd = a.newCommand("bench [flags]", "Measure how fast a store is", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		if err := a.completeFleetOptions(&o, cmd.Flags()); err != nil {
+			return err
+		}
 		return a.runBenchmark(ctx, &o)
 	})
 	cmd.Long = benchHelp
@@ -52,6 +69,9 @@ func (a *app) newBenchCommand() *cobra.Command {
 	addInt(cmd, &o.maxInFlight, "max-in-flight", 1000, 1, 2*store.MaxBatch, "how many events the consumer may hold")
 	o.limit = time.Second
 	cmd.Flags().Var(durationFlag{&o.limit, 10 * time.Millisecond, time.Hour}, "time", "the longest time for each row")
+	addInts(cmd, &o.processes, "processes", nil, 1, 1000, "simulate so many processes, as in 20 or 1,5,20")
+	o.handlerTime = 100 * time.Millisecond
+	cmd.Flags().Var(durationFlag{&o.handlerTime, time.Millisecond, time.Minute}, "handler-time", "with --processes: how long each handler takes")
 	return cmd
 }
 
@@ -76,19 +96,30 @@ type benchResult struct {
 	AllocsPerEvent  float64  `json:"allocs_per_event"`
 	P50Milliseconds *float64 `json:"p50_ms,omitempty"`
 	P99Milliseconds *float64 `json:"p99_ms,omitempty"`
+	// These are only for --processes:
+	Processes    int      `json:"processes,omitempty"`
+	SpeedUp      float64  `json:"speed_up,omitempty"`      // compared with one process
+	HandlersBusy *float64 `json:"handlers_busy,omitempty"` // 0 to 1
 }
 
 func (a *app) runBenchmark(ctx context.Context, o *benchOptions) error {
 	o.payloadJSON = []byte(`"` + strings.Repeat("x", o.payload-2) + `"`)
-	o.maxInFlight = max(o.maxInFlight, o.concurrency)
+	if o.maxInFlight > 0 { // otherwise the consumer chooses
+		o.maxInFlight = max(o.maxInFlight, o.concurrency)
+	}
 	o.streamPrefix = "bench-" + time.Now().UTC().Format("20060102-150405.000")
 	report := benchReport{
 		Go: runtime.Version(), System: runtime.GOOS + "/" + runtime.GOARCH, CPUs: runtime.GOMAXPROCS(0),
 		Partitions: o.partitions, Payload: o.payload, Results: []benchResult{},
 	}
+	heading, formatRow := benchHeading, (*benchResult).formatRow
+	if len(o.processes) > 0 {
+		heading = o.formatFleetHeading()
+		formatRow = (*benchResult).formatFleetRow
+	}
 	if !a.json {
 		if err := a.printText("%s, %s, %s; %s, payloads of %s\n%s", report.Go, report.System, countOf(report.CPUs, "CPU"),
-			countOf(o.partitions, "partition"), countOf(o.payload, "byte"), benchHeading); err != nil {
+			countOf(o.partitions, "partition"), countOf(o.payload, "byte"), heading); err != nil {
 			return err
 		}
 	}
@@ -97,17 +128,23 @@ func (a *app) runBenchmark(ctx context.Context, o *benchOptions) error {
 		if a.json {
 			return nil
 		}
-		return a.printText("%s", r.formatRow())
+		return a.printText("%s", formatRow(&r))
 	}); err != nil {
 		return err
 	}
 	if a.json {
 		return writeJSON(a.stdout, report)
 	}
+	if len(o.processes) > 0 {
+		return a.printText("\n%s", judgeFleet(report.Results))
+	}
 	return nil
 }
 
 func (a *app) benchStores(ctx context.Context, o *benchOptions, report func(benchResult) error) error {
+	if len(o.processes) > 0 {
+		return a.benchFleets(ctx, o, report)
+	}
 	if a.storeFlag != "" {
 		return a.benchStore(ctx, a.storeFlag, o, report)
 	}

@@ -42,6 +42,10 @@ func (m *measurement) measureRow(ctx context.Context) (benchResult, error) {
 	if err := m.run(m, ctx); err != nil {
 		return benchResult{}, err
 	}
+	return m.newResult(), ctx.Err()
+}
+
+func (m *measurement) newResult() benchResult {
 	events := m.done.Load()
 	r := benchResult{
 		Operation: m.operation, BatchSize: m.batchSize, Callers: m.callers, Events: events, Seconds: m.elapsed.Seconds(),
@@ -51,7 +55,7 @@ func (m *measurement) measureRow(ctx context.Context) (benchResult, error) {
 		slices.Sort(m.latencies)
 		r.P50Milliseconds, r.P99Milliseconds = m.findPercentile(50), m.findPercentile(99)
 	}
-	return r, ctx.Err()
+	return r
 }
 
 // findPercentile returns milliseconds. The latencies must be sorted.
@@ -118,11 +122,13 @@ func (m *measurement) measureAppend(ctx context.Context) error {
 	return m.measureCall(func() error { return m.appendEvents(ctx, &m.done) })
 }
 
+// fillBatch is the size of the appends that make a backlog.
+const fillBatch = 1000
+
 // measureFetch calls the store directly, without a consumer.
 func (m *measurement) measureFetch(ctx context.Context) error {
-	const fill = 1000
-	for left := m.options.events; left > 0; left -= fill {
-		if _, err := m.stream.Append(ctx, m.newEvents(min(left, fill))...); err != nil {
+	for left := m.options.events; left > 0; left -= fillBatch {
+		if _, err := m.stream.Append(ctx, m.newEvents(min(left, fillBatch))...); err != nil {
 			return err
 		}
 	}
