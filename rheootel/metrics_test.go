@@ -108,7 +108,7 @@ func TestLostLeaseCounters(t *testing.T) {
 
 // waitForRenewal waits until a receiver that was created just now has renewed its leases once.
 func (p *process) waitForRenewal() {
-	time.Sleep(5 * time.Second) // a third of the duration of a lease
+	time.Sleep(4 * time.Second) // as for a slow handler
 	synctest.Wait()
 }
 
