@@ -93,6 +93,9 @@ func (s *Stream) appendEvents(ctx context.Context, partition int, events []Event
 	stored, err := s.observeAppend(ctx, observe.OperationAppend, events, func(ctx context.Context, metadata map[string]string) ([]Event, int, error) {
 		return s.appendInto(ctx, s.client.store, partition, events, metadata)
 	})
+	if err == nil {
+		s.markAppended(ctx, stored)
+	}
 	return stored, s.wrapError("append to", err)
 }
 

@@ -19,7 +19,8 @@ type maintenance struct {
 	client *Client
 	cancel context.CancelFunc
 	done   sync.WaitGroup
-	joined chan struct{} // receives a value when a group has got a consumer
+	joined chan struct{}     // receives a value when a group has got a consumer
+	toMark chan []StreamInfo // see markStreams
 
 	isFailing bool
 	trimmed   map[string]trimmedStream // by name
@@ -41,7 +42,9 @@ const (
 func startMaintenance(ctx context.Context, c *Client) *maintenance {
 	ctx, cancel := context.WithCancel(ctx)
 	m := &maintenance{client: c, cancel: cancel, joined: make(chan struct{}, 1), trimmed: make(map[string]trimmedStream)}
+	m.toMark = make(chan []StreamInfo, 1)
 	m.done.Go(func() { m.run(ctx) })
+	m.done.Go(func() { m.markStreams(ctx) })
 	if finder, ok := c.ownStore.(store.DueFinder); ok {
 		m.done.Go(func() { m.pollIdleGroups(ctx, finder) })
 	}
@@ -88,6 +91,10 @@ func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
 		infos, err = m.client.store.Streams(store.AllowPending(ctx), names...)
 		return err
 	})
+	select {
+	case m.toMark <- infos:
+	default: // it is still busy with an earlier round
+	}
 	wait := keepAliveInterval
 	for i := range infos {
 		if infos[i].Config.hasLimits() {

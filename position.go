@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/excerpt"
-	"github.com/rheo-go/rheo/store"
 )
 
 // Position is a place in a stream. It is text, so that you can keep it in a file, a column or a cookie. [Stream.Tail] sets it to the
@@ -101,21 +100,14 @@ func (s *Stream) resolveTime(ctx context.Context, info *StreamInfo, t time.Time)
 	if err := checkTimestamp(t); err != nil {
 		return nil, err
 	}
+	found, err := s.findFirst(ctx, info, info.Last, timesSince(t), false)
+	if err != nil {
+		return nil, err
+	}
 	after := slices.Clone(info.Last)
-	for partition := range after {
-		found, _, err := s.client.store.Query(ctx, store.QueryRequest{
-			Stream: s.name,
-			Where: []store.Predicate{
-				{Field: "partition", Op: "=", Values: []any{jsonNumber(partition)}},
-				{Field: "timestamp", Op: ">=", Values: []any{t.UTC()}},
-			},
-			Limit: 1,
-		})
-		if err != nil {
-			return nil, err
-		}
-		if len(found) > 0 {
-			after[partition] = found[0].Sequence - 1
+	for partition, first := range found {
+		if first.Sequence > 0 {
+			after[partition] = first.Sequence - 1
 		}
 	}
 	return after, nil

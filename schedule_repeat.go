@@ -282,12 +282,18 @@ func (r *repetition) checkLogged(
 		case l.sequence > last:
 			lost = append(lost, l.at)
 		default:
-			atSequence := store.Predicate{Field: "sequence", Op: ">=", Values: []any{jsonNumber(int(l.sequence))}}
-			other, err := r.stream.findOne(store.AllowPending(ctx), r.partition, l.sequence, false, atSequence)
+			other, _, err := r.stream.client.store.Query(store.AllowPending(ctx), store.QueryRequest{
+				Stream: r.stream.name,
+				Where: []store.Predicate{
+					{Field: "partition", Op: "=", Values: []any{jsonNumber(r.partition)}},
+					{Field: "sequence", Op: "=", Values: []any{jsonNumber(int(l.sequence))}},
+				},
+				Limit: 1,
+			})
 			if err != nil {
 				return nil, nil, err
 			}
-			if other != nil && other.ID != id {
+			if len(other) > 0 && other[0].ID != id {
 				lost = append(lost, l.at)
 			}
 		}

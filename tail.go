@@ -26,7 +26,7 @@ func (s *Stream) Tail(ctx context.Context, filter Filter, at *Position) iter.Seq
 		at = &next
 	}
 	return func(yield func(Event, error) bool) {
-		t := tail{stream: s, at: at, yield: func(e Event) bool { return yield(e, nil) }}
+		t := tail{stream: s, at: at, size: newPageSize(maxPageSize), yield: func(e Event) bool { return yield(e, nil) }}
 		if err := t.run(ctx, filter); err != nil {
 			yield(Event{}, s.wrapError("tail", err))
 		}
@@ -42,6 +42,7 @@ type tail struct {
 	after    []int64     // the last sequence that was read, by partition
 	read     []eventMark // the last event that was read, by partition
 	at       *Position
+	size     pageSize
 	yield    func(Event) bool
 
 	checked   int       // the partition that was last read although it had nothing new
@@ -197,12 +198,12 @@ func (t *tail) isToCheck(partition int) bool {
 //
 // An event that is missing was erased, or the reply is from the past. So only a later event lets the tail pass it.
 func (t *tail) readPage(ctx context.Context, partition int) (page []Event, more bool, err error) {
-	const pageSize = 500
 	after := t.after[partition]
 	page, err = t.stream.client.store.Read(ctx, store.ReadRequest{
-		Stream: t.stream.name, StreamID: t.streamID, Partition: partition, After: max(after-1, 0), Limit: pageSize,
+		Stream: t.stream.name, StreamID: t.streamID, Partition: partition, After: max(after-1, 0), Limit: t.size.count,
 	})
-	more = len(page) == pageSize
+	page, more = cutPage(page, t.size.count)
+	t.size.adaptTo(page)
 	if err != nil || len(page) == 0 || page[0].Sequence > after {
 		return page, more, err
 	}

@@ -218,7 +218,7 @@ func (b *batch) removeStreamData(number uint32, partitions int, left *int) error
 		return err
 	}
 	for p := range partitions {
-		for _, letter := range []byte{eventsLetter, indexLetter, keysLetter, timesLetter, namesLetter} {
+		for _, letter := range []byte{eventsLetter, indexLetter, keysLetter, timesLetter, namesLetter, marksLetter} {
 			name := bucketName(letter, number, uint32(p))
 			if *left == 0 || b.tx.Bucket(name) == nil {
 				continue

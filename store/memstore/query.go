@@ -6,7 +6,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Read implements [rheo.Store].
@@ -32,15 +31,10 @@ func (m *memStore) Query(ctx context.Context, r store.QueryRequest) (events []rh
 	if err != nil {
 		return nil, false, err
 	}
-	var from storekit.Source = source{s}
-	plan := storekit.PlanQuery(r, len(s.partitions))
-	if keys := plan.Keys(); keys != nil && s.partitions[0].keys != nil {
-		from = storekit.OnlyKeys(source{s}, keys)
-	}
-	return storekit.Query(ctx, from, r, len(s.partitions))
+	return source{s}.Query(ctx, r, nil)
 }
 
-// source implements [storekit.KeySource].
+// source implements [storekit.KeySource] and [rheo.SearchLog].
 type source struct{ *stream }
 
 func (s source) Last(_ context.Context, partition int) (int64, error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -116,6 +117,7 @@ type partition struct {
 	sequences map[string]int64     // by ID
 	keys      keyIndex             // nil without IndexKeys
 	kept      map[int64]rheo.Event // removed events that a group still needs
+	marks     map[store.Block]store.TimeMark
 }
 
 func newPartition(number int, indexKeys bool) *partition {

@@ -177,6 +177,9 @@ func (m *mongoStore) removeStream(ctx context.Context, d *deletion, maxSteps *in
 	if err := m.deleteScheduled(ctx, s.log); err != nil {
 		return err
 	}
+	if err := m.deleteTimeMarks(ctx, s.log); err != nil {
+		return err
+	}
 	groups, err := m.findGroups(ctx, s, nil)
 	if err != nil {
 		return err

@@ -124,23 +124,34 @@ func (m *mongoStore) Query(ctx context.Context, r store.QueryRequest) (events []
 	if err != nil {
 		return nil, false, err
 	}
-	q := &query{QueryPlan: storekit.PlanQuery(r, len(s.lasts)), store: m, stream: s}
+	return searchLog{m, s}.Query(ctx, r, nil)
+}
+
+// Query implements [rheo.SearchLog].
+func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
+	m, s := l.store, l.stream
+	ctx, err = m.begin(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	q := &query{QueryPlan: storekit.PlanSearch(r, len(s.lasts), within), store: m, stream: s}
+	q.page = q.NewPage()
 	switch {
 	case len(q.Partitions) == 0:
+	case within != nil:
+		err = q.readRanges(ctx)
 	case r.ByTime:
-		events, err = q.byTime(ctx)
+		err = q.byTime(ctx)
 	default:
-		events, err = q.bySequence(ctx)
+		err = q.bySequence(ctx)
 	}
-	if err == nil && (len(events) == 0 || q.sawOther) { // perhaps another process has deleted the stream
+	if err == nil && (q.page.Len() == 0 || q.sawOther) { // perhaps another process has deleted the stream
 		_, err = m.findSameStream(ctx, s.name, s.identity)
 	}
 	if err != nil {
 		return nil, false, err
 	}
-	if more = len(events) > r.Limit; more {
-		events = events[:r.Limit]
-	}
+	events, more = q.page.Finish()
 	return events, more, nil
 }
 
@@ -149,33 +160,42 @@ type query struct {
 	storekit.QueryPlan
 	store    *mongoStore
 	stream   *stream
-	isLocal  bool // it also reads what no majority has yet
-	sawOther bool // see stream.isOther
+	page     *storekit.Page // nil for the selection of a fetch
+	isLocal  bool           // it also reads what no majority has yet
+	sawOther bool           // see stream.isOther
 }
 
-// bySequence returns one event more than the limit, if there are so many.
-func (q *query) bySequence(ctx context.Context) ([]rheo.Event, error) {
+// readRanges fills the page with events of the ranges that a search has chosen.
+func (q *query) readRanges(ctx context.Context) error {
+	filters := make(bson.A, len(q.Partitions))
+	for i, partition := range q.Partitions {
+		first, last := q.Bounds(partition, math.MaxInt64)
+		filters[i] = eventRange{partition, first, last}.selectCommits(q.stream.log)
+	}
+	direction := q.sortDirection()
+	return q.eachCommit(ctx, anyOf(filters), bson.D{{Key: "partition", Value: direction}, {Key: "last", Value: direction}}, q.addMatches)
+}
+
+func (q *query) sortDirection() int {
+	if q.Request.Descending {
+		return -1
+	}
+	return 1
+}
+
+// bySequence fills the page.
+func (q *query) bySequence(ctx context.Context) error {
 	filter, narrowed := q.filterSequences(q.Partitions), q.filterContent()
 	second := "last"
 	if len(narrowed) > 0 {
 		second = "first" // this is the same order, and the indexes for the narrower filters have this field
 	}
-	direction := 1
-	if q.Request.Descending {
-		direction = -1
-	}
-	var events []rheo.Event
-	err := q.eachCommit(ctx, append(filter, narrowed...),
-		bson.D{{Key: "partition", Value: direction}, {Key: second, Value: direction}},
-		func(c *commit) (done bool) {
-			events = q.addMatches(events, c)
-			return len(events) > q.Request.Limit
-		})
-	return events[:min(len(events), q.Request.Limit+1)], err
+	direction := q.sortDirection()
+	return q.eachCommit(ctx, append(filter, narrowed...), bson.D{{Key: "partition", Value: direction}, {Key: second, Value: direction}}, q.addMatches)
 }
 
-// addMatches adds the events of a commit that belong to the result.
-func (q *query) addMatches(events []rheo.Event, c *commit) []rheo.Event {
+// addMatches adds the events of a commit that belong to the page, and reports whether that is complete.
+func (q *query) addMatches(c *commit) (done bool) {
 	first, last := q.Bounds(c.Partition, c.Last)
 	first = max(first, c.First, q.stream.first(c.Partition))
 	for i := range last - first + 1 {
@@ -183,14 +203,14 @@ func (q *query) addMatches(events []rheo.Event, c *commit) []rheo.Event {
 		if q.Request.Descending {
 			sequence = last - i
 		}
-		if e := c.eventAt(sequence); e.Payload != nil && q.Match(&e) && (!q.Request.ByTime || q.FollowsPageBefore(&e)) {
-			events = append(events, e)
+		if e := c.eventAt(sequence); q.page.Wants(&e) {
+			q.page.Add(e)
 		}
-		if !q.Request.ByTime && len(events) > q.Request.Limit {
-			break
+		if q.page.IsComplete() {
+			return true
 		}
 	}
-	return events
+	return false
 }
 
 // eachCommit calls visit for each selected commit in the given order, until visit returns true.

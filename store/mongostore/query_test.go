@@ -63,9 +63,12 @@ func TestQueriesUseIndexes(t *testing.T) {
 			defer mu.Unlock()
 			filters = append(filters, body.Lookup("filter").String())
 		})
-		ids := s.query(t, "s", tt.filter)
+		predicates, _ := tt.filter.Predicates()
+		events, _, err := s.Query(t.Context(), store.QueryRequest{Stream: "s", Where: predicates, Limit: 10})
 		s.proxy.watchRequests(nil)
-		expectIDs(t, tt.field, ids, []string{"e2"})
+		if err != nil || len(events) != 1 || events[0].ID != "e2" {
+			t.Errorf("%s: found %v, want e2: %v", tt.field, events, err)
+		}
 		if len(filters) != 1 || !strings.Contains(filters[0], tt.field) {
 			t.Errorf("the command does not have %s: %v", tt.field, filters)
 		}

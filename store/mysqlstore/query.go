@@ -32,23 +32,50 @@ func (m *mysqlStore) Query(ctx context.Context, r store.QueryRequest) (events []
 	if err != nil {
 		return nil, false, err
 	}
-	plan := storekit.PlanQuery(r, s.partitions)
-	source, err := m.chooseSource(ctx, s, &plan)
+	return searchLog{m, s}.Query(ctx, r, nil)
+}
+
+// Query implements [rheo.SearchLog].
+func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
+	plan := storekit.PlanSearch(r, l.stream.partitions, within)
+	source, err := l.db.chooseSource(ctx, l.stream, &plan)
 	if err != nil {
 		return nil, false, err
 	}
-	for e, err := range s.walkEvents(ctx, m.pool, plan, source) {
-		switch {
-		case err != nil:
-			return nil, false, err
-		case !plan.Match(e):
-		case len(events) == r.Limit:
-			return events, true, nil
-		default:
-			events = append(events, *e)
+	page := plan.NewPage()
+	for e, err := range l.stream.walkEvents(ctx, l.db.pool, plan, source) {
+		if err != nil {
+			return nil, false, explainTimeout(err)
+		}
+		if page.Wants(e) {
+			page.Add(*e)
+		}
+		if page.HasMore() {
+			break
 		}
 	}
-	return events, false, nil
+	events, more = page.Finish()
+	return events, more, nil
+}
+
+// queryPage is like queryRows for events. It drops the rows after those that have the bytes of a page, and reports whether it may have done so.
+func (s *stream) queryPage(ctx context.Context, q *session, name string, args ...any) (events []rheo.Event, isFull bool, err error) {
+	var size storekit.PageSize
+	var current *sql.Rows // the statement may run again
+	events, err = queryRows(ctx, q, func(rows *sql.Rows, e *rheo.Event) error {
+		if rows != current {
+			current = rows
+			size = storekit.PageSize{}
+		}
+		if size.IsFull() {
+			return nil
+		}
+		err := s.scanEvent(rows, e)
+		size.Add(e)
+		return err
+	}, name, args...)
+	events = slices.DeleteFunc(events, func(e rheo.Event) bool { return e.Sequence == 0 })
+	return events, len(events) > 0 && size.IsFull(), err
 }
 
 // chooseSource returns the table and the indexes that a query reads. All indexes begin with the stream, so the estimates of the server often
@@ -59,7 +86,7 @@ func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storekit
 		return m.throughIndex("by_id"), nil
 	case s.indexKeys && plan.Keys() != nil:
 		return m.newStatement("through-keys"), nil
-	case plan.Request.ByTime || !plan.Since.IsZero() || !plan.Before.IsZero():
+	case plan.Within == nil && (plan.Request.ByTime || !plan.Since.IsZero() || !plan.Before.IsZero()):
 		return m.chooseSourceForTime(ctx, s, plan)
 	}
 	return m.throughIndex("PRIMARY"), nil
@@ -67,8 +94,8 @@ func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storekit
 
 // chooseSourceForTime uses the index by_time if you have created it. The schema leaves it out, because it slows down each append.
 func (m *mysqlStore) chooseSourceForTime(ctx context.Context, s *stream, plan *storekit.QueryPlan) (clause, error) {
-	columns, err := queryRows(ctx, m.pool, func(*sql.Rows, *struct{}) error { return nil }, "show-time-index")
-	if err != nil || len(columns) == 0 {
+	hasIndex, err := m.hasTimeIndex(ctx)
+	if err != nil || !hasIndex {
 		return m.throughIndex("PRIMARY"), err
 	}
 	if plan.Request.ByTime {
@@ -82,13 +109,18 @@ func (m *mysqlStore) chooseSourceForTime(ctx context.Context, s *stream, plan *s
 	return m.throughIndex("PRIMARY, by_time"), nil
 }
 
+func (m *mysqlStore) hasTimeIndex(ctx context.Context) (bool, error) {
+	columns, err := queryRows(ctx, m.pool, func(*sql.Rows, *struct{}) error { return nil }, "show-time-index")
+	return len(columns) > 0, err
+}
+
 func (m *mysqlStore) throughIndex(names string) clause {
 	return m.newStatement("through-index", newClause(names))
 }
 
 // walkEvents yields the events that may be in the result of a query, in its order. The caller compares them with the conditions.
 func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.QueryPlan, source clause) iter.Seq2[*rheo.Event, error] {
-	const maxChunk = 1024
+	const maxChunk = 4096
 	return func(yield func(*rheo.Event, error) bool) {
 		if len(plan.Partitions) == 0 || plan.After >= plan.Until {
 			return
@@ -96,7 +128,7 @@ func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.Query
 		r, where := plan.Request, translateQuery(&plan)
 		for size := min(r.Limit+1, maxChunk); ; size = min(4*size, maxChunk) {
 			order, following := translateOrder(&r)
-			events, err := queryRows(ctx, q, s.scanEvent, "query", s.id, source, newClause("$1 AND ($2)", where, following), order, size)
+			events, isFull, err := s.queryPage(ctx, q, "query", s.id, source, newClause("$1 AND ($2)", where, following), order, size)
 			if err != nil {
 				yield(nil, err)
 				return
@@ -106,10 +138,10 @@ func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.Query
 					return
 				}
 			}
-			if len(events) < size {
+			if len(events) < size && !isFull {
 				return
 			}
-			last := &events[size-1]
+			last := &events[len(events)-1]
 			r.AfterTime, r.AfterPartition, r.AfterSequence = last.Timestamp, last.Partition, last.Sequence
 		}
 	}

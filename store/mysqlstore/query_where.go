@@ -27,7 +27,7 @@ func translateOrder(r *store.QueryRequest) (order, following clause) {
 
 // translateQuery returns the part of a query that the server checks. It may select too many events, but never too few.
 func translateQuery(plan *storekit.QueryPlan) list {
-	where := []clause{newClause("part IN ($1) AND seq > $2 AND seq <= $3", commaList(plan.Partitions), plan.After, plan.Until), matchTime(plan)}
+	where := []clause{matchSequences(plan), matchTime(plan)}
 	for _, p := range plan.Where {
 		if p.Op != "=" && p.Op != "in" {
 			continue
@@ -42,6 +42,19 @@ func translateQuery(plan *storekit.QueryPlan) list {
 		}
 	}
 	return joinList(" AND ", where)
+}
+
+// matchSequences selects the partitions and sequences that a query reads.
+func matchSequences(plan *storekit.QueryPlan) clause {
+	if plan.Within == nil {
+		return newClause("part IN ($1) AND seq > $2 AND seq <= $3", commaList(plan.Partitions), plan.After, plan.Until)
+	}
+	ranges := make([]clause, len(plan.Partitions))
+	for i, partition := range plan.Partitions {
+		first, last := plan.Bounds(partition, math.MaxInt64)
+		ranges[i] = newClause("part = $1 AND seq BETWEEN $2 AND $3", partition, first, last)
+	}
+	return newClause("($1)", joinList(" OR ", ranges))
 }
 
 // matchTime selects the events with the timestamps that a query asks for.

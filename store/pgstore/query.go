@@ -21,7 +21,7 @@ func (p *pgStore) Read(ctx context.Context, r store.ReadRequest) (events []rheo.
 	}
 	err = p.readStream(ctx, s, func(batch *pgx.Batch) {
 		events = nil
-		batch.Queue(p.sql("read"), s.id, r.Partition, r.After, r.Limit).Query(readEvents(s.name, &events))
+		batch.Queue(p.sql("read"), s.id, r.Partition, r.After, r.Limit).Query(readPage(s.name, &events, nil))
 	})
 	return events, err
 }
@@ -33,20 +33,39 @@ func (p *pgStore) Query(ctx context.Context, r store.QueryRequest) (events []rhe
 	if err != nil {
 		return nil, false, err
 	}
-	plan := storekit.PlanQuery(r, s.partitions)
-	q := query{QueryPlan: plan, db: p, stream: s, where: translateQuery(&plan), byKey: s.indexKeys && plan.Keys() != nil}
+	return searchLog{p, s}.Query(ctx, r, nil)
+}
+
+// Query implements [rheo.SearchLog].
+func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
+	plan := storekit.PlanSearch(r, l.stream.partitions, within)
+	q := query{QueryPlan: plan, db: l.db, stream: l.stream, where: translateQuery(&plan), byKey: l.stream.indexKeys && plan.Keys() != nil}
+	q.page = plan.NewPage()
 	if r.ByTime {
-		events, err = q.byTime(ctx)
+		err = q.byTime(ctx)
 	} else {
-		events, err = q.bySequence(ctx)
+		err = q.bySequence(ctx)
 	}
 	if err != nil {
-		return nil, false, err
+		return nil, false, explainTimeout(err)
 	}
-	if more = len(events) > r.Limit; more {
-		events = events[:r.Limit]
-	}
+	events, more = q.page.Finish()
 	return events, more, nil
+}
+
+// readPage is like readEvents. Unless size is nil, it drops the rows for which that has no room.
+func readPage(stream string, into *[]rheo.Event, size *storekit.PageSize) func(pgx.Rows) error {
+	if size == nil {
+		return readEvents(stream, into)
+	}
+	return scanEvents(stream, func(e *rheo.Event) bool {
+		if size.IsFull() {
+			return false
+		}
+		size.Add(e)
+		*into = append(*into, *e)
+		return true
+	})
 }
 
 // query is a query under way.
@@ -55,7 +74,8 @@ type query struct {
 	db     *pgStore
 	stream *stream
 	where  where
-	byKey  bool // whether it uses the index by key
+	byKey  bool           // whether it uses the index by key
+	page   *storekit.Page // nil for the selection of a fetch
 }
 
 // span is the part of a partition that is still to be read.
@@ -64,35 +84,40 @@ type span struct {
 	first, last int64
 }
 
-// bySequence returns one event more than the limit, if there are so many. It reads one partition first, and then twice as many in
-// each round trip: usually the first ones have enough events.
-func (q *query) bySequence(ctx context.Context) (events []rheo.Event, err error) {
-	var spans []span
+// listSpans returns the part of each partition that the query reads.
+func (q *query) listSpans() (spans []span) {
 	for _, partition := range q.Partitions {
 		if first, last := q.Bounds(partition, math.MaxInt64); first <= last {
 			spans = append(spans, span{partition, first, last})
 		}
 	}
+	return spans
+}
+
+// bySequence fills the page. It reads one partition first, and then twice as many in each round trip: usually the first ones have enough events.
+func (q *query) bySequence(ctx context.Context) error {
+	spans := q.listSpans()
 	width := 1
 	if q.byKey {
 		width = len(spans) // most partitions have no event of the keys
 	}
-	for ; len(spans) > 0 && len(events) <= q.Request.Limit; width = min(2*width, len(spans)) {
-		limit := q.Request.Limit + 1 - len(events)
+	for ; len(spans) > 0 && !q.page.IsComplete(); width = min(2*width, len(spans)) {
+		limit := q.Request.Limit + 1 - q.page.Len()
 		found, err := q.readSpans(ctx, spans[:min(width, len(spans))], limit)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		for _, page := range found {
-			events = q.appendMatches(events, page)
-			if len(page) == limit { // the partition may have more
-				spans[0].continueAfter(page[limit-1].Sequence, q.Request.Descending)
+		var size storekit.PageSize
+		for _, events := range found {
+			q.addMatches(events, &size)
+			if len(events) == limit || size.IsFull() { // the partition may have more
+				spans[0].continueAfter(events[len(events)-1].Sequence, q.Request.Descending)
 				break
 			}
 			spans = spans[1:]
 		}
 	}
-	return events, nil
+	return nil
 }
 
 func (s *span) continueAfter(sequence int64, descending bool) {
@@ -103,17 +128,17 @@ func (s *span) continueAfter(sequence int64, descending bool) {
 	}
 }
 
-// appendMatches adds the events that match, up to one more than the limit.
-func (q *query) appendMatches(events, found []rheo.Event) []rheo.Event {
+// addMatches adds the events that match to the page, and counts all of them in size.
+func (q *query) addMatches(found []rheo.Event, size *storekit.PageSize) {
 	for i := range found {
-		if len(events) <= q.Request.Limit && q.Match(&found[i]) {
-			events = append(events, found[i])
+		size.Add(&found[i])
+		if q.page.Wants(&found[i]) {
+			q.page.Add(found[i])
 		}
 	}
-	return events
 }
 
-// readSpans returns up to limit events of each span, in one round trip.
+// readSpans returns up to limit events of each span, in one round trip. For a page, it ends when they have the bytes of one.
 func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rheo.Event, error) {
 	order := "e.sequence"
 	if q.Request.Descending {
@@ -121,56 +146,78 @@ func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rhe
 	}
 	found := make([][]rheo.Event, len(spans))
 	err := q.db.readStream(ctx, q.stream, func(batch *pgx.Batch) {
+		var size *storekit.PageSize
+		if q.page != nil {
+			size = new(storekit.PageSize)
+		}
 		for i, s := range spans {
 			found[i] = nil
 			w := q.where.clone()
 			w.addCondition("e.partition = %s::integer AND e.sequence BETWEEN %s::bigint AND %s::bigint", s.partition, s.first, s.last)
-			q.queueStatement(batch, &w, order, limit, &found[i])
+			q.queueStatement(batch, q.db.sql("query"), &w, order, limit).Query(readPage(q.stream.name, &found[i], size))
 		}
 	})
 	return found, err
 }
 
 // queueStatement queues the statement of the query with these conditions.
-func (q *query) queueStatement(batch *pgx.Batch, w *where, order string, limit int, into *[]rheo.Event) {
+func (q *query) queueStatement(batch *pgx.Batch, from string, w *where, order string, limit int) *pgx.QueuedQuery {
 	column := "e.stream_id"
 	if q.byKey {
 		column = "e.indexed_stream"
 	}
 	w.addCondition(column+" = %s::bigint AND e.payload IS NOT NULL", q.stream.id) // without a payload, an event was erased
-	statement := fmt.Sprintf("%s WHERE %s ORDER BY %s LIMIT %s::bigint", q.db.sql("query"), w.sql, order, w.addArgument(limit))
-	if strings.Contains(statement, "@>") { // with a limit, the payload index leaves out matches at random
+	statement := fmt.Sprintf("%s WHERE %s ORDER BY %s LIMIT %s::bigint", from, w.sql, order, w.addArgument(limit))
+	if w.usesPayloadIndex() { // with a limit, the payload index leaves out matches at random
 		batch.Queue("SELECT set_config('gin_fuzzy_search_limit', '0', true)")
 	}
-	batch.Queue(statement, w.arguments...).Query(readEvents(q.stream.name, into))
+	return batch.Queue(statement, w.arguments...)
 }
 
-// byTime returns one event more than the limit, if there are so many. The database sorts them.
-func (q *query) byTime(ctx context.Context) (events []rheo.Event, err error) {
+// byTime fills the page. The database sorts the events.
+func (q *query) byTime(ctx context.Context) error {
 	order, follows := "e.ts, e.partition, e.sequence", ">"
 	if q.Request.Descending {
 		order, follows = "e.ts DESC, e.partition DESC, e.sequence DESC", "<"
 	}
 	last := rheo.Event{Timestamp: q.Request.AfterTime, Partition: q.Request.AfterPartition, Sequence: q.Request.AfterSequence}
 	for {
-		limit := q.Request.Limit + 1 - len(events)
+		limit := q.Request.Limit + 1 - q.page.Len()
 		var found []rheo.Event
 		err := q.db.readStream(ctx, q.stream, func(batch *pgx.Batch) {
 			found = nil
 			w := q.where.clone()
-			w.addCondition("e.partition = ANY (%s::integer[]) AND e.sequence > %s::bigint AND e.sequence <= %s::bigint", q.Partitions, q.After, q.Until)
+			from := q.chooseSource(batch, &w)
 			if last.Sequence > 0 {
 				w.addCondition("(e.ts, e.partition, e.sequence) "+follows+" (%s::timestamptz, %s::integer, %s::bigint)",
 					last.Timestamp, last.Partition, last.Sequence)
 			}
-			q.queueStatement(batch, &w, order, limit, &found)
+			q.queueStatement(batch, from, &w, order, limit).Query(readPage(q.stream.name, &found, new(storekit.PageSize)))
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if events = q.appendMatches(events, found); len(found) < limit || len(events) > q.Request.Limit {
-			return events, nil
+		var size storekit.PageSize
+		q.addMatches(found, &size)
+		if q.page.HasMore() || len(found) < limit && !size.IsFull() {
+			return nil
 		}
 		last = found[len(found)-1]
 	}
+}
+
+// chooseSource returns the beginning of a statement that reads the partitions and sequences of the query.
+func (q *query) chooseSource(batch *pgx.Batch, w *where) string {
+	if q.Within == nil {
+		w.addCondition("e.partition = ANY (%s::integer[]) AND e.sequence > %s::bigint AND e.sequence <= %s::bigint", q.Partitions, q.After, q.Until)
+		return q.db.sql("query")
+	}
+	var c blockColumns
+	for _, s := range q.listSpans() {
+		c.add(store.Block{Partition: s.partition, First: s.first, Last: s.last})
+	}
+	batch.Queue(q.db.sql("settings"), false, false)
+	return strings.NewReplacer(
+		"$stream", w.addArgument(q.stream.id), "$partitions", w.addArgument(c.partitions), "$firsts", w.addArgument(c.firsts), "$lasts", w.addArgument(c.lasts),
+	).Replace(q.db.sql("query_within"))
 }

@@ -41,6 +41,8 @@ func (w *where) addCondition(condition string, arguments ...any) {
 	w.sql += fmt.Sprintf(condition, names...)
 }
 
+func (w *where) usesPayloadIndex() bool { return strings.Contains(w.sql, "@>") }
+
 // translateQuery returns a condition that holds for every event of the result, and for few others. It leaves out what SQL cannot
 // express exactly as Rheo means it.
 func translateQuery(plan *storekit.QueryPlan) where {

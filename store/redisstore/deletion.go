@@ -82,7 +82,7 @@ func (rs *redisStore) completeDeletion(ctx context.Context, s *stream) error {
 	for p := range s.partitions {
 		k := &s.partitions[p]
 		keys := []string{k.base + "deleted:" + s.deletion, k.log, k.meta, k.log, k.late, k.ids[0], k.ids[1], k.foreign, k.erased, k.erasedIDs, k.byKey}
-		calls[p] = newCall(deleteKeysScript, append(keys, k.scheduled(), k.scheduledByTime()), "")
+		calls[p] = newCall(deleteKeysScript, append(keys, k.scheduled(), k.scheduledByTime(), s.timeMarksKey(p)), "")
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		return err

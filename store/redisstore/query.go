@@ -4,11 +4,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"math"
-	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -100,25 +95,32 @@ func (rs *redisStore) Query(ctx context.Context, r store.QueryRequest) (events [
 	if err != nil {
 		return nil, false, err
 	}
-	n := len(s.partitions)
-	plan := storekit.PlanQuery(r, n)
-	all := source{rs, s, plan.Since}
-	if s.config.IndexKeys && plan.Keys() != nil {
+	return searchLog{rs, s}.Query(ctx, r, nil)
+}
+
+// Query implements [rheo.SearchLog].
+func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
+	plan := storekit.PlanSearch(r, len(l.stream.partitions), within)
+	all := source{l.rs, l.stream, &plan}
+	if l.stream.config.IndexKeys && plan.Keys() != nil {
 		if events, more, err := all.queryKeys(ctx, &plan); !errors.Is(err, errNoIndex) {
 			return events, more, err
 		}
 	}
-	return storekit.Query(ctx, all, r, n)
+	return plan.Walk(ctx, all)
 }
 
 // source implements [storekit.Source].
 type source struct {
 	*redisStore
 	stream *stream
-	since  time.Time // the query needs no events with an earlier timestamp
+	plan   *storekit.QueryPlan
 }
 
 func (s source) Last(ctx context.Context, partition int) (int64, error) {
+	if s.plan.Within != nil { // the search has read the ends
+		return s.plan.Within[partition].To, nil
+	}
 	last, err := s.readLast(ctx, []part{{s.stream, partition}})
 	if err != nil {
 		return 0, err
@@ -130,8 +132,10 @@ func (s source) Last(ctx context.Context, partition int) (int64, error) {
 func (s source) Walk(ctx context.Context, partition int, first, last int64, descending bool) iter.Seq2[*rheo.Event, error] {
 	p := part{s.stream, partition}
 	return func(yield func(*rheo.Event, error) bool) {
-		first, err := s.skipEarlier(ctx, p, first, last)
-		for size := newPageSize(); err == nil && first <= last; {
+		var err error
+		size := newPageSize()
+		size.count = min(size.count, max(shortestPage, s.plan.Request.Limit+1)) // the limit is low if the events are large
+		for first <= last {
 			var page logPage
 			page, err = s.readLog(ctx, p, first, last, size.count, descending)
 			bytes := 0
@@ -161,81 +165,26 @@ func (s source) Walk(ctx context.Context, partition int, first, last int64, desc
 // pageSize adapts the number of events in a page to their size.
 type pageSize struct{ count int }
 
-// firstPage is the number of events in the first page.
-const firstPage = 128
+// The number of events in a page.
+const (
+	firstPage    = 128
+	shortestPage = 16
+)
 
 func newPageSize() pageSize { return pageSize{firstPage} }
 
 // adaptTo chooses the next page, after one with so many bytes.
 func (p *pageSize) adaptTo(bytes int) {
-	const shortest, longest, fewBytes, manyBytes = 16, 1024, 128 << 10, 1 << 20
+	const longest, fewBytes, manyBytes = 1024, 128 << 10, 1 << 20
 	switch {
 	case bytes < fewBytes:
 		p.count = min(2*p.count, longest)
 	case bytes > manyBytes:
-		p.count = max(p.count/2, shortest)
+		p.count = max(p.count/2, shortestPage)
 	}
 }
 
 // Locate implements [storekit.Source]. Redis forgets some IDs earlier than their events, so there is no complete index.
 func (s source) Locate(context.Context, int, string) (sequence int64, ok bool, err error) {
 	return 0, false, nil
-}
-
-// skipEarlier returns a sequence up to which all events are earlier than the query needs them. In each round trip it looks at a
-// few entries and continues between two of them. That works because the latest timestamp up to an entry never decreases.
-func (s source) skipEarlier(ctx context.Context, p part, first, last int64) (int64, error) {
-	const entries = 15
-	for !s.since.IsZero() && last-first > firstPage {
-		sequences := make([]int64, entries)
-		for i := range sequences {
-			sequences[i] = first + (last-first)/(entries+1)*int64(i+1)
-		}
-		latest, err := s.readLatestTimestamps(ctx, p, sequences)
-		if err != nil {
-			return 0, err
-		}
-		i, _ := slices.BinarySearch(latest, s.since.UnixMicro())
-		if i < entries {
-			last = sequences[i]
-		}
-		if i > 0 {
-			first = sequences[i-1] + 1
-		}
-	}
-	return first, nil
-}
-
-// readLatestTimestamps returns, for each sequence, the latest timestamp up to there, in microseconds.
-func (s source) readLatestTimestamps(ctx context.Context, p part, sequences []int64) ([]int64, error) {
-	replies, err := runReads(ctx, s.redisStore, func() ([]redis.XMessage, error) {
-		pipeline := s.client.Pipeline()
-		commands := make([]*redis.XMessageSliceCmd, len(sequences))
-		for i, sequence := range sequences {
-			commands[i] = pipeline.XRangeN(ctx, p.keys().log, formatInt(sequence), "+", 1)
-		}
-		_, err := pipeline.Exec(ctx)
-		entries := make([]redis.XMessage, len(sequences))
-		for i, c := range commands {
-			if found := c.Val(); len(found) > 0 {
-				entries[i] = found[0]
-			}
-		}
-		return entries, err
-	})
-	if err != nil {
-		return nil, err
-	}
-	latest := make([]int64, len(sequences))
-	for i, entry := range replies {
-		text, ok := entry.Values[fieldLatestTimestamp].(string)
-		if !ok {
-			event, _ := entry.Values[fieldEvent].(string)
-			text, _, _ = strings.Cut(event, separator)
-		}
-		if latest[i], err = strconv.ParseInt(text, 10, 64); err != nil {
-			latest[i] = math.MaxInt64 // somebody has removed or added entries, so the walk must look from here on
-		}
-	}
-	return latest, nil
 }

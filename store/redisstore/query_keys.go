@@ -29,7 +29,7 @@ func (s source) queryKeys(ctx context.Context, plan *storekit.QueryPlan) (events
 	if err != nil {
 		return nil, false, err
 	}
-	return storekit.Query(ctx, storekit.OnlyKeys(keySource{s, latest}, keys), plan.Request, len(s.stream.partitions))
+	return plan.Walk(ctx, storekit.OnlyKeys(keySource{s, latest}, keys))
 }
 
 // readIndexes returns the sequences that the lookup asks for, by partition. key_index.lua describes the members.

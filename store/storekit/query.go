@@ -25,18 +25,29 @@ type Source interface {
 
 // Query answers a query on a stream with this many partitions, by walking through the source.
 func Query(ctx context.Context, source Source, r store.QueryRequest, partitions int) (events []rheo.Event, more bool, err error) {
-	q := query{QueryPlan: PlanQuery(r, partitions), source: source}
-	if r.ByTime {
-		events, err = q.byTime(ctx)
-	} else {
-		events, err = q.bySequence(ctx)
+	plan := PlanQuery(r, partitions)
+	return plan.Walk(ctx, source)
+}
+
+// Walk answers the query by walking through the source.
+func (q *QueryPlan) Walk(ctx context.Context, source Source) (events []rheo.Event, more bool, err error) {
+	run := query{QueryPlan: *q, source: source}
+	page := q.NewPage()
+	for _, partition := range q.Partitions {
+		for e, err := range run.yieldCandidates(ctx, partition) {
+			if err != nil {
+				return nil, false, err
+			}
+			if page.Wants(e) {
+				page.Add(CloneEvent(e))
+			}
+			if page.IsComplete() {
+				events, more = page.Finish()
+				return events, more, nil
+			}
+		}
 	}
-	if err != nil {
-		return nil, false, err
-	}
-	if more = len(events) > r.Limit; more {
-		events = events[:r.Limit]
-	}
+	events, more = page.Finish()
 	return events, more, nil
 }
 
@@ -44,54 +55,6 @@ func Query(ctx context.Context, source Source, r store.QueryRequest, partitions 
 type query struct {
 	QueryPlan
 	source Source
-}
-
-// bySequence returns one event more than the limit, if there are so many.
-func (q *query) bySequence(ctx context.Context) ([]rheo.Event, error) {
-	var events []rheo.Event
-	for _, partition := range q.Partitions {
-		for e, err := range q.yieldCandidates(ctx, partition) {
-			if err != nil {
-				return nil, err
-			}
-			if !q.Match(e) {
-				continue
-			}
-			events = append(events, CloneEvent(e))
-			if len(events) > q.Request.Limit {
-				return events, nil
-			}
-		}
-	}
-	return events, nil
-}
-
-// byTime returns one event more than the limit, if there are so many. It walks through everything and keeps only the first
-// events, so a page costs one walk and little memory.
-func (q *query) byTime(ctx context.Context) ([]rheo.Event, error) {
-	enough := 2 * (q.Request.Limit + 1)
-	best := make([]rheo.Event, 0, min(enough, 4096))
-	for _, partition := range q.Partitions {
-		for e, err := range q.yieldCandidates(ctx, partition) {
-			if err != nil {
-				return nil, err
-			}
-			if !q.FollowsPageBefore(e) || !q.Match(e) {
-				continue
-			}
-			best = append(best, CloneEvent(e))
-			if len(best) >= enough {
-				best = q.keepFirst(best)
-			}
-		}
-	}
-	return q.keepFirst(best), nil
-}
-
-// keepFirst sorts the events and cuts them to one more than the limit.
-func (q *query) keepFirst(events []rheo.Event) []rheo.Event {
-	slices.SortFunc(events, func(a, b rheo.Event) int { return q.CompareByTime(&a, &b) })
-	return events[:min(len(events), q.Request.Limit+1)]
 }
 
 // yieldCandidates yields the events of a partition that can be in the result. If the query asks for IDs and the source has an

@@ -24,6 +24,8 @@ type QueryPlan struct {
 	Since, Before time.Time
 	// Where has the conditions that the bounds do not express.
 	Where []store.Predicate
+	// Within limits the sequences of each partition further, unless it is nil. [QueryPlan.Bounds] obeys it.
+	Within map[int]store.Range
 }
 
 // PlanQuery returns the plan for a query on a stream with this many partitions.
@@ -47,6 +49,19 @@ func PlanQuery(r store.QueryRequest, partitions int) QueryPlan {
 	}
 	if r.Descending {
 		slices.Reverse(plan.Partitions)
+	}
+	return plan
+}
+
+// PlanSearch is like [PlanQuery], for the method Query of a [rheo.SearchLog].
+func PlanSearch(r store.QueryRequest, partitions int, within map[int]store.Range) QueryPlan {
+	plan := PlanQuery(r, partitions)
+	if within != nil {
+		plan.Within = within
+		plan.Partitions = slices.DeleteFunc(plan.Partitions, func(partition int) bool {
+			first, last := plan.Bounds(partition, math.MaxInt64)
+			return first > last
+		})
 	}
 	return plan
 }
@@ -146,6 +161,10 @@ func earlierOf(a, b time.Time) time.Time {
 // first > last, there are none. Queries by time have to compare with the last event of the page before in addition.
 func (q *QueryPlan) Bounds(partition int, last int64) (first, lastToRead int64) {
 	first, last = q.After+1, min(last, q.Until)
+	if q.Within != nil {
+		first = max(first, q.Within[partition].From)
+		last = min(last, q.Within[partition].To)
+	}
 	r := &q.Request
 	if !r.ByTime && r.AfterSequence > 0 && partition == r.AfterPartition {
 		if r.Descending {

@@ -19,6 +19,9 @@ func pagingCases() []testCase {
 		{name: "pages neither skip nor repeat events beside concurrent writers", run: pagesBesideWriters},
 		{name: "the last event of a page can be kept as JSON", run: pageAfterJSON},
 		{name: "Read reaches the end of a long partition page by page", run: readPageByPage},
+		{name: "queries by time find each event of a long log, also if timestamps are out of order", run: searchLongLog},
+		{name: "a stream does not get the time marks of a deleted one", run: searchStreamCreatedAgain},
+		{name: "pages of large events lose none", run: pagesOfLargeEvents},
 		{name: "Tail continues at a saved position", run: tailContinues},
 	}
 }

@@ -50,9 +50,9 @@ func (a *app) eraseEvents(ctx context.Context, stream *rheo.Stream, filter rheo.
 			return err
 		}
 	}
-	bar := a.showProgress("erasing", 0, nil)
-	n, err := stream.Erase(ctx, filter)
-	bar.stop()
+	searching, bar := a.showSearch(ctx, "erasing")
+	n, err := stream.Erase(searching, filter)
+	bar.hide()
 	if err != nil {
 		return err
 	}
@@ -63,10 +63,10 @@ func (a *app) eraseEvents(ctx context.Context, stream *rheo.Stream, filter rheo.
 }
 
 func (a *app) confirmErasure(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) error {
-	bar := a.showProgress("looking for events", 0, nil)
-	found, err := countAll(stream.Query(ctx, filter, nil))
+	searching, bar := a.showSearch(ctx, "looking for events")
+	found, err := countAll(stream.Query(searching, filter, nil))
 	scheduled, scheduleErr := countAll(stream.Scheduled(ctx, filter))
-	bar.stop()
+	bar.hide()
 	if !errors.Is(scheduleErr, rheo.ErrUnsupported) {
 		err = cmp.Or(err, scheduleErr)
 	}

@@ -41,12 +41,12 @@ func (a *app) newExportCommand() *cobra.Command {
 			options.Logger = a.newLogger()
 			return a.withStore(ctx, func(c *connection) error {
 				var r rheocopy.Result
-				bar := a.showProgress("exporting", 0, nil)
+				searching, bar := a.showSearch(ctx, "exporting")
 				err := a.writeOutput(ctx, file, !isPlain, func(w io.Writer) (err error) {
-					r, err = rheocopy.Export(ctx, c.store, args[0], w, &options)
+					r, err = rheocopy.Export(searching, c.store, args[0], w, &options)
 					return err
 				})
-				bar.stop()
+				bar.hide()
 				if err == nil && r.Events == 0 {
 					a.explainNoMatch(ctx, c.Stream(args[0]), options.Filter)
 				}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"context"
 	"math"
 
@@ -15,15 +16,7 @@ func (a *app) newQueryCommand() *cobra.Command {
 	cmd := a.newCommand("query STREAM [flags]", "Find events", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
-				stream, isEmpty := c.Stream(args[0]), true
-				err := printEvents(a, stream.Query(ctx, filter, &options), 0, "events", func(p *eventPrinter, e *rheo.Event) error {
-					isEmpty = false
-					return p.printEvent(e)
-				})
-				if err == nil && isEmpty {
-					a.explainNoMatch(ctx, stream, filter)
-				}
-				return err
+				return a.queryEvents(ctx, c.Stream(args[0]), filter, &options)
 			})
 		})
 	cmd.Long = "Prints the events that you select, partition by partition, in the order of the\n" +
@@ -35,4 +28,21 @@ func (a *app) newQueryCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&options.Descending, "descending", false, "print the last events first")
 	addInt(cmd, &options.Limit, "limit", 0, 1, math.MaxInt, "print at most so many events")
 	return cmd
+}
+
+func (a *app) queryEvents(ctx context.Context, stream *rheo.Stream, filter rheo.Filter, options *rheo.QueryOptions) error {
+	isEmpty := true
+	searching, bar := a.showSearch(ctx, "searching")
+	events := bar.makeRoomFor(stream.Query(searching, filter, options))
+	err := printEvents(a, events, 0, "events", func(p *eventPrinter, e *rheo.Event) error {
+		if out, ok := p.w.(*bufio.Writer); ok && isEmpty {
+			bar.prepare = func() { _ = out.Flush() } // the next write returns the error
+		}
+		isEmpty = false
+		return p.printEvent(e)
+	})
+	if err == nil && isEmpty {
+		a.explainNoMatch(ctx, stream, filter)
+	}
+	return err
 }

@@ -1,0 +1,14 @@
+-- ORDER BY and LIMIT keep PostgreSQL on the primary key; see keys.sql.
+SELECT b.partition, b.first, b.last,
+       coalesce((extract(epoch FROM t.oldest) * 1000000)::bigint, 9223372036854775807),
+       coalesce((extract(epoch FROM t.newest) * 1000000)::bigint, -9223372036854775807 - 1)
+FROM unnest($2::integer[], $3::bigint[], $4::bigint[]) AS b(partition, first, last)
+CROSS JOIN LATERAL (
+    SELECT min(e.ts) AS oldest, max(e.ts) AS newest
+    FROM (
+        SELECT e.ts FROM {events} e
+        WHERE e.stream_id = $1::bigint AND e.partition = b.partition AND e.sequence BETWEEN b.first AND b.last AND e.payload IS NOT NULL
+        ORDER BY e.sequence LIMIT b.last - b.first + 1
+    ) e
+) t
+WHERE b.last <= (SELECT p.high FROM {partitions} p WHERE p.stream_id = $1::bigint AND p.partition = b.partition)

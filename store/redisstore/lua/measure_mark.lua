@@ -1,0 +1,28 @@
+-- Finds the earliest and the latest timestamp in a block of at most a few hundred events.
+-- KEYS: metadata, log
+-- ARGV: first and last sequence
+-- Returns both timestamps, or nothing if the block has no events. Returns 0 if the block ends after the partition.
+local meta, log = KEYS[1], KEYS[2]
+local from, last = ARGV[1], ARGV[2]
+local ENTRIES = 32 -- in one command, because events can be large
+if tonumber(call('HGET', meta, 'high') or 0) < tonumber(last) then
+  return 0
+end
+if call('EXISTS', log) == 0 then
+  return missing_key('LOSTLOG', log)
+end
+local oldest, newest
+repeat
+  local entries = call('XRANGE', log, from, last, 'COUNT', ENTRIES)
+  for _, entry in ipairs(entries) do
+    local time = timestamps_of(entry)
+    if time and (not oldest or is_before(time, oldest)) then
+      oldest = time
+    end
+    if time and (not newest or is_before(newest, time)) then
+      newest = time
+    end
+    from = '(' .. entry[1]
+  end
+until #entries < ENTRIES
+return {oldest, newest}

@@ -1,0 +1,30 @@
+-- Returns the time marks of some blocks of a partition.
+-- KEYS: metadata, log, time marks
+-- ARGV: the first and the last sequence of each block
+-- Returns a text for each block: its member of the sorted set, or else the latest timestamp up to its end, or '' if that is unknown, too.
+--
+-- A member is "first last oldest newest", and its score is the last sequence.
+local meta, log, marks = KEYS[1], KEYS[2], KEYS[3]
+local found = {}
+
+local function find_mark(first, last)
+  for _, member in ipairs(call('ZRANGEBYSCORE', marks, last, last)) do
+    if string.sub(member, 1, #first + 1) == first .. ' ' then
+      return member
+    end
+  end
+end
+
+local function find_latest(last)
+  local entry = call('XRANGE', log, last, '+', 'COUNT', 1)[1]
+  if not entry then
+    return call('HGET', meta, 'latest')
+  end
+  local _, latest = timestamps_of(entry)
+  return latest
+end
+
+for i = 1, #ARGV, 2 do
+  found[#found + 1] = find_mark(ARGV[i], ARGV[i + 1]) or find_latest(ARGV[i + 1]) or ''
+end
+return found

@@ -1,0 +1,136 @@
+package redisstore
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+var (
+	readMarksScript   = loadScript("read_marks")
+	measureMarkScript = loadScript("measure_mark")
+	saveMarksScript   = loadScript("save_marks")
+)
+
+// timeMarksKey is the key of a sorted set; read_marks.lua explains it. An earlier release leaves it behind when it deletes the stream. So it
+// has the ID of the stream, and no new stream finds it.
+func (s *stream) timeMarksKey(partition int) string {
+	return s.partitions[partition].base + "times:" + s.identity
+}
+
+// OpenLog implements [rheo.Searcher].
+func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
+	found, err := s.own.loadStream(ctx, stream, "")
+	if err != nil {
+		return nil, err
+	}
+	return searchLog{s.own, found}, nil
+}
+
+// searchLog implements [rheo.SearchLog].
+type searchLog struct {
+	rs     *redisStore
+	stream *stream
+}
+
+func (l searchLog) StreamID() string { return l.stream.identity }
+
+// MeasuresCheaply returns false, because a script reads an entry not much faster than it adds one.
+func (l searchLog) MeasuresCheaply() bool { return false }
+
+func (l searchLog) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, error) {
+	plan := storekit.PlanQuery(r, 0)
+	return l.stream.config.IndexKeys && plan.Keys() != nil, nil
+}
+
+// ReadMarks estimates missing marks: each entry has the latest timestamp up to there.
+func (l searchLog) ReadMarks(ctx context.Context, blocks []store.Block) (marks []store.TimeMark, err error) {
+	const blocksInScript = 64
+	byPartition := make(map[int][]store.Block)
+	for _, b := range blocks {
+		byPartition[b.Partition] = append(byPartition[b.Partition], b)
+	}
+	var calls []*call
+	var asked [][]store.Block // by call
+	for partition, own := range byPartition {
+		k := &l.stream.partitions[partition]
+		for some := range slices.Chunk(own, blocksInScript) {
+			var args []any
+			for _, b := range some {
+				args = append(args, b.First, b.Last)
+			}
+			calls = append(calls, newCall(readMarksScript, []string{k.meta, k.log, l.stream.timeMarksKey(partition)}, args...))
+			asked = append(asked, some)
+		}
+	}
+	if _, err := l.rs.runCalls(ctx, readOnly, calls...); err != nil {
+		return nil, err
+	}
+	for i, c := range calls {
+		texts, _ := c.reply.([]any)
+		if len(texts) != len(asked[i]) {
+			return nil, readMarksScript.unexpectedReply()
+		}
+		for j, b := range asked[i] {
+			if mark, ok := decodeMark(b, texts[j]); ok {
+				marks = append(marks, mark)
+			}
+		}
+	}
+	return marks, nil
+}
+
+// decodeMark reads what read_marks.lua returns for a block.
+func decodeMark(b store.Block, reply any) (mark store.TimeMark, ok bool) {
+	const memberFields = 4
+	text, _ := reply.(string)
+	fields := strings.Fields(text)
+	if len(fields) == memberFields {
+		return store.TimeMark{Block: b, Oldest: parseInt(fields[2]), Newest: parseInt(fields[3])}, true
+	}
+	latest, err := strconv.ParseInt(text, 10, 64)
+	return store.TimeMark{Block: b, Oldest: math.MinInt64, Newest: latest, IsEstimate: true}, err == nil
+}
+
+func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) (marks []store.TimeMark, err error) {
+	calls := make([]*call, len(blocks))
+	for i, b := range blocks {
+		k := &l.stream.partitions[b.Partition]
+		calls[i] = newCall(measureMarkScript, []string{k.meta, k.log}, b.First, b.Last)
+	}
+	if _, err := l.rs.runCalls(ctx, readOnly, calls...); err != nil {
+		return nil, err
+	}
+	for i, c := range calls {
+		times, isInLog := c.reply.([]any)
+		if !isInLog {
+			continue
+		}
+		mark := store.EmptyMark(blocks[i])
+		for _, text := range times {
+			mark.Include(parseInt(text))
+		}
+		marks = append(marks, mark)
+	}
+	return marks, nil
+}
+
+func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error {
+	var calls []*call
+	for partition, own := range storekit.GroupMarks(marks) {
+		var args []any
+		for _, m := range own {
+			args = append(args, m.Last, fmt.Sprintf("%d %d %d %d", m.First, m.Last, m.Oldest, m.Newest))
+		}
+		calls = append(calls, newCall(saveMarksScript, []string{l.stream.partitions[partition].meta, l.stream.timeMarksKey(partition)}, args...))
+	}
+	_, err := l.rs.runCalls(ctx, mayChange, calls...)
+	return err
+}

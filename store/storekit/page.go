@@ -1,0 +1,102 @@
+package storekit
+
+import (
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// PageSize counts the events of a page, to tell when it has reached [store.MaxPageBytes]. The zero value is an empty page.
+type PageSize struct{ events, bytes int }
+
+// Add counts an event.
+func (s *PageSize) Add(e *rheo.Event) {
+	s.events++
+	s.bytes += EventBytes(e)
+}
+
+// IsFull reports whether the page must end.
+func (s *PageSize) IsFull() bool { return s.events > 1 && s.bytes >= store.MaxPageBytes }
+
+// Page collects one page of a query, within its limits of events and bytes. For a query by time, the events may come in any order: it keeps
+// the first ones, and little more. For other queries they must come in the order of the result.
+type Page struct {
+	plan   *QueryPlan
+	events []rheo.Event
+	bytes  int
+	more   bool
+	last   *rheo.Event // if the page was cut, the last event that it kept
+}
+
+// NewPage returns an empty page of the query.
+func (q *QueryPlan) NewPage() *Page { return &Page{plan: q} }
+
+// Len returns the number of events that the page has now.
+func (p *Page) Len() int { return len(p.events) }
+
+// Wants reports whether an event meets the conditions, and can belong to the page.
+func (p *Page) Wants(e *rheo.Event) bool {
+	if p.plan.Request.ByTime && (!p.plan.FollowsPageBefore(e) || p.EndsBefore(e)) {
+		return false
+	}
+	return e.Payload != nil && !p.IsComplete() && p.plan.Match(e)
+}
+
+// EndsBefore reports whether a page by time has no room for an event.
+func (p *Page) EndsBefore(e *rheo.Event) bool {
+	return p.last != nil && p.plan.CompareByTime(p.last, e) < 0
+}
+
+// Add takes an event that the page wants. The page keeps its memory.
+func (p *Page) Add(e rheo.Event) {
+	p.events = append(p.events, e)
+	p.bytes += EventBytes(&e)
+	slack := 1
+	if p.plan.Request.ByTime {
+		slack = 2 // so that it seldom sorts
+	}
+	if len(p.events) > slack*p.plan.Request.Limit || p.bytes >= slack*store.MaxPageBytes {
+		p.cut()
+	}
+}
+
+// IsComplete reports whether the page needs no further event, if they come in the order of the result. A page by time never is: see
+// [Page.HasMore].
+func (p *Page) IsComplete() bool { return p.more && !p.plan.Request.ByTime }
+
+// HasMore reports whether the page is full. If the events of a query by time come in order, it needs no further one then.
+func (p *Page) HasMore() bool {
+	if len(p.events) > p.plan.Request.Limit || p.bytes >= store.MaxPageBytes {
+		p.cut()
+	}
+	return p.more
+}
+
+// Finish returns the results of [rheo.Store.Query].
+func (p *Page) Finish() (events []rheo.Event, more bool) {
+	p.cut()
+	return p.events, p.more
+}
+
+// cut removes the events for which there is no room.
+func (p *Page) cut() {
+	if p.plan.Request.ByTime {
+		slices.SortFunc(p.events, func(a, b rheo.Event) int { return p.plan.CompareByTime(&a, &b) })
+	}
+	var size PageSize
+	for size.events < min(len(p.events), p.plan.Request.Limit) && !size.IsFull() {
+		size.Add(&p.events[size.events])
+	}
+	if size.events == len(p.events) && !size.IsFull() {
+		return
+	}
+	clear(p.events[size.events:])
+	p.events = p.events[:size.events]
+	p.bytes = size.bytes
+	p.more = true
+	if size.events > 0 {
+		last := p.events[size.events-1]
+		p.last = &last
+	}
+}
