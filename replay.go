@@ -12,6 +12,9 @@ import (
 // Replay delivers only events that the filter of the group selects. It returns how many it will deliver again. Events that the group has never had do not count: they are still to
 // come. If the filter or one of its lists is empty, or a list has an empty string, Replay returns [ErrInvalid].
 // To start over from the beginning, use [Group.Seek].
+//
+// Replay takes any number of events, in steps; see [WithProgress]. If it ends between two steps, it returns how many it has replayed, and
+// [ErrAmbiguous]. If you repeat the call, the group gets those events once more.
 func (g *Group) Replay(ctx context.Context, filter Filter) (int64, error) {
 	n, err := g.replayEvents(ctx, filter)
 	return n, g.wrapError("replay", err)
@@ -32,20 +35,12 @@ func (g *Group) replayEvents(ctx context.Context, filter Filter) (int64, error) 
 	if err != nil {
 		return 0, err
 	}
-	selected := make(map[int][]store.Range)
-	for event, err := range g.stream.query(ctx, filter, QueryOptions{}) {
-		if err != nil {
-			return 0, err
+	return g.repairInSteps(ctx, store.Replay, func(yield func(place, error) bool) {
+		for event, err := range g.stream.query(ctx, filter, QueryOptions{}) {
+			if (err != nil || meetsAll(own, &event)) && !yield(place{event.Partition, event.Sequence}, err) {
+				return
+			}
 		}
-		if meetsAll(own, &event) {
-			selected[event.Partition] = store.ExtendRanges(selected[event.Partition], event.Sequence)
-		}
-	}
-	if len(selected) == 0 {
-		return 0, nil
-	}
-	return g.stream.client.store.Repair(ctx, store.RepairRequest{
-		Stream: g.stream.name, Group: g.name, Action: store.Replay, Ranges: selected,
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -215,13 +214,9 @@ func (v *view) runAction(ctx context.Context, a action, s selection, form url.Va
 	if err != nil {
 		return 0, err
 	}
-	const perCall = 1000 // so that the consumers of the group do not wait for one long call
-	done := 0
-	for some := range slices.Chunk(chosen, perCall) {
-		n, err := a.run(v.group(s.groupID), ctx, some)
-		if done += n; err != nil {
-			return done, fmt.Errorf("stopped after %s: %w", countOf(done, a.Thing), err)
-		}
+	done, err := a.run(v.group(s.groupID), ctx, chosen)
+	if err != nil {
+		return done, fmt.Errorf("stopped after %s: %w", countOf(done, a.Thing), err)
 	}
 	return done, nil
 }

@@ -105,7 +105,7 @@ func (v *view) runReplay(ctx context.Context, id groupID) (int, error) {
 	}
 	n, err := v.group(id).Replay(ctx, filter)
 	if err != nil {
-		return 0, fmt.Errorf("nothing has changed: %w", err)
+		return int(n), fmt.Errorf("stopped after %s: %w", countOf(n, "event"), err)
 	}
 	return int(n), nil
 }

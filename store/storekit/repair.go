@@ -60,7 +60,7 @@ func reopenEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired,
 	err := l.ReopenEach(LedgerRanges(selected), ledger.DefaultMaxRuns)
 	if errors.Is(err, ledger.ErrTooManyRuns) {
 		return Repaired{}, fmt.Errorf("%w: these events lie too far apart: more than %d separate ranges of one partition would be open; "+
-			"replay fewer events, or all events of a time: %w", rheo.ErrInvalid, ledger.DefaultMaxRuns, err)
+			"let the consumers finish the open events, and then go on with the others: %w", rheo.ErrInvalid, ledger.DefaultMaxRuns, err)
 	}
 	return Repaired{Count: countSequences(selected), Removed: selected}, err
 }

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -18,6 +19,7 @@ func deadLetterCases() []testCase {
 		{name: "a filter selects dead letters", run: deadLettersByFilter},
 		{name: "each group has its own dead letters", run: deadLettersOfGroup},
 		{name: "Redrive delivers dead letters again, once", run: redriveOnce},
+		{name: "any number of separate dead letters is redriven, and comes in order", run: redriveSeparate},
 		{name: "Redrive ignores events that are not dead letters", run: redriveOnlyDeadLetters},
 		{name: "Discard removes dead letters and delivers nothing", run: discardRemoves},
 		{name: "an event that succeeds after a retry is not a dead letter", run: successIsNoDeadLetter},
@@ -235,4 +237,28 @@ func successIsNoDeadLetter(s *subject) {
 	s.retry("once", 0, s.fetchNext("g", 1)...)
 	s.ack(s.fetchNext("g", 1)...)
 	s.checkDeadLetters("g")
+}
+
+func redriveSeparate(s *subject) {
+	n := s.countSeparate()
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.appendCycle(2*n, "ab")
+	for left := 2 * n; left > 0; {
+		deliveries := s.fetchEvents("g", min(left, 2000))
+		settlements := settlementsOf(store.Settlement{Outcome: store.Acknowledge}, deliveries...)
+		for i, d := range deliveries {
+			if d.Key == "a" {
+				settlements[i].Outcome = store.Reject
+			}
+		}
+		equal(s, "deliveries", len(deliveries), min(left, 2000))
+		s.noError(errors.Join(s.settle("g", settlements...)...))
+		left -= len(deliveries)
+	}
+	redriven, err := s.stream.Group("g").RedriveAll(s.Context(), rheo.Filter{})
+	s.noError(err)
+	equal(s, "dead letters redriven", redriven, int64(n))
+	equal(s, "dead letters left", s.groupInfo("g").DeadLetters, 0)
+	equalList(s, "events", s.finishAll("g"), s.queryIDs(rheo.Filter{Keys: []string{"a"}}, rheo.QueryOptions{}))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
 )
 
 func replayCases() []testCase {
@@ -29,7 +30,7 @@ func replayCases() []testCase {
 		{name: "an ordered group gets replayed events in order", run: replayInOrder},
 		{name: "a group that starts after the end of the log never gets events that do not exist", run: replayAfterLog},
 		{name: "events can be replayed several times", run: replayTwice},
-		{name: "ten thousand separate events are replayed all or not at all", run: replayOfSeparateEvents},
+		{name: "any number of separate events is replayed, in steps", run: replayOfSeparateEvents},
 		{name: "an event that is acknowledged during the replay comes once more", run: replayBesideAck},
 		{name: "an empty filter is refused", run: replayOfEverything},
 	}
@@ -200,26 +201,27 @@ func replayTwice(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// Every other event is selected. If these are more separate events than the store can keep, it must refuse and change nothing.
+// countSeparate returns more separate events than a ledger has room for, if the store has no such limit.
+func (s *subject) countSeparate() int {
+	if s.config.UnlimitedWaiting {
+		return s.scaleCount(ledger.DefaultMaxRuns + 100)
+	}
+	return s.scaleCount(1100)
+}
+
 func replayOfSeparateEvents(s *subject) {
-	n := s.scaleCount(2*10_000 + 200)
+	n := s.countSeparate()
 	s.createStream(1, "g")
-	for start := 0; start < n; start += 1000 {
-		batch := make([]rheo.Event, min(1000, n-start))
-		for i := range batch {
-			batch[i] = rheo.Event{ID: fmt.Sprint("e", start+i), Payload: fmt.Appendf(nil, `{"even":%t}`, i%2 == 0)}
-		}
-		s.appendEvents(batch...)
-	}
+	s.appendCycle(2*n, "ab")
 	s.finishAll("g")
-	replayed, err := s.stream.Group("g").Replay(s.Context(), where("payload.even", "=", true))
-	if err != nil {
-		s.checkInvalid("too many separate events", err, "10000")
-		replayed = 0
-	} else {
-		equal(s, "events replayed", replayed, int64(n/2))
-	}
-	equal(s, "events", len(s.finishAll("g")), int(replayed))
+	var reports []int64
+	ctx := rheo.WithProgress(s.Context(), func(changed int64) { reports = append(reports, changed) })
+	replayed, err := s.stream.Group("g").Replay(ctx, rheo.Filter{Keys: []string{"a"}})
+	s.noError(err)
+	equal(s, "events replayed", replayed, int64(n))
+	equal(s, "reports of progress", len(reports), (n+999)/1000)
+	equal(s, "last report", reports[len(reports)-1], replayed)
+	s.checkEachOnce("events", s.finishAll("g"), s.queryIDs(rheo.Filter{Keys: []string{"a"}}, rheo.QueryOptions{}))
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 

@@ -59,6 +59,9 @@ func (p *progress) draw() {
 
 func (p *progress) formatLine() string {
 	passed := time.Since(p.began).Round(time.Second)
+	if p.total <= 0 && p.done != nil && p.done() > 0 {
+		return fmt.Sprintf("%s  %s  %v", p.label, formatNumber(p.done()), passed)
+	}
 	if p.total <= 0 {
 		return fmt.Sprintf("%s  %v", p.label, passed)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -49,7 +50,9 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 					return err
 				}
 			}
-			n, err := r.change(ctx, c, group, events)
+			n, err := a.changeInSteps(ctx, name, int64(len(events)), func(ctx context.Context) (int64, error) {
+				return r.change(ctx, c, group, events)
+			})
 			if err != nil {
 				return err
 			}
@@ -62,10 +65,24 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 	return a.refuseEmptyFlags(cmd)
 }
 
+// changeInSteps shows the progress of a change. Total is 0 if the number of events is not known before. If the change fails, it says how
+// far it has come.
+func (a *app) changeInSteps(ctx context.Context, label string, total int64, change func(context.Context) (int64, error)) (int64, error) {
+	var changed atomic.Int64
+	bar := a.showProgress(label, total, changed.Load)
+	n, err := change(rheo.WithProgress(ctx, changed.Store))
+	bar.stop()
+	if err != nil && n > 0 {
+		return n, fmt.Errorf("stopped after %s: %w", countOf(n, "event"), err)
+	}
+	return n, err
+}
+
 // findEvents returns the events to repair, without their payloads. If there is no event for an ID, it is probably a typing error, and
 // nothing must change.
 func (a *app) findEvents(ctx context.Context, group *rheo.Group, r *repair) ([]rheo.Event, error) {
-	bar := a.showProgress("reading", 0, nil)
+	var found atomic.Int64
+	bar := a.showProgress("reading", 0, found.Load)
 	defer bar.stop()
 	var events []rheo.Event
 	for event, err := range r.find(ctx, group) {
@@ -74,6 +91,7 @@ func (a *app) findEvents(ctx context.Context, group *rheo.Group, r *repair) ([]r
 		}
 		event.Payload, event.Metadata = nil, nil
 		events = append(events, event)
+		found.Add(1)
 	}
 	for _, id := range *r.ids {
 		if !slices.ContainsFunc(events, func(e rheo.Event) bool { return e.ID == id }) {

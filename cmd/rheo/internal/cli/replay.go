@@ -27,9 +27,9 @@ func (a *app) newReplayCommand() *cobra.Command {
 				if err := refuseUnknownPaths(ctx, c.Stream(args[0]), filter); err != nil {
 					return err
 				}
-				bar := a.showProgress("replaying", 0, nil)
-				n, err := c.Stream(args[0]).Group(args[1]).Replay(ctx, filter)
-				bar.stop()
+				n, err := a.changeInSteps(ctx, "replaying", 0, func(ctx context.Context) (int64, error) {
+					return c.Stream(args[0]).Group(args[1]).Replay(ctx, filter)
+				})
 				if err != nil {
 					return err
 				}
