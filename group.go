@@ -91,6 +91,9 @@ type GroupInfo struct {
 	PutOff int64 `json:"put_off,omitempty"`
 	// DeadLetters is the number of events that the group has given up on.
 	DeadLetters int64 `json:"dead_letters"`
+	// LastFailedAt is the latest FailedAt of the dead letters, or zero if there are none. A store looks only at the last ones of each partition,
+	// so it can miss an old event that has failed again behind 20 others. A store that is not part of Rheo may leave it zero.
+	LastFailedAt time.Time `json:"last_failed_at,omitzero"`
 	// OldestUnfinished is the timestamp of the oldest event that is not finished. It is zero if there is none.
 	OldestUnfinished time.Time `json:"oldest_unfinished,omitzero"`
 	// Missed is the number of events that were removed before the group could read them: by [StreamConfig].AbandonedAfter, or by hand.

@@ -55,7 +55,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if page.Problems, err = v.findProblems(ctx, g); err != nil {
+	if page.Problems, err = v.findProblems(ctx, g, new(lookups)); err != nil {
 		return nil, err
 	}
 	page.Title, page.Text = describeGroup(g, page.Problems)

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -14,10 +15,15 @@ type overviewPage struct {
 	Problems     []problem
 	MoreProblems int64
 	Tables       []groupTable
+	MoreStreams  int64
 }
 
-// maxProblems is how many problems the overview explains.
-const maxProblems = 12
+const (
+	// maxProblems is how many problems the overview explains.
+	maxProblems = 12
+	// maxTables is how many streams the overview lists.
+	maxTables = 100
+)
 
 // loadOverview returns the first page.
 func (v *view) loadOverview(ctx context.Context) (any, error) {
@@ -26,6 +32,7 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 	}
 	page := &overviewPage{Title: "No streams yet", Text: "A stream appears here when your service has created it. Or create one now:"}
 	groups, troubled := 0, 0
+	var done lookups
 	for i := range v.Progress.Streams {
 		s := &v.Progress.Streams[i]
 		for j := range s.Groups {
@@ -33,7 +40,7 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 			if v.StoreError != nil {
 				continue
 			}
-			problems, err := v.findProblems(ctx, &s.Groups[j])
+			problems, err := v.findProblems(ctx, &s.Groups[j], &done)
 			if err != nil {
 				return nil, err
 			}
@@ -51,6 +58,11 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 	slices.SortStableFunc(page.Problems, func(a, b problem) int { return slices.Index(kinds, a.Kind) - slices.Index(kinds, b.Kind) })
 	if more := len(page.Problems) - maxProblems; more > 0 {
 		page.Problems, page.MoreProblems = page.Problems[:maxProblems], int64(more)
+	}
+	if more := len(page.Tables) - maxTables; more > 0 {
+		slices.SortStableFunc(page.Tables, func(a, b groupTable) int { return cmp.Compare(b.urgency(), a.urgency()) })
+		page.Tables = page.Tables[:maxTables]
+		page.MoreStreams = int64(more)
 	}
 	if len(page.Tables) > 0 {
 		page.Title, page.Text = describeGroups(groups, troubled)
@@ -95,6 +107,19 @@ type groupTable struct {
 // HasRate reports whether the numbers of events a second are known.
 func (t *groupTable) HasRate() bool {
 	return slices.ContainsFunc(t.Rows, func(r groupRow) bool { return r.HasRate })
+}
+
+// urgency sorts streams: first those whose groups are furthest behind, and then those with a pause or dead letters.
+func (t *groupTable) urgency() (most time.Duration) {
+	for i := range t.Rows {
+		switch r := &t.Rows[i]; {
+		case r.IsLate():
+			most = max(most, r.Age)
+		case r.Paused != "" || r.DeadLetters > 0:
+			most = max(most, 1)
+		}
+	}
+	return most
 }
 
 type groupRow struct {

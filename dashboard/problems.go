@@ -32,10 +32,20 @@ const (
 	unreadAfter = 10 * time.Minute
 	// recently is how long a dead letter is news.
 	recently = 24 * time.Hour
+	// exactLetters is the number of dead letters up to which LastFailedAt of a group considers them all.
+	exactLetters = 20
 )
 
+// lookups counts for how many groups a page has read details from the store. The overview explains only its first problems. So it reads no
+// more than these, even if thousands of groups are in trouble.
+type lookups struct {
+	retries     int
+	deadLetters int // of groups that have recent ones
+	oldLetters  int // of groups whose last ones are old
+}
+
 // findProblems returns what is wrong with a group, the most urgent problem first.
-func (d *Dashboard) findProblems(ctx context.Context, g *rheo.GroupInfo) ([]problem, error) {
+func (d *Dashboard) findProblems(ctx context.Context, g *rheo.GroupInfo, done *lookups) ([]problem, error) {
 	var problems []problem
 	add := func(p *problem, err error) error {
 		if p != nil {
@@ -53,13 +63,13 @@ func (d *Dashboard) findProblems(ctx context.Context, g *rheo.GroupInfo) ([]prob
 	} else if g.Idle >= unreadAfter && g.InFlight == 0 {
 		_ = add(describeIdle(g, "has had no consumer for "+formatDuration(g.Idle)), nil)
 	} else if g.Retrying > 0 && age > normalAge {
-		if err := add(d.findRetries(ctx, g)); err != nil {
+		if err := add(d.findRetries(ctx, g, done)); err != nil {
 			return nil, err
 		}
 	}
 	isAgeExplained := len(problems) > 0
 	if g.DeadLetters > 0 {
-		if err := add(d.findDeadLetters(ctx, g)); err != nil {
+		if err := add(d.findDeadLetters(ctx, g, done)); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +112,15 @@ func describeSpeed(points []point) string {
 }
 
 // findRetries describes the events that fail again and again.
-func (d *Dashboard) findRetries(ctx context.Context, g *rheo.GroupInfo) (*problem, error) {
+func (d *Dashboard) findRetries(ctx context.Context, g *rheo.GroupInfo, done *lookups) (*problem, error) {
+	failed := g.Retrying - g.Behind - g.PutOff
+	if done.retries >= maxProblems && failed > 0 {
+		return &problem{Kind: "retry", Says: "keeps failing at " + countOf(failed, "event")}, nil
+	}
+	if done.retries >= maxProblems {
+		return nil, nil
+	}
+	done.retries++
 	id := groupID{g.Stream, g.Name}
 	pending, err := d.pendingEvents(ctx, g)
 	if err != nil {
@@ -168,24 +186,25 @@ func introduceReason(reasons []*reason) string {
 }
 
 // findDeadLetters describes the events that the group has given up on recently. It returns nil if there are none.
-func (d *Dashboard) findDeadLetters(ctx context.Context, g *rheo.GroupInfo) (*problem, error) {
-	letters, err := d.deadLetters(ctx, groupID{g.Stream, g.Name}, &search{})
-	if err != nil {
+func (d *Dashboard) findDeadLetters(ctx context.Context, g *rheo.GroupInfo, done *lookups) (*problem, error) {
+	switch {
+	case g.LastFailedAt.IsZero(): // the store does not say
+	case time.Since(g.LastFailedAt) < recently:
+		if done.deadLetters >= maxProblems {
+			return &problem{Kind: "dead", Says: "has last given up on an event at " + formatTime(g.LastFailedAt)}, nil
+		}
+		done.deadLetters++
+	case g.DeadLetters <= exactLetters || done.oldLetters >= maxProblems:
+		return nil, nil
+	default: // an earlier event may have failed again
+		done.oldLetters++
+	}
+	letters, err := d.recentDeadLetters(ctx, groupID{g.Stream, g.Name})
+	if err != nil || len(letters.failures) == 0 {
 		return nil, err
 	}
-	var recent []failure
-	first := time.Now()
-	for _, f := range letters.failures {
-		if time.Since(f.At) < recently {
-			recent = append(recent, f)
-			if f.At.Before(first) {
-				first = f.At
-			}
-		}
-	}
-	if len(recent) == 0 {
-		return nil, nil
-	}
+	recent := letters.failures
+	first := recent[len(recent)-1].At
 	reasons, events := groupReasons(recent), countOf(len(recent), "event")
 	if letters.isCut {
 		events = "at least " + events

@@ -26,13 +26,17 @@ func (d *Dashboard) readProgress(ctx context.Context) (*progress, error) {
 		if err != nil {
 			return before, err
 		}
+		groups, err := d.client.Groups(ctx)
+		if err != nil {
+			return before, err
+		}
+		byStream := make(map[string][]rheo.GroupInfo, len(streams))
+		for _, g := range groups {
+			byStream[g.Stream] = append(byStream[g.Stream], g)
+		}
 		now := &progress{At: time.Now()}
 		for _, info := range streams {
-			groups, err := d.client.Stream(info.Name).Groups(ctx)
-			if err != nil {
-				return before, err
-			}
-			now.Streams = append(now.Streams, streamProgress{info, groups})
+			now.Streams = append(now.Streams, streamProgress{info, byStream[info.Name]})
 		}
 		d.history.add(now, d.readHandlerTimes())
 		return now, nil

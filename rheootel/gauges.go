@@ -16,8 +16,11 @@ import (
 
 // GaugeOptions configures [Observer.RegisterGauges].
 type GaugeOptions struct {
-	// Groups are the groups whose progress you want to see. Each collection asks the store once for each of them. Default: none.
+	// Groups are the groups whose progress you want to see. A collection needs only a few round trips, also for thousands. Default: none.
 	Groups []*rheo.Group
+	// AllGroups adds all groups of the client's store, also those that are created later. Set it if you have a stream for each tenant.
+	// Default: only Groups.
+	AllGroups bool
 	// Streams are more streams whose scheduled events you want to see. Each collection counts them. Default: only the streams of Groups.
 	Streams []*rheo.Stream
 	// NameHolds adds rheo.key or rheo.type to the metric rheo.consumer.holds. Each held key is then a time series. Leave it off if keys
@@ -86,22 +89,20 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 	case with.Timeout < 0:
 		return nil, fmt.Errorf("rheootel: %w: GaugeOptions.Timeout is %v, must not be negative", rheo.ErrInvalid, with.Timeout)
 	}
-	groups, timeout := slices.Clone(with.Groups), cmp.Or(with.Timeout, 5*time.Second)
-	g, streams := newGauges(o.meter), with.listStreams()
+	timeout := cmp.Or(with.Timeout, 5*time.Second)
+	g := newGauges(o.meter)
+	selections := with.selectByClient(client)
 	registration, err := o.meter.RegisterCallback(func(ctx context.Context, to metric.Observer) error {
 		o.observeConsumers(to, &g, client)
 		o.observeHolds(to, &g, client, with.NameHolds)
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		for _, group := range groups {
-			if err := o.observeGroup(ctx, to, &g, group); err != nil {
-				otel.Handle(err)
+		for _, selected := range selections {
+			groups := selected.describeGroups(ctx)
+			for i := range groups {
+				o.observeGroup(to, &g, &groups[i])
 			}
-		}
-		for _, stream := range streams {
-			if err := o.observeScheduled(ctx, to, &g, stream); err != nil && !errors.Is(err, rheo.ErrUnsupported) {
-				otel.Handle(err)
-			}
+			o.observeScheduled(ctx, to, &g, selected.client, selected.listStreams(groups))
 		}
 		return nil // after an error, a periodic reader would export none of the metrics of the process
 	}, g.listInstruments()...)
@@ -111,27 +112,19 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 	return registration, nil
 }
 
-// listStreams returns Streams and the streams of Groups, each once.
-func (o *GaugeOptions) listStreams() map[string]*rheo.Stream {
-	streams := make(map[string]*rheo.Stream)
-	for _, group := range o.Groups {
-		streams[group.Stream().Name()] = group.Stream()
-	}
-	for _, stream := range o.Streams {
-		streams[stream.Name()] = stream
-	}
-	return streams
-}
-
-func (o *Observer) observeScheduled(ctx context.Context, to metric.Observer, g *gauges, stream *rheo.Stream) error {
-	info, err := stream.ScheduleInfo(ctx)
+func (o *Observer) observeScheduled(ctx context.Context, to metric.Observer, g *gauges, client *rheo.Client, streams []string) {
+	infos, err := client.ScheduleInfos(ctx, streams...)
 	if err != nil {
-		return err
+		if !errors.Is(err, rheo.ErrUnsupported) {
+			otel.Handle(err)
+		}
+		return
 	}
-	options := o.labelOptions(labels{stream: stream.Name()}).observe
-	to.ObserveInt64(g.scheduled, info.Waiting, options...)
-	to.ObserveFloat64(g.scheduledLate, info.Late.Seconds(), options...)
-	return nil
+	for _, name := range streams {
+		options := o.labelOptions(labels{stream: name}).observe
+		to.ObserveInt64(g.scheduled, infos[name].Waiting, options...)
+		to.ObserveFloat64(g.scheduledLate, infos[name].Late.Seconds(), options...)
+	}
 }
 
 // observeConsumers adds up the consumers and receivers of a group, because a process can have several receivers.
@@ -163,11 +156,7 @@ func (o *Observer) observeHolds(to metric.Observer, g *gauges, client *rheo.Clie
 	}
 }
 
-func (o *Observer) observeGroup(ctx context.Context, to metric.Observer, g *gauges, group *rheo.Group) error {
-	info, err := group.Info(ctx)
-	if err != nil {
-		return err
-	}
+func (o *Observer) observeGroup(to metric.Observer, g *gauges, info *rheo.GroupInfo) {
 	blocked := 0
 	for i := range info.Partitions {
 		if info.Partitions[i].Blocked != "" {
@@ -188,8 +177,7 @@ func (o *Observer) observeGroup(ctx context.Context, to metric.Observer, g *gaug
 	to.ObserveInt64(g.lag, info.Lag, options...)
 	to.ObserveInt64(g.blockedPartitions, int64(blocked), options...)
 	to.ObserveFloat64(g.oldestUnfinished, age.Seconds(), options...)
-	o.observeGroupHolds(to, g, &info)
-	return nil
+	o.observeGroupHolds(to, g, info)
 }
 
 // observeGroupHolds reports how many holds of each kind the process with the most of them has, because processes mostly hold back the same.

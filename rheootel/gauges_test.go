@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -139,6 +140,36 @@ func TestScheduledGauges(t *testing.T) {
 			"rheo.stream.scheduled": {inOrders: 1}, "rheo.stream.scheduled_late": {inOrders: 0}, "rheo.events.appended": {inOrders: 1},
 		})
 	})
+}
+
+func TestGaugesOfManyGroups(t *testing.T) {
+	t.Parallel()
+	for _, isAll := range []bool{false, true} {
+		p := newProcess(t, newStore(), rheootel.Options{})
+		options := &rheootel.GaugeOptions{AllGroups: isAll}
+		want := make(map[string]float64)
+		for i := range 6 {
+			stream, err := p.client.EnsureStream(t.Context(), fmt.Sprint("tenant-", i), nil)
+			p.must(err)
+			_, err = stream.Append(t.Context(), make([]rheo.Event, i+1)...)
+			p.must(err)
+			group, err := stream.EnsureGroup(t.Context(), "billing", nil)
+			p.must(err)
+			if i > 0 {
+				options.Groups = append(options.Groups, group)
+			}
+			if i > 0 || isAll {
+				want["rheo.group=billing,rheo.stream="+stream.Name()] = float64(i + 1)
+			}
+		}
+		_, err := p.observer.RegisterGauges(p.client, options)
+		p.must(err)
+		metrics, err := p.collect()
+		p.must(err)
+		if got := metrics["rheo.group.unfinished"]; !maps.Equal(got, want) {
+			t.Errorf("with AllGroups %v, unfinished is %v, want %v", isAll, got, want)
+		}
+	}
 }
 
 // The number of events that this process holds needs no call to the store.

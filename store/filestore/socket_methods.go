@@ -61,6 +61,8 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 		err = f.Seek(ctx, r.Stream, r.Group, r.After)
 	case "DeadLetters":
 		out.DeadLetters, err = f.DeadLetters(ctx, r.Stream, r.Group, r.AfterLetter, r.Limit)
+	case "LastDeadLetters":
+		out.DeadLetters, err = f.LastDeadLetters(ctx, r.Stream, r.Group, r.Limit)
 	default:
 		return f.callScheduler(ctx, r)
 	}
@@ -223,6 +225,11 @@ func (j *joinedStore) Seek(ctx context.Context, stream, group string, after []in
 
 func (j *joinedStore) DeadLetters(ctx context.Context, stream, group string, after *rheo.DeadLetter, limit int) ([]rheo.DeadLetter, error) {
 	out, err := j.callOwner(ctx, &request{Method: "DeadLetters", Stream: stream, Group: group, AfterLetter: after, Limit: limit})
+	return out.DeadLetters, err
+}
+
+func (j *joinedStore) LastDeadLetters(ctx context.Context, stream, group string, limit int) ([]rheo.DeadLetter, error) {
+	out, err := j.callOwner(ctx, &request{Method: "LastDeadLetters", Stream: stream, Group: group, Limit: limit})
 	return out.DeadLetters, err
 }
 

@@ -78,7 +78,7 @@ type request struct {
 
 func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{
-		"Streams", "Groups", "Read", "ReadErased", "Query", "Pending", "DeadLetters",
+		"Streams", "Groups", "Read", "ReadErased", "Query", "Pending", "DeadLetters", "LastDeadLetters",
 		"Scheduled", "NextScheduled", "CountScheduled", "FindIDs",
 	}, r.Method)
 }

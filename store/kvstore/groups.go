@@ -160,8 +160,12 @@ func (g *group) readInfo() rheo.GroupInfo {
 		}
 		info.Partitions = append(info.Partitions, partition)
 	}
-	for range g.tx.scanPrefix(g.deadPrefix()) {
+	for entry := range g.tx.scanPrefix(g.deadPrefix()) {
 		info.DeadLetters++
+		var d deadLetter
+		if g.tx.decodeJSON(entry, &d) {
+			storekit.NoteFailure(&info, d.FailedAt)
+		}
 	}
 	storekit.SumPartitions(&info)
 	return info

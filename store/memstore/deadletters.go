@@ -81,3 +81,24 @@ func (pr *progress) deadAfter(sequence int64, limit int) []deadLetter {
 	i, _ := slices.BinarySearchFunc(pr.dead, sequence+1, compareSequence)
 	return slices.Clone(pr.dead[i:min(len(pr.dead), i+limit)])
 }
+
+// LastDeadLetters implements [rheo.LastDeadLetterReader].
+func (m *memStore) LastDeadLetters(ctx context.Context, stream, group string, limit int) (letters []rheo.DeadLetter, err error) {
+	_, g, err := m.findGroup(ctx, stream, group)
+	if err != nil {
+		return nil, err
+	}
+	for p, progress := range g.progress {
+		for _, d := range progress.lastDead(limit) {
+			event := rheo.Event{Partition: p, Sequence: d.sequence}
+			letters = append(letters, rheo.DeadLetter{Event: event, Attempts: d.attempts, Reason: d.reason, FailedAt: d.failedAt})
+		}
+	}
+	return letters, nil
+}
+
+func (pr *progress) lastDead(limit int) []deadLetter {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	return slices.Clone(pr.dead[max(0, len(pr.dead)-limit):])
+}

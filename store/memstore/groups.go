@@ -155,6 +155,9 @@ func (s *stream) describeGroup(g *group, now time.Time) rheo.GroupInfo {
 		partition, dead := progress.describePartition(s.partitions[p], now)
 		info.Partitions = append(info.Partitions, partition)
 		info.DeadLetters += int64(dead)
+		for _, d := range progress.lastDead(storekit.LastDeadLetters) {
+			storekit.NoteFailure(&info, d.failedAt)
+		}
 	}
 	storekit.SumPartitions(&info)
 	return info

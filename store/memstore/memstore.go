@@ -27,6 +27,7 @@ type backend interface {
 	rheo.Store
 	rheo.Reorderer
 	rheo.HoldKeeper
+	rheo.LastDeadLetterReader
 	rheo.Scheduler
 	store.Notifier
 }

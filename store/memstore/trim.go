@@ -21,7 +21,9 @@ func (m *memStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error)
 	through, count := storekit.PlanTrim(r, info.First, info.Last)
 	for p := range through {
 		s.partitions[p].trimThrough(through[p], s.findNeeded(ctx, p, info.First[p], through[p]))
-		s.dropKept(ctx, s.partitions[p])
+		if count < r.Limit { // once at the end is enough
+			s.dropKept(ctx, s.partitions[p])
+		}
 	}
 	return count, nil
 }
@@ -33,7 +35,8 @@ func (s *stream) findNeeded(ctx context.Context, partition int, first, through i
 		pr := g.(*group).progress[partition]
 		pr.mu.Lock()
 		defer pr.mu.Unlock()
-		for i := 0; i < len(pr.dead) && pr.dead[i].sequence <= through; i++ {
+		start, _ := slices.BinarySearchFunc(pr.dead, first, compareSequence)
+		for i := start; i < len(pr.dead) && pr.dead[i].sequence <= through; i++ {
 			needed[pr.dead[i].sequence] = true
 		}
 		open, _ := waiting.OpenIn(ctx, pr.ledger, &pr.rows, first, through) // an index never fails

@@ -29,6 +29,8 @@ type pageInfo struct {
 	ID   bson.ObjectID `bson:"id"`
 	From int64         `bson:"from"` // the range of its sequences; pages can overlap
 	To   int64         `bson:"to"`
+	// At is the latest time of its dead letters. It is 0 if an earlier release has written the ledger.
+	At int64 `bson:"at,omitempty"`
 }
 
 // pageDocument is a page of dead letters. It never changes.
@@ -71,7 +73,8 @@ func (u *ledgerUpdate) moveToPages() {
 		}
 		page := &pageDocument{ID: bson.NewObjectID(), Ledger: u.old.ID, Dead: rest[:n:n]}
 		u.newPages = append(u.newPages, page)
-		u.new.Pages = append(u.new.Pages, pageInfo{ID: page.ID, From: rest[0].From, To: rest[n-1].To})
+		latest := slices.MaxFunc(page.Dead, func(x, y deadRange) int { return cmp.Compare(x.At, y.At) })
+		u.new.Pages = append(u.new.Pages, pageInfo{ID: page.ID, From: rest[0].From, To: rest[n-1].To, At: latest.At})
 		rest = rest[n:]
 	}
 	u.new.Dead = []deadRange{}

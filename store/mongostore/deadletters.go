@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // deadLetter is a dead letter without its event.
@@ -118,4 +120,79 @@ func countBetween(ranges []deadRange, from, to int64) int64 {
 		n += max(0, min(ranges[i].To, to)-max(ranges[i].From, from)+1)
 	}
 	return n
+}
+
+// noteFailures raises LastFailedAt to the latest time of the ledger's dead letters.
+func (d *ledgerDocument) noteFailures(info *rheo.GroupInfo) {
+	latest := int64(0)
+	for i := range d.Dead {
+		latest = max(latest, d.Dead[i].At)
+	}
+	for _, page := range d.Pages {
+		latest = max(latest, page.At)
+	}
+	if latest > 0 {
+		storekit.NoteFailure(info, time.UnixMicro(latest))
+	}
+}
+
+// LastDeadLetters implements [rheo.LastDeadLetterReader]. If another process replaces a page at the same time, it starts again.
+func (m *mongoStore) LastDeadLetters(ctx context.Context, stream, group string, limit int) ([]rheo.DeadLetter, error) {
+	ctx, err := m.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g, err := m.readGroup(ctx, stream, group)
+	if err != nil {
+		return nil, err
+	}
+	var pause retryPause
+	for {
+		letters, err := m.findLastDeadLetters(ctx, g, limit)
+		if !errors.Is(err, errPageDeleted) {
+			return letters, err
+		}
+		if err := pause.wait(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (m *mongoStore) findLastDeadLetters(ctx context.Context, g *group, limit int) (letters []rheo.DeadLetter, err error) {
+	documents, err := m.readLedgers(ctx, g, g.allPartitions())
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range documents {
+		ranges, err := m.readLastRanges(ctx, d, limit)
+		if err != nil {
+			return nil, err
+		}
+		left := limit
+		for _, r := range ranges {
+			for sequence := r.To; sequence >= r.From && left > 0; sequence-- {
+				event := rheo.Event{Partition: d.Partition, Sequence: sequence}
+				letters = append(letters, rheo.DeadLetter{Event: event, Attempts: r.Attempts, Reason: r.Reason, FailedAt: time.UnixMicro(r.At).UTC()})
+				left--
+			}
+		}
+	}
+	return letters, nil
+}
+
+// readLastRanges returns ranges that include the last dead letters of a partition, the last range first.
+func (m *mongoStore) readLastRanges(ctx context.Context, d *ledgerDocument, limit int) ([]deadRange, error) {
+	ranges := d.Dead
+	pages := slices.SortedFunc(slices.Values(d.Pages), func(x, y pageInfo) int { return cmp.Compare(y.To, x.To) })
+	for len(pages) > 0 && countBetween(ranges, pages[0].To+1, math.MaxInt64) < int64(limit) {
+		n := min(limit/maxDeadRanges+1, len(pages))
+		more, err := m.readPages(ctx, pages[:n])
+		if err != nil {
+			return nil, err
+		}
+		ranges = append(ranges, more...)
+		pages = pages[n:]
+	}
+	slices.SortFunc(ranges, func(x, y deadRange) int { return cmp.Compare(y.From, x.From) })
+	return ranges, nil
 }

@@ -339,7 +339,7 @@ func (m *mongoStore) Groups(ctx context.Context, stream string, names ...string)
 	}
 	var infos []rheo.GroupInfo
 	for i, g := range existing {
-		info, err := m.describeGroup(ctx, g, ledgers[i], now)
+		info, err := m.describeGroup(ctx, g, ledgers[i], nil, now)
 		if err != nil {
 			return nil, err
 		}
@@ -375,7 +375,10 @@ func (m *mongoStore) findGroups(ctx context.Context, s *stream, names []string) 
 	return groups, nil
 }
 
-func (m *mongoStore) describeGroup(ctx context.Context, g *group, ledgers []*ledgerDocument, now time.Time) (rheo.GroupInfo, error) {
+// describeGroup needs the commit with the oldest unfinished event of each partition. It reads them, unless commits has them all.
+func (m *mongoStore) describeGroup(
+	ctx context.Context, g *group, ledgers []*ledgerDocument, commits loadedCommits, now time.Time,
+) (rheo.GroupInfo, error) {
 	info := rheo.GroupInfo{Stream: g.stream.name, Name: g.name, CreatedAt: g.createdAt, ID: g.identity, Idle: now.Sub(g.seenAt)}
 	g.config.Describe(&info, now)
 	var oldest []eventRange
@@ -390,11 +393,14 @@ func (m *mongoStore) describeGroup(ctx context.Context, g *group, ledgers []*led
 		}
 		info.Partitions = append(info.Partitions, partition)
 		info.DeadLetters += d.Letters
+		d.noteFailures(&info)
 		d.Pause.AddTo(&info, now)
 	}
-	commits, err := m.loadCommits(ctx, g.stream, oldest)
-	if err != nil {
-		return rheo.GroupInfo{}, err
+	if !commits.hasAll(g.stream, oldest) {
+		var err error
+		if commits, err = m.loadCommits(ctx, g.stream, oldest); err != nil {
+			return rheo.GroupInfo{}, err
+		}
 	}
 	for _, r := range oldest {
 		info.Partitions[r.partition].OldestUnfinished = commits.findEvent(g.stream, r.partition, r.from).Timestamp

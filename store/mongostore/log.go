@@ -306,12 +306,17 @@ func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int) err
 	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
 		return m.readError(ctx, err)
 	}
-	if end.Last == closedLast {
+	return m.applyLast(s, partition, known, end.Last)
+}
+
+// applyLast takes over the last sequence that a read has found in a partition. Known is the one that the process knew before that read.
+func (m *mongoStore) applyLast(s *stream, partition int, known, last int64) error {
+	if last == closedLast {
 		return m.forgetStream(s.log)
 	}
-	if end.Last < known && s.lasts[partition].CompareAndSwap(known, max(end.Last, s.first(partition)-1)) { // the log has become shorter
+	if last < known && s.lasts[partition].CompareAndSwap(known, max(last, s.first(partition)-1)) { // the log has become shorter
 		s.commits.removeStream(s.log)
 	}
-	s.setLast(partition, end.Last)
+	s.setLast(partition, last)
 	return nil
 }

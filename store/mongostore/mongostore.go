@@ -95,6 +95,8 @@ type backend interface {
 	rheo.Store
 	rheo.Reorderer
 	rheo.HoldKeeper
+	rheo.LastDeadLetterReader
+	rheo.Surveyor
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder

@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/settings"
@@ -64,6 +62,7 @@ type stream struct {
 	lastsReadAt atomic.Int64
 	erasedAt    atomic.Int64 // as in the document
 	commits     *commitCache
+	lastKept    atomic.Pointer[keptCommit] // after which findSomeKept continues
 }
 
 func (m *mongoStore) newStream(d *streamDocument) *stream {
@@ -279,23 +278,22 @@ func (m *mongoStore) Streams(ctx context.Context, names ...string) ([]rheo.Strea
 	if err != nil {
 		return nil, err
 	}
-	if len(names) == 0 {
-		if names, err = m.listStreams(ctx); err != nil {
-			return nil, err
+	if len(names) != 1 {
+		streams, err := m.readStreams(ctx, names)
+		infos := make([]rheo.StreamInfo, len(streams))
+		for i, s := range streams {
+			infos[i] = s.info()
 		}
+		return infos, err
 	}
-	var infos []rheo.StreamInfo
-	for _, name := range slices.Sorted(slices.Values(names)) {
-		s, err := m.readStream(ctx, name)
-		if errors.Is(err, storekit.ErrNoStream) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		infos = append(infos, s.info())
+	s, err := m.readStream(ctx, names[0])
+	if errors.Is(err, storekit.ErrNoStream) {
+		return nil, nil
 	}
-	return infos, nil
+	if err != nil {
+		return nil, err
+	}
+	return []rheo.StreamInfo{s.info()}, nil
 }
 
 // readStream reads the last event of each partition, and then the document of the stream, which has the first ones. In the other order, the
@@ -313,19 +311,6 @@ func (m *mongoStore) readStream(ctx context.Context, name string) (*stream, erro
 		err = m.updateLasts(ctx, now)
 	}
 	return now, err
-}
-
-func (m *mongoStore) listStreams(ctx context.Context) ([]string, error) {
-	var all []streamDocument
-	cursor, err := m.collections.streams.Find(ctx, bson.D{}, options.Find().SetProjection(bson.D{{Key: "_id", Value: 1}}))
-	if err == nil {
-		err = cursor.All(ctx, &all)
-	}
-	names := make([]string, len(all))
-	for i := range all {
-		names[i] = all[i].Name
-	}
-	return names, m.readError(ctx, err)
 }
 
 func (s *stream) info() rheo.StreamInfo {

@@ -1,7 +1,9 @@
 package mongostore
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"slices"
 	"strconv"
 
@@ -48,7 +50,7 @@ func (m *mongoStore) Trim(ctx context.Context, r store.TrimRequest) (int64, erro
 		}
 	}
 	err = m.deleteTrimmed(ctx, s, r, through)
-	if err == nil {
+	if err == nil && count < r.Limit { // once at the end is enough
 		err = m.deleteKept(ctx, s, groups)
 	}
 	if err == nil && count < r.Limit {
@@ -215,38 +217,34 @@ func (m *mongoStore) keepNeeded(ctx context.Context, s *stream, groups []*group,
 
 // deleteKept deletes the copies of events that are finished: neither dead nor open in any group. It leaves the copies of events that the
 // log still has, because another Trim is about to remove these.
+// It looks at a part of the copies, and the next call at the next part.
 func (m *mongoStore) deleteKept(ctx context.Context, s *stream, groups []*group) error {
-	var kept []struct {
-		ID        string `bson:"_id"`
-		Partition int    `bson:"partition"`
-		First     int64  `bson:"first"`
-	}
-	cursor, err := m.collections.log.Find(ctx, bson.D{{Key: "stream", Value: keptLog(s.log)}},
-		options.Find().SetProjection(bson.D{{Key: "partition", Value: 1}, {Key: "first", Value: 1}}))
-	if err == nil {
-		err = cursor.All(ctx, &kept)
-	}
+	kept, err := m.findSomeKept(ctx, s)
 	if err != nil || len(kept) == 0 {
-		return m.readError(ctx, err)
+		return err
 	}
-	needed := make(map[eventRange]bool)
-	from, to := slices.Repeat([]int64{1}, len(s.firsts)), s.firstSequences()
+	from := slices.Repeat([]int64{math.MaxInt64}, len(s.firsts))
+	to := make([]int64, len(s.firsts))
+	for _, k := range kept {
+		from[k.Partition] = min(from[k.Partition], k.Last)
+		to[k.Partition] = max(to[k.Partition], k.Last)
+	}
+	firsts := s.firstSequences()
+	needed := make(map[string]bool) // by ID
 	for _, g := range groups {
 		progress, err := m.readProgress(ctx, g, from, to)
 		if err != nil {
 			return err
 		}
 		for _, k := range kept {
-			p := progress[k.Partition]
-			isDead := slices.ContainsFunc(p.dead, func(r store.Range) bool { return r.From <= k.First && k.First <= r.To })
-			if isDead || storekit.InRanges(p.open, k.First) {
-				needed[eventRange{k.Partition, k.First, k.First}] = true
+			if p := progress[k.Partition]; storekit.InRanges(p.dead, k.Last) || storekit.InRanges(p.open, k.Last) {
+				needed[k.ID] = true
 			}
 		}
 	}
 	var unneeded []string
 	for _, k := range kept {
-		if k.First < to[k.Partition] && !needed[eventRange{k.Partition, k.First, k.First}] {
+		if k.Last < firsts[k.Partition] && !needed[k.ID] {
 			unneeded = append(unneeded, k.ID)
 		}
 	}
@@ -255,6 +253,33 @@ func (m *mongoStore) deleteKept(ctx context.Context, s *stream, groups []*group)
 	}
 	_, err = m.collections.log.DeleteMany(ctx, withID(unneeded))
 	return m.writeError(ctx, err)
+}
+
+// keptCommit names the copy of an event.
+type keptCommit struct {
+	ID        string `bson:"_id"`
+	Partition int    `bson:"partition"`
+	Last      int64  `bson:"last"`
+}
+
+// findSomeKept returns the copies that follow those of its last call. After the last ones, it begins again.
+func (m *mongoStore) findSomeKept(ctx context.Context, s *stream) (kept []keptCommit, err error) {
+	const limit = 1000
+	after := cmp.Or(s.lastKept.Swap(nil), &keptCommit{})
+	log := bson.E{Key: "stream", Value: keptLog(s.log)}
+	filter := anyOf(bson.A{
+		bson.D{log, {Key: "partition", Value: after.Partition}, {Key: "last", Value: bson.D{{Key: "$gt", Value: after.Last}}}},
+		bson.D{log, {Key: "partition", Value: bson.D{{Key: "$gt", Value: after.Partition}}}},
+	})
+	order := bson.D{{Key: "partition", Value: 1}, {Key: "last", Value: 1}}
+	cursor, err := m.collections.log.Find(ctx, filter, options.Find().SetProjection(order).SetSort(order).SetLimit(limit).SetBatchSize(limit+1))
+	if err == nil {
+		err = cursor.All(ctx, &kept)
+	}
+	if len(kept) == limit {
+		s.lastKept.Store(&kept[limit-1])
+	}
+	return kept, m.readError(ctx, err)
 }
 
 // firstSequences returns the sequence of the first event of each partition.

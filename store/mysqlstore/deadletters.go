@@ -21,6 +21,7 @@ func (g *group) addDeadLetters(ctx context.Context, q *session, changes []*deliv
 			}
 		}
 	}
+	g.addedLetters.Add(int64(len(rows)))
 	return q.insertRows(ctx, "add-dead-letters", rows, store.MaxReasonBytes)
 }
 
@@ -31,12 +32,7 @@ func (m *mysqlStore) DeadLetters(ctx context.Context, stream, name string, after
 		return nil, err
 	}
 	after = cmp.Or(after, &rheo.DeadLetter{})
-	letters, err := queryRows(ctx, m.pool, func(rows *sql.Rows, d *rheo.DeadLetter) error {
-		var failedAt int64
-		err := rows.Scan(&d.Partition, &d.Sequence, &d.Attempts, &d.Reason, &failedAt)
-		d.Stream, d.FailedAt = stream, time.UnixMicro(failedAt).UTC()
-		return err
-	}, "dead-letters", g.id, after.Partition, after.Sequence, limit)
+	letters, err := queryRows(ctx, m.pool, g.scanDeadLetter, "dead-letters", g.id, after.Partition, after.Sequence, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -54,4 +50,26 @@ func (m *mysqlStore) DeadLetters(ctx context.Context, stream, name string, after
 		}
 	}
 	return letters, nil
+}
+
+// LastDeadLetters implements [rheo.LastDeadLetterReader].
+func (m *mysqlStore) LastDeadLetters(ctx context.Context, stream, name string, limit int) ([]rheo.DeadLetter, error) {
+	g, err := m.readGroup(ctx, stream, name)
+	if err != nil {
+		return nil, err
+	}
+	selects := make([]clause, g.stream.partitions)
+	for partition := range selects {
+		selects[partition] = m.newStatement("last-dead-letters", g.id, partition, limit)
+	}
+	return queryRows(ctx, m.pool, g.scanDeadLetter, "union-all", joinList(" UNION ALL ", selects))
+}
+
+// scanDeadLetter reads a dead letter without the content of its event.
+func (g *group) scanDeadLetter(rows *sql.Rows, d *rheo.DeadLetter) error {
+	var failedAt int64
+	err := rows.Scan(&d.Partition, &d.Sequence, &d.Attempts, &d.Reason, &failedAt)
+	d.Stream = g.stream.name
+	d.FailedAt = time.UnixMicro(failedAt).UTC()
+	return err
 }

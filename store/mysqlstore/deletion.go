@@ -68,7 +68,7 @@ func (m *mysqlStore) DeleteGroup(ctx context.Context, streamName, name string) e
 }
 
 func (q *session) deleteGroup(ctx context.Context, id int64) error {
-	return q.execEach(ctx, id, "delete-ledgers", "delete-group", "note-deleted")
+	return q.execEach(ctx, id, "delete-ledgers", "delete-letter-counts", "delete-group", "note-deleted")
 }
 
 // execEach runs statements whose only argument is an ID.

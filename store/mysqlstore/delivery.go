@@ -167,10 +167,8 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) (err error) 
 // writeLedgers writes ledgers with their waiting rows and dead letters. If a ledger has another version, it returns errOutdated. If checks is true,
 // that also holds for the configuration and the end of the log.
 func (g *group) writeLedgers(ctx context.Context, q *session, w *delivery.Write, checks bool) error {
-	revived := make(map[int][]store.Range)
 	for _, c := range w.Changes {
 		c.Encoded, _ = c.Ledger.MarshalBinary() // it never fails
-		revived[c.Partition] = c.Revived
 	}
 	for some := range splitBySize(w.Changes, func(c *delivery.Change) int { return len(c.Encoded) }) {
 		partitions := make([]int, len(some))
@@ -202,7 +200,7 @@ func (g *group) writeLedgers(ctx context.Context, q *session, w *delivery.Write,
 	if err := g.writeWaiting(ctx, q, w.Changes); err != nil {
 		return err
 	}
-	if _, err := q.execInRanges(ctx, "remove-dead-letters", g.id, revived); err != nil {
+	if err := g.removeDeadLetters(ctx, q, w.Changes); err != nil {
 		return err
 	}
 	return g.addDeadLetters(ctx, q, w.Changes)

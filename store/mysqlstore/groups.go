@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -21,6 +22,8 @@ type group struct {
 	stream   *stream
 	name     string
 	delivery *delivery.Group
+	// addedLetters is the number of dead letters that this process has added since it has last had them counted.
+	addedLetters atomic.Int64
 }
 
 // groupRow is a group as the database has it.
@@ -100,12 +103,21 @@ func (m *mysqlStore) findGroup(
 	if err := m.beginCall(ctx); err != nil {
 		return nil, err
 	}
-	if s := m.cachedStream(streamName); s != nil && !fresh {
-		if g, ok := s.groups.Load(name); ok {
-			return g.(*group), nil
-		}
+	if g := m.cachedGroup(streamName, name); g != nil && !fresh {
+		return g, nil
 	}
 	return read(ctx, streamName, name)
+}
+
+// cachedGroup returns the group that had this name when the database was last asked, or nil.
+func (m *mysqlStore) cachedGroup(streamName, name string) *group {
+	s := m.cachedStream(streamName)
+	if s == nil {
+		return nil
+	}
+	cached, _ := s.groups.Load(name)
+	g, _ := cached.(*group)
+	return g
 }
 
 // EnsureGroup implements [rheo.Store].
@@ -233,47 +245,67 @@ func listNames(groups []store.GroupName) (streams, pairs list) {
 type progressRow struct {
 	delivery.Row
 	group            groupRow
-	name             string
+	stream, name     string
 	seenAt, now      int64
 	oldestUnfinished sql.NullInt64
-	deadLetters      int64
+	dead             letterState
+	letters          letterCount // addLetterCounts sets it
 }
 
 func scanProgress(rows *sql.Rows, r *progressRow) error {
-	return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.group.id, &r.name, &r.group.encoded,
-		&r.group.createdAt, &r.seenAt, &r.now, &r.oldestUnfinished, &r.deadLetters)
+	targets := []any{
+		&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.stream, &r.group.id, &r.name, &r.group.encoded,
+		&r.group.createdAt, &r.seenAt, &r.now, &r.oldestUnfinished,
+	}
+	return rows.Scan(append(targets, r.dead.scanTargets()...)...)
 }
 
 // Groups implements [rheo.Store].
-func (m *mysqlStore) Groups(ctx context.Context, streamName string, names ...string) (infos []rheo.GroupInfo, err error) {
+func (m *mysqlStore) Groups(ctx context.Context, streamName string, names ...string) ([]rheo.GroupInfo, error) {
 	s, err := m.readStream(ctx, streamName)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := queryRows(ctx, m.pool, scanProgress, "groups", s.id, matchNames(names), m.nowInSQL())
+	return m.describeGroups(ctx, newClause("s.id = $1", s.id), names)
+}
+
+// describeGroups describes the named groups, or all, of the streams that meet a condition.
+func (m *mysqlStore) describeGroups(ctx context.Context, streams clause, names []string) (infos []rheo.GroupInfo, err error) {
+	rows, err := queryRows(ctx, m.pool, scanProgress, "groups",
+		streams, matchNamesOf("g.name", names), m.nowInSQL(), m.newStatement("letter-state-columns"))
 	if err != nil {
 		return nil, err
 	}
+	if err := m.addLetterCounts(ctx, rows); err != nil {
+		return nil, err
+	}
 	// The server would sort the ledgers in a table on disk.
-	slices.SortFunc(rows, func(a, b progressRow) int { return cmp.Or(cmp.Compare(a.name, b.name), a.Partition-b.Partition) })
-	for ofGroup := range slices.Chunk(rows, s.partitions) {
-		info, err := s.describeGroup(ofGroup)
+	slices.SortFunc(rows, func(a, b progressRow) int {
+		return cmp.Or(cmp.Compare(a.stream, b.stream), cmp.Compare(a.name, b.name), a.Partition-b.Partition)
+	})
+	for len(rows) > 0 {
+		n := 1
+		for n < len(rows) && rows[n].group.id == rows[0].group.id {
+			n++
+		}
+		info, err := describeGroup(rows[:n])
 		if err != nil {
 			return nil, err
 		}
 		infos = append(infos, info)
+		rows = rows[n:]
 	}
 	return infos, nil
 }
 
-func (s *stream) describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
+func describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 	head := rows[0]
 	if err := head.group.decode(); err != nil {
 		return rheo.GroupInfo{}, err
 	}
 	now := time.UnixMicro(head.now)
 	info := rheo.GroupInfo{
-		Stream: s.name, Name: head.name,
+		Stream: head.stream, Name: head.name,
 		CreatedAt: time.UnixMicro(head.group.createdAt).UTC(), ID: head.group.identity(), Idle: max(0, now.Sub(time.UnixMicro(head.seenAt))),
 	}
 	for i := range rows {
@@ -287,7 +319,7 @@ func (s *stream) describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 			partition.OldestUnfinished = time.UnixMicro(r.oldestUnfinished.Int64).UTC()
 		}
 		info.Partitions = append(info.Partitions, partition)
-		info.DeadLetters += r.deadLetters
+		r.letters.addTo(&info)
 	}
 	head.group.config.Describe(&info, now)
 	storekit.SumPartitions(&info)

@@ -27,7 +27,7 @@ func (m *mysqlStore) Trim(ctx context.Context, r store.TrimRequest) (removed int
 	if err != nil {
 		return 0, err
 	}
-	if m.removeKept(ctx, s) == nil { // after an error, the next Trim continues
+	if removed < r.Limit && m.removeKept(ctx, s) == nil { // once at the end is enough; after an error, the next Trim continues
 		_ = m.removeDeleted(ctx, stepsForOthers)
 		_ = m.orphans.RemoveSome(ctx, waitingRows{m.pool})
 	}

@@ -15,19 +15,41 @@ func (p *pgStore) DeadLetters(ctx context.Context, streamName, name string, afte
 	if after != nil {
 		partition, sequence = after.Partition, after.Sequence
 	}
-	err = p.withStream(ctx, streamName, func(s *stream) error {
+	err = p.queryDeadLetters(ctx, streamName, name, func(batch *pgx.Batch, s *stream) {
+		batch.Queue(p.sql("dead_letters"), s.id, name, partition, sequence, limit).Query(readDeadLetters(s.name, &letters))
+	})
+	return letters, err
+}
+
+// LastDeadLetters implements [rheo.LastDeadLetterReader].
+func (p *pgStore) LastDeadLetters(ctx context.Context, streamName, name string, limit int) (letters []rheo.DeadLetter, err error) {
+	err = p.queryDeadLetters(ctx, streamName, name, func(batch *pgx.Batch, s *stream) {
+		batch.Queue(p.sql("dead_letters_last"), s.id, name, limit).Query(func(rows pgx.Rows) (err error) {
+			letters, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (d rheo.DeadLetter, err error) {
+				err = row.Scan(&d.Partition, &d.Sequence, &d.Attempts, &d.Reason, &d.FailedAt)
+				d.FailedAt = d.FailedAt.UTC()
+				return d, err
+			})
+			return err
+		})
+	})
+	return letters, err
+}
+
+// queryDeadLetters sends a statement that reads dead letters, and checks that the group exists.
+func (p *pgStore) queryDeadLetters(ctx context.Context, streamName, name string, queue func(*pgx.Batch, *stream)) error {
+	return p.withStream(ctx, streamName, func(s *stream) error {
 		var found bool
 		err := p.readStream(ctx, s, func(batch *pgx.Batch) { // by name, because a cached group may have been deleted and created again
 			batch.Queue(p.sql("group_find"), s.id, name).QueryRow(scanRow(&found, nil, nil, nil))
 			batch.Queue(p.sql("dead_letters_begin"))
-			batch.Queue(p.sql("dead_letters"), s.id, name, partition, sequence, limit).Query(readDeadLetters(s.name, &letters))
+			queue(batch, s)
 		})
 		if err == nil && !found {
 			return storekit.ErrNoGroup
 		}
 		return err
 	})
-	return letters, err
 }
 
 func readDeadLetters(stream string, into *[]rheo.DeadLetter) func(pgx.Rows) error {

@@ -200,15 +200,17 @@ func splitNames(groups []store.GroupName) (streams, names []string) {
 // Groups implements [rheo.Store].
 func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string) (infos []rheo.GroupInfo, err error) {
 	err = p.withStream(ctx, streamName, func(s *stream) error {
-		return p.readGroups(ctx, s, names, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("groups"), s.id, names, p.clock.NowParameter()).Query(readGroupInfos(s, &infos))
+		infos, err = p.readGroups(ctx, map[int64]string{s.id: s.name}, names, func(queue func(*pgx.Batch)) error {
+			return p.readStream(ctx, s, queue)
 		})
+		return err
 	})
 	return infos, err
 }
 
 // groupRow describes a group in one partition.
 type groupRow struct {
+	stream     int64
 	id         int64
 	name       string
 	config     []byte
@@ -218,32 +220,36 @@ type groupRow struct {
 	now        int64 // microseconds since 1970
 	unfinished *time.Time
 	dead       int64
+	failedAt   *time.Time // of the last dead letter
 }
 
 // readGroupInfos returns a function that reads rows, which are sorted by group and partition.
-func readGroupInfos(s *stream, infos *[]rheo.GroupInfo) func(pgx.Rows) error {
+func readGroupInfos(streams map[int64]string, infos *[]rheo.GroupInfo) func(pgx.Rows) error {
 	*infos = nil
 	return func(rows pgx.Rows) error {
 		var r groupRow
 		targets := []any{
-			&r.id, &r.name, &r.config, &r.createdAt, &r.seenAt, &r.ledger.Partition, &r.ledger.Cursor, &r.ledger.Encoded, &r.ledger.First, &r.ledger.Last,
-			&r.now, &r.unfinished, &r.dead,
+			&r.stream, &r.id, &r.name, &r.config, &r.createdAt, &r.seenAt, &r.ledger.Partition, &r.ledger.Cursor, &r.ledger.Encoded,
+			&r.ledger.First, &r.ledger.Last, &r.now, &r.unfinished, &r.dead, &r.failedAt,
 		}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
-			if n := len(*infos); n == 0 || (*infos)[n-1].Name != r.name {
+			if n := len(*infos); n == 0 || (*infos)[n-1].Name != r.name || (*infos)[n-1].Stream != streams[r.stream] {
 				config, err := settings.DecodeGroup(string(r.config))
 				if err != nil {
 					return err
 				}
 				now := time.UnixMicro(r.now)
 				*infos = append(*infos, rheo.GroupInfo{
-					Stream: s.name, Name: r.name, CreatedAt: r.createdAt.UTC(), Idle: max(0, now.Sub(r.seenAt)),
+					Stream: streams[r.stream], Name: r.name, CreatedAt: r.createdAt.UTC(), Idle: max(0, now.Sub(r.seenAt)),
 					ID: storekit.Identity(r.createdAt, r.id),
 				})
 				config.Describe(&(*infos)[n], now)
 			}
 			info := &(*infos)[len(*infos)-1]
 			info.DeadLetters += r.dead
+			if r.failedAt != nil {
+				storekit.NoteFailure(info, *r.failedAt)
+			}
 			partition, err := r.describePartition()
 			info.Partitions = append(info.Partitions, partition)
 			return err

@@ -39,6 +39,9 @@ func (p *pgStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64,
 	if err != nil {
 		return 0, err
 	}
+	if removed == r.Limit { // another step follows, and once at the end is enough for the rest
+		return removed, nil
+	}
 	if err := p.removeKept(ctx, s); err != nil {
 		return removed, nil //nolint:nilerr // the next Trim continues
 	}

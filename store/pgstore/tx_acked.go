@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -11,6 +13,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Your transactions do not change the ledgers, so that they need not wait for each other. They note the events that they acknowledge, and
@@ -60,32 +63,39 @@ func (p *pgStore) queueRemoveNotes(batch *pgx.Batch, group int64, partition int,
 	batch.Queue(p.sql("acked_remove"), locations, group, partition, sequences)
 }
 
-// readGroups is like readStream, for statements that read ledgers of groups. If names is nil, these are all groups of the stream.
-func (p *pgStore) readGroups(ctx context.Context, s *stream, names []string, queue func(*pgx.Batch)) error {
+// readGroups describes groups of streams, sorted by the ID of the stream and by name. Streams has the names by ID. If names is nil, it
+// describes all their groups. Read sends the statements.
+func (p *pgStore) readGroups(
+	ctx context.Context, streams map[int64]string, names []string, read func(queue func(*pgx.Batch)) error,
+) (infos []rheo.GroupInfo, err error) {
+	ids := slices.Collect(maps.Keys(streams))
 	for round := 1; ; round++ {
-		acked := make(map[string][]int) // partitions by group
-		err := p.readStream(ctx, s, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("acked_groups"), s.id, names).Query(func(rows pgx.Rows) error {
+		acked := make(map[groupKey][]int) // partitions by group
+		err := read(func(batch *pgx.Batch) {
+			batch.Queue(p.sql("acked_groups"), ids, names).Query(func(rows pgx.Rows) error {
 				clear(acked)
+				var stream int64
 				var name string
 				var partition int
-				_, err := pgx.ForEachRow(rows, []any{&name, &partition}, func() error {
-					acked[name] = append(acked[name], partition)
+				_, err := pgx.ForEachRow(rows, []any{&stream, &name, &partition}, func() error {
+					key := groupKey{streams[stream], name}
+					acked[key] = append(acked[key], partition)
 					return nil
 				})
 				return err
 			})
-			queue(batch)
+			batch.Queue(p.sql("groups_begin"))
+			batch.Queue(p.sql("groups"), ids, names, p.clock.NowParameter(), storekit.LastDeadLetters).Query(readGroupInfos(streams, &infos))
 		})
 		if err != nil || len(acked) == 0 || round > 1 {
-			return err
+			return infos, err
 		}
-		for name, partitions := range acked {
-			err := p.FinishNotes(ctx, s.name, name, partitions)
+		for key, partitions := range acked {
+			err := p.FinishNotes(ctx, key.stream, key.group, partitions)
 			// Somebody may have deleted the group meanwhile. And if nobody knows whether the change was stored, the next round reads the ledgers as
 			// they are.
 			if err != nil && !errors.Is(err, rheo.ErrNotFound) && !errors.Is(err, rheo.ErrAmbiguous) {
-				return err
+				return nil, err
 			}
 		}
 	}

@@ -71,7 +71,31 @@ func (rs *redisStore) readDeadLetters(
 	if err != nil {
 		return nil, err
 	}
-	var letters []rheo.DeadLetter
+	letters, err := g.decodeDeadLetters(parts, lists)
+	return letters[:min(len(letters), limit)], err
+}
+
+// LastDeadLetters implements [rheo.LastDeadLetterReader].
+func (rs *redisStore) LastDeadLetters(ctx context.Context, stream, group string, limit int) ([]rheo.DeadLetter, error) {
+	g, err := rs.reloadGroup(ctx, stream, group, "")
+	if err != nil {
+		return nil, err
+	}
+	replies, err := runPipeline(ctx, rs, len(g.keys), func(pipeline redis.Pipeliner, p int) *redis.StringSliceCmd {
+		return pipeline.ZRange(ctx, g.keys[p].dead, -int64(limit), -1)
+	})
+	if err != nil {
+		return nil, err
+	}
+	lists := make([][]string, len(replies))
+	for p, reply := range replies {
+		lists[p] = reply.Val()
+	}
+	return g.decodeDeadLetters(g.stream.parts(), lists)
+}
+
+// decodeDeadLetters reads a list of members for each of the partitions.
+func (g *group) decodeDeadLetters(parts []part, lists [][]string) (letters []rheo.DeadLetter, err error) {
 	for i, list := range lists {
 		for _, member := range list {
 			letter, err := decodeDeadLetter(parts[i], member)
@@ -82,7 +106,7 @@ func (rs *redisStore) readDeadLetters(
 			letters = append(letters, letter)
 		}
 	}
-	return letters[:min(len(letters), limit)], nil
+	return letters, nil
 }
 
 // decodeDeadLetter reads a member of the sorted set: "sequence:attempts:milliseconds:reason".

@@ -390,15 +390,20 @@ func (rs *redisStore) describeGroups(ctx context.Context, streamName string, nam
 
 // describeRecord describes the group of a record.
 func (rs *redisStore) describeRecord(ctx context.Context, s *stream, name, encoded string) (info rheo.GroupInfo, err error) {
-	record, err := rs.decodeGroupRecord(ctx, s, encoded)
-	if err != nil {
-		return info, err
-	}
-	g, err := rs.openGroup(ctx, s, name, record, encoded)
+	g, err := rs.openRecord(ctx, s, name, encoded)
 	if err != nil {
 		return info, err
 	}
 	return rs.describeGroup(ctx, g)
+}
+
+// openRecord is openGroup for a record that is not decoded yet.
+func (rs *redisStore) openRecord(ctx context.Context, s *stream, name, encoded string) (*group, error) {
+	record, err := rs.decodeGroupRecord(ctx, s, encoded)
+	if err != nil {
+		return nil, err
+	}
+	return rs.openGroup(ctx, s, name, record, encoded)
 }
 
 // KeepAlive implements [rheo.Store].
@@ -422,17 +427,32 @@ func (rs *redisStore) KeepAlive(ctx context.Context, groups []store.GroupName) e
 }
 
 func (rs *redisStore) describeGroup(ctx context.Context, g *group) (rheo.GroupInfo, error) {
-	info := rheo.GroupInfo{
-		Stream: g.stream.name, Name: g.name, CreatedAt: time.UnixMicro(g.record.CreatedAt).UTC(), ID: g.identity,
-	}
 	testTime := rs.testTime()
-	calls, partitions := make([]*call, len(g.keys)), make([]int, len(g.keys))
-	for p := range g.keys {
-		k := &g.keys[p]
-		calls[p], partitions[p] = newCall(describeGroupScript, []string{k.meta, k.log, k.state, k.dead, k.parked}, g.name, testTime), p
+	calls := g.newDescribeCalls(testTime)
+	partitions := make([]int, len(calls))
+	for p := range partitions {
+		partitions[p] = p
 	}
 	if _, err := rs.runOnGroup(ctx, readOnly, g, partitions, calls...); err != nil {
-		return info, err
+		return rheo.GroupInfo{}, err
+	}
+	return rs.readDescription(ctx, g, testTime, calls)
+}
+
+// newDescribeCalls returns a call for each partition.
+func (g *group) newDescribeCalls(testTime string) []*call {
+	calls := make([]*call, len(g.keys))
+	for p := range g.keys {
+		k := &g.keys[p]
+		calls[p] = newCall(describeGroupScript, []string{k.meta, k.log, k.state, k.dead, k.parked}, g.name, testTime)
+	}
+	return calls
+}
+
+// readDescription reads the replies to the calls of newDescribeCalls.
+func (rs *redisStore) readDescription(ctx context.Context, g *group, testTime string, calls []*call) (rheo.GroupInfo, error) {
+	info := rheo.GroupInfo{
+		Stream: g.stream.name, Name: g.name, CreatedAt: time.UnixMicro(g.record.CreatedAt).UTC(), ID: g.identity,
 	}
 	for p, c := range calls {
 		partition, err := rs.describePartition(ctx, g, p, testTime, c.reply)
@@ -443,6 +463,9 @@ func (rs *redisStore) describeGroup(ctx context.Context, g *group) (rheo.GroupIn
 		addPause(&info, c.reply.([]any)[14:])
 		n := leadingIntegers(c.reply)
 		info.DeadLetters += n[8]
+		if failedAt, _ := c.reply.([]any)[17].(int64); failedAt > 0 {
+			storekit.NoteFailure(&info, time.UnixMilli(failedAt))
+		}
 		if p == 0 {
 			info.Idle = time.Duration(max(0, n[10])) * time.Millisecond
 			now, _ := c.reply.([]any)[16].(int64)
@@ -460,7 +483,7 @@ func (rs *redisStore) describePartition(
 ) (info rheo.PartitionInfo, err error) {
 	list, _ := reply.([]any)
 	n := leadingIntegers(reply)
-	if len(n) != 13 || len(list) != 17 {
+	if len(n) != 13 || len(list) != 18 {
 		return info, describeGroupScript.unexpectedReply()
 	}
 	last, position, cursor, frontier := n[0], n[1], n[2], n[3]

@@ -68,6 +68,8 @@ type backend interface {
 	rheo.Store
 	rheo.Reorderer
 	rheo.HoldKeeper
+	rheo.LastDeadLetterReader
+	rheo.Surveyor
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder

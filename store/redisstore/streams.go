@@ -235,27 +235,35 @@ func (rs *redisStore) Streams(ctx context.Context, names ...string) ([]rheo.Stre
 		return nil, err
 	}
 	for {
-		records, err := rs.readFields(ctx, rs.streamsKey(), names)
+		streams, err := rs.readStreams(ctx, names)
 		if err != nil {
 			return nil, err
 		}
-		var streams []*stream
-		for name, encoded := range records {
-			s, err := rs.decodeStream(name, encoded)
-			if err != nil {
-				return nil, err
-			}
-			if s.deletion == "" {
-				rs.cacheStream(s)
-				streams = append(streams, s)
-			}
-		}
-		slices.SortFunc(streams, func(a, b *stream) int { return cmp.Compare(a.name, b.name) })
 		infos, err := rs.describeStreams(ctx, streams...)
 		if !errors.Is(err, rheo.ErrNotFound) { // if it is, somebody has just deleted one of the streams
 			return infos, err
 		}
 	}
+}
+
+// readStreams reads the named streams, or all if there are no names, sorted by name. It leaves out names that do not exist.
+func (rs *redisStore) readStreams(ctx context.Context, names []string) (streams []*stream, err error) {
+	records, err := rs.readFields(ctx, rs.streamsKey(), names)
+	if err != nil {
+		return nil, err
+	}
+	for name, encoded := range records {
+		s, err := rs.decodeStream(name, encoded)
+		if err != nil {
+			return nil, err
+		}
+		if s.deletion == "" {
+			rs.cacheStream(s)
+			streams = append(streams, s)
+		}
+	}
+	slices.SortFunc(streams, func(a, b *stream) int { return cmp.Compare(a.name, b.name) })
+	return streams, nil
 }
 
 // readFields returns the named fields of a hash, or all if there are no names. It leaves out fields that do not exist.

@@ -72,3 +72,25 @@ func (s *sqliteStore) DeadLetters(
 	}, g.id, afterPlace, limit)
 	return letters, err
 }
+
+// LastDeadLetters implements [rheo.LastDeadLetterReader].
+func (s *sqliteStore) LastDeadLetters(ctx context.Context, stream, group string, limit int) (letters []rheo.DeadLetter, err error) {
+	g, err := s.readGroup(ctx, stream, group)
+	if err != nil {
+		return nil, err
+	}
+	var letter rheo.DeadLetter
+	var place, failedAt int64
+	for p := range g.stream.config.Partitions {
+		err := s.session.queryRows(ctx, "last-dead-letters", []any{&place, &letter.Attempts, &letter.Reason, &failedAt}, func() error {
+			letter.Partition, letter.Sequence = g.stream.splitPlace(place)
+			letter.FailedAt = time.UnixMicro(failedAt).UTC()
+			letters = append(letters, letter)
+			return nil
+		}, g.id, g.stream.placeOf(p, 0), g.stream.placeOf(p, maxSequence), limit)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return letters, nil
+}

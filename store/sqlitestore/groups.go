@@ -306,6 +306,10 @@ func (g *group) describeGroup(ctx context.Context, from *session, now time.Time)
 		}
 	}
 	storekit.SumPartitions(&info)
-	_, err = from.queryRow(ctx, "count-dead-letters", []any{&info.DeadLetters}, g.id)
+	var lastFailedAt int64
+	_, err = from.queryRow(ctx, "count-dead-letters", []any{&info.DeadLetters, &lastFailedAt}, storekit.LastDeadLetters, g.id)
+	if info.DeadLetters > 0 {
+		storekit.NoteFailure(&info, time.UnixMicro(lastFailedAt))
+	}
 	return info, err
 }

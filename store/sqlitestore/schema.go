@@ -29,6 +29,9 @@ var migration5 string
 //go:embed migrations/0006_waiting.sql
 var migration6 string
 
+//go:embed migrations/0007_dead_letter_counts.sql
+var migration7 string
+
 // migrations has all steps from an empty database to the schema of this version of Rheo. The first step makes version 1 of the
 // schema, and so on. Each step also records its version.
 var migrations = []struct{ name, text string }{
@@ -38,6 +41,7 @@ var migrations = []struct{ name, text string }{
 	{"0004_key_index", migration4},
 	{"0005_scheduled", migration5},
 	{"0006_waiting", migration6},
+	{"0007_dead_letter_counts", migration7},
 }
 
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Of the options, only the

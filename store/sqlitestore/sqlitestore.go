@@ -99,6 +99,7 @@ type backend interface {
 	rheo.Store
 	rheo.Reorderer
 	rheo.HoldKeeper
+	rheo.LastDeadLetterReader
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder
@@ -158,6 +159,7 @@ type sqliteStore struct {
 	files    *databaseFiles
 	settings *storekit.SettingsCheck // nil for a transaction
 	orphans  waiting.Orphans
+	lastKept sync.Map // ID of a stream → the keptEvent after which findSomeKept continues
 
 	// session runs statements that only read.
 	session *session

@@ -3,6 +3,7 @@ package sqlitestore
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -130,13 +131,9 @@ func (t *transaction) keepOpen(ctx context.Context, groups []*group, partition i
 }
 
 // removeKept removes the events that Trim has kept for a group, and that are finished now: neither dead nor open in any group.
+// It looks at a part of them, and the next call at the next part.
 func (c *removal) removeKept(ctx context.Context, s *stream) error {
-	var places []int64
-	var place int64
-	err := c.store.session.queryRows(ctx, "kept-events", []any{&place}, func() error {
-		places = append(places, place)
-		return nil
-	}, s.id, s.id)
+	places, err := c.store.findSomeKept(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -153,6 +150,32 @@ func (c *removal) removeKept(ctx context.Context, s *stream) error {
 		}
 	}
 	return nil
+}
+
+// keptEvent names an event that Trim has kept, in the order of the index by time.
+type keptEvent struct{ timestamp, place int64 }
+
+// findSomeKept looks at the kept events that follow those of its last call, and returns the places of those that are no dead letters.
+func (s *sqliteStore) findSomeKept(ctx context.Context, st *stream) (places []int64, err error) {
+	const limit = 1000
+	after := keptEvent{timestamp: math.MinInt64}
+	if last, ok := s.lastKept.LoadAndDelete(st.id); ok {
+		after = last.(keptEvent)
+	}
+	var last keptEvent
+	var isDead bool
+	count := 0
+	err = s.session.queryRows(ctx, "kept-events", []any{&last.timestamp, &last.place, &isDead}, func() error {
+		count++
+		if !isDead {
+			places = append(places, last.place)
+		}
+		return nil
+	}, st.id, st.id, after.timestamp, after.place, limit)
+	if count == limit {
+		s.lastKept.Store(st.id, last)
+	}
+	return places, err
 }
 
 func (t *transaction) removeUnneeded(ctx context.Context, s *stream, groups []*group, place int64) error {

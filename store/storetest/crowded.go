@@ -18,7 +18,6 @@ var crowdedGroups = []string{"replay", "seek", "deadletters", "pending", "missin
 // neverCrowded has the cases that would gain nothing from a second run: they have no group, or take long and have many events of their own.
 var neverCrowded = []string{
 	"replay - any number of separate events is replayed, in steps",
-	"deadletters - any number of separate dead letters is redriven, and comes in order",
 	"replay - an event that is acknowledged during the replay comes once more",
 	"replay - an empty filter is refused",
 	"pending - thousands of events can be given up and discarded at once",

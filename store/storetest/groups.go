@@ -13,6 +13,8 @@ import (
 
 func groupCases() []testCase {
 	return []testCase{
+		{name: "the groups of many streams are described at once", run: groupsOfManyStreams},
+		{name: "the scheduled events of many streams are described at once", needs: []ability{scheduler}, run: schedulesOfManyStreams},
 		{name: "each group has its own progress", run: groupsAreIndependent},
 		{name: "groups of two streams can have the same name", run: sameGroupNameOnTwoStreams},
 		{name: "a stream can have many groups", run: manyGroups},

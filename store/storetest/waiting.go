@@ -18,6 +18,7 @@ func waitingCases() []testCase {
 		{name: "a flood of one key does not stop the partition", run: floodStopsNothing},
 		{name: "new and replayed events wait behind an earlier one of their key", run: waitingKeepOrder},
 		{name: "waiting events follow a change of the ordering", needs: []ability{reorderer}, run: waitingFollowOrdering},
+		{name: "any number of separate dead letters is redriven, and comes in order", run: redriveSeparate},
 		{name: "a repair reaches all waiting events", run: waitingAreRepaired},
 		{name: "waiting events outlast a trim, but not an erasure or a seek", run: waitingAndRetention},
 	}

@@ -20,14 +20,17 @@ SELECT g.id FROM {streams} s STRAIGHT_JOIN {groups} g ON g.stream_id = s.id WHER
 UPDATE {groups} FORCE INDEX (PRIMARY) SET seen_at = $2 WHERE id IN ($1);
 
 -- name: groups
-SELECT l.part, l.version, l.cursor_seq, l.ledger, p.first_seq, p.last_seq, g.id, g.name, g.config, g.created_at, g.seen_at, $3,
-       (SELECT e.ts FROM {events} e WHERE e.stream_id = $1 AND e.part = l.part
+-- $1 selects the streams, and $2 the groups.
+SELECT l.part, l.version, l.cursor_seq, l.ledger, p.first_seq, p.last_seq, s.name, g.id, g.name, g.config, g.created_at, g.seen_at, $3,
+       (SELECT e.ts FROM {events} e WHERE e.stream_id = s.id AND e.part = l.part
         AND e.seq = IF(l.frontier < l.cursor_seq, l.frontier + 1, GREATEST(l.frontier + 1, p.first_seq))),
-       (SELECT COUNT(*) FROM {rejected} d WHERE d.group_id = g.id AND d.part = l.part)
-FROM {groups} g
+       $4
+FROM {streams} s
+STRAIGHT_JOIN {groups} g ON g.stream_id = s.id
 STRAIGHT_JOIN {ledgers} l ON l.group_id = g.id
-STRAIGHT_JOIN {partitions} p ON p.stream_id = $1 AND p.part = l.part
-WHERE g.stream_id = $1 AND $2;
+STRAIGHT_JOIN {partitions} p ON p.stream_id = s.id AND p.part = l.part
+LEFT JOIN {rejected_counts} c ON c.group_id = l.group_id AND c.part = l.part
+WHERE $1 AND $2;
 
 -- name: is-due
 -- A condition on a ledger l and its partition p. $1 is the time, and $2 is how far to look ahead for suspects.

@@ -5,7 +5,7 @@
 -- them wait for a retry; how many leases have expired, and up to which sequence they were counted, or 0 if all were; the number
 -- of dead letters; how many events the group has missed; for how many ms nobody has said that the group has consumers; how many waiting
 -- events are in line, and how many are put off; the timestamp of the event that follows the frontier, or ''; the reason and the end of the last
--- pause; and the time in ms.
+-- pause; the time in ms; and the latest time of the last 20 dead letters in ms, or 0.
 local meta, log, state, dead, parked = unpack(KEYS)
 local group = ARGV[1]
 local ends = call('HMGET', meta, 'high', 'first')
@@ -58,7 +58,11 @@ if frontier < high then
   local entry = call('XRANGE', log, frontier + 1, '+', 'COUNT', 1)[1]
   since = entry and timestamps_of(entry) or ''
 end
+local failed_at = 0
+for _, letter in ipairs(call('ZREVRANGE', dead, 0, 19)) do
+  failed_at = max(failed_at, tonumber(string.match(letter, '^%d+:%d+:(%d+)') or 0))
+end
 return {
   high, position, cursor, frontier, total, waiting, expired, counted, call('ZCARD', dead), missed, now - (saved[5] or now),
-  causes[IN_LINE], causes[PUT_OFF], since, saved[6] or '', saved[7] or '0', now,
+  causes[IN_LINE], causes[PUT_OFF], since, saved[6] or '', saved[7] or '0', now, failed_at,
 }

@@ -48,7 +48,16 @@ INSERT OR REPLACE INTO {dead_letters} (group_id, place, attempts, reason, dead_l
 DELETE FROM {dead_letters} WHERE group_id = ? AND place >= ? AND place <= ?;
 
 -- name: count-dead-letters
-SELECT count(*) FROM {dead_letters} WHERE group_id = ?;
+SELECT g.letters, (
+    SELECT coalesce(max((
+        SELECT max(dead_lettered_at) FROM (
+            SELECT dead_lettered_at FROM {dead_letters} d
+             WHERE d.group_id = l.group_id AND d.place > l.log << 40 AND d.place < (l.log + 1) << 40 ORDER BY d.place DESC LIMIT ?))), 0)
+      FROM {ledgers} l WHERE l.group_id = g.id AND g.letters > 0)
+  FROM {groups} g WHERE g.id = ?;
+
+-- name: last-dead-letters
+SELECT place, attempts, reason, dead_lettered_at FROM {dead_letters} WHERE group_id = ? AND place > ? AND place <= ? ORDER BY place DESC LIMIT ?;
 
 -- name: dead-letter-places
 SELECT place FROM {dead_letters} WHERE group_id = ? AND place >= ? AND place <= ? ORDER BY place;

@@ -7,9 +7,9 @@ DELETE FROM {events}
 UPDATE {events} SET log = -place, stream_id = -stream_id WHERE place > ? AND place <= ? AND stream_id > 0;
 
 -- name: kept-events
-SELECT place FROM {events} e
- WHERE stream_id = -?
-   AND NOT EXISTS (SELECT 1 FROM {groups} g JOIN {dead_letters} d ON d.group_id = g.id WHERE g.stream_id = ? AND d.place = e.place);
+-- The index by time finds them. The last column says whether the event is a dead letter.
+SELECT timestamp, place, EXISTS (SELECT 1 FROM {groups} g JOIN {dead_letters} d ON d.group_id = g.id WHERE g.stream_id = ? AND d.place = e.place)
+  FROM {events} e WHERE stream_id = -? AND (timestamp, place) > (?, ?) ORDER BY timestamp, place LIMIT ?;
 
 -- name: erase-events
 UPDATE {events} SET key = '', metadata = NULL, payload = '' WHERE place >= ? AND place <= ? AND payload <> '';

@@ -17,14 +17,13 @@ import (
 
 // The limits at which doctor reports something. The guide docs/guides/doctor.md names them.
 const (
-	unreadAfter    = 10 * time.Minute // running consumers tell the store of themselves more often
-	lateAfter      = time.Hour
-	recentLetters  = 24 * time.Hour
-	sampledLetters = 1000
-	largeStream    = 1_000_000
-	hotFactor      = 3    // times the average of the other partitions
-	hotEvents      = 1000 // with fewer in the partition, it may be chance
-	sampledEvents  = 200
+	unreadAfter   = 10 * time.Minute // running consumers tell the store of themselves more often
+	lateAfter     = time.Hour
+	recentLetters = 24 * time.Hour
+	largeStream   = 1_000_000
+	hotFactor     = 3    // times the average of the other partitions
+	hotEvents     = 1000 // with fewer in the partition, it may be chance
+	sampledEvents = 200
 )
 
 // streamState is a stream and its groups at one moment.
@@ -58,21 +57,26 @@ func (d *doctor) checkSchema(ctx context.Context, found *database.Findings) (err
 	if err != nil {
 		return err
 	}
-	groups := 0
-	for i := range streams {
-		var s streamState
-		stream := d.conn.Stream(streams[i].Name)
-		if s.StreamInfo, err = stream.Info(ctx); err == nil {
-			s.groups, err = stream.Groups(ctx)
-		}
-		if errors.Is(err, rheo.ErrNotFound) {
-			continue // somebody has just deleted it
-		} else if err != nil {
-			return err
-		}
-		d.streams, groups = append(d.streams, s), groups+len(s.groups)
+	groups, err := d.conn.Groups(ctx)
+	if err != nil {
+		return err
 	}
-	found.Addf(database.OK, "It is up to date, and has %s and %s.", countOf(len(d.streams), "stream"), countOf(groups, "group"))
+	byStream := make(map[string][]rheo.GroupInfo)
+	for _, g := range groups {
+		byStream[g.Stream] = append(byStream[g.Stream], g)
+	}
+	for _, info := range streams {
+		if info.Events > 0 && (info.Config.MaxAge > 0 || info.Config.MaxEvents > 0) { // only Info says what is overdue
+			info, err = d.conn.Stream(info.Name).Info(ctx)
+			if errors.Is(err, rheo.ErrNotFound) {
+				continue // somebody has just deleted it
+			} else if err != nil {
+				return err
+			}
+		}
+		d.streams = append(d.streams, streamState{info, byStream[info.Name]})
+	}
+	found.Addf(database.OK, "It is up to date, and has %s and %s.", countOf(len(d.streams), "stream"), countOf(len(groups), "group"))
 	return nil
 }
 
@@ -175,27 +179,21 @@ func (d *doctor) checkDeadLetters(ctx context.Context, found *database.Findings)
 		if g.DeadLetters == 0 {
 			continue
 		}
-		read, recent, reasons := 0, 0, make(reasonCounts)
-		for letter, err := range d.conn.Stream(g.Stream).Group(g.Name).DeadLetters(ctx, rheo.Filter{}) {
-			if err != nil {
-				return err
-			}
-			if time.Since(letter.FailedAt) < recentLetters {
-				recent++
-				reasons.add(letter.Reason, letter.FailedAt)
-			}
-			read++
-			if read == sampledLetters {
-				break
-			}
+		recent, isCut, err := d.conn.Stream(g.Stream).Group(g.Name).RecentDeadLetters(ctx, time.Now().Add(-recentLetters))
+		if err != nil {
+			return err
 		}
-		level, text := database.Warning, fmt.Sprintf("%s of them from the last 24 hours.", formatNumber(recent))
-		if g.DeadLetters > sampledLetters {
-			text = fmt.Sprintf("and of the first %s, %s are from the last 24 hours.", formatNumber(read), formatNumber(recent))
-		} else if recent == 0 {
-			level = database.Note
+		level := database.Note
+		text := formatNumber(len(recent)) + " of them from the last 24 hours."
+		if isCut {
+			text = "at least " + text
 		}
-		if recent > 0 {
+		if len(recent) > 0 {
+			level = database.Warning
+			reasons := make(reasonCounts)
+			for i := range recent {
+				reasons.add(recent[i].Reason, recent[i].FailedAt)
+			}
 			text += fmt.Sprintf(" The most frequent reason is %.200q.", reasons.listSimilar()[0].Reason)
 		}
 		found.Addf(level, "%s/%s has %s, %s", g.Stream, g.Name, countOf(g.DeadLetters, "dead letter"), text).

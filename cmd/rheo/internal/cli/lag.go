@@ -51,26 +51,12 @@ func (a *app) newLagCommand() *cobra.Command {
 	return cmd
 }
 
-// listGroups returns the groups of the named streams, or of all streams if there are no names.
+// listGroups returns the groups of the named stream, or of all streams if there is no name.
 func listGroups(ctx context.Context, c *connection, names []string) ([]rheo.GroupInfo, error) {
 	if len(names) == 0 {
-		streams, err := c.Streams(ctx)
-		if err != nil {
-			return nil, err
-		}
-		for i := range streams {
-			names = append(names, streams[i].Name)
-		}
+		return c.Groups(ctx)
 	}
-	var all []rheo.GroupInfo
-	for _, name := range names {
-		groups, err := c.Stream(name).Groups(ctx)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, groups...)
-	}
-	return all, nil
+	return c.Stream(names[0]).Groups(ctx)
 }
 
 func (a *app) printGroupLag(ctx context.Context, group *rheo.Group) error {

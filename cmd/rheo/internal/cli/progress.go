@@ -13,7 +13,7 @@ import (
 type progress struct {
 	w     io.Writer
 	label string
-	total int64        // 0 if unknown
+	total int64        // 0 if unknown, or countOnly
 	done  func() int64 // how much of total is done
 	began time.Time
 
@@ -26,6 +26,9 @@ const (
 	progressLabelWidth = 30                     // so that the line fits every terminal
 	progressInterval   = 100 * time.Millisecond
 )
+
+// countOnly in place of a total shows the number of events that are done.
+const countOnly = -1
 
 // showProgress starts to show the progress, if stderr is a terminal. Call stop at the end.
 func (a *app) showProgress(label string, total int64, done func() int64) *progress {
@@ -59,7 +62,7 @@ func (p *progress) draw() {
 
 func (p *progress) formatLine() string {
 	passed := time.Since(p.began).Round(time.Second)
-	if p.total <= 0 && p.done != nil && p.done() > 0 {
+	if p.total == countOnly && p.done() > 0 {
 		return fmt.Sprintf("%s  %s  %v", p.label, formatNumber(p.done()), passed)
 	}
 	if p.total <= 0 {

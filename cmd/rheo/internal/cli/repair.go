@@ -65,7 +65,7 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 	return a.refuseEmptyFlags(cmd)
 }
 
-// changeInSteps shows the progress of a change. Total is 0 if the number of events is not known before. If the change fails, it says how
+// changeInSteps shows the progress of a change. Total is countOnly if the number of events is not known before. If the change fails, it says how
 // far it has come.
 func (a *app) changeInSteps(ctx context.Context, label string, total int64, change func(context.Context) (int64, error)) (int64, error) {
 	var changed atomic.Int64
@@ -82,7 +82,7 @@ func (a *app) changeInSteps(ctx context.Context, label string, total int64, chan
 // nothing must change.
 func (a *app) findEvents(ctx context.Context, group *rheo.Group, r *repair) ([]rheo.Event, error) {
 	var found atomic.Int64
-	bar := a.showProgress("reading", 0, found.Load)
+	bar := a.showProgress("reading", countOnly, found.Load)
 	defer bar.stop()
 	var events []rheo.Event
 	for event, err := range r.find(ctx, group) {

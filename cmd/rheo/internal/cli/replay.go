@@ -27,7 +27,7 @@ func (a *app) newReplayCommand() *cobra.Command {
 				if err := refuseUnknownPaths(ctx, c.Stream(args[0]), filter); err != nil {
 					return err
 				}
-				n, err := a.changeInSteps(ctx, "replaying", 0, func(ctx context.Context) (int64, error) {
+				n, err := a.changeInSteps(ctx, "replaying", countOnly, func(ctx context.Context) (int64, error) {
 					return c.Stream(args[0]).Group(args[1]).Replay(ctx, filter)
 				})
 				if err != nil {

@@ -1,0 +1,63 @@
+package rheo_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/faultstore"
+	"github.com/rheo-go/rheo/store/memstore"
+)
+
+// newDeadLetters returns a group that has given up on n events.
+func newDeadLetters(t *testing.T, s rheo.Store, n int) *rheo.Group {
+	t.Helper()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	stream, err := rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).EnsureStream(t.Context(), "orders", nil)
+	check(err)
+	group, err := stream.EnsureGroup(t.Context(), "billing", nil)
+	check(err)
+	_, err = stream.Append(t.Context(), make([]rheo.Event, n)...)
+	check(err)
+	receiver := rheo.NewReceiver(group, nil)
+	for n > 0 {
+		deliveries, err := receiver.Receive(t.Context(), n)
+		check(err)
+		check(receiver.Settle(t.Context(), rheo.Reject(errors.New("no")), deliveries...))
+		n -= len(deliveries)
+	}
+	check(receiver.Close())
+	return group
+}
+
+func TestEraseLeavesOtherDeadLettersAlone(t *testing.T) {
+	calls := faultstore.New(memstore.New(nil))
+	stream := newDeadLetters(t, calls, 1000).Stream()
+	if _, err := stream.Append(t.Context(), rheo.Event{Key: "ada"}); err != nil {
+		t.Fatal(err)
+	}
+	erased, err := stream.EraseKeys(t.Context(), "ada")
+	if reads := calls.Count(faultstore.DeadLetters); err != nil || erased != 1 || reads != 0 {
+		t.Errorf("EraseKeys has erased %d events, read dead letters %d times, and returned %v", erased, reads, err)
+	}
+}
+
+func TestInterruptedRedriveCanBeRepeated(t *testing.T) {
+	group := newDeadLetters(t, memstore.New(nil), 2500)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	n, err := group.RedriveAll(rheo.WithProgress(ctx, func(int64) { cancel() }), rheo.Filter{})
+	if n != 1000 || !errors.Is(err, rheo.ErrAmbiguous) || !errors.Is(err, context.Canceled) {
+		t.Errorf("the interrupted call has returned %d, %v", n, err)
+	}
+	if n, err := group.RedriveAll(t.Context(), rheo.Filter{}); n != 1500 || err != nil {
+		t.Errorf("the second call has returned %d, %v", n, err)
+	}
+}

@@ -1,0 +1,43 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/rheo-go/rheo"
+)
+
+// GroupsOf implements [rheo.Surveyor].
+func (m *mysqlStore) GroupsOf(ctx context.Context, streams ...string) ([]rheo.GroupInfo, error) {
+	if _, err := m.Streams(ctx, streams...); err != nil { // it gives pending events their sequences
+		return nil, err
+	}
+	return m.describeGroups(ctx, matchNamesOf("s.name", streams), nil)
+}
+
+// matchNamesOf is like matchNames, for a statement that has several columns with names.
+func matchNamesOf(column string, names []string) clause {
+	if len(names) == 0 {
+		return newClause("TRUE")
+	}
+	return newClause("$1 IN ($2)", newClause(column), commaList(names))
+}
+
+// CountScheduledOf implements [rheo.Surveyor].
+func (m *mysqlStore) CountScheduledOf(ctx context.Context, streams ...string) (map[string]int64, error) {
+	if err := m.beginCall(ctx); err != nil || len(streams) == 0 {
+		return nil, err
+	}
+	type row struct {
+		stream string
+		count  int64
+	}
+	rows, err := queryRows(ctx, m.pool, func(rows *sql.Rows, r *row) error {
+		return rows.Scan(&r.stream, &r.count)
+	}, "count-scheduled-of", commaList(streams))
+	counts := make(map[string]int64, len(rows))
+	for _, r := range rows {
+		counts[r.stream] = r.count
+	}
+	return counts, err
+}

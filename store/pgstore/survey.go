@@ -1,0 +1,92 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// GroupsOf implements [rheo.Surveyor].
+func (p *pgStore) GroupsOf(ctx context.Context, names ...string) ([]rheo.GroupInfo, error) {
+	if err := p.begin(ctx); err != nil {
+		return nil, err
+	}
+	streams := make(map[int64]string)
+	var pending []string
+	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("stream_ids"), names).Query(func(rows pgx.Rows) error {
+			var id int64
+			var name string
+			var isPending bool
+			_, err := pgx.ForEachRow(rows, []any{&id, &name, &isPending}, func() error {
+				streams[id] = name
+				if isPending {
+					pending = append(pending, name)
+				}
+				return nil
+			})
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := p.movePendingOf(ctx, pending); err != nil {
+		return nil, err
+	}
+	infos, err := p.readGroups(ctx, streams, nil, func(queue func(*pgx.Batch)) error { return p.pool.roundTrip(ctx, reading, queue) })
+	slices.SortStableFunc(infos, func(a, b rheo.GroupInfo) int { return strings.Compare(a.Stream, b.Stream) })
+	return infos, err
+}
+
+// movePendingOf gives the events of committed transactions their sequences, so that a description of their streams includes them.
+func (p *pgStore) movePendingOf(ctx context.Context, streams []string) error {
+	for _, name := range streams {
+		err := p.withStream(ctx, name, func(s *stream) error { return p.readStream(ctx, s, func(*pgx.Batch) {}) })
+		if err != nil && !errors.Is(err, storekit.ErrNoStream) {
+			return err
+		}
+	}
+	return nil
+}
+
+// CountScheduledOf implements [rheo.Surveyor].
+func (p *pgStore) CountScheduledOf(ctx context.Context, names ...string) (map[string]int64, error) {
+	if err := p.begin(ctx); err != nil {
+		return nil, err
+	}
+	counts := make(map[string]int64)
+	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("scheduled_counts"), names).Query(func(rows pgx.Rows) error {
+			var name string
+			var n int64
+			_, err := pgx.ForEachRow(rows, []any{&name, &n}, func() error {
+				counts[name] = n
+				return nil
+			})
+			return err
+		})
+	})
+	return counts, err
+}
+
+// GroupsOf implements [rheo.Surveyor]. Use [rheo.Client.Groups].
+func (s *Store) GroupsOf(ctx context.Context, streams ...string) ([]rheo.GroupInfo, error) {
+	return s.store.GroupsOf(ctx, streams...)
+}
+
+// CountScheduledOf implements [rheo.Surveyor]. Use [rheo.Client.ScheduleInfos].
+func (s *Store) CountScheduledOf(ctx context.Context, streams ...string) (map[string]int64, error) {
+	return s.store.CountScheduledOf(ctx, streams...)
+}
+
+// LastDeadLetters implements [rheo.LastDeadLetterReader]. Use [rheo.Group.RecentDeadLetters].
+func (s *Store) LastDeadLetters(ctx context.Context, stream, group string, limit int) ([]rheo.DeadLetter, error) {
+	return s.store.LastDeadLetters(ctx, stream, group, limit)
+}

@@ -1,0 +1,129 @@
+package rheo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/rheo-go/rheo/observe"
+)
+
+// A service with a stream for each tenant has thousands of streams. If the dashboard asked for each of them, a database that is 10 ms away
+// would need a minute for its first page. The calls in this file describe any number of streams with a few round trips.
+
+// Surveyor is a [Store] that can describe many streams with a fixed number of round trips. Without it, the client asks for one stream after
+// the other, which is good enough for a store in the same process.
+type Surveyor interface {
+	// GroupsOf describes all groups of the named streams, or of all streams if there are no names, sorted by stream and name. It leaves out
+	// names that do not exist.
+	GroupsOf(ctx context.Context, streams ...string) ([]GroupInfo, error)
+	// CountScheduledOf returns the number of scheduled events of each named stream. It may leave out streams that have none, or do not exist.
+	CountScheduledOf(ctx context.Context, streams ...string) (map[string]int64, error)
+}
+
+// Client returns the client that the stream belongs to.
+func (s *Stream) Client() *Client { return s.client }
+
+// Groups describes all groups of the named streams, or of all streams if there are no names, sorted by stream and name. It leaves out
+// streams that do not exist. Use it in place of a loop over [Stream.Groups]: it needs the same few round trips for any number of streams.
+func (c *Client) Groups(ctx context.Context, streams ...string) ([]GroupInfo, error) {
+	infos, err := c.describeGroups(ctx, streams)
+	if err != nil {
+		return nil, fmt.Errorf("rheo: list groups: %w", err)
+	}
+	return infos, nil
+}
+
+func (c *Client) describeGroups(ctx context.Context, names []string) (all []GroupInfo, err error) {
+	names, err = c.checkStreamNames(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	if surveyor, ok := c.ownStore.(Surveyor); ok {
+		return observeOptional(ctx, c, observe.Operation{Name: "store.groups_of"}, func(ctx context.Context) ([]GroupInfo, error) {
+			return surveyor.GroupsOf(ctx, names...)
+		})
+	}
+	streams, err := c.store.Streams(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	for i := range streams {
+		groups, err := c.store.Groups(ctx, streams[i].Name)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return nil, err
+		}
+		all = append(all, groups...)
+	}
+	return all, nil
+}
+
+// ScheduleInfos is [Stream.ScheduleInfo] for any number of streams, with a few round trips. The result leaves out streams that have no
+// scheduled events, or do not exist.
+func (c *Client) ScheduleInfos(ctx context.Context, streams ...string) (map[string]ScheduleInfo, error) {
+	infos, err := c.describeSchedules(ctx, streams)
+	if err != nil {
+		return nil, fmt.Errorf("rheo: describe scheduled events: %w", err)
+	}
+	return infos, nil
+}
+
+func (c *Client) describeSchedules(ctx context.Context, names []string) (map[string]ScheduleInfo, error) {
+	names, err := c.checkStreamNames(ctx, names)
+	if err != nil || len(names) == 0 {
+		return nil, err
+	}
+	scheduler, err := c.Stream(names[0]).findScheduler(ctx, c.ownStore, "")
+	if err != nil {
+		return nil, err
+	}
+	counts, err := c.countScheduled(ctx, scheduler, names)
+	maps.DeleteFunc(counts, func(_ string, n int64) bool { return n == 0 })
+	if err != nil || len(counts) == 0 {
+		return nil, err
+	}
+	next, now, err := scheduler.NextScheduled(ctx, slices.Sorted(maps.Keys(counts)))
+	if err != nil {
+		return nil, err
+	}
+	infos := make(map[string]ScheduleInfo, len(next))
+	for name, first := range next {
+		infos[name] = ScheduleInfo{Waiting: counts[name], Next: first, Late: max(0, now.Sub(first))}
+	}
+	return infos, nil
+}
+
+func (c *Client) countScheduled(ctx context.Context, scheduler Scheduler, names []string) (map[string]int64, error) {
+	if surveyor, ok := c.ownStore.(Surveyor); ok {
+		return surveyor.CountScheduledOf(ctx, names...)
+	}
+	counts := make(map[string]int64)
+	for _, name := range names {
+		n, err := scheduler.CountScheduled(ctx, name)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return nil, err
+		}
+		counts[name] = n
+	}
+	return counts, nil
+}
+
+// checkStreamNames returns the names sorted, and each once. Without names, it returns nil.
+func (c *Client) checkStreamNames(ctx context.Context, names []string) ([]string, error) {
+	for _, name := range names {
+		if err := c.Stream(name).checkCall(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names))), c.checkCall(ctx)
+}
+
+// observeOptional calls a method of an optional interface, and reports that to the observer if there is one.
+func observeOptional[T any](ctx context.Context, c *Client, operation observe.Operation, call func(context.Context) ([]T, error)) ([]T, error) {
+	if c.observer == nil {
+		return call(ctx)
+	}
+	return observeCall(ctx, &observedStore{observer: c.observer}, operation, call, describeCount)
+}
