@@ -3,6 +3,7 @@ package mongostore
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // groupPart is a partition of a group.
@@ -21,7 +23,21 @@ type groupPart struct {
 }
 
 // FindDue implements [store.DueFinder]. It reads the ledgers of all groups with one command, and looks for new events with another one.
-func (m *mongoStore) FindDue(ctx context.Context, groups []store.GroupName) (due []store.GroupName, err error) {
+func (m *mongoStore) FindDue(ctx context.Context, groups []store.GroupName) ([]store.GroupName, error) {
+	return m.findWork(ctx, groups, false)
+}
+
+// FindQuiet implements [store.QuietFinder].
+func (m *mongoStore) FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasHints bool, err error) {
+	busy, err := m.findWork(ctx, groups, true)
+	if err != nil {
+		return nil, false, err
+	}
+	return storekit.WithoutGroups(groups, busy), m.isWatching.Load(), nil
+}
+
+// findWork returns the groups for which a fetch may find something now. If countsLater is true, it returns all that have an unfinished event.
+func (m *mongoStore) findWork(ctx context.Context, groups []store.GroupName, countsLater bool) (due []store.GroupName, err error) {
 	if ctx, err = m.begin(ctx); err != nil {
 		return nil, err
 	}
@@ -45,28 +61,24 @@ func (m *mongoStore) FindDue(ctx context.Context, groups []store.GroupName) (due
 	if len(parts) == 0 {
 		return due, nil
 	}
-	isDue := func(part *groupPart) bool { return slices.Contains(due, part.name) }
-	found, idle, err := m.findDueLedgers(ctx, parts)
+	found, idle, err := m.findDueLedgers(ctx, parts, countsLater)
 	if err != nil {
 		return nil, err
 	}
+	isDue := make(map[store.GroupName]bool)
 	for _, part := range found {
-		if !isDue(part) {
-			due = append(due, part.name)
-		}
+		isDue[part.name] = true
 	}
-	found, err = m.findNewEvents(ctx, slices.DeleteFunc(idle, isDue))
+	found, err = m.findNewEvents(ctx, slices.DeleteFunc(idle, func(part *groupPart) bool { return isDue[part.name] }))
 	for _, part := range found {
-		if !isDue(part) {
-			due = append(due, part.name)
-		}
+		isDue[part.name] = true
 	}
-	return due, err
+	return slices.AppendSeq(due, maps.Keys(isDue)), err
 }
 
 // findDueLedgers returns the partitions in which a fetch may find something, and those in which it finds only events that are new to this
 // process.
-func (m *mongoStore) findDueLedgers(ctx context.Context, parts map[string]*groupPart) (due, idle []*groupPart, err error) {
+func (m *mongoStore) findDueLedgers(ctx context.Context, parts map[string]*groupPart, countsLater bool) (due, idle []*groupPart, err error) {
 	now, err := m.now(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -95,8 +107,10 @@ func (m *mongoStore) findDueLedgers(ctx context.Context, parts map[string]*group
 		s := part.group.stream
 		s.noteErased(d.ErasedAt)
 		switch {
-		case d.Pause.IsActive(now):
-		case part.group.plan.Ordered && l.Held() > now.UnixMicro():
+		case countsLater && l.Frontier() < part.cursor:
+			due = append(due, part)
+		case !countsLater && d.Pause.IsActive(now):
+		case !countsLater && part.group.plan.Ordered && l.Held() > now.UnixMicro():
 		case l.Due() <= now.UnixMicro() || part.cursor < s.last(part.partition):
 			due = append(due, part)
 		default:

@@ -100,6 +100,8 @@ type backend interface {
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder
+	store.KeptFinder
+	store.QuietFinder
 	store.TxFinisher
 	store.Confirmer
 }

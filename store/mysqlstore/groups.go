@@ -228,7 +228,7 @@ func (m *mysqlStore) FindDue(ctx context.Context, groups []store.GroupName) ([]s
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Clone(groups), func(g store.GroupName) bool { return slices.Contains(idle, g) }), nil
+	return storekit.WithoutGroups(groups, idle), nil
 }
 
 // listNames returns the names of the streams, and the pairs of stream and group.

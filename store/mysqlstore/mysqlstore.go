@@ -76,6 +76,7 @@ type backend interface {
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder
+	store.KeptFinder
 	store.DropNotifier
 	store.Confirmer
 }

@@ -15,7 +15,7 @@ func (m *mysqlStore) GroupsOf(ctx context.Context, streams ...string) ([]rheo.Gr
 	return m.describeGroups(ctx, matchNamesOf("s.name", streams), nil)
 }
 
-// matchNamesOf is like matchNames, for a statement that has several columns with names.
+// matchNamesOf is like matchNames, for any column.
 func matchNamesOf(column string, names []string) clause {
 	if len(names) == 0 {
 		return newClause("TRUE")

@@ -175,6 +175,12 @@ func (p *pgStore) NextScheduled(ctx context.Context, streams []string) (next map
 	if err := p.begin(ctx); err != nil {
 		return nil, now, err
 	}
+	const few = 10
+	if len(streams) > few {
+		if next, now, ok, err := p.findAllScheduled(ctx, streams); ok || err != nil {
+			return next, now, err
+		}
+	}
 	var testTime, due *time.Time
 	if micros := p.clock.NowParameter(); micros != nil {
 		t := time.UnixMicro(*micros)

@@ -84,7 +84,7 @@ func (p *pgStore) readGroups(
 				})
 				return err
 			})
-			batch.Queue(p.sql("groups_begin"))
+			batch.Queue(p.sql("lookups_begin"))
 			batch.Queue(p.sql("groups"), ids, names, p.clock.NowParameter(), storekit.LastDeadLetters).Query(readGroupInfos(streams, &infos))
 		})
 		if err != nil || len(acked) == 0 || round > 1 {

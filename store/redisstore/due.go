@@ -7,12 +7,30 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
-var findDueScript = loadScript("find_due")
+var (
+	findDueScript   = loadScript("find_due")
+	findQuietScript = loadScript("find_quiet")
+)
 
 // FindDue implements [store.DueFinder].
-func (rs *redisStore) FindDue(ctx context.Context, groups []store.GroupName) (due []store.GroupName, err error) {
+func (rs *redisStore) FindDue(ctx context.Context, groups []store.GroupName) ([]store.GroupName, error) {
+	return rs.selectGroups(ctx, findDueScript, groups)
+}
+
+// FindQuiet implements [store.QuietFinder].
+func (rs *redisStore) FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasHints bool, err error) {
+	busy, err := rs.selectGroups(ctx, findQuietScript, groups)
+	if err != nil {
+		return nil, false, err
+	}
+	return storekit.WithoutGroups(groups, busy), rs.listener.isListening.Load(), nil
+}
+
+// selectGroups returns the groups that do not exist, and those with a partition for which the script returns 1.
+func (rs *redisStore) selectGroups(ctx context.Context, script *script, groups []store.GroupName) (due []store.GroupName, err error) {
 	if err := rs.beginCall(ctx); err != nil {
 		return nil, err
 	}
@@ -32,7 +50,7 @@ func (rs *redisStore) FindDue(ctx context.Context, groups []store.GroupName) (du
 			items, names = append(items, scriptItem{k.base, []string{k.meta, k.log, k.state}, []any{name.Group, g.identity}}), append(names, name)
 		}
 	}
-	replies, err := rs.runForEach(ctx, readOnly, findDueScript, items)
+	replies, err := rs.runForEach(ctx, readOnly, script, items)
 	for i, isDue := range replies {
 		if isDue == int64(1) {
 			due = append(due, names[i])

@@ -73,6 +73,7 @@ type backend interface {
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder
+	store.QuietFinder
 }
 
 // New returns a store that uses your client. It does not connect, and it never closes the client.

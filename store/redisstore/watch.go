@@ -3,6 +3,7 @@ package redisstore
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,7 +22,8 @@ type listener struct {
 	streams map[string]*watchedStream
 	added   chan struct{} // receives a value if there is another stream; nil until the first one
 
-	metReplica atomic.Bool // a connection has led to a replica since the listener last found the master
+	isListening atomic.Bool
+	metReplica  atomic.Bool // a connection has led to a replica since the listener last found the master
 }
 
 type watchedStream struct {
@@ -132,6 +134,8 @@ func (rs *redisStore) listenOnce(ctx context.Context) error {
 	for _, read := range reads {
 		running.Go(func() { ended <- read.run(ctx, rs, client) })
 	}
+	rs.listener.isListening.Store(true)
+	defer rs.listener.isListening.Store(false)
 	for _, name := range names {
 		rs.hubs.Stream(name).Wake() // because of events that came before we listened
 	}
@@ -169,15 +173,17 @@ type blockingRead struct {
 	last  []int64 // last known sequences of the partitions
 }
 
-// newBlockingReads divides the partitions among connections. A single server needs only one. On a cluster each partition needs
-// its own, because a command cannot wait in two slots.
-func (rs *redisStore) newBlockingReads(parts []part, last []int64) []*blockingRead {
-	if _, single := rs.client.(*redis.Client); single && len(parts) > 0 {
-		return []*blockingRead{{parts, last}}
+// newBlockingReads divides the partitions among connections. On a cluster each partition needs its own, because a command cannot wait in two
+// slots. On a single server they share one. But each event makes it name them all again, so many partitions get several.
+func (rs *redisStore) newBlockingReads(parts []part, last []int64) (reads []*blockingRead) {
+	const shared, mostConnections = 256, 16
+	size := 1
+	if _, single := rs.client.(*redis.Client); single {
+		size = max(shared, len(parts)/mostConnections+1)
 	}
-	reads := make([]*blockingRead, len(parts))
-	for i := range parts {
-		reads[i] = &blockingRead{parts[i : i+1], last[i : i+1]}
+	for from := 0; from < len(parts); from += size {
+		to := min(from+size, len(parts))
+		reads = append(reads, &blockingRead{parts[from:to], last[from:to]})
 	}
 	return reads
 }
@@ -205,31 +211,29 @@ func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.Uni
 	const pause, foreignPause = 5 * time.Millisecond, time.Second
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	checkedAt := time.Now()
 	for {
 		found, err := b.awaitEvents(ctx, client)
 		if err != nil {
 			rs.renewConnections() // if this one is dead, the others may be, too
 			return err
 		}
-		last, err := b.readLast(ctx, rs)
+		if len(found) == 0 || time.Since(checkedAt) >= blockTime {
+			if isSame, err := b.checkStreams(ctx, rs); !isSame {
+				return err
+			}
+			checkedAt = time.Now()
+		}
+		if len(found) == 0 {
+			continue
+		}
+		hasGrown, err := b.wakeGrown(ctx, rs, found)
 		if err != nil {
 			return err
 		}
-		for i := range last {
-			if last[i] < b.last[i] { // the stream was deleted and created again
-				return nil
-			}
-		}
-		if !found {
-			continue
-		}
 		next := foreignPause // if somebody else has added an entry, Redis reports it until the next append
-		for i, p := range b.parts {
-			if last[i] > b.last[i] {
-				b.last[i] = last[i]
-				rs.hubs.Stream(p.name).Wake()
-				next = pause // a busy stream does not need a hint for each event
-			}
+		if hasGrown {
+			next = pause // a busy stream does not need a hint for each event
 		}
 		timer.Reset(next)
 		select {
@@ -240,22 +244,54 @@ func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.Uni
 	}
 }
 
-// awaitEvents waits for new events. It returns false if there were none for a while.
-func (b *blockingRead) awaitEvents(ctx context.Context, client redis.UniversalClient) (bool, error) {
-	const block = 3 * time.Second // each time costs two commands
-	ctx, cancel := context.WithTimeout(ctx, block+replyTimeout)
+// blockTime is how long one read waits. Each costs two commands.
+const blockTime = 3 * time.Second
+
+// awaitEvents waits for new events, and returns the indexes of their partitions. It returns none if there were none for a while.
+func (b *blockingRead) awaitEvents(ctx context.Context, client redis.UniversalClient) (found []int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, blockTime+replyTimeout)
 	defer cancel()
-	found, err := client.XRead(ctx, b.xreadArgs(block)).Result()
+	args := b.xreadArgs(blockTime)
+	logs, err := client.XRead(ctx, args).Result()
 	if errors.Is(err, redis.Nil) {
-		return false, nil
+		return nil, nil
 	}
-	return len(found) > 0, err
+	for _, log := range logs {
+		found = append(found, slices.Index(args.Streams, log.Stream))
+	}
+	return found, err
 }
 
-func (b *blockingRead) readLast(ctx context.Context, rs *redisStore) ([]int64, error) {
+// wakeGrown sends hints for those of the partitions with these indexes that have new events.
+func (b *blockingRead) wakeGrown(ctx context.Context, rs *redisStore, found []int) (hasGrown bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	return rs.readLast(ctx, b.parts)
+	parts := make([]part, len(found))
+	for i, at := range found {
+		parts[i] = b.parts[at]
+	}
+	lasts, err := rs.readLast(ctx, parts)
+	for i, last := range lasts {
+		if at := found[i]; last > b.last[at] {
+			b.last[at] = last
+			rs.hubs.Stream(parts[i].name).Wake()
+			hasGrown = true
+		}
+	}
+	return hasGrown, err
+}
+
+// checkStreams returns false if a stream was deleted and created again.
+func (b *blockingRead) checkStreams(ctx context.Context, rs *redisStore) (isSame bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
+	defer cancel()
+	lasts, err := rs.readLast(ctx, b.parts)
+	for i, last := range lasts {
+		if last < b.last[i] {
+			return false, nil
+		}
+	}
+	return err == nil, err
 }
 
 func (b *blockingRead) xreadArgs(block time.Duration) *redis.XReadArgs {

@@ -94,3 +94,22 @@ func (s *sqliteStore) LastDeadLetters(ctx context.Context, stream, group string,
 	}
 	return letters, nil
 }
+
+// FindKept implements [store.KeptFinder].
+func (s *sqliteStore) FindKept(ctx context.Context, r store.KeptRequest) (places []store.Place, err error) {
+	st, err := s.readStream(ctx, r.Stream)
+	if err != nil {
+		return nil, err
+	}
+	statement, values := "kept-by-id", r.IDs
+	if len(r.Keys) > 0 {
+		statement, values = "kept-by-key", r.Keys
+	}
+	var place int64
+	err = s.session.queryRows(ctx, statement, []any{&place}, func() error {
+		partition, sequence := st.splitPlace(place)
+		places = append(places, store.Place{Partition: partition, Sequence: sequence})
+		return nil
+	}, string(rheo.JSON(values)), st.id, r.Limit)
+	return places, err
+}

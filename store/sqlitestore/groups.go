@@ -3,8 +3,6 @@ package sqlitestore
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -224,14 +222,8 @@ func (s *sqliteStore) KeepAlive(ctx context.Context, groups []store.GroupName) e
 	})
 }
 
-// joinNames returns the names as one text, with characters between them that no name has.
-func joinNames(groups []store.GroupName) string {
-	var names strings.Builder
-	for _, g := range groups {
-		names.WriteString("\n" + g.Stream + "\t" + g.Group + "\n")
-	}
-	return names.String()
-}
+// joinNames returns the names as a JSON array of objects.
+func joinNames(groups []store.GroupName) string { return string(rheo.JSON(groups)) }
 
 // FindDue implements [store.DueFinder].
 func (s *sqliteStore) FindDue(ctx context.Context, groups []store.GroupName) (due []store.GroupName, err error) {
@@ -241,14 +233,14 @@ func (s *sqliteStore) FindDue(ctx context.Context, groups []store.GroupName) (du
 	var name store.GroupName
 	var isDue bool
 	now := s.now().UnixMicro()
-	due = slices.Clone(groups) // groups that do not exist count as due
+	var idle []store.GroupName // groups that do not exist count as due
 	err = s.session.queryRows(ctx, "due-groups", []any{&name.Stream, &name.Group, &isDue}, func() error {
 		if !isDue {
-			due = slices.DeleteFunc(due, func(other store.GroupName) bool { return other == name })
+			idle = append(idle, name)
 		}
 		return nil
 	}, now, now, joinNames(groups))
-	return due, err
+	return storekit.WithoutGroups(groups, idle), err
 }
 
 // Groups implements [rheo.Store].

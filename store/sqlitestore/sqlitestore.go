@@ -103,6 +103,7 @@ type backend interface {
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder
+	store.KeptFinder
 }
 
 // New returns a store that uses your pool. It does not connect, and it never closes the pool.

@@ -18,6 +18,7 @@ func deadLetterCases() []testCase {
 		{name: "a loop over dead letters can end early", run: deadLetterLoop},
 		{name: "a filter selects dead letters", run: deadLettersByFilter},
 		{name: "a filter can name the place of a dead letter", run: deadLetterAtPlace},
+		{name: "a dead letter is found and erased by its ID or key, also after a trim", run: deadLettersByIDAndKey},
 		{name: "the number of dead letters follows each change", run: deadLetterCountFollows},
 		{name: "recent dead letters are found among old ones", run: recentDeadLetters},
 		{name: "each group has its own dead letters", run: deadLettersOfGroup},

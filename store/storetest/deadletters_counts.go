@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -103,4 +104,41 @@ func deadLetterAtPlace(s *subject) {
 	equalList(s, "a sequence", find(is("sequence", 3)), []string{idAt(0, 3), idAt(1, 3), idAt(2, 3)})
 	equalList(s, "no such sequence", find(is("partition", 1), is("sequence", 4)), nil)
 	equalList(s, "no such partition", find(is("partition", 7)), nil)
+}
+
+// The first dead letters have only copies of their events, and the others have them in the log.
+func deadLettersByIDAndKey(s *subject) {
+	s.createStream(2, "g")
+	for partition := range 2 {
+		events := make([]rheo.Event, 4)
+		for i := range events {
+			events[i] = rheo.Event{ID: idAt(partition, int64(i+1)), Key: fmt.Sprint("key ", i%2)}
+		}
+		s.appendTo(partition, events...)
+	}
+	s.reject("no", s.fetchEvents("g", 8)...)
+	_, err := s.store.Trim(s.Context(), store.TrimRequest{Stream: s.stream.Name(), Through: []int64{2, 2}, Limit: 1000})
+	s.noError(err)
+	find := func(group string, ids ...string) (found []string, err error) {
+		letters, err := rheo.Collect(s.stream.Group(group).DeadLetters(s.Context(), rheo.Filter{IDs: ids}))
+		for i := range letters {
+			found = append(found, letters[i].ID)
+		}
+		return found, err
+	}
+	found, err := find("g", "1-2", "0-4", "missing", "0-1")
+	s.noError(err)
+	equalList(s, "dead letters", found, []string{"0-1", "0-4", "1-2"})
+	_, err = find("other", "missing")
+	s.checkError("a missing group", err, rheo.ErrNotFound)
+
+	erased, err := s.stream.EraseKeys(s.Context(), "key 0")
+	s.noError(err)
+	equal(s, "events erased by key", erased, 4)
+	erased, err = s.stream.Erase(s.Context(), rheo.Filter{IDs: []string{"1-2"}})
+	s.noError(err)
+	equal(s, "events erased by ID", erased, 1)
+	found, err = find("g")
+	s.noError(err)
+	equalList(s, "dead letters that are left", found, []string{"0-2", "0-4", "1-4"})
 }

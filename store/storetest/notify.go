@@ -23,6 +23,7 @@ func dueCases() []testCase {
 	return addNeed(dueFinder, []testCase{
 		{name: "FindDue names the groups for which a fetch finds something", run: findDueGroups},
 		{name: "FindDue leaves out a group while it is paused", run: pausedGroupIsNotDue},
+		{name: "only a group without unfinished events is quiet", run: findQuietGroups},
 	})
 }
 

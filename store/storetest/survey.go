@@ -68,4 +68,13 @@ func schedulesOfManyStreams(s *subject) {
 		s.noError(err)
 		equal(s, name, infos[name], want)
 	}
+	asked := []string{names[0], names[2]}
+	for i := range 20 { // a store may search in another way for many streams
+		asked = append(asked, idAt(i, 0))
+	}
+	next, now, err := s.store.(rheo.Scheduler).NextScheduled(s.Context(), asked)
+	s.noError(err)
+	equal(s, "streams with a next event", len(next), 1)
+	s.checkTime("next event", next[names[2]], infos[names[2]].Next)
+	s.checkTime("time of the store", now, s.clock.Now())
 }

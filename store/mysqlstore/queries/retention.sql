@@ -27,6 +27,9 @@ UPDATE {partitions} FORCE INDEX (PRIMARY) SET first_seq = $3 WHERE stream_id = $
 SELECT part, seq FROM {kept} FORCE INDEX (PRIMARY)
 WHERE stream_id = $1 AND (part > $2 OR part = $2 AND seq > $3) ORDER BY part, seq LIMIT $4;
 
+-- name: find-kept
+SELECT part, seq FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND $2 LIMIT $3;
+
 -- name: remove-kept
 DELETE k FROM {kept} k FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 

@@ -12,8 +12,9 @@ ON CONFLICT (id) DO NOTHING RETURNING id;
 UPDATE {groups} SET config = ? WHERE id = ?;
 
 -- name: keep-alive
-UPDATE {groups} SET seen_at = ?
- WHERE instr(?, char(10) || (SELECT name FROM {streams} s WHERE s.id = stream_id) || char(9) || name || char(10)) > 0;
+UPDATE {groups} SET seen_at = ? WHERE id IN (
+  SELECT g.id FROM json_each(?) n CROSS JOIN {streams} s ON s.name = n.value ->> 'Stream'
+   CROSS JOIN {groups} g ON g.stream_id = s.id AND g.name = n.value ->> 'Group');
 
 -- name: create-ledger
 INSERT INTO {ledgers} (group_id, partition, log, start, cursor, revision, due, state)
@@ -38,8 +39,8 @@ SELECT l.partition, l.due <= ? OR l.cursor < p.high AS is_due, l.cursor, p.low, 
 -- name: due-groups
 SELECT s.name, g.name, coalesce(g.config ->> 'paused_until', 0) <= ? AND EXISTS (
     SELECT 1 FROM {ledgers} l JOIN {partitions} p ON p.log = l.log WHERE l.group_id = g.id AND (l.due <= ? OR l.cursor < p.high))
-  FROM {groups} g JOIN {streams} s ON s.id = g.stream_id
- WHERE instr(?, char(10) || s.name || char(9) || g.name || char(10)) > 0;
+  FROM json_each(?) n CROSS JOIN {streams} s ON s.name = n.value ->> 'Stream'
+ CROSS JOIN {groups} g ON g.stream_id = s.id AND g.name = n.value ->> 'Group';
 
 -- name: add-dead-letter
 INSERT OR REPLACE INTO {dead_letters} (group_id, place, attempts, reason, dead_lettered_at) VALUES (?, ?, ?, ?, ?);

@@ -131,7 +131,6 @@ var postgresIndexes = []struct {
 	{name: "waiting_heads", index: index{"waiting", "set_id, turn, last", false}, where: "turn > 0"},
 	{name: "rejected_pkey", index: index{"rejected", "group_id, partition, sequence", true}},
 	{name: "acked_pkey", index: index{"acked", "group_id, partition, sequence, claim", true}},
-	{name: "rejected_counts_pkey", index: index{"rejected_counts", "group_id, partition", true}},
 	{name: "survivors_pkey", index: index{"survivors", "group_id, partition, sequence, claim", true}},
 }
 

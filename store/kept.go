@@ -1,0 +1,23 @@
+package store
+
+import "context"
+
+// KeptFinder is a store that can search the copies that Trim has kept for groups, and has an index of its log by ID. Without it, an erasure or a
+// search for one dead letter reads all dead letters.
+type KeptFinder interface {
+	// FindKept returns the places of up to r.Limit copies that the request selects, in any order.
+	FindKept(ctx context.Context, r KeptRequest) ([]Place, error)
+}
+
+// KeptRequest selects the copies that have one of the IDs, or one of the keys. Exactly one of the lists is empty.
+type KeptRequest struct {
+	Stream    string
+	IDs, Keys []string
+	Limit     int
+}
+
+// Place names an event of a stream.
+type Place struct {
+	Partition int
+	Sequence  int64
+}

@@ -1,0 +1,11 @@
+-- It jumps through the index from one stream to the next, so streams without scheduled events cost nothing. A deleted stream has no name.
+WITH RECURSIVE firsts AS (
+    (SELECT w.stream_id, w.due FROM {scheduled} w WHERE w.due > '-infinity' ORDER BY w.stream_id, w.due LIMIT 1)
+    UNION ALL
+    SELECT n.stream_id, n.due
+    FROM firsts f
+    CROSS JOIN LATERAL (
+        SELECT w.stream_id, w.due FROM {scheduled} w WHERE w.stream_id > f.stream_id AND w.due > '-infinity' ORDER BY w.stream_id, w.due LIMIT 1
+    ) n
+)
+SELECT (SELECT s.name FROM {streams} s WHERE s.id = f.stream_id), f.due FROM firsts f LIMIT $1::bigint

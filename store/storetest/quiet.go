@@ -1,0 +1,44 @@
+package storetest
+
+import (
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// A quiet group is polled only once a minute. So a group with any unfinished event must not count as quiet, whatever that waits for.
+func findQuietGroups(s *subject) {
+	finder, ok := s.store.(store.QuietFinder)
+	if !ok {
+		s.Logf("the store is no store.QuietFinder, so all its groups are polled")
+		return
+	}
+	all := []string{"done", "in flight", "new", "paused", "retry"}
+	s.createStream(2, all...)
+	expect := func(want ...string) {
+		s.Helper()
+		names := []store.GroupName{{Stream: "missing", Group: "new"}, {Stream: s.stream.Name(), Group: "missing"}}
+		for _, g := range all {
+			names = append(names, store.GroupName{Stream: s.stream.Name(), Group: g})
+		}
+		found, _, err := finder.FindQuiet(s.Context(), names)
+		s.noError(err)
+		var quiet []string
+		for _, g := range found {
+			quiet = append(quiet, g.Group)
+		}
+		equalList(s, "quiet groups", sortIDs(quiet), want)
+	}
+	expect(all...)
+	s.fillPartition(1, 1)
+	expect()
+	s.ack(s.fetchEvents("done", 1)...)
+	s.fetchEvents("in flight", 1)
+	s.retry("later", time.Hour, s.fetchEvents("retry", 1)...)
+	s.noError(s.stream.Group("paused").Pause(s.Context(), "for a minute", s.clock.Now().Add(time.Minute)))
+	expect("done")
+	s.replay("done", sequencesFrom(1))
+	expect()
+	_, _, err := finder.FindQuiet(s.Context(), nil)
+	s.noError(err)
+}
