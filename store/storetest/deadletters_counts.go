@@ -49,12 +49,20 @@ func deadLetterCountFollows(s *subject) {
 	s.noError(group.Delete(s.Context()))
 }
 
+// checkLastFailedNow lets a store leave the time zero, unless it can read its last dead letters.
+func (s *subject) checkLastFailedNow() {
+	s.Helper()
+	if at := s.groupInfo("g").LastFailedAt; !at.IsZero() || hasInterface[rheo.LastDeadLetterReader](s.store) {
+		s.checkTime("time of the last dead letter", at, s.clock.Now())
+	}
+}
+
 func recentDeadLetters(s *subject) {
 	s.createStream(2, "g")
 	equal(s, "time of the last dead letter", s.groupInfo("g").LastFailedAt, time.Time{})
 	s.rejectMany(0, 1100)
 	s.rejectMany(1, 2)
-	s.checkTime("time of the last dead letter", s.groupInfo("g").LastFailedAt, s.clock.Now())
+	s.checkLastFailedNow()
 	s.clock.Advance(48 * time.Hour)
 	since := s.clock.Now().Add(-time.Hour)
 	find := func() []rheo.DeadLetter {
@@ -75,7 +83,7 @@ func recentDeadLetters(s *subject) {
 	equal(s, "partition of the newest", letters[0].Partition, 1)
 	equal(s, "sequence of the newest", letters[0].Sequence, 3)
 	s.checkTime("time of the newest", letters[0].FailedAt, s.clock.Now())
-	s.checkTime("time of the last dead letter", s.groupInfo("g").LastFailedAt, s.clock.Now())
+	s.checkLastFailedNow()
 	if slices.ContainsFunc(letters[1:], func(d rheo.DeadLetter) bool { return d.Partition != 0 || d.Sequence <= 1100 }) {
 		s.Errorf("an old dead letter counts as recent")
 	}
