@@ -199,7 +199,7 @@ func (t *tail) isToCheck(partition int) bool {
 // An event that is missing was erased, or the reply is from the past. So only a later event lets the tail pass it.
 func (t *tail) readPage(ctx context.Context, partition int) (page []Event, more bool, err error) {
 	after := t.after[partition]
-	page, err = t.stream.client.store.Read(ctx, store.ReadRequest{
+	page, err = t.stream.client.store.Read(store.AllowShortPage(ctx), store.ReadRequest{
 		Stream: t.stream.name, StreamID: t.streamID, Partition: partition, After: max(after-1, 0), Limit: t.size.count,
 	})
 	page, more = cutPage(page, t.size.count)

@@ -49,7 +49,3 @@ func (m *TimeMark) Include(timestamp int64) {
 // ErrStatementTimeout means that the database has ended a statement because it took too long. A store wraps it together with
 // rheo.ErrUnavailable. A search then goes on in smaller steps.
 var ErrStatementTimeout = errors.New("statement timeout")
-
-// MaxPageBytes limits a page of Query: it ends with the event that makes the payloads, keys and metadata of all so large. It has at least
-// two events, if there are so many. See storekit.PageSize.
-const MaxPageBytes = 8 << 20

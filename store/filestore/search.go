@@ -23,11 +23,7 @@ func markKey(b store.Block) []byte { return append(sequenceKey(b.Last), sequence
 
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
-	searcher, ok := s.backend.(rheo.Searcher)
-	if !ok {
-		return nil, rheo.ErrUnsupported
-	}
-	return searcher.OpenLog(ctx, stream)
+	return s.backend.(rheo.Searcher).OpenLog(ctx, stream)
 }
 
 // OpenLog implements [rheo.Searcher].

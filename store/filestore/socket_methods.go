@@ -3,7 +3,6 @@ package filestore
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -89,7 +88,7 @@ func (f *fileStore) callScheduler(ctx context.Context, r *request) (out reply, e
 	case "FindIDs":
 		out.Events, err = f.FindIDs(ctx, r.Stream, r.IDs)
 	default:
-		err = unknownRequestError(fmt.Errorf("unknown method %q", r.Method))
+		return f.callSearchLog(ctx, r)
 	}
 	return out, err
 }

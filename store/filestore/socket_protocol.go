@@ -74,12 +74,18 @@ type request struct {
 	ScheduledPage store.ScheduledRequest `json:",omitzero"`
 	Scheduled     []rheo.ScheduledEvent  `json:",omitzero"`
 	IDs           map[int][]string       `json:",omitzero"`
+
+	StreamID string              `json:",omitzero"`
+	Within   map[int]store.Range `json:",omitzero"`
+	Blocks   []store.Block       `json:",omitzero"`
+	Marks    []store.TimeMark    `json:",omitzero"`
 }
 
 func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{
 		"Streams", "Groups", "Read", "ReadErased", "Query", "Pending", "DeadLetters", "LastDeadLetters",
 		"Scheduled", "NextScheduled", "CountScheduled", "FindIDs",
+		"OpenLog", "HasIndexFor", "Search", "ReadMarks", "MeasureMarks",
 	}, r.Method)
 }
 
@@ -102,6 +108,10 @@ type reply struct {
 	IDs       []string              `json:",omitzero"`
 	Next      map[string]time.Time  `json:",omitzero"`
 	Now       time.Time             `json:",omitzero"`
+
+	StreamID string           `json:",omitzero"`
+	HasIndex bool             `json:",omitzero"`
+	Marks    []store.TimeMark `json:",omitzero"`
 }
 
 // message is a request or a reply.

@@ -18,6 +18,11 @@ func (m *mysqlStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Even
 	if err != nil {
 		return nil, err
 	}
+	if store.AllowsShortPage(ctx) {
+		events, _, err := s.queryPage(ctx, m.pool, "query", s.id, m.throughIndex("PRIMARY"),
+			newClause("part = $1 AND seq > $2", r.Partition, r.After), newClause("seq"), r.Limit)
+		return events, err
+	}
 	events, err := queryRows(ctx, m.pool, s.scanEvent, "read", s.id, r.Partition, r.After, r.Limit)
 	if err != nil {
 		return nil, err

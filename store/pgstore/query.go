@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -21,7 +22,11 @@ func (p *pgStore) Read(ctx context.Context, r store.ReadRequest) (events []rheo.
 	}
 	err = p.readStream(ctx, s, func(batch *pgx.Batch) {
 		events = nil
-		batch.Queue(p.sql("read"), s.id, r.Partition, r.After, r.Limit).Query(readPage(s.name, &events, nil))
+		var size *storekit.PageSize
+		if store.AllowsShortPage(ctx) {
+			size = new(storekit.PageSize)
+		}
+		batch.Queue(p.sql("read"), s.id, r.Partition, r.After, r.Limit).Query(readPage(s.name, &events, size))
 	})
 	return events, err
 }
@@ -41,6 +46,7 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 	plan := storekit.PlanSearch(r, l.stream.partitions, within)
 	q := query{QueryPlan: plan, db: l.db, stream: l.stream, where: translateQuery(&plan), byKey: l.stream.indexKeys && plan.Keys() != nil}
 	q.page = plan.NewPage()
+	q.ids = findIDs(plan.Where)
 	if r.ByTime {
 		err = q.byTime(ctx)
 	} else {
@@ -75,6 +81,7 @@ type query struct {
 	stream *stream
 	where  where
 	byKey  bool           // whether it uses the index by key
+	ids    []string       // if not nil, each event of the result has one of them
 	page   *storekit.Page // nil for the selection of a fetch
 }
 
@@ -98,8 +105,8 @@ func (q *query) listSpans() (spans []span) {
 func (q *query) bySequence(ctx context.Context) error {
 	spans := q.listSpans()
 	width := 1
-	if q.byKey {
-		width = len(spans) // most partitions have no event of the keys
+	if q.byKey || len(q.ids) == 1 {
+		width = len(spans) // most partitions have no such event
 	}
 	for ; len(spans) > 0 && !q.page.IsComplete(); width = min(2*width, len(spans)) {
 		limit := q.Request.Limit + 1 - q.page.Len()
@@ -150,14 +157,43 @@ func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rhe
 		if q.page != nil {
 			size = new(storekit.PageSize)
 		}
+		if q.ids != nil {
+			batch.Queue(q.db.sql("settings"), false, false)
+		}
 		for i, s := range spans {
 			found[i] = nil
 			w := q.where.clone()
 			w.addCondition("e.partition = %s::integer AND e.sequence BETWEEN %s::bigint AND %s::bigint", s.partition, s.first, s.last)
-			q.queueStatement(batch, q.db.sql("query"), &w, order, limit).Query(readPage(q.stream.name, &found[i], size))
+			q.queueStatement(batch, q.chooseSpanSource(&w, s), &w, order, limit).Query(readPage(q.stream.name, &found[i], size))
 		}
 	})
 	return found, err
+}
+
+// chooseSpanSource returns the beginning of a statement that reads a span.
+func (q *query) chooseSpanSource(w *where, s span) string {
+	if q.ids == nil {
+		return q.db.sql("query")
+	}
+	return strings.NewReplacer("$ids", w.addArgument(q.ids), "$stream", w.addArgument(q.stream.id), "$partition", w.addArgument(s.partition)).
+		Replace(q.db.sql("query_ids"))
+}
+
+// findIDs returns the IDs that a condition asks for, each once, or nil if there is no such condition.
+func findIDs(conditions []store.Predicate) (ids []string) {
+	for _, p := range conditions {
+		if p.Field != "id" || p.Op != "=" && p.Op != "in" {
+			continue
+		}
+		for _, value := range p.Values {
+			if id, ok := value.(string); ok {
+				ids = append(ids, id)
+			}
+		}
+		slices.Sort(ids)
+		return slices.Compact(ids)
+	}
+	return nil
 }
 
 // queueStatement queues the statement of the query with these conditions.

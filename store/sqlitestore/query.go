@@ -2,6 +2,7 @@ package sqlitestore
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"math"
 
@@ -19,6 +20,12 @@ func (s *sqliteStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 	if r.Partition >= st.config.Partitions {
 		return nil, storekit.ErrNoStream // it had more partitions before it was deleted
 	}
+	if store.AllowsShortPage(ctx) && r.After < maxSequence {
+		src := &source{stream: st, session: s.session}
+		places := []any{st.placeOf(r.Partition, r.After), st.placeOf(r.Partition, maxSequence)}
+		events, _, err := src.readChunk(ctx, "place > ? AND place <= ? AND payload <> '' ORDER BY place", places, r.Limit)
+		return events, err
+	}
 	return st.read(ctx, s.session, r.Partition, r.After, maxSequence, r.Limit)
 }
 
@@ -28,24 +35,24 @@ func (s *sqliteStore) Query(ctx context.Context, r store.QueryRequest) (events [
 	if err != nil {
 		return nil, false, err
 	}
-	plan := storekit.PlanQuery(r, st.config.Partitions)
-	src := &source{stream: st, session: s.session, condition: newCondition(&plan), chunkSize: maxChunk}
+	return searchLog{s, st}.Query(ctx, r, nil)
+}
+
+// Query implements [rheo.SearchLog].
+func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
+	st := l.stream
+	plan := storekit.PlanSearch(r, st.config.Partitions, within)
+	src := &source{stream: st, session: l.db.session, condition: newCondition(&plan), chunkSize: min(max(r.Limit+1, minChunk), maxChunk)}
 	if src.byKey = st.config.IndexKeys && plan.Keys() != nil; src.byKey {
 		src.condition.add("stream_id = ?", st.id)
 	}
-	if r.ByTime {
+	if r.ByTime && within == nil {
 		return src.queryByTime(ctx, &plan)
 	}
-	if src.partitions, err = st.readPartitions(ctx, s.session); err != nil {
+	if src.partitions, err = l.readPartitions(ctx); err != nil {
 		return nil, false, err
 	}
-	if len(src.partitions) == 0 { // it was deleted a moment ago
-		return nil, false, storekit.ErrNoStream
-	}
-	if err := src.limitPlaces(ctx, &plan); err != nil {
-		return nil, false, err
-	}
-	return storekit.Query(ctx, src, r, st.config.Partitions)
+	return plan.Walk(ctx, src)
 }
 
 // source implements [storekit.Source] for one query.
@@ -53,41 +60,9 @@ type source struct {
 	stream     *stream
 	session    *session
 	condition  *condition
-	byKey      bool             // whether it uses the index by key
-	chunkSize  int              // the number of events that Walk reads with one statement
-	partitions []partition      // only for queries that are not by time
-	limits     map[int]interval // by partition, where the events of the wanted time are; nil if that is not known
-}
-
-// interval has a first and a last sequence.
-type interval struct{ first, last int64 }
-
-// limitPlaces finds the events of the wanted time in the index by timestamp, if they are few.
-func (s *source) limitPlaces(ctx context.Context, plan *storekit.QueryPlan) error {
-	if s.byKey || plan.Since.IsZero() && plan.Before.IsZero() {
-		return nil
-	}
-	since, before := int64(math.MinInt64), int64(math.MaxInt64)
-	if !plan.Since.IsZero() {
-		since = plan.Since.UnixMicro()
-	}
-	if !plan.Before.IsZero() {
-		before = plan.Before.UnixMicro()
-	}
-	const few = 10_000
-	limits, events := make(map[int]interval), 0
-	var first, last int64
-	var count int
-	err := s.session.queryRows(ctx, "places-between", []any{&first, &last, &count}, func() error {
-		partition, sequence := s.stream.splitPlace(first)
-		limits[partition] = interval{sequence, last & maxSequence}
-		events += count
-		return nil
-	}, s.stream.id, since, before, few+1)
-	if events <= few {
-		s.limits = limits
-	}
-	return err
+	byKey      bool        // whether it uses the index by key
+	chunkSize  int         // the number of events that Walk reads with one statement
+	partitions []partition // only for queries that are not by time
 }
 
 func (s *source) Last(_ context.Context, partition int) (int64, error) {
@@ -100,17 +75,16 @@ func (s *source) Locate(ctx context.Context, partition int, id string) (sequence
 	return place & maxSequence, true, err
 }
 
-// maxChunk is the largest number of events that a query reads with one statement. Between two statements it holds no lock: a long read
+// These limit the number of events that a query reads with one statement. Between two statements it holds no lock: a long read
 // would keep SQLite from reusing the write-ahead log.
-const maxChunk = 500
+const (
+	minChunk = 64
+	maxChunk = 500
+)
 
 func (s *source) Walk(ctx context.Context, partition int, first, last int64, descending bool) iter.Seq2[*rheo.Event, error] {
 	if s.partitions != nil {
 		first = max(first, s.partitions[partition].first) // the table may have earlier events that only a group needs
-	}
-	if s.limits != nil {
-		limit := s.limits[partition] // if there is none, nothing remains
-		first, last = max(first, limit.first), min(last, limit.last)
 	}
 	where := "place BETWEEN ? AND ?" + s.condition.text.String() + " ORDER BY place"
 	if descending {
@@ -119,7 +93,7 @@ func (s *source) Walk(ctx context.Context, partition int, first, last int64, des
 	return func(yield func(*rheo.Event, error) bool) {
 		for first <= last {
 			args := append([]any{s.stream.placeOf(partition, first), s.stream.placeOf(partition, last)}, s.condition.args...)
-			events, err := s.readChunk(ctx, where, args, s.chunkSize)
+			events, more, err := s.readChunk(ctx, where, args, s.chunkSize)
 			if err != nil {
 				yield(nil, err)
 				return
@@ -129,7 +103,7 @@ func (s *source) Walk(ctx context.Context, partition int, first, last int64, des
 					return
 				}
 			}
-			if len(events) < s.chunkSize {
+			if !more {
 				return
 			}
 			if end := events[len(events)-1].Sequence; descending {
@@ -141,47 +115,50 @@ func (s *source) Walk(ctx context.Context, partition int, first, last int64, des
 	}
 }
 
-// readChunk reads up to limit events. The text where ends with ORDER BY.
-func (s *source) readChunk(ctx context.Context, where string, args []any, limit int) ([]rheo.Event, error) {
+// readChunk reads up to limit events, or fewer if they have the bytes of a page. The text where ends with ORDER BY.
+func (s *source) readChunk(ctx context.Context, where string, args []any, limit int) (events []rheo.Event, more bool, err error) {
 	statement := "events"
 	if s.byKey {
 		statement = "events-by-key"
 	}
 	reader := newEventReader(s.stream)
-	var events []rheo.Event
-	err := s.session.queryText(ctx, s.session.texts[statement]+" "+where+" LIMIT ?", reader.dest, func() error {
+	var size storekit.PageSize
+	err = s.session.queryText(ctx, s.session.texts[statement]+" "+where+" LIMIT ?", reader.dest, func() error {
 		e, err := reader.decode()
 		events = append(events, e)
+		size.Add(&e)
+		if err == nil && size.IsFull() {
+			return errPageFull
+		}
 		return err
 	}, append(args, limit)...)
-	return events, err
+	if errors.Is(err, errPageFull) {
+		return events, true, nil
+	}
+	return events, len(events) == limit, err
 }
 
 // queryByTime follows the index by timestamp.
 func (s *source) queryByTime(ctx context.Context, plan *storekit.QueryPlan) (events []rheo.Event, more bool, err error) {
 	s.limitPartitions(plan)
 	r := plan.Request
-	size := min(max(r.Limit+1, maxChunk/4), maxChunk)
-	for {
-		chunk, err := s.readNextByTime(ctx, &r, size)
+	page := plan.NewPage()
+	for size := s.chunkSize; ; size = maxChunk {
+		chunk, hasNext, err := s.readNextByTime(ctx, &r, size)
 		if err != nil {
 			return nil, false, err
 		}
 		for i := range chunk {
-			if chunk[i].Payload == nil || !plan.Match(&chunk[i]) {
-				continue
+			if page.Wants(&chunk[i]) {
+				page.Add(chunk[i])
 			}
-			if len(events) == r.Limit {
-				return events, true, nil
-			}
-			events = append(events, chunk[i])
 		}
-		if len(chunk) < size {
-			return events, false, nil
+		if page.HasMore() || !hasNext {
+			events, more = page.Finish()
+			return events, more, nil
 		}
 		last := &chunk[len(chunk)-1]
 		r.AfterTime, r.AfterPartition, r.AfterSequence = last.Timestamp, last.Partition, last.Sequence
-		size = maxChunk
 	}
 }
 
@@ -203,7 +180,7 @@ func (s *source) limitPartitions(plan *storekit.QueryPlan) {
 }
 
 // readNextByTime reads the events that follow the last one of the page before.
-func (s *source) readNextByTime(ctx context.Context, r *store.QueryRequest, limit int) ([]rheo.Event, error) {
+func (s *source) readNextByTime(ctx context.Context, r *store.QueryRequest, limit int) (events []rheo.Event, more bool, err error) {
 	where := "stream_id = ?" + s.condition.text.String()
 	args := append([]any{s.stream.id}, s.condition.args...)
 	compare, direction := ">", ""

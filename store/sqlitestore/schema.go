@@ -32,6 +32,9 @@ var migration6 string
 //go:embed migrations/0007_dead_letter_counts.sql
 var migration7 string
 
+//go:embed migrations/0008_time_marks.sql
+var migration8 string
+
 // migrations has all steps from an empty database to the schema of this version of Rheo. The first step makes version 1 of the
 // schema, and so on. Each step also records its version.
 var migrations = []struct{ name, text string }{
@@ -42,6 +45,7 @@ var migrations = []struct{ name, text string }{
 	{"0005_scheduled", migration5},
 	{"0006_waiting", migration6},
 	{"0007_dead_letter_counts", migration7},
+	{"0008_time_marks", migration8},
 }
 
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Of the options, only the

@@ -21,6 +21,9 @@ var scheduleQueries string
 //go:embed queries/schema.sql
 var schemaQueries string
 
+//go:embed queries/time_marks.sql
+var timeMarkQueries string
+
 //go:embed queries/transaction.sql
 var transactionQueries string
 
@@ -32,7 +35,7 @@ type statements map[string]string
 
 func newStatements(prefix string) statements {
 	s := make(statements)
-	for _, file := range []string{groupQueries, logQueries, retentionQueries, scheduleQueries, schemaQueries, transactionQueries, waitingQueries} {
+	for _, file := range []string{groupQueries, logQueries, retentionQueries, scheduleQueries, schemaQueries, timeMarkQueries, transactionQueries, waitingQueries} {
 		for _, section := range strings.Split(file, "-- name: ")[1:] {
 			name, text, _ := strings.Cut(section, "\n")
 			s[name] = addPrefix(prefix, strings.TrimSuffix(strings.TrimSpace(text), ";"))

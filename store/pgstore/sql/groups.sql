@@ -9,10 +9,11 @@ FROM {groups} g
 JOIN {ledgers} l ON l.group_id = g.id
 JOIN {partitions} p ON p.stream_id = g.stream_id AND p.partition = l.partition
 CROSS JOIN LATERAL (SELECT count(*) AS letters FROM {rejected} d WHERE d.group_id = l.group_id AND d.partition = l.partition) c
+CROSS JOIN LATERAL (SELECT greatest(l.frontier + 1, CASE WHEN l.frontier = l.cursor THEN p.first END) AS sequence) oldest
 LEFT JOIN LATERAL (
     SELECT e.ts FROM {events} e
-    WHERE e.stream_id = g.stream_id AND e.partition = l.partition AND e.sequence = greatest(l.frontier + 1, CASE WHEN l.frontier = l.cursor THEN p.first END)
-    OFFSET 0
+    WHERE e.stream_id = g.stream_id AND e.partition = l.partition AND e.sequence BETWEEN oldest.sequence AND oldest.sequence
+    ORDER BY e.sequence LIMIT 1 -- see read_each.sql
 ) e ON true
 WHERE g.stream_id = ANY ($1::bigint[]) AND g.name IS NOT NULL AND ($2::text[] IS NULL OR g.name = ANY ($2::text[]))
 ORDER BY g.stream_id, g.name, l.partition

@@ -72,8 +72,3 @@ SELECT place, id, timestamp, key, type, metadata, payload FROM {events} WHERE
 
 -- name: events-by-key
 SELECT place, id, timestamp, key, type, metadata, payload FROM {events} INDEXED BY {events_by_key} WHERE is_indexed = 1 AND
-
--- name: places-between
-SELECT min(place), max(place), count(*)
-  FROM (SELECT place FROM {events} WHERE stream_id = ? AND timestamp >= ? AND timestamp < ? LIMIT ?)
- GROUP BY place >> 40;

@@ -69,9 +69,9 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 // far it has come.
 func (a *app) changeInSteps(ctx context.Context, label string, total int64, change func(context.Context) (int64, error)) (int64, error) {
 	var changed atomic.Int64
-	bar := a.showProgress(label, total, changed.Load)
-	n, err := change(rheo.WithProgress(ctx, changed.Store))
-	bar.stop()
+	bar := &searchProgress{app: a, label: label, bar: a.showProgress(label, total, changed.Load)}
+	n, err := change(rheo.WithSearchProgress(rheo.WithProgress(ctx, changed.Store), bar.report))
+	bar.hide()
 	if err != nil && n > 0 {
 		return n, fmt.Errorf("stopped after %s: %w", countOf(n, "event"), err)
 	}

@@ -10,4 +10,4 @@ CREATE TABLE IF NOT EXISTS {time_marks} (
     PRIMARY KEY (stream_id, part, last_seq, first_seq)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC;
 
-INSERT IGNORE INTO {migrations} (version) VALUES (5), (-5);
+INSERT IGNORE INTO {migrations} (version) VALUES (6), (-6);

@@ -1,0 +1,11 @@
+-- name: time-mark
+SELECT oldest, newest FROM {time_marks} WHERE last = ? AND first = ?;
+
+-- name: measure-time-mark
+SELECT min(timestamp), max(timestamp) FROM {events} WHERE place BETWEEN ? AND ? AND payload <> '';
+
+-- name: save-time-mark
+INSERT OR REPLACE INTO {time_marks} (last, first, oldest, newest) VALUES (?, ?, ?, ?);
+
+-- name: trim-time-marks
+DELETE FROM {time_marks} WHERE last >= ? AND last < ?;
