@@ -3,6 +3,7 @@ package mongostore
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -19,13 +20,16 @@ func (m *mongoStore) Append(ctx context.Context, r store.AppendRequest, events [
 	if err != nil {
 		return nil, 0, err
 	}
+	if parts := splitLarge(r, events); parts != nil {
+		return m.appendParts(ctx, r, events, parts)
+	}
 	s, call, err := m.prepareAppend(ctx, r, events)
 	if err != nil {
 		return nil, 0, err
 	}
 	finished := true
 	if len(r.Expected) > 0 {
-		err = m.runAppends(ctx, s, []*appendCall{call}, r.Expected)
+		err = m.runAppends(ctx, s, []*appendCall{call}, r)
 	} else {
 		finished, err = s.chooseQueue(call).Do(ctx, call, call.size)
 	}
@@ -37,6 +41,58 @@ func (m *mongoStore) Append(ctx context.Context, r store.AppendRequest, events [
 		m.hubs.Stream(r.Stream).Wake()
 	}
 	return stored, duplicates, err
+}
+
+// splitLarge returns the indexes of the events of each partition, if the append is too large to hold all its copies in memory at once.
+func splitLarge(r store.AppendRequest, events []rheo.Event) map[int][]int {
+	bytes := 0
+	for i := range events {
+		bytes += len(events[i].Payload)
+	}
+	if bytes <= maxCommitSize || len(r.Expected) > 0 {
+		return nil
+	}
+	parts := make(map[int][]int)
+	for i := range events {
+		parts[events[i].Partition] = append(parts[events[i].Partition], i)
+	}
+	if len(parts) == 1 {
+		return nil
+	}
+	return parts
+}
+
+// appendParts appends to one partition after the other.
+func (m *mongoStore) appendParts(
+	ctx context.Context, r store.AppendRequest, events []rheo.Event, parts map[int][]int,
+) (stored []rheo.Event, duplicates int, err error) {
+	if err := checkCommitSizes(events); err != nil {
+		return nil, 0, err
+	}
+	stored = slices.Clone(events)
+	for i := range stored {
+		stored[i].Sequence = 0
+	}
+	added := 0
+	for _, partition := range slices.Sorted(maps.Keys(parts)) {
+		part := make([]rheo.Event, len(parts[partition]))
+		for at, i := range parts[partition] {
+			part[at] = events[i]
+		}
+		part, repeated, err := m.Append(ctx, r, part)
+		if err != nil && added == 0 {
+			return nil, 0, err
+		}
+		if err != nil {
+			return stored, duplicates, addDoubt(err, true)
+		}
+		for at, i := range parts[partition] {
+			stored[i] = part[at]
+		}
+		added += len(part) - repeated
+		duplicates += repeated
+	}
+	return stored, duplicates, nil
 }
 
 func (s *stream) chooseQueue(call *appendCall) *storekit.Combiner[*appendCall] {
@@ -93,22 +149,34 @@ type pendingEvent struct {
 
 // newAppendCall returns an error if the events of a partition do not fit into one document.
 func newAppendCall(events []rheo.Event) (*appendCall, error) {
+	if err := checkCommitSizes(events); err != nil {
+		return nil, err
+	}
 	call := &appendCall{events: make([]*pendingEvent, len(events)), size: storekit.Size{Events: len(events)}}
-	sizes := make(map[int]int)
 	for i := range events {
 		e := &events[i]
 		pending := &pendingEvent{id: e.ID, partition: e.Partition, given: newEntry(e)}
 		pending.entry = &pending.given
 		call.events[i] = pending
-		size := pending.given.countBytes(e.ID)
-		call.size.Bytes += size
-		sizes[e.Partition] += size
+		call.size.Bytes += pending.given.countBytes(e.ID)
+	}
+	return call, nil
+}
+
+// checkCommitSizes returns an error if the events of a partition do not fit into one document. It copies no payload.
+func checkCommitSizes(events []rheo.Event) error {
+	sizes := make(map[int]int)
+	for _, e := range events {
+		sizes[e.Partition] += len(e.Payload)
+		e.Payload = nil
+		rest := newEntry(&e)
+		sizes[e.Partition] += rest.countBytes(e.ID)
 		if sizes[e.Partition] > maxCommitSize {
-			return nil, fmt.Errorf("%w: the events for partition %d have more than %d bytes together, the most that fits into one MongoDB document; "+
+			return fmt.Errorf("%w: the events for partition %d have more than %d bytes together, the most that fits into one MongoDB document; "+
 				"append fewer events at once", rheo.ErrInvalid, e.Partition, maxCommitSize)
 		}
 	}
-	return call, nil
+	return nil
 }
 
 // checkDuplicate returns ErrConflict if another event with the same ID has another content.

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -18,9 +20,14 @@ import (
 type appendRun struct {
 	store      *mongoStore
 	stream     *stream
-	partitions []*partitionAppend // ascending
-	expected   map[int]int64      // see store.AppendRequest
-	unclear    bool               // an insert may have stored events, and we have not looked yet what the log has
+	partitions []*partitionAppend  // ascending
+	request    store.AppendRequest // for what it expects
+	unclear    bool                // a write may have stored events, and we have not looked yet what the log has
+
+	hasMerged     bool          // the last write was a merge that the server has confirmed; see append_merge.go
+	avoidsMerge   bool          // a merge has failed, or has stored nothing
+	mayMergeLater bool          // a merge got no reply. Unlike an insert, it can still succeed after others have appended
+	roundTrip     time.Duration // of the last look at the log
 }
 
 // partitionAppend has the events for one partition.
@@ -31,20 +38,22 @@ type partitionAppend struct {
 	token     int64 // of our commits
 	last      int64 // the sequence of the partition's last event, as far as we know
 	lastFound bool  // the log has this event
+	keyLast   int64 // the sequence of the last event with the OnlyKey of the request, if that may be after the expected one
 }
 
 // runAppends puts the events of the calls into the log.
-func (m *mongoStore) runAppends(ctx context.Context, s *stream, calls []*appendCall, expected map[int]int64) error {
-	a, err := m.newAppendRun(s, calls, expected)
+func (m *mongoStore) runAppends(ctx context.Context, s *stream, calls []*appendCall, r store.AppendRequest) error {
+	a, err := m.newAppendRun(s, calls, r)
 	if err != nil {
 		return err
 	}
-	return a.run(ctx)
+	err = a.run(ctx)
+	return addDoubt(err, a.unclear || a.mayMergeLater)
 }
 
 // newAppendRun returns ErrConflict if two calls have events with the same ID and another content. Then each call must run alone.
-func (m *mongoStore) newAppendRun(s *stream, calls []*appendCall, expected map[int]int64) (*appendRun, error) {
-	a := &appendRun{store: m, stream: s, expected: expected}
+func (m *mongoStore) newAppendRun(s *stream, calls []*appendCall, r store.AppendRequest) (*appendRun, error) {
+	a := &appendRun{store: m, stream: s, request: r}
 	byPartition := make(map[int]*partitionAppend)
 	for _, call := range calls {
 		for _, e := range call.events {
@@ -75,17 +84,23 @@ func newToken() int64 {
 	}
 }
 
-// run looks which events are new, and inserts them after the last event of each partition. If another writer was faster, it
-// starts again.
+// run looks which events are new, and adds them after the last event of each partition, until the log has all of them.
 func (a *appendRun) run(ctx context.Context) error {
 	var pause retryPause
 	for lostReplies := 0; ; {
 		missing, err := a.findMissing(ctx)
-		if err != nil {
-			return addDoubt(err, a.unclear)
+		if err != nil || len(missing) == 0 {
+			return err
 		}
-		if len(missing) == 0 {
-			return nil
+		if a.hasMerged { // a commit was in its way
+			a.avoidsMerge = true
+			a.hasMerged = false
+		}
+		if a.countOvertakers(missing) > 0 && a.canMerge(missing) {
+			if err := a.mergeUntilPlaced(ctx, missing); err != nil {
+				return err
+			}
+			continue
 		}
 		err = a.insertCommits(ctx, missing)
 		switch {
@@ -93,6 +108,9 @@ func (a *appendRun) run(ctx context.Context) error {
 			return nil
 		case onlyDuplicates(err): // another writer has taken the place of a commit
 			a.unclear = len(missing) > 1 // the others are in the log
+			for _, p := range missing {
+				a.stream.overtakers[p.partition].CompareAndSwap(0, 1)
+			}
 		case a.store.mayBeDone(ctx, err):
 			a.unclear = true
 			lostReplies++
@@ -102,10 +120,33 @@ func (a *appendRun) run(ctx context.Context) error {
 		default:
 			// MongoDB may have refused one commit and inserted the others.
 			a.unclear = len(missing) > 1 && a.findEvents(ctx, missing) != nil
-			return addDoubt(a.store.writeError(ctx, err), a.unclear)
+			return a.store.writeError(ctx, err)
 		}
 		if err := pause.wait(ctx); err != nil {
-			return addDoubt(err, a.unclear)
+			return err
+		}
+	}
+}
+
+// mergeUntilPlaced repeats a merge while others take its place within the server. It leaves all other failures to the next look and to an insert, and
+// returns only the error of ctx.
+func (a *appendRun) mergeUntilPlaced(ctx context.Context, missing []*partitionAppend) error {
+	var pause retryPause
+	for {
+		if err := a.awaitGap(ctx, missing); err != nil {
+			return err
+		}
+		err := a.mergeCommits(ctx, missing)
+		if !onlyDuplicates(err) {
+			a.unclear = true
+			a.hasMerged = err == nil
+			a.avoidsMerge = err != nil
+			a.mayMergeLater = err != nil && a.store.mayBeDone(ctx, err)
+			return nil
+		}
+		a.unclear = len(missing) > 1
+		if err := pause.wait(ctx); err != nil {
+			return err
 		}
 	}
 }
@@ -124,7 +165,9 @@ func (a *appendRun) findMissing(ctx context.Context) ([]*partitionAppend, error)
 	}
 	missing := a.incompletePartitions()
 	for _, p := range missing {
-		if want, ok := a.expected[p.partition]; ok && want != p.last {
+		want, isExpected := a.request.Expected[p.partition]
+		hasOnlyOtherKeys := a.request.OnlyKey != "" && want < p.last && p.keyLast <= want
+		if isExpected && want != p.last && !hasOnlyOtherKeys {
 			return nil, storekit.UnexpectedLast(p.partition, want, p.last)
 		}
 	}
@@ -159,6 +202,9 @@ type foundCommit struct {
 	Token     int64    `bson:"token"`
 	Born      int64    `bson:"born"`
 	IDs       []string `bson:"ids"`
+	Events    []struct {
+		Key string `bson:"key"`
+	} `bson:"events"` // only for a request with OnlyKey
 }
 
 var foundCommitFields = bson.D{
@@ -174,11 +220,19 @@ var foundCommitFields = bson.D{
 // findEvents reads which IDs the log has, and where each partition ends. That usually takes one command. It looks for the ends first if others
 // have appended much, or if the log lacks an event that this process has seen, as after a failover.
 func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppend) error {
-	const fewCommits = 30
+	const fewCommits, manyCommits = 30, 500
 	limit := 2*len(partitions) + fewCommits
+	if a.countOvertakers(partitions) > 0 {
+		limit += manyCommits
+	}
+	began := time.Now()
 	found, err := a.findCommits(ctx, partitions, limit)
 	if err != nil {
 		return err
+	}
+	a.roundTrip = time.Since(began)
+	if a.hasMerged {
+		a.noteOvertakers(partitions, found)
 	}
 	isShorter := len(found) < limit && slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return p.last > 0 && !p.lastFound })
 	if isShorter {
@@ -205,12 +259,23 @@ func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppen
 		return err
 	}
 	for i := range found {
-		a.findPartition(found[i].Partition).noteCommit(&found[i], a.stream.first(found[i].Partition))
+		a.findPartition(found[i].Partition).noteCommit(&found[i], a.stream.first(found[i].Partition), a.request.OnlyKey)
+	}
+	if a.hasMerged {
+		for _, p := range partitions {
+			a.stream.setLast(p.partition, p.last)
+		}
 	}
 	return nil
 }
 
-// findCommits reads up to limit commits that have one of the IDs, or the last event that we know of, or later ones. 0 means no limit.
+// selectFrom returns a filter for the commit with the last event that we know of, and later ones.
+func (a *appendRun) selectFrom(p *partitionAppend) bson.D {
+	return bson.D{{Key: "stream", Value: a.stream.log}, {Key: "partition", Value: p.partition}, {Key: "last", Value: bson.D{{Key: "$gte", Value: p.last}}}}
+}
+
+// findCommits reads up to limit commits that have one of the IDs, or the last event that we know of, or later ones. If the request has OnlyKey, it
+// also reads those that have the key after the expected sequence. 0 means no limit.
 func (a *appendRun) findCommits(ctx context.Context, partitions []*partitionAppend, limit int) ([]foundCommit, error) {
 	var filters bson.A
 	for _, p := range partitions {
@@ -221,10 +286,22 @@ func (a *appendRun) findCommits(ctx context.Context, partitions []*partitionAppe
 		for _, e := range p.missingEvents() {
 			ids = append(ids, e.id)
 		}
-		filters = append(filters, filter("last", bson.D{{Key: "$gte", Value: p.last}}), filter("ids", bson.D{{Key: "$in", Value: ids}}))
+		filters = append(filters, a.selectFrom(p), filter("ids", bson.D{{Key: "$in", Value: ids}}))
+		if want, isExpected := a.request.Expected[p.partition]; isExpected && a.request.OnlyKey != "" && want < p.last {
+			later := eventRange{p.partition, want + 1, p.last}.selectCommits(a.stream.log)
+			filters = append(filters, append(later, bson.E{Key: "events.key", Value: a.request.OnlyKey}))
+		}
 		p.lastFound = false
 	}
-	cursor, err := a.store.collections.log.Find(ctx, anyOf(filters), options.Find().SetProjection(foundCommitFields).SetLimit(int64(limit)))
+	fields := foundCommitFields
+	if a.request.OnlyKey != "" {
+		fields = append(slices.Clone(fields), bson.E{Key: "events.key", Value: 1})
+	}
+	o := options.Find().SetProjection(fields)
+	if limit > 0 {
+		o.SetLimit(int64(limit)).SetBatchSize(int32(limit) + 1) // all commits in one reply
+	}
+	cursor, err := a.store.collections.log.Find(ctx, anyOf(filters), o)
 	var found []foundCommit
 	if err == nil {
 		err = cursor.All(ctx, &found)
@@ -253,7 +330,8 @@ func (a *appendRun) findPartition(partition int) *partitionAppend {
 func (a *appendRun) awaitJournal(ctx context.Context, found []foundCommit) error {
 	if !slices.ContainsFunc(found, func(c foundCommit) bool {
 		p := a.findPartition(c.Partition)
-		return slices.ContainsFunc(c.IDs, func(id string) bool { return p.byID[id] != nil })
+		isConfirmed := a.hasMerged && c.Token == p.token
+		return !isConfirmed && slices.ContainsFunc(c.IDs, func(id string) bool { return p.byID[id] != nil })
 	}) {
 		return nil
 	}
@@ -265,8 +343,13 @@ func (a *appendRun) awaitJournal(ctx context.Context, found []foundCommit) error
 }
 
 // noteCommit takes over what a commit says about the events and the end of the partition, whose first event has the sequence first.
-func (p *partitionAppend) noteCommit(c *foundCommit, first int64) {
+func (p *partitionAppend) noteCommit(c *foundCommit, first int64, onlyKey string) {
 	p.last = max(p.last, c.Last)
+	for i, e := range c.Events {
+		if e.Key == onlyKey {
+			p.keyLast = max(p.keyLast, c.First+int64(i))
+		}
+	}
 	for i, id := range c.IDs {
 		if e := p.byID[id]; e != nil && e.sequence == 0 && c.First+int64(i) >= first {
 			e.sequence = c.First + int64(i)
@@ -282,7 +365,7 @@ func (p *partitionAppend) noteCommit(c *foundCommit, first int64) {
 func (a *appendRun) insertCommits(ctx context.Context, partitions []*partitionAppend) error {
 	commits := make([]*commit, len(partitions))
 	for i, p := range partitions {
-		commits[i] = a.newCommit(p)
+		commits[i] = a.newCommit(p, p.last+1)
 	}
 	if _, err := a.store.collections.log.InsertMany(ctx, commits, options.InsertMany().SetOrdered(false)); err != nil {
 		return err
@@ -299,13 +382,13 @@ func (a *appendRun) insertCommits(ctx context.Context, partitions []*partitionAp
 }
 
 // newCommit returns a commit with the missing events of a partition.
-func (a *appendRun) newCommit(p *partitionAppend) *commit {
+func (a *appendRun) newCommit(p *partitionAppend, first int64) *commit {
 	var ids []string
 	var entries []entry
 	for _, e := range p.missingEvents() {
 		ids, entries = append(ids, e.id), append(entries, *e.entry)
 	}
-	c := newCommit(a.stream.log, p.partition, p.last+1, ids, entries)
+	c := newCommit(a.stream.log, p.partition, first, ids, entries)
 	c.Token, c.Born = p.token, a.stream.createdAt.UnixMicro()
 	if a.store.schema.hasPayloadIndex.Load() {
 		const bytesPerHash = 18

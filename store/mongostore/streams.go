@@ -13,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -52,6 +53,8 @@ type stream struct {
 	appends []storekit.Combiner[*appendCall]
 	// txLasts has where each partition ended when a transaction looked last. It may include events that were rolled back.
 	txLasts []atomic.Int64
+	// overtakers has by how many commits others have overtaken the last append of this process to each partition; see append_merge.go.
+	overtakers []atomic.Int64
 
 	// firsts and lasts have the sequences of the first and the last event that we know of in each partition. Others may have removed events
 	// or added some.
@@ -75,7 +78,10 @@ func (m *mongoStore) newStream(d *streamDocument) *stream {
 		s.firsts[p].Store(1)
 	}
 	s.appends, s.txLasts = make([]storekit.Combiner[*appendCall], d.Partitions+1), make([]atomic.Int64, d.Partitions)
-	run := func(ctx context.Context, calls []*appendCall) error { return m.runAppends(ctx, s, calls, nil) }
+	s.overtakers = make([]atomic.Int64, d.Partitions)
+	run := func(ctx context.Context, calls []*appendCall) error {
+		return m.runAppends(ctx, s, calls, store.AppendRequest{})
+	}
 	for i := range s.appends {
 		s.appends[i].Life, s.appends[i].Run = &m.life, run
 	}
@@ -127,7 +133,7 @@ func raiseTo(number *atomic.Int64, to int64) bool {
 // commits. So it must not change what the process knows about the stream.
 func (s *stream) copyForTx() *stream {
 	c := &stream{
-		name: s.name, log: s.log, identity: s.identity, createdAt: s.createdAt, commits: new(commitCache),
+		name: s.name, log: s.log, identity: s.identity, createdAt: s.createdAt, commits: new(commitCache), overtakers: s.overtakers,
 		firsts: make([]atomic.Int64, len(s.firsts)), lasts: make([]atomic.Int64, len(s.lasts)),
 	}
 	for p := range s.lasts {

@@ -69,7 +69,7 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	if err != nil {
 		return nil, 0, err
 	}
-	run, err := t.mongo.newAppendRun(s.copyForTx(), []*appendCall{call}, r.Expected)
+	run, err := t.mongo.newAppendRun(s.copyForTx(), []*appendCall{call}, r)
 	if err != nil {
 		return nil, 0, err
 	}
