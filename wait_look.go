@@ -147,7 +147,7 @@ func (g *Group) findDeadLetters(ctx context.Context, places []place) (map[place]
 	limit := min(len(places), 20) // dead letters come with their payloads
 	readPage := func(after place) ([]DeadLetter, error) {
 		last := DeadLetter{Event: Event{Partition: after.partition, Sequence: after.sequence}}
-		return g.stream.client.store.DeadLetters(ctx, g.stream.name, g.name, &last, limit)
+		return g.readDeadLetters(ctx, &last, limit)
 	}
 	return findInPages(places, limit, readPage, func(d *DeadLetter) place { return place{d.Partition, d.Sequence} })
 }
