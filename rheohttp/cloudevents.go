@@ -18,6 +18,9 @@ type CloudEventsOptions struct {
 	MaxBytes int64
 	// Logger receives the errors of the store, which senders do not see. Default: [slog.Default].
 	Logger *slog.Logger
+	// AllowedOrigins has the senders whose OPTIONS handshake the handler accepts, with spaces between them, or "*" for all. Azure Event Grid
+	// needs it: its origin is "eventgrid.azure.net". Anybody can claim an origin, so this is no login. Default: none.
+	AllowedOrigins string
 }
 
 type cloudEventsHandler struct {
@@ -60,6 +63,10 @@ func refusef(status int, format string, args ...any) error {
 
 // ServeHTTP implements [http.Handler].
 func (h *cloudEventsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodOptions && h.options.AllowedOrigins != "" {
+		h.answerHandshake(w, r)
+		return
+	}
 	event, err := h.readEvent(w, r)
 	if err == nil {
 		_, err = h.stream.Append(r.Context(), event)
@@ -85,7 +92,7 @@ func (h *cloudEventsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (h *cloudEventsHandler) readEvent(w http.ResponseWriter, r *http.Request) (rheo.Event, error) {
 	if r.Method != http.MethodPost && r.Method != http.MethodPut {
-		w.Header().Set("Allow", "POST, PUT")
+		w.Header().Set("Allow", h.allowedMethods())
 		return rheo.Event{}, refusef(http.StatusMethodNotAllowed, "use POST")
 	}
 	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {

@@ -1,9 +1,13 @@
 package rheohttp
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -15,14 +19,18 @@ import (
 // StatusError is the error of a webhook whose reply has another status than 2xx.
 //
 // A 4xx status rejects the event, so it becomes a dead letter at once. Exceptions are those that blame the login, the address or the moment,
-// and not the event: 401, 403, 404, 405, 407, 408, 409, 421, 423, 425 and 429. They retry the event, as all other statuses do.
+// and not the event: 401, 403, 404, 405, 407, 408, 409, 410, 421, 423, 425 and 429. They retry the event, as all other statuses do.
 //
-// If the reply has the header Retry-After, the next attempt waits at least so long, up to a day. The wait also doubles with each attempt,
-// from a second up to an hour, so that "Retry-After: 1" does not use up all attempts in a short outage.
+// Some of these replies concern the whole endpoint. It then gets no requests for a while, and no event loses an attempt; see [rheo.Throttle].
+//   - With the header Retry-After, that is as long as it says, up to a day.
+//   - After 429 without that header, it is 5 seconds.
+//   - After 410 (Gone), it is at least 10 minutes. The events wait until the endpoint is back, or until you decide about them.
 type StatusError struct {
 	Status int
-	// Reply is the beginning of the body, as one line.
+	// Reply is the beginning of the body, as one line. Words that come from the path or the query of the URL are replaced by ***.
 	Reply string
+	// RetryAfter is what the header Retry-After asks for, but at least a second and at most a day. It is 0 without the header.
+	RetryAfter time.Duration
 }
 
 // Error implements error.
@@ -41,44 +49,83 @@ func (e *StatusError) Error() string {
 func (e *StatusError) Rejects() bool {
 	switch e.Status {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusProxyAuthRequired,
-		http.StatusRequestTimeout, http.StatusConflict, http.StatusMisdirectedRequest, http.StatusLocked, http.StatusTooEarly,
-		http.StatusTooManyRequests:
+		http.StatusRequestTimeout, http.StatusConflict, http.StatusGone, http.StatusMisdirectedRequest, http.StatusLocked,
+		http.StatusTooEarly, http.StatusTooManyRequests:
 		return false
 	}
 	return e.Status/100 == 4
 }
 
-// outcomeOf returns what a handler returns for the reply.
-func outcomeOf(reply *http.Response, body []byte, attempt int) error {
-	if reply.StatusCode/100 == 2 {
-		return nil
+// newStatusError describes a reply to a request for the URL.
+func newStatusError(reply *http.Response, body []byte, u *url.URL) *StatusError {
+	const searched, shown = 4000, 200 // to cut the text first could leave the beginning of a token
+	text := hideURL(string(body[:min(len(body), searched)]), u)
+	words := strings.FieldsFunc(strings.ToValidUTF8(text, ""), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
+	line := strings.Join(words, " ")
+	line = strings.ToValidUTF8(line[:min(len(line), shown)], "")
+	return &StatusError{Status: reply.StatusCode, Reply: line, RetryAfter: parseRetryAfter(reply.Header)}
+}
+
+// quietTime returns for how long the endpoint must get no requests, or 0.
+func (e *StatusError) quietTime() time.Duration {
+	switch {
+	case e.Rejects():
+		return 0
+	case e.Status == http.StatusGone:
+		return max(e.RetryAfter, 10*time.Minute)
+	case e.Status == http.StatusTooManyRequests:
+		return cmp.Or(e.RetryAfter, 5*time.Second)
 	}
-	const shown = 200
-	words := strings.FieldsFunc(strings.ToValidUTF8(string(body[:min(len(body), shown)]), ""), func(r rune) bool {
-		return r == ' ' || !unicode.IsPrint(r)
-	})
-	err := &StatusError{Status: reply.StatusCode, Reply: strings.Join(words, " ")}
-	if err.Rejects() {
+	return e.RetryAfter
+}
+
+// outcomeOf returns what a handler returns for the result of a request.
+func outcomeOf(err error) error {
+	var status *StatusError
+	switch {
+	case !errors.As(err, &status):
+		return err
+	case status.Rejects():
 		return rheo.Reject(err)
-	}
-	if wait, ok := parseRetryAfter(reply.Header); ok {
-		const doublings = 12 // of a second, to pass an hour
-		return rheo.RetryAfter(max(wait, min(time.Second<<min(max(attempt-1, 0), doublings), time.Hour)), err)
+	case status.quietTime() > 0:
+		return &quietError{status: status, throttle: rheo.Throttle(status.quietTime())}
 	}
 	return err
 }
 
-// parseRetryAfter reads the header Retry-After, which has seconds or a time.
-func parseRetryAfter(header http.Header) (wait time.Duration, ok bool) {
-	const longest = 24 * time.Hour
+// quietError has the text of a reply, and the effect of [rheo.Throttle].
+type quietError struct {
+	status   *StatusError
+	throttle error
+}
+
+func (e *quietError) Error() string { return e.status.Error() }
+
+func (e *quietError) Unwrap() []error { return []error{e.status, e.throttle} }
+
+// warnIfGone is needed because 410 makes neither a failure nor a dead letter, so nobody would notice it.
+func warnIfGone(ctx context.Context, logger *slog.Logger, d *rheo.Delivery, err error) {
+	var status *StatusError
+	if errors.As(err, &status) && status.Status == http.StatusGone {
+		logger.LogAttrs(ctx, slog.LevelWarn, "the endpoint of a webhook is gone (status 410), so its events wait; change its URL, or disable it",
+			slog.String("stream", d.Stream), slog.String("group", d.Group), slog.String("event", d.ID), slog.Duration("retry_in", status.quietTime()))
+	}
+}
+
+// parseRetryAfter reads the header Retry-After, which has seconds or a time. It returns 0 if the header is missing or has neither.
+func parseRetryAfter(header http.Header) time.Duration {
+	const shortest, longest = time.Second, 24 * time.Hour
 	text := header.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil || errors.Is(err, strconv.ErrRange) {
-		return min(time.Duration(seconds)*time.Second, longest), true
+		return min(max(time.Duration(seconds)*time.Second, shortest), longest)
 	}
 	until, err := http.ParseTime(text)
-	now, noDate := http.ParseTime(header.Get("Date")) // the clock of the service may differ from ours
-	if noDate != nil {
+	if err != nil {
+		return 0
+	}
+	now, err := http.ParseTime(header.Get("Date")) // the clock of the service may differ from ours
+	if err != nil {
 		now = time.Now()
 	}
-	return min(until.Sub(now), longest), err == nil
+	return min(max(until.Sub(now), shortest), longest)
 }

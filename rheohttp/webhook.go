@@ -1,20 +1,14 @@
 package rheohttp
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"log/slog"
 	"net/http"
-	"net/url"
-	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -22,25 +16,20 @@ import (
 
 // WebhookOptions configures [NewWebhook].
 type WebhookOptions struct {
-	// Client sends the requests. Set it for a proxy, for certificates, or to add headers in its transport. Its CheckRedirect is ignored.
+	// Client sends the requests. Set it for a proxy, for certificates, or to add headers in its transport. Its CheckRedirect is ignored. If it
+	// uses HTTP/2, set SendPingTimeout in the field HTTP2 of its transport, so that it gives up a connection that has become silent.
 	// Default: a client that keeps a connection open for each handler.
 	Client *http.Client
 	// Timeout limits a request together with its reply. Default: 30s.
 	Timeout time.Duration
-}
-
-// maxReply is how many bytes of a reply are read, of its header and of its body.
-const maxReply = 64 << 10
-
-type webhook struct {
-	url     string
-	keys    [][]byte
-	client  http.Client
-	timeout time.Duration
+	// Logger receives a warning if an endpoint answers 410. Default: [slog.Default].
+	Logger *slog.Logger
 }
 
 // NewWebhook returns a handler that posts each event to a URL, signed as Standard Webhooks specifies (https://www.standardwebhooks.com).
 // Run it in a [rheo.Consumer]. The service behind the URL then gets the retries and the order of the group.
+//
+// It is made for your own services: it connects to any address, and shows all about an event. For URLs of customers, use [NewWebhooks].
 //
 // The secret is "whsec_" and 24 to 64 random bytes in base64. To replace a secret without a pause, pass the old and the new one with a space
 // between them.
@@ -54,115 +43,66 @@ func NewWebhook(address, secret string, options *WebhookOptions) (rheo.Handler, 
 	if options != nil {
 		o = *options
 	}
-	// The errors name neither the URL nor the secret, because both can have a password.
-	if u, err := url.Parse(address); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		return nil, fmt.Errorf("%w: the URL of a webhook must look like https://example.com/events", rheo.ErrInvalid)
+	to, err := parseTarget(address, strings.Fields(secret))
+	if err != nil {
+		return nil, err
 	}
 	if o.Timeout < 0 {
 		return nil, fmt.Errorf("%w: WebhookOptions.Timeout is %v, must not be negative", rheo.ErrInvalid, o.Timeout)
 	}
-	keys, err := parseSecrets(secret)
-	if err != nil {
-		return nil, err
-	}
+	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
 	if o.Client == nil {
-		o.Client = newClient()
+		transport := newTransport(o.Timeout)
+		transport.Proxy = http.ProxyFromEnvironment
+		o.Client = &http.Client{Transport: transport}
 	}
-	w := &webhook{url: address, keys: keys, client: *o.Client, timeout: cmp.Or(o.Timeout, 30*time.Second)}
-	w.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	w := &webhook{sender: newSender(o.Client, o.Timeout), to: to, logger: cmp.Or(o.Logger, slog.Default())}
 	return w.deliver, nil
 }
 
-// newClient returns a client that keeps more than the two idle connections of [http.DefaultClient].
-func newClient() *http.Client {
-	const idleConnections, idleTimeout = 256, 90 * time.Second
-	return &http.Client{Transport: &http.Transport{
-		Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: idleConnections, IdleConnTimeout: idleTimeout, MaxResponseHeaderBytes: maxReply,
-	}}
-}
+type webhook struct {
+	sender *sender
+	to     *target
+	logger *slog.Logger
 
-func parseSecrets(text string) ([][]byte, error) {
-	const shortest, longest = 24, 64
-	invalid := fmt.Errorf("%w: the secret of a webhook must be whsec_ and %d to %d random bytes in base64; "+
-		"make one with: echo whsec_$(openssl rand -base64 32)", rheo.ErrInvalid, shortest, longest)
-	var keys [][]byte
-	for secret := range strings.FieldsSeq(text) {
-		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
-		if err != nil || len(key) < shortest || len(key) > longest {
-			return nil, invalid
-		}
-		keys = append(keys, key)
-	}
-	if len(keys) == 0 {
-		return nil, invalid
-	}
-	return keys, nil
-}
-
-// webhookBody begins with the three fields that Standard Webhooks recommends.
-type webhookBody struct {
-	Type      string            `json:"type"`
-	Timestamp time.Time         `json:"timestamp"`
-	Data      json.RawMessage   `json:"data"`
-	ID        string            `json:"id"`
-	Key       string            `json:"key"`
-	Metadata  map[string]string `json:"metadata,omitempty"`
-	Stream    string            `json:"stream"`
-	Partition int               `json:"partition"`
-	Sequence  int64             `json:"sequence"`
-	Attempt   int               `json:"attempt"`
+	// All keys share the endpoint, but [rheo.Throttle] makes only one of them wait. So the handler remembers the time for the others.
+	mu         sync.Mutex
+	quietUntil time.Time
 }
 
 // deliver implements [rheo.Handler].
 func (w *webhook) deliver(ctx context.Context, d *rheo.Delivery) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, w.timeout, fmt.Errorf("no reply within %v: %w", w.timeout, context.DeadlineExceeded))
-	defer cancel()
-	request, err := w.newRequest(ctx, d)
+	if left := w.quietTimeLeft(); left > 0 {
+		return rheo.Throttle(left)
+	}
+	body, err := encodeBody(fullBody{
+		publicBody: newPublicBody(&d.Event),
+		Key:        d.Key, Metadata: d.Metadata, Stream: d.Stream, Partition: d.Partition, Sequence: d.Sequence, Attempt: d.Attempt,
+	})
 	if err != nil {
-		return rheo.Reject(err)
+		return err
 	}
-	reply, err := w.client.Do(request)
-	if withURL := (*url.Error)(nil); errors.As(err, &withURL) {
-		err = withURL.Err // people read the reason, and the URL can have a token
+	err = w.sender.post(ctx, w.to, messageID(&d.Event), body)
+	var status *StatusError
+	if errors.As(err, &status) && w.beginQuietTime(status.quietTime()) {
+		warnIfGone(ctx, w.logger, d, err)
 	}
-	if err != nil {
-		return fmt.Errorf("webhook: %w", err)
-	}
-	defer func() { _ = reply.Body.Close() }()
-	body, _ := io.ReadAll(io.LimitReader(reply.Body, maxReply)) // the status counts, also if the body breaks off
-	return outcomeOf(reply, body, d.Attempt)
+	return outcomeOf(err)
 }
 
-func (w *webhook) newRequest(ctx context.Context, d *rheo.Delivery) (*http.Request, error) {
-	var body bytes.Buffer
-	encoder := json.NewEncoder(&body)
-	encoder.SetEscapeHTML(false)
-	err := encoder.Encode(webhookBody{d.Type, d.Timestamp, d.Payload, d.ID, d.Key, d.Metadata, d.Stream, d.Partition, d.Sequence, d.Attempt})
-	if err != nil {
-		return nil, fmt.Errorf("webhook: encode the event: %w", err)
-	}
-	body.Truncate(body.Len() - len("\n"))
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, w.url, &body)
-	if err != nil {
-		return nil, err
-	}
-	id, now := messageID(&d.Event), strconv.FormatInt(time.Now().Unix(), 10)
-	signatures := make([]string, len(w.keys))
-	for i, key := range w.keys {
-		mac := hmac.New(sha256.New, key)
-		fmt.Fprintf(mac, "%s.%s.%s", id, now, body.Bytes())
-		signatures[i] = "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
-	}
-	request.Header.Set("Content-Type", "application/json")
-	request.Header.Set("Webhook-Id", id)
-	request.Header.Set("Webhook-Timestamp", now)
-	request.Header.Set("Webhook-Signature", strings.Join(signatures, " "))
-	return request, nil
+func (w *webhook) quietTimeLeft() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Until(w.quietUntil)
 }
 
-// messageID returns what services use to notice a second delivery. The ID of the event would not do: it can have a dot, which the
-// specification forbids, and an event with another key or in another stream can have the same one.
-func messageID(e *rheo.Event) string {
-	sum := sha256.Sum256([]byte(e.Stream + "\x00" + e.Key + "\x00" + e.ID))
-	return fmt.Sprintf("msg_%x", sum[:16])
+// beginQuietTime never shortens a quiet time. It returns false if one had begun before.
+func (w *webhook) beginQuietTime(d time.Duration) (isFirst bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	left := time.Until(w.quietUntil)
+	if d > left {
+		w.quietUntil = time.Now().Add(d)
+	}
+	return left <= 0
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -25,6 +26,8 @@ const (
 	secret  = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz"
 )
 
+var quiet = slog.New(slog.DiscardHandler)
+
 // transport answers requests without a network.
 type transport func(r *http.Request) (*http.Response, error)
 
@@ -32,7 +35,7 @@ func (f transport) RoundTrip(r *http.Request) (*http.Response, error) { return f
 
 func deliver(t *testing.T, d *rheo.Delivery, answer transport) error {
 	t.Helper()
-	handler, err := rheohttp.NewWebhook(address, secret, &rheohttp.WebhookOptions{Client: &http.Client{Transport: answer}})
+	handler, err := rheohttp.NewWebhook(address, secret, &rheohttp.WebhookOptions{Client: &http.Client{Transport: answer}, Logger: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,25 +61,26 @@ func TestStatuses(t *testing.T) {
 	for _, tt := range []struct {
 		statuses   []int
 		retryAfter string
-		attempt    int
 		want       store.Outcome
 		delay      time.Duration
 	}{
-		{[]int{200, 202, 204}, "5", 1, store.Acknowledge, 0},
-		{[]int{400, 410, 413, 422}, "5", 1, store.Reject, 0},
-		{[]int{301, 302, 307, 308, 401, 403, 404, 408, 409, 429, 500, 503}, "", 1, store.Retry, 0},
-		{[]int{429, 503}, "120", 1, store.Retry, 2 * time.Minute},
-		{[]int{503}, "Mon, 01 Jan 2001 00:03:00 GMT", 1, store.Retry, 3 * time.Minute},
-		{[]int{503}, "99999999999999999999999", 1, store.Retry, 24 * time.Hour},
-		{[]int{503}, "0", 1, store.Retry, time.Second},
-		{[]int{503}, "1", 5, store.Retry, 16 * time.Second},
-		{[]int{503}, "1", 1000, store.Retry, time.Hour},
-		{[]int{503}, "-5", 1, store.Retry, 0},
-		{[]int{503}, "soon", 1, store.Retry, 0},
+		{[]int{200, 202, 204}, "5", store.Acknowledge, 0},
+		{[]int{400, 413, 422}, "5", store.Reject, 0},
+		{[]int{301, 302, 307, 308, 401, 403, 404, 408, 409, 500, 503}, "", store.Retry, 0},
+		{[]int{429}, "", store.Release, 5 * time.Second},
+		{[]int{410}, "", store.Release, 10 * time.Minute},
+		{[]int{410}, "5", store.Release, 10 * time.Minute},
+		{[]int{403, 429, 503}, "120", store.Release, 2 * time.Minute},
+		{[]int{503}, "Mon, 01 Jan 2001 00:03:00 GMT", store.Release, 3 * time.Minute},
+		{[]int{503}, "Sun, 31 Dec 2000 00:00:00 GMT", store.Release, time.Second},
+		{[]int{503}, "99999999999999999999999", store.Release, 24 * time.Hour},
+		{[]int{429, 503}, "0", store.Release, time.Second},
+		{[]int{503}, "-5", store.Retry, 0},
+		{[]int{503}, "soon", store.Retry, 0},
 	} {
 		for _, status := range tt.statuses {
 			requests := 0
-			err := deliver(t, &rheo.Delivery{Attempt: tt.attempt}, func(*http.Request) (*http.Response, error) {
+			err := deliver(t, &rheo.Delivery{Attempt: 1}, func(*http.Request) (*http.Response, error) {
 				requests++
 				return &http.Response{StatusCode: status, Body: http.NoBody, Header: http.Header{
 					"Retry-After": {tt.retryAfter}, "Date": {"Mon, 01 Jan 2001 00:00:00 GMT"}, "Location": {"/moved"},

@@ -40,9 +40,10 @@ each event as a line of JSON, and the exit code applies to all of them.
 With --webhook, each event is posted to URL as JSON, signed as Standard Webhooks
 specifies. RHEO_WEBHOOK_SECRET has the secret. The status of the reply decides:
   2xx    the event is finished
-  4xx    the event is rejected, except for 401 403 404 405 407 408 409 421 423
-         425 and 429
-  other  the event is retried later, and not before Retry-After
+  4xx    the event is rejected, except for 401 403 404 405 407 408 409 410 421
+         423 425 and 429
+  other  the event is retried later
+After 410, 429 or Retry-After, all events wait, and lose no attempt.
 
 Ctrl-C stops fetching events and waits for the commands that run. A second
 Ctrl-C ends everything at once.`
@@ -63,7 +64,7 @@ func (a *app) newConsumeCommand() *cobra.Command {
 			if err := o.checkFlags(); err != nil {
 				return err
 			}
-			if err := o.prepareWebhook(); err != nil {
+			if err := o.prepareWebhook(a.newLogger()); err != nil {
 				return err
 			}
 			a.logLevel = slog.LevelInfo // so that people learn when an event fails for the first time
@@ -113,6 +114,7 @@ type consumption struct {
 
 	begun                                 atomic.Int64
 	acknowledged, failed, rejected, tried atomic.Int64
+	putOff                                atomic.Int64 // how often a webhook has made an event wait
 }
 
 func (a *app) runConsumer(ctx context.Context, group *rheo.Group, o consumeOptions) error {
@@ -225,6 +227,9 @@ func (c *consumption) countOutcome(err error, deliveries ...*rheo.Delivery) erro
 		outcome = &c.acknowledged
 	case isRejection(err), isWebhookRejection(err):
 		outcome = &c.rejected
+	case isRelease(err):
+		c.putOff.Add(int64(len(deliveries)))
+		return err
 	}
 	outcome.Add(int64(len(deliveries)))
 	for _, d := range deliveries {
@@ -246,6 +251,9 @@ func (c *consumption) printSummary() {
 	acknowledged, failed, rejected := c.acknowledged.Load(), c.failed.Load(), c.rejected.Load()
 	text := fmt.Sprintf("handled %s: %s acknowledged, %s failed, %s rejected",
 		countOf(acknowledged+failed+rejected, "event"), formatNumber(acknowledged), formatNumber(failed), formatNumber(rejected))
+	if n := c.putOff.Load(); n > 0 {
+		text += fmt.Sprintf("; %s had to wait for the service", formatNumber(n))
+	}
 	if n := c.tried.Load(); n > 0 {
 		text += fmt.Sprintf("; %s had failed before", formatNumber(n))
 	}

@@ -39,4 +39,8 @@ func TestWebhook(t *testing.T) {
 		contains(t, s.run("consume", "jobs", "g", "--until-empty", "--webhook", tt.url).stderr, tt.want)
 	}
 	contains(t, s.ok("dead-letters", "jobs", "g"), "webhook: status 422: no street")
+
+	s.stdin = `{"status":410}`
+	s.ok("append", "jobs")
+	contains(t, s.run("consume", "jobs", "g", "--limit", "1", "--webhook", service.URL).stderr, "is gone (status 410)", "0 rejected; 1 had to wait")
 }

@@ -1,0 +1,151 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheohttp"
+	"github.com/rheo-go/rheo/store/sqlitestore"
+)
+
+const tables = `
+	CREATE TABLE orders (number INTEGER PRIMARY KEY);
+	CREATE TABLE endpoints (name TEXT PRIMARY KEY, url TEXT NOT NULL, secret TEXT NOT NULL, enabled BOOLEAN NOT NULL)`
+
+// attemptsUntilDisabled is low, so that you need not wait. With the default delays, 20 attempts take about 7 hours.
+const attemptsUntilDisabled = 3
+
+// Order is what customers get as the data of a webhook.
+type Order struct {
+	Number int `json:"number"`
+}
+
+// shop takes orders, and tells all endpoints about them:
+//
+//	your transaction → stream orders → group copier → stream webhooks, with the endpoint as the key → group sender → the customer
+type shop struct {
+	db               *sql.DB
+	orders, webhooks *rheo.Stream
+	copier, sender   *rheo.Group
+	out              io.Writer
+}
+
+func newShop(ctx context.Context, db *sql.DB, client *rheo.Client, out io.Writer) (*shop, error) {
+	s := &shop{db: db, out: out}
+	_, err := db.ExecContext(ctx, tables)
+	if err != nil {
+		return nil, err
+	}
+	if s.orders, err = client.EnsureStream(ctx, "orders", nil); err != nil {
+		return nil, err
+	}
+	if s.webhooks, err = client.EnsureStream(ctx, "webhooks", &rheo.StreamConfig{MaxAge: 30 * 24 * time.Hour}); err != nil {
+		return nil, err
+	}
+	if s.copier, err = s.orders.EnsureGroup(ctx, "copier", &rheo.GroupConfig{Ordering: rheo.OrderingPartition}); err != nil {
+		return nil, err
+	}
+	s.sender, err = s.webhooks.EnsureGroup(ctx, "sender", &rheo.GroupConfig{
+		Ordering: rheo.OrderingKey,
+	})
+	return s, err
+}
+
+// addEndpoint stores the URL that a customer has entered, and returns the secret to show to them.
+func (s *shop) addEndpoint(ctx context.Context, name, url string) (secret string, err error) {
+	secret = rheohttp.NewSecret()
+	endpoint := rheohttp.Endpoint{URL: url, Secrets: []string{secret}}
+	if err := endpoint.Check(); err != nil {
+		return "", err
+	}
+	_, err = s.db.ExecContext(ctx, "INSERT INTO endpoints VALUES ($1, $2, $3, true)", name, url, secret)
+	return secret, err
+}
+
+// placeOrder stores an order and publishes one event: both or neither.
+func (s *shop) placeOrder(ctx context.Context, order Order) error {
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback() //nolint:errcheck // does nothing after the commit
+	if _, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ($1)", order.Number); err != nil {
+		return err
+	}
+	placed := rheo.Event{Type: "order.placed", Payload: rheo.JSON(order)}
+	if err := s.orders.AppendTx(ctx, sqlitestore.SQLTx(tx), placed); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// copyEvent appends a copy of an event for each endpoint. Disabled ones get theirs, too, so that a replay can send what they have missed.
+func (s *shop) copyEvent(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload json.RawMessage) error {
+	names, err := listEndpoints(ctx, tx)
+	if err != nil {
+		return err
+	}
+	var copies []rheo.Event
+	for _, name := range names {
+		copies = append(copies, rheo.Event{ID: d.ID + "/" + name, Key: name, Type: d.Type, Timestamp: d.Timestamp, Payload: payload})
+	}
+	return s.webhooks.AppendTx(ctx, sqlitestore.SQLTx(tx), copies...)
+}
+
+func listEndpoints(ctx context.Context, tx *sql.Tx) (names []string, err error) {
+	rows, err := tx.QueryContext(ctx, "SELECT name FROM endpoints")
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var name string
+		if err := rows.Scan(&name); err != nil {
+			return nil, err
+		}
+		names = append(names, name)
+	}
+	return names, rows.Err()
+}
+
+func (s *shop) findEndpoint(ctx context.Context, name string) (rheohttp.Endpoint, error) {
+	var url, secret string
+	err := s.db.QueryRowContext(ctx, "SELECT url, secret FROM endpoints WHERE name = $1 AND enabled", name).Scan(&url, &secret)
+	if errors.Is(err, sql.ErrNoRows) {
+		return rheohttp.Endpoint{}, rheohttp.ErrDisabled
+	}
+	return rheohttp.Endpoint{URL: url, Secrets: []string{secret}}, err
+}
+
+// disableDead disables an endpoint that is gone or keeps failing. Its event and all later ones are then finished without a request.
+func (s *shop) disableDead(send rheo.Handler) rheo.Handler {
+	return func(ctx context.Context, d *rheo.Delivery) error {
+		failure := send(ctx, d)
+		var reply *rheohttp.StatusError
+		isGone := errors.As(failure, &reply) && reply.Status == http.StatusGone
+		keepsFailing := failure != nil && d.Attempt >= attemptsUntilDisabled && ctx.Err() == nil
+		if !isGone && !keepsFailing {
+			return failure
+		}
+		if _, err := s.db.ExecContext(ctx, "UPDATE endpoints SET enabled = false WHERE name = $1", d.Key); err != nil {
+			return err
+		}
+		fmt.Fprintf(s.out, "disabled %s\n", d.Key) // tell the customer here
+		return nil
+	}
+}
+
+// enableEndpoint enables an endpoint, and sends it all events since a time again.
+func (s *shop) enableEndpoint(ctx context.Context, name string, since time.Time) (int64, error) {
+	if _, err := s.db.ExecContext(ctx, "UPDATE endpoints SET enabled = true WHERE name = $1", name); err != nil {
+		return 0, err
+	}
+	return s.sender.Replay(ctx, rheo.Filter{Keys: []string{name}, Since: since})
+}
