@@ -8,19 +8,17 @@ import (
 	"time"
 )
 
-// aheadTime is how long an event may wait in this process for a handler.
-const aheadTime = 100 * time.Millisecond
-
 // A consumer whose events have maxAheadBytes fetches only for handlers that are free. One fetch ends at maxFetchBytes.
 const maxAheadBytes, maxFetchBytes = 16 << 20, 8 << 20
 
-// demand decides how many events a consumer fetches: those that its handlers will begin within aheadTime, and no more. So fast
+// demand decides how many events a consumer fetches: those that its handlers will begin within [pace.aheadTime], and no more. So fast
 // handlers get large batches from the store, and slow handlers leave events to other processes.
 type demand struct {
 	handlers int             // how many handlers work at the same time
 	size     int             // how many events a handler can get at once: BatchSize, or 1
 	limit    int             // MaxInFlight
 	low      chan<- struct{} // receives a value when it is time to fetch
+	pace     *pace
 
 	held     atomic.Int64 // events that wait or are handled; of those that one handler has in order, only the first counts
 	enough   atomic.Int64 // it is time to fetch if held is less
@@ -33,8 +31,8 @@ type demand struct {
 	ahead     int           // how many waiting events the last fetch has allowed
 }
 
-func newDemand(o *ConsumerOptions, low chan<- struct{}) *demand {
-	return &demand{handlers: o.Concurrency, size: max(o.BatchSize, 1), limit: o.MaxInFlight, low: low}
+func newDemand(o *ConsumerOptions, low chan<- struct{}, p *pace) *demand {
+	return &demand{handlers: o.Concurrency, size: max(o.BatchSize, 1), limit: o.MaxInFlight, low: low, pace: p}
 }
 
 // add notes that events wait for a handler.
@@ -79,22 +77,25 @@ func (d *demand) countWork() {
 	now := time.Now()
 	d.worked += time.Duration(d.working) * now.Sub(d.countedAt)
 	d.countedAt = now
-	if n := d.returned.Load(); n >= enough {
+	n := d.returned.Load()
+	// Other processes could have the events, so it must notice soon if the handlers turn slow. Two rounds of them are enough for that.
+	isLong := n >= int64(2*d.handlers*d.size) && d.worked >= 2*usualAhead*time.Duration(d.handlers) && d.pace.isShared()
+	if n >= enough || isLong {
 		d.returned.Add(-n / 2)
 		d.worked /= 2
 	}
 }
 
-// countAhead returns how many events the handlers will begin within aheadTime. With a [BatchHandler] it counts only full batches.
+// countAhead returns how many events the handlers will begin within the time. With a [BatchHandler] it counts only full batches.
 // It returns 0 before the first handler has returned.
-func (d *demand) countAhead() int {
+func (d *demand) countAhead(within time.Duration) int {
 	d.countWork()
 	returned := time.Duration(d.returned.Load())
 	if returned == 0 {
 		return 0
 	}
 	timePerEvent := max(d.worked/returned, 1)
-	ahead := min(int(time.Duration(d.handlers)*aheadTime/timePerEvent), d.limit-d.countNeeded())
+	ahead := min(int(time.Duration(d.handlers)*within/timePerEvent), d.limit-d.countNeeded())
 	return ahead - ahead%d.size
 }
 
@@ -106,7 +107,9 @@ func (d *demand) countAhead() int {
 func (d *demand) countWanted(partitions int) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	ahead := min(d.countAhead(), max(2*d.ahead, d.countNeeded())) // the first events may be faster than the next thousand
+	within := d.pace.aheadTime()
+	firstAhead := d.countNeeded() * max(int(within/usualAhead), 1)
+	ahead := min(d.countAhead(within), max(2*d.ahead, firstAhead)) // the first events may be faster than the next thousand
 	most := d.countNeeded() + ahead
 	enough := most - max(ahead/2, 1) + 1
 	d.enough.Store(int64(enough))
@@ -125,7 +128,8 @@ func (d *demand) countWanted(partitions int) int {
 func (d *demand) countMayHold() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.countNeeded() + d.countAhead()
+	extra := max(d.pace.aheadTime()-usualAhead, 0) // it counts twice, so that a fetch that happens to be quick gives nothing back
+	return d.countNeeded() + d.countAhead(usualAhead+2*extra)
 }
 
 // timePerEvent returns how long the handlers have recently worked on one event, or 0 before the first one has returned.
@@ -154,7 +158,7 @@ func (r *consumerRun) giveBackRegularly() {
 	}
 }
 
-// giveBackSurplus gives back the events that the handlers will not begin soon, if the first event has waited for a second.
+// giveBackSurplus gives back the events that the handlers will not begin soon, if the first event has waited for long.
 func (r *consumerRun) giveBackSurplus() {
 	most := r.demand.countMayHold()
 	if r.leases.len() <= most {
@@ -162,7 +166,7 @@ func (r *consumerRun) giveBackSurplus() {
 	}
 	waiting, handled := r.leases.listUndecided()
 	surplus := min(len(waiting)+handled-most, len(waiting))
-	if surplus > 0 && time.Since(waiting[len(waiting)-1].since) >= time.Second {
+	if surplus > 0 && time.Since(waiting[len(waiting)-1].since) >= r.pace.patience() {
 		r.settler.releaseUnstarted(waiting[:surplus])
 	}
 }

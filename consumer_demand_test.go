@@ -9,7 +9,7 @@ import (
 
 // demandOf returns the demand of handlers that have handled so many events, each in the given time.
 func demandOf(o ConsumerOptions, events int, each time.Duration) *demand {
-	d := newDemand(&o, make(chan struct{}, 1))
+	d := newDemand(&o, make(chan struct{}, 1), new(pace))
 	for range events {
 		d.add(1)
 		d.beginHandling(1)

@@ -31,7 +31,7 @@ func newConsumerRun(r *run, c *Consumer, o *ConsumerOptions) *consumerRun {
 	cr := &consumerRun{
 		run: r, handler: c.handler, concurrency: o.Concurrency, stopTimeout: o.StopTimeout,
 		overtime: &overtimeError{limit: o.HandlerTimeout}, gaveUp: make(chan struct{}),
-		queue: make(chan []*heldLease, o.MaxInFlight), demand: newDemand(o, r.wakeups.room),
+		queue: make(chan []*heldLease, o.MaxInFlight), demand: newDemand(o, r.wakeups.room, &r.pace),
 	}
 	if o.RateLimit > 0 {
 		r.rate.perSecond = o.RateLimit

@@ -47,6 +47,7 @@ type run struct {
 	renewer   *renewer
 	holds     *holder // nil if the run holds nothing back
 	wakeups   wakeups
+	pace      pace
 	isWaiting atomic.Bool // for events
 	// failedEvents is how many events of the group waited for a retry when the run last looked.
 	failedEvents atomic.Int64

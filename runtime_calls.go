@@ -25,6 +25,14 @@ type callTime struct {
 	mu       sync.Mutex
 	timeouts int       // since the store became slow
 	slowAt   time.Time // when a call has last needed more than half of its time
+	// queueTime is added to the limit, because calls wait for those of other processes.
+	queueTime time.Duration
+}
+
+func (c *callTime) setQueueTime(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.queueTime = d
 }
 
 const minCallTime, maxCallTime = 3 * time.Second, 30 * time.Second
@@ -37,7 +45,7 @@ func (c *callTime) limitTime(ctx context.Context, most time.Duration) (limited c
 		c.timeouts = 0
 	}
 	timeouts := c.timeouts
-	limit := min(minCallTime<<min(timeouts, 10), most)
+	limit := min(minCallTime<<min(timeouts, 10)+c.queueTime, most)
 	c.mu.Unlock()
 	limited, cancel := context.WithTimeout(ctx, limit)
 	return limited, func() {

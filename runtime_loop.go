@@ -38,7 +38,7 @@ type fetchLoop struct {
 // fetchEvents leases events and passes them on, until the run stops or the store returns an error that waiting does not fix. Ctx
 // comes from letFinish.
 func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
-	hints, stopHints := r.client.watchStream(r.group.stream.name)
+	hints, stopHints := r.watchGroup()
 	defer stopHints()
 	defer r.isolation.stop()
 	defer r.holds.stop(ctx)
@@ -121,6 +121,9 @@ func (l *fetchLoop) fetch(ctx context.Context, wanted int, pace holds.Pace) erro
 		l.settler.releaseUnstarted(slices.Concat(batches...))
 		return nil
 	}
+	l.pace.noteFetch(limit, countLeases(batches), &report, time.Since(began))
+	l.outage.callTime.setQueueTime(l.pace.queueTime())
+	trySend(l.settler.wake)                             // it may have to end its rest
 	isEmpty := len(batches) == 0 && report.Skipped == 0 // behind skipped events there may be more
 	if free := l.holds.keepFree(batches, wanted); len(free) > 0 {
 		l.rate.recordFetch(began, free)

@@ -3,6 +3,7 @@ package rheo
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -29,8 +30,9 @@ func newRenewer(r *run, duration time.Duration) *renewer {
 
 // renewRegularly renews until ctx ends.
 func (r *renewer) renewRegularly(ctx context.Context) {
-	next := time.Now().Add(r.duration / 3)
-	timer := time.NewTimer(min(r.duration/3, slowRenewInterval))
+	first := r.duration/3 - rand.N(r.duration/6) // processes that start together should not renew together
+	next := time.Now().Add(first)
+	timer := time.NewTimer(min(first, slowRenewInterval))
 	defer timer.Stop()
 	for {
 		select {

@@ -136,11 +136,12 @@ func (s *settler) settleWaiting(ctx context.Context) {
 		batch := s.takeWaiting()
 		switch {
 		case len(batch) > 0:
-			mayRest := s.mayRestAfter(batch)
+			wasInTx := batch[0].lease.ackedTx.Load()
+			began := time.Now()
 			s.settleBatch(ctx, batch)
-			if mayRest {
-				s.rest()
-			}
+			s.run.pace.noteSettle(time.Since(began))
+			s.run.outage.callTime.setQueueTime(s.run.pace.queueTime())
+			s.restAfter(wasInTx)
 			continue
 		case stopped:
 			return
@@ -150,25 +151,6 @@ func (s *settler) settleWaiting(ctx context.Context) {
 		case <-s.stop:
 			stopped = true
 		}
-	}
-}
-
-// mayRestAfter reports whether the next batch can wait. That is so if transactions acknowledge the events, and the store only has to tidy up
-// after them, unless other events wait for their leases to end.
-func (s *settler) mayRestAfter(batch []pendingSettle) bool {
-	r := s.run
-	if _, ok := r.client.ownStore.(store.TxFinisher); !ok || !r.isConsumer || !batch[0].lease.ackedTx.Load() {
-		return false
-	}
-	return !r.isOrdered() && !r.isKeyOrdered() && r.config.Load().MaxPerKey <= 0 && r.leases.countFree() > r.leases.limit/2
-}
-
-// rest lets the next batch grow.
-func (s *settler) rest() {
-	const duration = 20 * time.Millisecond
-	select {
-	case <-time.After(duration):
-	case <-s.stop:
 	}
 }
 

@@ -1,6 +1,10 @@
 package rheo
 
-import "time"
+import (
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
 
 // wakeups has the reasons for which other goroutines wake the fetch loop. Each channel has room for one value, so a reason that comes
 // while the loop is busy is still there when it waits.
@@ -75,6 +79,15 @@ func (r *run) wait(w waitFor, hints <-chan struct{}) wakeReason {
 	case <-r.wakeups.plans:
 		return plansChanged
 	}
+}
+
+// watchGroup returns the hints of the store for the group of the run. The channel is nil if the store has none.
+func (r *run) watchGroup() (hints <-chan struct{}, stop func()) {
+	notifier, ok := r.client.ownStore.(store.GroupNotifier)
+	if !ok {
+		return r.client.watchStream(r.group.stream.name)
+	}
+	return notifier.NotifyGroup(r.group.stream.name, r.group.name)
 }
 
 // trySend sends a value to c, which has room for one, unless it has one already.

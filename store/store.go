@@ -181,6 +181,11 @@ type FetchReport struct {
 	Shortened []int
 	// Ordering is the rheo.Ordering by which the events were leased. If it is empty, consumers use the one that they have read.
 	Ordering string
+	// IsShared is true if other processes fetch from the same partitions, so that their calls may have to wait for each other. The consumer
+	// then makes fewer and larger calls if they are slow.
+	IsShared bool
+	// IsNearEnd is true if the fetch has got events that were delivered before, and no new ones are left. The consumer then takes no supply.
+	IsNearEnd bool
 }
 
 // DeadRange has events in a row that have become dead letters for the same reason.
@@ -336,6 +341,12 @@ type Notifier interface {
 	// Notify returns a channel that receives a value after events were added to the stream or became available again. Values
 	// may be missing or come without a reason. Call stop when you no longer need the channel.
 	Notify(stream string) (hints <-chan struct{}, stop func())
+}
+
+// GroupNotifier is a [Notifier] that can keep one event from waking the consumers of a group in all processes.
+type GroupNotifier interface {
+	// NotifyGroup is like Notify, but may leave out a value if another process has fetched the events for the group.
+	NotifyGroup(stream, group string) (hints <-chan struct{}, stop func())
 }
 
 // DueFinder is a store that can look for events of many groups at once. Without it, each consumer that waits for events looks for itself.

@@ -6,14 +6,16 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
-// Proxy stands before a server on a TCP port. It counts round trips, and loses
+// Proxy stands before a server on a TCP port. It counts round trips, delays them, and loses
 // connections in ways that networks do.
 type Proxy struct {
 	target   atomic.Pointer[string]
 	listener net.Listener
 	trips    atomic.Int64
+	delay    atomic.Int64
 	swallow  atomic.Bool
 	refuse   atomic.Bool
 	cut      atomic.Pointer[cut]
@@ -216,6 +218,8 @@ func (p *Proxy) forwardBytes(from, to net.Conn, silent *atomic.Bool, pass func()
 		delete(p.conns, to)
 		p.mu.Unlock()
 	}()
+	out := &delayedWriter{to: to}
+	defer out.flush()
 	buffer := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buffer)
@@ -226,7 +230,7 @@ func (p *Proxy) forwardBytes(from, to net.Conn, silent *atomic.Bool, pass func()
 			return
 		}
 		if n > 0 {
-			if _, err := to.Write(buffer[:n]); err != nil {
+			if err := out.write(buffer[:n], time.Duration(p.delay.Load())); err != nil {
 				return
 			}
 		}

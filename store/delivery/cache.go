@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
@@ -19,6 +20,8 @@ type partition struct {
 	isQueued atomic.Bool // in the cacheLimit
 	keys     atomic.Pointer[keyMemory]
 	rows     waiting.Memory
+	// ownCursor is the cursor after the last claim of this process.
+	ownCursor atomic.Int64
 
 	mu       sync.Mutex
 	end      int64  // the highest last sequence that a fetch has seen
@@ -28,32 +31,75 @@ type partition struct {
 // cachedRow is a row with a decoded ledger. If the store still has its version, it has the same ledger.
 type cachedRow struct {
 	Row
-	isLarge bool // it costs much to send the ledger
+	isLarge  bool // it costs much to send the ledger
+	isLeased bool // the database has written it; see [Leaser]
+}
+
+func newCachedRow(c *Change) *cachedRow {
+	const largeRuns = 64
+	row := Row{
+		Partition: c.Partition, Version: c.Version, Cursor: c.Ledger.Cursor(), Ledger: c.Ledger,
+		First: c.First, Last: c.Last, Own: c.Own, writtenAt: c.writtenAt,
+	}
+	return &cachedRow{Row: row, isLarge: c.Ledger.Len() >= largeRuns}
+}
+
+func (r *cachedRow) newChange() *Change {
+	return &Change{Row: r.Row, NewVersion: storekit.RandomVersion()}
 }
 
 // cacheLedgers keeps the ledgers of a step that has succeeded.
 func (g *Group) cacheLedgers(ledgers []*Change) {
-	const largeRuns = 64
 	if g.swapper == nil {
 		return
 	}
 	for _, c := range ledgers {
-		if (c.isChanged || c.Passed > 0) && !c.Written {
-			continue
-		}
 		p := &g.partitions[c.Partition]
-		cached := &cachedRow{
-			Row:     Row{Partition: c.Partition, Version: c.Version, Ledger: c.Ledger, First: c.First, Last: c.Last, Own: c.Own, writtenAt: c.writtenAt},
-			isLarge: c.Ledger.Len() >= largeRuns,
-		}
-		if c.Written {
-			cached.Version, cached.writtenAt = c.NewVersion, g.ticks.Add(1)
-			p.cached.Store(cached)
-		} else {
-			p.cached.CompareAndSwap(nil, cached) // another call may have written a later version
+		switch {
+		case c.Written:
+			g.cacheWritten(c)
+		case c.isChanged || c.Passed > 0:
+			continue
+		default:
+			p.cached.CompareAndSwap(nil, newCachedRow(c)) // another call may have written a later version
 		}
 		g.cache.add(p)
 	}
+}
+
+func (g *Group) cacheWritten(c *Change) {
+	p := &g.partitions[c.Partition]
+	if c.Current != nil {
+		merged, err := NewChange(c.currentRow())
+		if err != nil {
+			return // the next read returns it
+		}
+		merged.NewVersion = c.NewVersion
+		c = merged
+	}
+	cached := newCachedRow(c)
+	cached.Version = c.NewVersion
+	cached.writtenAt = g.ticks.Add(1)
+	other := p.cached.Load()
+	if other != nil && other.isLeased && other.Cursor > cached.Cursor {
+		return // the database has leased events to this process since
+	}
+	p.cached.CompareAndSwap(other, cached)
+}
+
+// cacheLeased keeps a ledger on which the database has leased events, for a fetch that began at the given tick. Such a fetch does not wait for
+// other calls of this process, so one of them may have written a later version.
+func (g *Group) cacheLeased(c *Change, began uint64) {
+	p := &g.partitions[c.Partition]
+	cached := newCachedRow(c)
+	cached.isLeased = true
+	cached.writtenAt = g.ticks.Add(1)
+	other := p.cached.Load()
+	if other != nil && other.writtenAt > began && other.Cursor >= cached.Cursor {
+		return
+	}
+	p.cached.CompareAndSwap(other, cached)
+	g.cache.add(p)
 }
 
 // largeVersions returns the versions of the cached ledgers that cost much to send.
@@ -75,6 +121,25 @@ func (m *memory) takeTurns(ctx context.Context, partitions []int) error {
 		}
 	}
 	return nil
+}
+
+// takeTurnsWithin is like takeTurns, but gives up after the time, unless that is 0. The caller then goes on all the same: its swap may fail, and
+// nothing else.
+func (m *memory) takeTurnsWithin(ctx context.Context, partitions []int, limit time.Duration) (end func(), err error) {
+	waiting := ctx
+	if limit > 0 {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	err = m.takeTurns(waiting, partitions)
+	switch {
+	case err == nil:
+		return func() { m.endTurns(partitions) }, nil
+	case ctx.Err() == nil:
+		return func() {}, nil
+	}
+	return nil, err
 }
 
 func (m *memory) endTurns(partitions []int) {

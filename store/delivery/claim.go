@@ -24,6 +24,8 @@ type claim struct {
 	ledger.Claimed
 	log        storekit.PartitionLog
 	before     int64          // the cursor before the claim
+	after      int64          // and after it
+	frontier   int64          // before the claim
 	keys       *keyMemory     // if the group needs keys
 	rows       waiting.Source // if the claim needs them
 	deliveries []*rheo.Delivery
@@ -44,7 +46,12 @@ func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
 		if f.swapper != nil && !s.write.TookLeases && c.Ledger.HasExpired(s.now.UnixMicro()) {
 			a.expired = append(a.expired, c.Partition)
 		}
-		claims[i] = claim{Change: c, before: c.Ledger.Cursor(), log: storekit.PartitionLog{First: c.First, Last: c.Last, LateKeys: f.options.LateKeys}}
+		lateKeys := f.options.LateKeys && !f.hasQueue.Load() // to give events back would mean to wait in the queue again
+		claims[i] = claim{Change: c, before: c.Ledger.Cursor(), log: storekit.PartitionLog{First: c.First, Last: c.Last, LateKeys: lateKeys}}
+		claims[i].frontier = c.Ledger.Frontier()
+		if s.write.Merges {
+			claims[i].log.Last = min(c.Last, c.Ledger.Cursor())
+		}
 		if plan.HasFilter() && !r.Alone {
 			claims[i].log.Selection = f.findSelection(s.config, c)
 		}
@@ -67,6 +74,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
 		if err := f.applyPlan(ctx, s.reader, plan, c); err != nil {
 			return err
 		}
+		c.after = c.Ledger.Cursor()
 		f.isOutdated = f.isOutdated || c.KeyUnknown && (!c.Changed() || c.ChangedRows)
 		if c.Changed() {
 			a.batch.claims = append(a.batch.claims, c)
@@ -106,6 +114,8 @@ func (f *fetch) takeResult(s *step, a *attempt) {
 	b.claims = slices.DeleteFunc(b.claims, func(c *claim) bool { return !c.Written })
 	for _, c := range b.claims {
 		storekit.AddClaimed(f.report, c.Partition, c.Claimed)
+		f.noteCompany(c)
+		f.report.IsNearEnd = s.write.Merges && c.Last <= c.after
 		if len(c.Spans) > 0 {
 			f.batch, b.reader, f.report.Ordering = b, s.reader, string(s.config.ordering)
 		}

@@ -63,6 +63,7 @@ type Group struct {
 	storage Storage
 	locker  Locker  // or nil
 	swapper Swapper // or nil
+	leaser  Leaser  // or nil
 }
 
 // memory has what a process remembers of a group. All that can change is a hint.
@@ -75,6 +76,8 @@ type memory struct {
 	ticks      atomic.Uint64 // says what has happened before what
 	turn       atomic.Uint64 // how often the process has fetched
 	isIdle     atomic.Bool   // the last fetch has found nothing
+	isShared   atomic.Bool   // see noteCompany
+	hasQueue   atomic.Bool   // see noteLockWait
 	lastLook   storekit.LastLook
 	sizes      storekit.EventSizes
 }
@@ -98,6 +101,7 @@ func (g *Group) With(s Storage) *Group {
 	other := &Group{memory: g.memory, storage: s}
 	other.locker, _ = s.(Locker)
 	other.swapper, _ = s.(Swapper)
+	other.leaser, _ = s.(Leaser)
 	return other
 }
 

@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -43,6 +44,8 @@ type fetch struct {
 	selectedBy string
 	// isOutdated says that a claim lacked a selection or keys, because another call was faster. So there may be more to fetch.
 	isOutdated bool
+	// lostRaces counts the swaps that have failed, if the database may lease new events instead.
+	lostRaces int
 }
 
 func (f *fetch) hasResult() bool { return f.batch != nil || f.report.Skipped > 0 }
@@ -87,6 +90,9 @@ func (f *fetch) newQuery(partitions []int) *Query {
 func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 	s := &step{config: f.config.Load(), reader: f.storage}
 	if f.swapper == nil || f.request.Alone || f.hasFilter(s.config) || !f.lastLook.MaySkip(f.options.Clock.Now()) {
+		return nil
+	}
+	if f.isShared.Load() && f.mayLeaseNew(partitions) || f.hasQueue.Load() {
 		return nil
 	}
 	if s.now, err = f.storage.Now(ctx); err != nil {
@@ -151,9 +157,13 @@ func (f *fetch) claimDue(ctx context.Context, partitions []int) error {
 	for len(partitions) > 0 && !f.hasResult() {
 		q, began := f.newQuery(partitions), f.ticks.Add(1)
 		q.Due.Cached = f.largeVersions()
-		due, err := f.storage.Load(ctx, q)
+		due, err := f.loadDue(ctx, q, began)
 		if err != nil {
 			return err
+		}
+		if f.hasResult() {
+			f.lastLook.Set(f.options.Clock.Now())
+			return nil
 		}
 		config, err := f.useConfig(due.Config)
 		if err != nil || config.pause.IsActive(due.Now) {
@@ -182,7 +192,7 @@ func (f *fetch) claimRows(ctx context.Context, q *Query, due *Snapshot, config *
 		}
 		rows = rows[len(some.Rows):]
 		err := f.selectEvents(ctx, config, some.Rows)
-		if err == nil && f.swapper == nil {
+		if err == nil && (f.swapper == nil || f.hasQueue.Load() && !f.mayLeaseNew(q.Partitions)) {
 			err = f.claimFromStore(ctx, partitionsOf(some.Rows), false)
 		} else if err == nil {
 			var left []int
@@ -192,6 +202,11 @@ func (f *fetch) claimRows(ctx context.Context, q *Query, due *Snapshot, config *
 		if err != nil {
 			return err
 		}
+	}
+	if len(contended) > 0 && f.mayLeaseNew(q.Partitions) && f.lostRaces < maxLostRaces {
+		f.lostRaces++
+		f.isOutdated = true
+		return nil
 	}
 	slices.Sort(contended)
 	return f.claimFromStore(ctx, contended, false)
@@ -218,6 +233,7 @@ func (f *fetch) swapRows(ctx context.Context, q *Query, due *Snapshot, began uin
 		if now.After(s.now) {
 			s.now = now
 		}
+		s.write.Merges = f.wantsOnlyDue(q, s)
 		err = f.claimBySwap(ctx, s, &a)
 		left = append(left, s.conflicts()...)
 		return err
@@ -261,7 +277,8 @@ func (f *fetch) claimBySwap(ctx context.Context, s *step, a *attempt) error {
 
 // claimFromStore claims events on ledgers as the store has them now, under locks if it can. If takes is true, it also takes events whose lease has expired.
 func (f *fetch) claimFromStore(ctx context.Context, partitions []int, takes bool) error {
-	for try := 0; len(partitions) > 0 && !f.hasResult(); {
+	tries := race{tries: 1, began: time.Now()}
+	for len(partitions) > 0 && !f.hasResult() {
 		q, began := f.newQuery(partitions), f.ticks.Add(1)
 		if q.TakesLeases = takes; takes {
 			q.Notes = allOf(partitions)
@@ -284,8 +301,7 @@ func (f *fetch) claimFromStore(ctx context.Context, partitions []int, takes bool
 		case len(a.expired) > 0:
 			partitions, err = without(partitions, a.expired), f.claimFromStore(ctx, a.expired, true)
 		case len(conflicts) > 0:
-			try++
-			partitions, err = without(partitions, done), pauseBefore(ctx, try)
+			partitions, err = without(partitions, done), tries.beginTry(ctx)
 		case s.more:
 			partitions = without(partitions, done)
 		default:

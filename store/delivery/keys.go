@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,22 +42,27 @@ func (k *keyMemory) followVersion(before, after int64) {
 	}
 }
 
-// learnKeys reads the keys that the claims need and this process does not know.
+// learnKeys reads the keys that the claims need and this process does not know. It needs one read, because others may wait for its locks.
+// That read also checks the memories that may be wrong. If one is, it begins again without it.
 func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
-	if err := f.checkKeyMemories(ctx, reader, claims); err != nil {
-		return err
-	}
-	var ranges []Range
+	unchecked := f.chooseKeyMemories(claims)
+	var missing []Range
 	memories := make(map[int]*keyMemory, len(claims))
 	for i := range claims {
 		c := &claims[i]
 		memories[c.Partition] = c.keys
 		c.keys.mu.Lock()
-		c.keys.version = c.Version
 		for _, r := range plan.Missing(&c.keys.known, c.Ledger, c.log) {
-			ranges = append(ranges, Range{c.Partition, r.From, r.To})
+			missing = append(missing, Range{c.Partition, r.From, r.To})
 		}
 		c.keys.mu.Unlock()
+	}
+	sortRanges(missing)
+	ranges := slices.Clone(missing)
+	for partition, mark := range unchecked {
+		if _, isMissing := findRange(missing, partition, mark.sequence); !isMissing {
+			ranges = append(ranges, Range{partition, mark.sequence, mark.sequence})
+		}
 	}
 	sortRanges(ranges)
 	keys, newest := make([][]string, len(ranges)), make([]eventMark, len(ranges))
@@ -68,6 +74,9 @@ func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fet
 		if e.Sequence > newest[i].sequence {
 			newest[i] = markOf(e)
 		}
+		if unchecked[e.Partition] == markOf(e) {
+			delete(unchecked, e.Partition)
+		}
 		return true
 	})
 	if err != nil {
@@ -75,10 +84,25 @@ func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fet
 	}
 	for i, r := range ranges {
 		k := memories[r.Partition]
+		if _, isWrong := unchecked[r.Partition]; isWrong {
+			f.partitions[r.Partition].keys.CompareAndSwap(k, nil)
+			continue
+		}
 		k.mu.Lock()
 		k.known.Learn(r.From, keys[i])
 		k.noteMark(newest[i])
 		k.mu.Unlock()
+	}
+	for i := range claims {
+		c := &claims[i]
+		if _, isWrong := unchecked[c.Partition]; !isWrong {
+			c.keys.mu.Lock()
+			c.keys.version = c.Version
+			c.keys.mu.Unlock()
+		}
+	}
+	if len(unchecked) > 0 {
+		return f.learnKeys(ctx, reader, plan, claims)
 	}
 	return nil
 }
@@ -89,44 +113,29 @@ func (k *keyMemory) noteMark(m eventMark) {
 	}
 }
 
-// checkKeyMemories gives each claim the memory of its partition, or an empty one if that may be wrong.
-func (f *fetch) checkKeyMemories(ctx context.Context, reader Reader, claims []claim) error {
-	const many = 500 // to read fewer keys costs about as much as the check
-	var ranges []Range
-	marks := make(map[int]eventMark)
+// chooseKeyMemories gives each claim the memory of its partition, or an empty one. It returns the newest events of those that may be wrong.
+func (f *fetch) chooseKeyMemories(claims []claim) (unchecked map[int]eventMark) {
+	const many = 500 // it costs little to read fewer keys again
+	unchecked = make(map[int]eventMark)
 	for i := range claims {
 		c := &claims[i]
-		k := f.partitions[c.Partition].keys.Load()
-		if k == nil {
-			continue
+		c.keys = nil
+		if k := f.partitions[c.Partition].keys.Load(); k != nil {
+			k.mu.Lock()
+			if c.Version != 0 && k.version == c.Version {
+				c.keys = k
+			} else if k.known.Len() >= many {
+				c.keys = k
+				unchecked[c.Partition] = k.newest
+			}
+			k.mu.Unlock()
 		}
-		k.mu.Lock()
-		if c.Version != 0 && k.version == c.Version {
-			c.keys = k
-		} else if k.known.Len() >= many {
-			c.keys, marks[c.Partition] = k, k.newest
-			ranges = append(ranges, Range{c.Partition, k.newest.sequence, k.newest.sequence})
-		}
-		k.mu.Unlock()
-	}
-	sortRanges(ranges)
-	err := readAll(ctx, reader, ranges, true, func(_ int, e *rheo.Event) bool {
-		if marks[e.Partition] == markOf(e) {
-			delete(marks, e.Partition)
-		}
-		return true
-	})
-	if err != nil {
-		return err
-	}
-	for i := range claims {
-		c := &claims[i]
-		if _, isOther := marks[c.Partition]; isOther || c.keys == nil {
+		if c.keys == nil {
 			c.keys = new(keyMemory)
 			f.partitions[c.Partition].keys.Store(c.keys)
 		}
 	}
-	return nil
+	return unchecked
 }
 
 // confirmKeys remembers the keys of the events that a claim has read. It returns false if the claim has counted on another key for one of them.

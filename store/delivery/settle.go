@@ -16,10 +16,12 @@ func (e *Engine) Settle(ctx context.Context, r store.SettleRequest) ([]error, er
 
 // settleLeases ends leases. If flushLater is true, a crash of the database may take that back.
 func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flushLater bool) (_ []error, err error) {
-	var q Query
+	var settlement leaseChange
+	q := &settlement.query
 	var now time.Time
 	for i := range r.Settlements {
 		s := &r.Settlements[i]
+		settlement.addLease(&s.Lease)
 		q.WithConfig = q.WithConfig || s.Outcome == store.Retry // for MaxAttempts
 		q.TakesLeases = q.TakesLeases || s.InTx && s.Outcome != store.Acknowledge
 		if s.Delay > 0 && now.IsZero() {
@@ -31,19 +33,23 @@ func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flushLa
 	plan := storekit.NewSettle(r, storekit.Group{Partitions: len(g.partitions)}, now)
 	q.Partitions = plan.Partitions()
 	wakes := storekit.MakesAvailable(r.Settlements)
-	err = g.changeLeases(ctx, q, func(_ context.Context, s *step) error {
+	settlement.apply = func(_ context.Context, s *step) error {
 		s.write.FlushLater, s.write.Wakes = flushLater, wakes
 		for _, c := range s.ledgers {
 			dead, isChanged := plan.Apply(c.Partition, c.Ledger, s.config.settings.MaxAttempts)
 			c.Rejected, c.isChanged = dead, c.isChanged || isChanged
 		}
 		return nil
-	})
-	if err != nil {
+	}
+	if err := g.changeLeases(ctx, &settlement); err != nil {
 		return nil, err
 	}
 	return plan.Results(), nil
 }
+
+// renewalPatience is how long a renewal waits for a fetch or settlement of its process. If that takes longer, other processes are in its way,
+// and the leases must not expire meanwhile.
+const renewalPatience = 250 * time.Millisecond
 
 // Renew implements [rheo.Store].
 func (e *Engine) Renew(ctx context.Context, r store.RenewRequest) ([]error, error) {
@@ -53,54 +59,22 @@ func (e *Engine) Renew(ctx context.Context, r store.RenewRequest) ([]error, erro
 			return nil, err
 		}
 		plan := storekit.NewRenew(r, storekit.Group{Partitions: len(g.partitions)}, now)
-		err = g.changeLeases(ctx, Query{Partitions: plan.Partitions()}, func(_ context.Context, s *step) error {
+		renewal := leaseChange{query: Query{Partitions: plan.Partitions()}, patience: renewalPatience}
+		for i := range r.Leases {
+			renewal.addLease(&r.Leases[i])
+		}
+		renewal.apply = func(_ context.Context, s *step) error {
 			s.write.FlushLater = true // a lease that ends too early costs only another delivery
 			for _, c := range s.ledgers {
 				c.isChanged = plan.Apply(c.Partition, c.Ledger) || c.isChanged
 			}
 			return nil
-		})
-		if err != nil {
+		}
+		if err := g.changeLeases(ctx, &renewal); err != nil {
 			return nil, err
 		}
 		return plan.Results(), nil
 	})
-}
-
-// changeLeases is like updateLedgers, but tries the cached ledgers first. Only a write shows that a cached ledger is up to date. So if one has none
-// of the leases, it asks the store.
-func (g *Group) changeLeases(ctx context.Context, q Query, apply change) error {
-	if g.swapper == nil {
-		return g.updateLedgers(ctx, q, apply)
-	}
-	if err := g.takeTurns(ctx, q.Partitions); err != nil {
-		return err
-	}
-	defer g.endTurns(q.Partitions)
-	s := &step{config: g.config.Load()}
-	if q.WithConfig {
-		s.write.Config = s.config.encoded
-	}
-	q.WithConfig = q.WithConfig || s.config.settings.Ordered // the ordering may have changed, and then the ledger must not be held
-	if q.TakesLeases || slices.ContainsFunc(q.Partitions, func(p int) bool { return g.partitions[p].cached.Load() == nil }) {
-		return g.updateLedgers(ctx, q, apply)
-	}
-	for _, p := range q.Partitions {
-		if cached := g.partitions[p].cached.Swap(nil); cached != nil {
-			s.ledgers = append(s.ledgers, cached.newChange())
-		}
-	}
-	if err := g.swapStep(ctx, s, apply); err != nil {
-		return err
-	}
-	q.Partitions = slices.DeleteFunc(slices.Clone(q.Partitions), func(p int) bool {
-		return slices.ContainsFunc(s.write.Changes, func(c *Change) bool { return c.Partition == p && c.Written })
-	})
-	return addDoubt(g.updateLedgers(ctx, q, apply), s.hasWritten())
-}
-
-func (r *cachedRow) newChange() *Change {
-	return &Change{Row: r.Row, NewVersion: storekit.RandomVersion()}
 }
 
 // FinishTx implements [store.TxFinisher], for a store that has notes.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -72,6 +71,7 @@ func sortRows(q *Query, rows []Row) {
 func (g *Group) newWrite(s *step) *Write {
 	w := &s.write
 	w.Ordered = s.config.settings.Ordered
+	w.takesAll = s.config.takesAllInOrder()
 	for _, c := range s.ledgers {
 		if !c.isChanged {
 			continue
@@ -114,7 +114,9 @@ func (g *Group) runStep(ctx context.Context, q *Query, apply change) (s *step, e
 		return s, g.swapStep(ctx, s, apply)
 	}
 	var planned *step // after an error, the storage may still use it
+	asked := g.options.Clock.Now()
 	err = g.locker.Lock(ctx, q, func(ctx context.Context, snapshot Snapshot) (_ *Write, err error) {
+		g.noteLockWait(g.options.Clock.Now().Sub(asked))
 		if planned, err = g.newStep(q, &snapshot); err == nil {
 			err = apply(ctx, planned)
 		}
@@ -157,8 +159,9 @@ func (g *Group) updateLedgers(ctx context.Context, q Query, apply change) error 
 		q.Notes = allOf(q.Partitions)
 	}
 	hasWritten := false
-	for try := 0; len(q.Partitions) > 0; try++ {
-		if err := pauseBefore(ctx, try); err != nil {
+	var tries race
+	for len(q.Partitions) > 0 {
+		if err := tries.beginTry(ctx); err != nil {
 			return addDoubt(err, hasWritten)
 		}
 		s, err := g.runStep(ctx, &q, apply)
@@ -168,21 +171,6 @@ func (g *Group) updateLedgers(ctx context.Context, q Query, apply change) error 
 		q.Partitions, hasWritten = s.conflicts(), hasWritten || s.hasWritten()
 	}
 	return nil
-}
-
-// pauseBefore waits for a random time after a conflict, so that the same processes do not meet again.
-func pauseBefore(ctx context.Context, try int) error {
-	if try < 2 {
-		return nil
-	}
-	timer := time.NewTimer(rand.N(time.Millisecond << min(try-2, 6)))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("the context ended while other processes changed the same partition: %w", ctx.Err())
-	}
 }
 
 // addDoubt returns the error of a call that may have written something before it failed.

@@ -195,6 +195,11 @@ type Write struct {
 	Wakes bool
 	// Leased asks for the events that a fetch has leased. Read those of the written changes only if that saves a round trip.
 	Leased ReadRequest
+	// Merges says that the changes concern only events up to the cursors of their ledgers. A [Leaser] then accepts a change whose ledger has only got new
+	// leases from the database since, and keeps those.
+	Merges bool
+
+	takesAll bool // see config.takesAllInOrder
 }
 
 // Change replaces the ledger of a row by its field Ledger, and removes the notes of the row.
@@ -209,6 +214,9 @@ type Change struct {
 	// If Passed is not 0, the change counts on events up to this sequence without reading them. Swap must write nothing if the partition is shorter.
 	Passed  int64
 	Written bool
+	// Current has the fields Version, Cursor and Encoded of the row after Swap. Swap must set it if it has merged the change. It may set it if the
+	// version was another one, so that the engine can try again without a read.
+	Current *Row
 
 	isChanged bool
 }

@@ -30,6 +30,8 @@ import (
 // A string is 0 if empty, else its place in the order of first use, from 1; at
 // its first use its length and bytes follow.
 //
+// The SQL function add_leases of package pgstore also writes runs; see [Tail].
+//
 // There is one encoding of a state. Decoding accepts no other: it refuses data that
 // could be shorter. So a ledger has version 4 if it has rows, else 3 if its group has missed events, else 2 if it has strikes.
 const (
@@ -73,13 +75,20 @@ type lease struct {
 
 // MarshalBinary implements [encoding.BinaryMarshaler]. It never fails.
 func (l *Ledger) MarshalBinary() ([]byte, error) {
+	return l.AppendBinary(make([]byte, 0, l.likelySize()))
+}
+
+func (l *Ledger) likelySize() int {
 	const head, perRun = 64, 6
-	return l.AppendBinary(make([]byte, 0, head+perRun*l.runs.n))
+	return head + perRun*l.runs.n
 }
 
 // AppendBinary implements [encoding.BinaryAppender]. It never fails. Equal
 // states have equal encodings.
-func (l *Ledger) AppendBinary(b []byte) ([]byte, error) {
+func (l *Ledger) AppendBinary(b []byte) ([]byte, error) { return l.encode(b).b, nil }
+
+// encode appends the ledger to b, and returns the encoder as it is then.
+func (l *Ledger) encode(b []byte) encoder {
 	start := len(b)
 	version := l.encodingVersion()
 	e := encoder{b: append(b, version), shift: attemptShift(version)}
@@ -91,10 +100,12 @@ func (l *Ledger) AppendBinary(b []byte) ([]byte, error) {
 		e.writeRows(&l.rows)
 	}
 	e.writeUint(uint64(l.runs.n))
+	e.runsStart = len(e.b)
 	for run := range l.runs.all() {
 		e.writeRun(run)
 	}
-	return binary.LittleEndian.AppendUint32(e.b, crc32.Checksum(e.b[start:], castagnoli)), nil
+	e.b = binary.LittleEndian.AppendUint32(e.b, crc32.Checksum(e.b[start:], castagnoli))
+	return e
 }
 
 func (l *Ledger) encodingVersion() byte {
@@ -120,6 +131,9 @@ type encoder struct {
 	at      int64 // the last that was written
 	leases  recentLeases
 	strings stringTable
+
+	runsStart    int   // in b
+	stringStarts []int // see [Tail]
 }
 
 func (e *encoder) writeUint(v uint64) { e.b = binary.AppendUvarint(e.b, v) }
@@ -136,6 +150,7 @@ func (e *encoder) writeString(s string) {
 	}
 	e.writeUint(uint64(place))
 	if !found {
+		e.stringStarts = append(e.stringStarts, len(e.b)-e.runsStart)
 		e.writeUint(uint64(len(s)))
 		e.b = append(e.b, s...)
 	}

@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -12,8 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// groupStorage is a [delivery.Locker] and a [delivery.Swapper]. Load and Swap take one round trip, and Lock two. A write also reads the
-// events that it leases.
+// groupStorage is a [delivery.Locker], a [delivery.Swapper] and a [delivery.Leaser]. Lock takes two round trips, and the others one. A write
+// also reads the events that it leases.
 type groupStorage struct {
 	*pgStore
 	group *group
@@ -34,31 +35,42 @@ func (p *pgStore) findDelivery(ctx context.Context, stream, name string, fresh b
 // Now implements [delivery.Storage].
 func (g *groupStorage) Now(ctx context.Context) (time.Time, error) { return g.databaseTime(ctx) }
 
-// Load implements [delivery.Storage]. It reads the notes before the ledgers: if a note is gone, its ledger has it.
+// Load implements [delivery.Storage].
 func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
 	var r reply
 	err := g.readLog(store.AllowPending(ctx), g.group.stream, func(batch *pgx.Batch, isPending *bool) {
 		r = reply{}
-		g.queueGroup(batch, &r, isPending)
-		const few = 4
-		if q.Due != nil && len(q.Partitions) <= few {
+		if hasFewPartitions(q) {
 			batch.Queue(useGenericPlans)
-			batch.Queue(g.sql("fetch_due_few"), g.group.stream.id, g.group.id, g.clock.NowParameter(), q.Partitions, q.Due.Ahead,
-				q.Due.Start, delivery.MaxDue, q.Due.Cached).Query(r.readRows)
-			return
 		}
-		if q.Due != nil {
-			g.queueDue(batch, "fetch_due", q, q.Due.Start, delivery.MaxDue, q.Due.Cached).Query(r.readRows)
-			return
-		}
-		g.queueNotes(batch, q.Notes, &r)
-		batch.Queue(g.sql("ledgers"), g.group.stream.id, g.group.id, q.Partitions).Query(r.readRows)
+		g.queueLoad(batch, q, &r, isPending)
 	})
 	if err != nil {
 		return delivery.Snapshot{}, err
 	}
 	r.More = len(r.Rows) == delivery.MaxDue
 	return r.finishSnapshot()
+}
+
+// hasFewPartitions reports whether a fetch looks up each of its partitions by itself.
+func hasFewPartitions(q *delivery.Query) bool {
+	const few = 4
+	return q.Due != nil && len(q.Partitions) <= few
+}
+
+// queueLoad queues the statements that read ledgers without locks. They read the notes before the ledgers: if a note is gone, its ledger has it.
+func (g *groupStorage) queueLoad(batch *pgx.Batch, q *delivery.Query, r *reply, isPending *bool) {
+	g.queueGroup(batch, r, isPending)
+	switch {
+	case hasFewPartitions(q):
+		batch.Queue(g.sql("fetch_due_few"), g.group.stream.id, g.group.id, g.clock.NowParameter(), q.Partitions, q.Due.Ahead,
+			q.Due.Start, delivery.MaxDue, q.Due.Cached).Query(r.readRows)
+	case q.Due != nil:
+		g.queueDue(batch, "fetch_due", q, q.Due.Start, delivery.MaxDue, q.Due.Cached).Query(r.readRows)
+	default:
+		g.queueNotes(batch, q.Notes, r)
+		batch.Queue(g.sql("ledgers"), g.group.stream.id, g.group.id, q.Partitions).Query(r.readRows)
+	}
 }
 
 // Lock implements [delivery.Locker]. A fetch locks ledgers that no other process has locked. If there are none, it waits for one.
@@ -101,7 +113,7 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		}
 		batch := new(pgx.Batch) // also without a write: the rows may show a change that no standby has yet, and the commit waits for that
 		if w != nil {
-			g.queueWrite(batch, w, false)
+			g.queueWrite(batch, w, updateLocked)
 		}
 		if q.TakesLeases {
 			if err := g.queueAllSurvivors(batch, r.Rows, w); err != nil {
@@ -114,16 +126,26 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	return err
 }
 
-// Swap implements [delivery.Swapper]. If it checks the configuration, it leaves out ledgers that are locked, so that a fetch waits for nobody.
+// Swap implements [delivery.Swapper].
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
-	err := g.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) { g.queueWrite(batch, w, w.Config != "") })
+	statement := updateUnlocked
+	if w.Merges {
+		statement = updateOrMerge
+	}
+	err := g.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) { g.queueWrite(batch, w, statement) })
 	g.wakeAfter(w, err)
 	return err
 }
 
 func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
-	if err == nil && w != nil && w.Wakes {
+	if err != nil || w == nil {
+		return
+	}
+	if w.Wakes {
 		g.notifyWatchers(g.group.stream.name)
+	}
+	if len(w.Leased.Ranges) > 0 && slices.ContainsFunc(w.Changes, func(c *delivery.Change) bool { return c.Written }) {
+		g.noteServed()
 	}
 }
 
@@ -216,34 +238,64 @@ func flattenRanges(ranges []delivery.Range) (partitions []int, first, last []int
 	return partitions, first, last
 }
 
-// queueWrite queues the statements of a write. If checks is true, they also check its configuration and the end of the log.
-func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, checks bool) {
-	if checks || w.FlushLater || len(w.Leased.Ranges) > 0 {
-		batch.Queue(g.sql("settings"), w.FlushLater, checks)
+// The statements that write a ledger.
+const (
+	updateLocked = "ledger_update"
+	// updateUnlocked checks the configuration and the end of the log. It leaves out a ledger that is locked, so that a fetch waits for nobody.
+	updateUnlocked = "ledger_update_unlocked"
+	updateOrMerge  = "ledger_merge"
+)
+
+// queueWrite queues the statements of a write.
+func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, statement string) {
+	isSwap := statement != updateLocked
+	if isSwap || w.FlushLater || len(w.Leased.Ranges) > 0 {
+		batch.Queue(g.sql("settings"), w.FlushLater, isSwap)
 	}
 	written := make(map[int]*bool, len(w.Changes))
+	leavesEvents := false
 	for _, c := range w.Changes {
 		written[c.Partition] = &c.Written
-		if leases := g.group.listLeases(c); checks {
-			g.queueChange(batch, "ledger_update_unlocked", g.group.id, w.Ordered, c, leases, w.Config, c.Passed, g.group.stream.id)
-		} else {
-			g.queueChange(batch, "ledger_update", g.group.id, w.Ordered, c, leases)
+		leavesEvents = leavesEvents || c.Ledger.Cursor() < c.Last
+		columns := ledgerColumns{isOrdered: w.Ordered, leases: g.group.listLeases(c), withTail: g.LeasesNew() && w.AllowsLeasing(c)}
+		arguments := columns.listArguments(g.group.id, c)
+		switch statement {
+		case updateUnlocked:
+			batch.Queue(g.sql(statement), append(arguments, w.Config, c.Passed, g.group.stream.id)...).QueryRow(scanRow(&c.Written, nil))
+		case updateOrMerge:
+			batch.Queue(g.sql(statement), append(arguments, w.Config)...).QueryRow(scanMerged(c))
+		default:
+			batch.Queue(g.sql(statement), arguments...).QueryRow(scanRow(&c.Written, nil))
 		}
+		g.queueBesideLedger(batch, g.group.id, c)
 	}
 	g.queueEvents(batch, w.Leased, func(partition int) bool { return *written[partition] })
+	if len(w.Leased.Ranges) > 0 && !leavesEvents {
+		g.queueServed(batch, w.Changes[0].NewVersion)
+	}
 }
 
-// queueChange queues a statement that writes a ledger, and statements for its notes, waiting rows and dead letters. Notes and revived dead letters
-// come only with locked ledgers.
-func (p *pgStore) queueChange(batch *pgx.Batch, statement string, group int64, isOrdered bool, c *delivery.Change, leases string, more ...any) {
+// ledgerColumns says what a row has besides the ledger.
+type ledgerColumns struct {
+	isOrdered bool
+	leases    string // see listLeases
+	withTail  bool
+}
+
+// listArguments returns the arguments that all statements have which write a ledger.
+func (o ledgerColumns) listArguments(group int64, c *delivery.Change) []any {
 	l := c.Ledger
-	encoded, _ := l.MarshalBinary() // it never fails
+	encoded, tail := encodeLedger(c, o.withTail)
 	held := int64(math.MinInt64)
-	if isOrdered {
+	if o.isOrdered {
 		held = l.Held()
 	}
-	arguments := []any{group, c.Partition, c.Version, c.NewVersion, l.Cursor(), l.Frontier(), l.Due(), held, encoded, leases}
-	batch.Queue(p.sql(statement), append(arguments, more...)...).QueryRow(scanRow(&c.Written, nil))
+	return []any{group, c.Partition, c.Version, c.NewVersion, l.Cursor(), l.Frontier(), l.Due(), held, encoded, o.leases, tail}
+}
+
+// queueBesideLedger queues the statements for the notes, waiting rows and dead letters of a change, which follow that for its ledger. Notes and revived
+// dead letters come only with locked ledgers.
+func (p *pgStore) queueBesideLedger(batch *pgx.Batch, group int64, c *delivery.Change) {
 	p.queueRemoveNotes(batch, group, c.Partition, c.Notes)
 	p.queueWaiting(batch, group, c)
 	if n := len(c.Revived); n > 0 {

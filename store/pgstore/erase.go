@@ -94,7 +94,8 @@ func (p *pgStore) queueFinish(ctx context.Context, batch *pgx.Batch, rows waitin
 			return err
 		}
 		if changed {
-			p.queueChange(batch, "ledger_update", l.group, l.isOrdered, c, "")
+			batch.Queue(p.sql(updateLocked), ledgerColumns{isOrdered: l.isOrdered}.listArguments(l.group, c)...)
+			p.queueBesideLedger(batch, l.group, c)
 			p.queueTake(batch, l.group, []int{l.Partition})
 			batch.Queue(p.sql("erase_acked"), l.group, l.Partition, slices.Collect(storekit.EachIn(ranges[l.Partition])))
 			p.queueSurvivors(batch, l.group, l.Partition, c.Ledger)

@@ -22,6 +22,7 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -66,6 +67,7 @@ type backend interface {
 	rheo.HoldKeeper
 	rheo.Scheduler
 	store.Notifier
+	store.GroupNotifier
 	store.DueFinder
 	store.DropNotifier
 	store.TxFinisher
@@ -94,6 +96,7 @@ func NewSQL(db *sql.DB, options *Options) *Store {
 
 func newStore(p *pgStore, options *Options) *Store {
 	p.Engine = delivery.New(p.findDelivery)
+	p.id = strconv.FormatInt(storekit.RandomVersion(), 36)
 	if options != nil {
 		p.options = *options
 	}
@@ -135,10 +138,12 @@ type pgStore struct {
 	streams    sync.Map // name → *stream
 	groups     sync.Map // groupKey → *group
 
-	watchers storekit.Hubs
-	listen   sync.Once
-	notifier notifier
-	traffic  sync.Map // name of a stream → *txTraffic
+	id            string // tells the notifications of this store from those of others
+	groupWatchers groupWatchers
+	watchers      storekit.Hubs
+	listen        sync.Once
+	notifier      notifier
+	traffic       sync.Map // name of a stream → *txTraffic
 
 	reportDropped atomic.Pointer[func(context.Context, store.DroppedEvent)]
 }

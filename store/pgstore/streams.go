@@ -23,6 +23,7 @@ type stream struct {
 	indexKeys  bool
 
 	mover        *storekit.Mover
+	moves        standby // passes hints of other processes on to the mover
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
 	appended     []atomic.Int64                    // see [delivery.Options]
@@ -133,6 +134,7 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	}
 	s.identity, s.indexKeys = storekit.Identity(createdAt, s.id), config.IndexKeys
 	s.mover, s.appends = p.newMover(s), p.newCombiner(s)
+	s.moves.answer = s.mover.Hint
 	s.appended = make([]atomic.Int64, s.partitions)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, p.newCombiner(s))

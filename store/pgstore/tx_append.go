@@ -172,6 +172,6 @@ func (p *pgStore) hintMover(name string) {
 	if s, ok := p.streams.Load(name); ok {
 		s.(*stream).mover.Hint()
 	} else {
-		p.watchers.Stream(name).Wake() // their next call finds the stream and its events
+		p.wakeHere(name) // their next call finds the stream and its events
 	}
 }

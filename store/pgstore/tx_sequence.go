@@ -20,7 +20,13 @@ func (p *pgStore) readLog(ctx context.Context, s *stream, queue func(batch *pgx.
 	if err := read(); err != nil || !isPending {
 		return err
 	}
-	if again, err := s.mover.MoveForRead(ctx); err != nil || !again {
+	return s.moveAndRepeat(ctx, read)
+}
+
+// moveAndRepeat is for a read that has seen pending events. It reads again if they have their sequences now.
+func (s *stream) moveAndRepeat(ctx context.Context, read func() error) error {
+	again, err := s.mover.MoveForRead(ctx)
+	if err != nil || !again {
 		return err
 	}
 	return read()
@@ -69,6 +75,10 @@ func (p *pgStore) movePending(ctx context.Context, s *stream, wait bool) (storek
 		}
 	}
 	if *last > 0 {
+		s.moves.doneHere()
+		if *last == *newest {
+			p.reportMoved(s.name)
+		}
 		p.notifyWatchers(s.name)
 	}
 	return storekit.Moved{Last: *last, Newest: *newest}, nil

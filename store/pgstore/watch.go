@@ -14,10 +14,14 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The payload of a notification is a kind and the name of a stream.
+// The payload of a notification is a kind and the name of a stream. In the last two kinds, the ID of the sender comes before it; see standby.go.
 const (
 	eventsHint  = "e:" // there may be something to fetch
 	pendingHint = "p:" // a transaction has appended events, which need their sequences first; the SQL statements have this text, too
+	movedHint   = "m:" // the pending events have their sequences
+	servedHint  = "s:" // a group, whose name follows, has nothing left to fetch
+
+	separator = "\t" // no name has it
 )
 
 // Notify implements [store.Notifier]. The first call starts to listen for notifications of other processes.
@@ -51,6 +55,7 @@ func (p *pgStore) receiveNotifications(ctx context.Context) error {
 	}
 	p.notifier.sent.Clear()
 	p.watchers.WakeAll() // there may have been notifications before
+	p.groupWatchers.wakeAll()
 	for {
 		n, err := waitForNotification(ctx, conn)
 		if err != nil {
@@ -62,11 +67,27 @@ func (p *pgStore) receiveNotifications(ctx context.Context) error {
 			}
 			continue
 		}
-		if stream, ok := strings.CutPrefix(n.Payload, pendingHint); ok {
-			p.hintMover(stream)
-		} else if _, isOwn := p.notifier.sent.LoadAndDelete(n.Payload); !isOwn {
-			p.watchers.Stream(strings.TrimPrefix(n.Payload, eventsHint)).Wake()
+		p.hear(n.Payload)
+	}
+}
+
+// hear passes a notification on to those whom it concerns.
+func (p *pgStore) hear(payload string) {
+	_, isOwn := p.notifier.sent.LoadAndDelete(payload)
+	kind, rest, _ := strings.Cut(payload, ":")
+	switch kind + ":" {
+	case pendingHint:
+		p.hearPending(rest)
+	case movedHint:
+		p.hearMoved(rest)
+	case servedHint:
+		p.hearServed(rest)
+	case eventsHint:
+		if !isOwn {
+			p.hintHere(rest)
 		}
+	default: // the name of a stream alone
+		p.hintHere(payload)
 	}
 }
 
@@ -113,7 +134,7 @@ type notifier struct {
 
 // notifyWatchers wakes the watchers of the stream in all processes.
 func (p *pgStore) notifyWatchers(stream string) {
-	p.watchers.Stream(stream).Wake()
+	p.wakeHere(stream)
 	if !p.options.WithoutNotify {
 		p.sendHint(eventsHint + stream)
 	}

@@ -52,6 +52,9 @@ func (f *Fetch) Claim() uint64 { return f.claim }
 // Now returns the time of the fetch.
 func (f *Fetch) Now() time.Time { return f.now }
 
+// SetNow sets the time of the fetch, for a store that learns it only with the leases.
+func (f *Fetch) SetNow(now time.Time) { f.now = now.Truncate(time.Microsecond) }
+
 // Expires returns when the leases of this fetch expire.
 func (f *Fetch) Expires() time.Time { return f.now.Add(f.request.LeaseDuration) }
 

@@ -1,0 +1,256 @@
+package fleet
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/redis/go-redis/v9"
+	"github.com/riverqueue/river"
+	"github.com/riverqueue/river/riverdriver/riverpgxv5"
+	"github.com/riverqueue/river/rivermigrate"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/store/mongostore"
+	"github.com/rheo-go/rheo/store/mysqlstore"
+	"github.com/rheo-go/rheo/store/pgstore"
+	"github.com/rheo-go/rheo/store/redisstore"
+)
+
+// system is a group, or a queue of River, in an empty database.
+type system struct {
+	proxy *testservers.Proxy
+	// publish appends numbered events, without the proxy.
+	publish func(first, count int)
+	// connect returns another process, which uses the proxy.
+	connect func() process
+}
+
+// process consumes until ctx ends.
+type process func(ctx context.Context) error
+
+// order is the payload of an event, and a job of River.
+type order struct {
+	Number int
+	Text   string
+}
+
+func (order) Kind() string { return "order" }
+
+var orderText = strings.Repeat("x", 180)
+
+// poolSize is the number of connections of a process on PostgreSQL, apart from those that its handlers need.
+const poolSize = 3
+
+// servers starts each server when the first scene needs it.
+type servers struct {
+	postgres func() *testservers.Cluster
+}
+
+func newServers(tb testing.TB) *servers {
+	tb.Helper()
+	return &servers{postgres: sync.OnceValue(func() *testservers.Cluster { return testservers.OwnPostgres(tb, "max_connections=700") })}
+}
+
+func (r *servers) prepare(tb testing.TB, s scene, logger *slog.Logger, handle func(int)) system {
+	tb.Helper()
+	g := group{TB: tb, scene: s, logger: logger, handle: handle}
+	switch s.system {
+	case "river":
+		return g.prepareRiver(r.postgres())
+	case "mariadb":
+		server := testservers.MySQL(tb)
+		return g.prepareRheo(server.Address(), server.DSN(server.CreateDatabase(tb)), g.openMySQL)
+	case "mongodb":
+		server := testservers.OwnMongoSet(tb, 1)[0]
+		return g.prepareRheo(server.Address(), server.URL(), g.openMongo)
+	case "redis":
+		server := testservers.OwnRedis(tb)
+		return g.prepareRheo(server.Address(), server.URL(), g.openRedis)
+	}
+	server := r.postgres()
+	return g.prepareRheo(server.Address(), server.Database(tb), g.openPostgres)
+}
+
+// group builds a system.
+type group struct {
+	testing.TB
+	scene  scene
+	logger *slog.Logger
+	handle func(number int)
+}
+
+func (g group) check(err error) {
+	g.Helper()
+	if err != nil {
+		g.Fatal(err)
+	}
+}
+
+func (g group) closeLater(c io.Closer) { g.Cleanup(func() { _ = c.Close() }) }
+
+// prepareRheo creates the stream and the group. Open returns a store with its own connections, and its handler.
+func (g group) prepareRheo(address, url string, open func(url string) (rheo.Store, rheo.Handler)) system {
+	proxy := testservers.NewProxy(g, address)
+	newClient := func(url string) (*rheo.Client, rheo.Handler) {
+		store, handler := open(url)
+		g.closeLater(store.(io.Closer))
+		if schema, ok := store.(interface {
+			EnsureSchema(ctx context.Context) error
+		}); ok {
+			g.check(schema.EnsureSchema(g.Context()))
+		}
+		return rheo.New(store, &rheo.Options{Logger: g.logger}), handler
+	}
+	writer, _ := newClient(url)
+	orders, err := writer.EnsureStream(g.Context(), "orders", &rheo.StreamConfig{Partitions: g.scene.partitions})
+	g.check(err)
+	var config rheo.GroupConfig
+	if g.scene.system == "postgres-key" {
+		config.Ordering = rheo.OrderingKey
+	}
+	_, err = orders.EnsureGroup(g.Context(), "billing", &config)
+	g.check(err)
+
+	publish := func(first, count int) {
+		const keys = 10_000
+		events := make([]rheo.Event, count)
+		for i := range events {
+			events[i] = rheo.Event{Key: fmt.Sprint(rand.N(keys)), Payload: fmt.Appendf(nil, `{"Number":%d,"Text":%q}`, first+i, orderText)}
+		}
+		_, err := orders.Append(g.Context(), events...)
+		g.check(err)
+	}
+	connect := func() process {
+		client, handler := newClient(strings.Replace(url, address, proxy.Address(), 1))
+		return rheo.NewConsumer(client.Stream("orders").Group("billing"), handler, nil).Run
+	}
+	return system{proxy: proxy, publish: publish, connect: connect}
+}
+
+func (g group) plainHandler() rheo.Handler {
+	return rheo.HandleJSON(func(_ context.Context, _ *rheo.Delivery, o order) error {
+		g.handle(o.Number)
+		return nil
+	})
+}
+
+func (g group) openPostgres(url string) (rheo.Store, rheo.Handler) {
+	if g.scene.system != "postgres-tx" {
+		return pgstore.New(g.openPool(url, poolSize), nil), g.plainHandler()
+	}
+	pool := g.openPool(url, poolSize+handlers)
+	return pgstore.New(pool, nil), pgstore.HandlePgxTx(pool, func(_ context.Context, _ pgx.Tx, _ *rheo.Delivery, o order) error {
+		g.handle(o.Number)
+		return nil
+	})
+}
+
+// openPool returns a pool whose connections are all open.
+func (g group) openPool(url string, size int) *pgxpool.Pool {
+	config, err := pgxpool.ParseConfig(url)
+	g.check(err)
+	config.MaxConns = int32(size) //nolint:gosec // it is small
+	pool, err := pgxpool.NewWithConfig(context.WithoutCancel(g.Context()), config)
+	g.check(err)
+	g.Cleanup(pool.Close)
+	conns := make([]*pgxpool.Conn, size)
+	for i := range conns {
+		conns[i], err = pool.Acquire(g.Context())
+		g.check(err)
+	}
+	for _, conn := range conns {
+		conn.Release()
+	}
+	return pool
+}
+
+func (g group) openMySQL(dsn string) (rheo.Store, rheo.Handler) {
+	db, err := sql.Open("mysql", dsn)
+	g.check(err)
+	db.SetMaxOpenConns(poolSize)
+	db.SetMaxIdleConns(poolSize)
+	g.closeLater(db)
+	return mysqlstore.New(db, nil), g.plainHandler()
+}
+
+func (g group) openMongo(url string) (rheo.Store, rheo.Handler) {
+	client, err := mongo.Connect(options.Client().ApplyURI(url).SetMinPoolSize(poolSize))
+	g.check(err)
+	g.Cleanup(func() { _ = client.Disconnect(context.WithoutCancel(g.Context())) })
+	return mongostore.New(client.Database("fleet"), nil), g.plainHandler()
+}
+
+func (g group) openRedis(url string) (rheo.Store, rheo.Handler) {
+	config, err := redis.ParseURL(url)
+	g.check(err)
+	client := redis.NewClient(config)
+	g.closeLater(client)
+	return redisstore.New(client, nil), g.plainHandler()
+}
+
+// By default River waits 100 ms between two fetches, which would leave its workers idle.
+const riverCooldown = 5 * time.Millisecond
+
+func (g group) prepareRiver(server *testservers.Cluster) system {
+	url := server.Database(g)
+	proxy := testservers.NewProxy(g, server.Address())
+	admin := g.openPool(url, poolSize)
+	migrator, err := rivermigrate.New(riverpgxv5.New(admin), &rivermigrate.Config{Logger: g.logger})
+	g.check(err)
+	_, err = migrator.Migrate(g.Context(), rivermigrate.DirectionUp, nil)
+	g.check(err)
+	writer, err := river.NewClient(riverpgxv5.New(admin), &river.Config{Logger: g.logger, FetchCooldown: riverCooldown})
+	g.check(err)
+
+	publish := func(first, count int) {
+		jobs := make([]river.InsertManyParams, count)
+		for i := range jobs {
+			jobs[i].Args = order{first + i, orderText}
+		}
+		_, err := writer.InsertMany(g.Context(), jobs)
+		g.check(err)
+	}
+	analyze := sync.OnceFunc(func() { // with old statistics, River's fetch reads the whole backlog
+		_, err := admin.Exec(g.Context(), "ANALYZE river_job")
+		g.check(err)
+	})
+	connect := func() process {
+		analyze()
+		return g.connectRiver(g.openPool(proxy.URL(g, url), poolSize))
+	}
+	return system{proxy: proxy, publish: publish, connect: connect}
+}
+
+func (g group) connectRiver(pool *pgxpool.Pool) process {
+	workers := river.NewWorkers()
+	river.AddWorker(workers, river.WorkFunc(func(_ context.Context, job *river.Job[order]) error {
+		g.handle(job.Args.Number)
+		return nil
+	}))
+	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
+		Logger: g.logger, Workers: workers, FetchCooldown: riverCooldown,
+		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: handlers}},
+	})
+	g.check(err)
+	return func(ctx context.Context) error {
+		lasting := context.WithoutCancel(ctx)
+		if err := client.Start(lasting); err != nil {
+			return err
+		}
+		<-ctx.Done()
+		return client.Stop(lasting)
+	}
+}

@@ -1,0 +1,119 @@
+package rheo
+
+import (
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// pace makes the calls of a consumer fewer and larger while other processes compete with it. The store lets them change a partition one after the
+// other, so more calls would only make their queue longer. The time that calls take shows how long that queue is.
+//
+// For example, if a fetch takes 60 ms and there is a backlog, the consumer holds what its handlers will begin in 300 ms, and not in 100 ms. If a
+// settlement takes 60 ms, the next one follows 800 ms later. A consumer that is alone, or whose calls take 10 ms or less, changes nothing.
+type pace struct {
+	mu          sync.Mutex
+	sharedUntil time.Time  // other processes compete until then, unless a fetch meets them again
+	hasBacklog  bool       // a fetch has got all that it has asked for, and none since was empty
+	fetchTime   recentTime // of recent fetches that found events
+	settleTime  recentTime
+}
+
+const (
+	// An event may wait in the process for a handler for usualAhead. While others compete, it is liveAhead, because their handlers may be free.
+	// With a backlog it is then the time of aheadFetches fetches, from usualAhead to maxAhead.
+	usualAhead, liveAhead, maxAhead = 100 * time.Millisecond, 20 * time.Millisecond, 3 * time.Second
+	aheadFetches                    = 5
+
+	// The settler rests restFactor times as long as its calls take beyond quickCall, and at most for maxRest.
+	quickCall, maxRest = 10 * time.Millisecond, 1500 * time.Millisecond
+	restFactor         = 16
+
+	sharedTime = 5 * time.Second
+)
+
+// recentTime estimates how long a call takes. It rises as soon as two calls in a row are slow, because a queue grows fast, and it falls slowly.
+type recentTime struct {
+	estimate, last time.Duration
+}
+
+func (t *recentTime) add(took time.Duration) {
+	both := min(took, t.last)
+	t.last = took
+	t.estimate = max(both, t.estimate-(t.estimate-both)/4)
+}
+
+// noteFetch notes a fetch that has asked for so many events, and has leased so many.
+func (p *pace) noteFetch(wanted, leased int, report *store.FetchReport, took time.Duration) {
+	found := leased + int(report.Skipped)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if report.IsShared {
+		p.sharedUntil = time.Now().Add(sharedTime)
+	}
+	if found == 0 || report.IsNearEnd {
+		p.hasBacklog = false
+	} else if found >= wanted {
+		p.hasBacklog = true
+	}
+	if found > 0 {
+		p.fetchTime.add(took)
+	}
+}
+
+func (p *pace) noteSettle(took time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.settleTime.add(took)
+}
+
+// aheadTime returns how long an event may wait in this process for a handler.
+func (p *pace) aheadTime() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case time.Now().After(p.sharedUntil):
+		return usualAhead
+	case !p.hasBacklog:
+		return liveAhead
+	}
+	return min(max(aheadFetches*p.fetchTime.estimate, usualAhead), maxAhead)
+}
+
+// patience returns how long an event may wait for a handler before the consumer gives events back. While others compete, that would cost
+// two more calls in their queue, and they are probably busy, too.
+func (p *pace) patience() time.Duration {
+	if !p.isShared() {
+		return time.Second
+	}
+	return maxAhead
+}
+
+func (p *pace) isShared() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Now().Before(p.sharedUntil)
+}
+
+// queueTime returns how long a call may have to wait for those of other processes. That is no sign of a dead connection.
+func (p *pace) queueTime() time.Duration {
+	const margin = 4
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Now().After(p.sharedUntil) {
+		return 0
+	}
+	return max(margin*max(p.fetchTime.last, p.settleTime.last), minCallTime)
+}
+
+// restTime returns how long the settler may rest after a call. If other events wait for these to be settled, it rests only while there is enough
+// other work.
+func (p *pace) restTime(othersWait bool) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Now().After(p.sharedUntil) || othersWait && !p.hasBacklog {
+		return 0
+	}
+	return min(max(restFactor*(max(p.settleTime.estimate, p.settleTime.last)-quickCall), 0), maxRest)
+}

@@ -1,0 +1,56 @@
+package delivery
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+)
+
+// noteCompany notes whether another process has leased events in the partition of a claim since this one has. Then a cached ledger is seldom up to
+// date, and the consumer should make fewer and larger calls. Names do not tell that: two clients may have the same.
+func (f *fetch) noteCompany(c *claim) {
+	if f.swapper == nil {
+		return // the store is not across a network
+	}
+	known := f.partitions[c.Partition].ownCursor.Swap(c.after)
+	if known == 0 {
+		known = c.frontier // it is the first claim, so open events are those of others
+	}
+	f.report.IsShared = f.report.IsShared || c.before > known
+	f.isShared.Store(f.report.IsShared)
+}
+
+// noteLockWait notes how long a step has waited for its locks. While many processes wait, a swap cannot succeed: each of them changes the ledger.
+// On some databases it would even wait in the same queue first.
+func (m *memory) noteLockWait(waited time.Duration) {
+	const longQueue = 100 * time.Millisecond
+	m.hasQueue.Store(waited > longQueue && m.isShared.Load())
+}
+
+// race has the tries of a call whose swaps other processes make fail. The zero value is ready.
+type race struct {
+	tries int
+	began time.Time // the last try
+}
+
+// beginTry waits for a random time from the third try on, so that the same processes do not meet again. That time grows with the number of tries,
+// and with the time that one takes.
+func (r *race) beginTry(ctx context.Context) error {
+	const longestPause = 250 * time.Millisecond
+	lost := r.tries
+	r.tries++
+	defer func() { r.began = time.Now() }()
+	if lost < 2 {
+		return nil
+	}
+	pause := max(time.Millisecond<<min(lost-2, 6), time.Since(r.began)*time.Duration(lost)/2)
+	timer := time.NewTimer(rand.N(min(pause, longestPause)))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("the context ended while other processes changed the same partition: %w", ctx.Err())
+	}
+}

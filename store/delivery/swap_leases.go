@@ -1,0 +1,147 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// maxSwaps is how often a settlement or renewal races with those of other processes. Then it waits for the lock, where each gets its turn.
+const maxSwaps = 12
+
+// leaseChange is a settlement or a renewal. It changes only events that are leased.
+type leaseChange struct {
+	query Query
+	apply change
+	// last has the highest sequence that it concerns, by partition.
+	last map[int]int64
+	// patience limits how long it waits for other calls of this process. Zero means no limit.
+	patience time.Duration
+}
+
+func (c *leaseChange) addLease(l *store.Lease) {
+	if c.last == nil {
+		c.last = make(map[int]int64)
+	}
+	c.last[l.Partition] = max(c.last[l.Partition], l.Sequence)
+}
+
+// changeLeases is like updateLedgers, but tries to swap first. Only a write shows that a ledger is up to date. So if one has none of the leases,
+// it asks the store under the lock.
+func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
+	q := c.query
+	if g.swapper == nil {
+		return g.updateLedgers(ctx, q, c.apply)
+	}
+	if err := g.checkPartitions(q.Partitions); err != nil {
+		return err
+	}
+	endTurns, err := g.takeTurnsWithin(ctx, q.Partitions, c.patience)
+	if err != nil {
+		return err
+	}
+	defer endTurns()
+	q.WithConfig = q.WithConfig || g.config.Load().settings.Ordered // the ordering may have changed, and then the ledger must not be held
+	if q.TakesLeases || g.hasQueue.Load() && !g.leasesNew() {
+		return g.updateLedgers(ctx, q, c.apply)
+	}
+	written, err := g.swapLeases(ctx, c)
+	if err == nil {
+		q.Partitions = without(q.Partitions, written)
+		err = g.updateLedgers(ctx, q, c.apply)
+	}
+	return addDoubt(err, len(written) > 0)
+}
+
+// swapLeases changes ledgers without a lock, and returns the partitions for which that has worked.
+func (g *Group) swapLeases(ctx context.Context, c *leaseChange) (written []int, err error) {
+	config := g.config.Load()
+	ledgers := g.takeCached(c)
+	checksConfig := c.query.WithConfig
+	if ledgers == nil && g.leaser != nil {
+		ledgers, err = g.loadLedgers(ctx, c.query.Partitions)
+		checksConfig = true
+	}
+	most := maxSwaps
+	if !g.leasesNew() {
+		most = 2 // fetches that lose a race take the lock, and then a swap would seldom win
+	}
+	var tries race
+	for err == nil && len(ledgers) > 0 && tries.tries < most {
+		if err := tries.beginTry(ctx); err != nil {
+			return written, err
+		}
+		s := &step{config: config, ledgers: ledgers, write: Write{Merges: true}}
+		if checksConfig {
+			s.write.Config = config.encoded
+		}
+		if err := g.swapStep(ctx, s, c.apply); err != nil {
+			return written, err
+		}
+		for _, change := range s.write.Changes {
+			if change.Written {
+				written = append(written, change.Partition)
+			}
+		}
+		ledgers, err = currentLedgers(s.write.Changes)
+		checksConfig = true // their versions may come from a change of the ordering
+	}
+	return written, err
+}
+
+// takeCached takes the ledgers of a change out of the cache. It returns nil unless all are there, and are new enough to have the leases.
+func (g *Group) takeCached(c *leaseChange) (ledgers []*Change) {
+	isUseless := func(partition int) bool {
+		cached := g.partitions[partition].cached.Load()
+		return cached == nil || cached.Cursor < c.last[partition]
+	}
+	if slices.ContainsFunc(c.query.Partitions, isUseless) {
+		return nil
+	}
+	for _, partition := range c.query.Partitions {
+		cached := g.partitions[partition].cached.Swap(nil)
+		if cached != nil && cached.Cursor >= c.last[partition] { // a fetch may have replaced it since
+			ledgers = append(ledgers, cached.newChange())
+		}
+	}
+	return ledgers
+}
+
+func (g *Group) loadLedgers(ctx context.Context, partitions []int) ([]*Change, error) {
+	q := &Query{Partitions: partitions}
+	snapshot, err := g.storage.Load(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	s, err := g.newStep(q, &snapshot)
+	if err != nil {
+		return nil, err
+	}
+	return s.ledgers, nil
+}
+
+// currentLedgers returns the ledgers that the store has sent in place of those that it has not written.
+func currentLedgers(changes []*Change) (ledgers []*Change, err error) {
+	for _, c := range changes {
+		if c.Written || c.Current == nil {
+			continue
+		}
+		current, err := NewChange(c.currentRow())
+		if err != nil {
+			return nil, err
+		}
+		ledgers = append(ledgers, current)
+	}
+	return ledgers, nil
+}
+
+// currentRow returns the field Current, with the bounds of the partition as far as they are known.
+func (c *Change) currentRow() Row {
+	row := *c.Current
+	row.Partition = c.Partition
+	row.First = c.First
+	row.Last = c.Last
+	return row
+}

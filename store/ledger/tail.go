@@ -1,0 +1,24 @@
+package ledger
+
+// Tail says how an encoded ledger ends. With it, a database can lease new events without decoding the ledger: it adds one run, and writes
+// the numbers before the runs and the checksum again. For example, a ledger with the cursor 20 whose last run is 11..15 has End 15. So a lease
+// of 21..30 begins with a gap of 5.
+type Tail struct {
+	Missed  int64 `json:"missed"`
+	Runs    int   `json:"runs"`
+	Bytes   int   `json:"bytes"`   // that the runs take
+	End     int64 `json:"end"`     // of the last run, or 0
+	Expires int64 `json:"expires"` // of the lease that was introduced last, or 0
+	// Strings says where the length of each string stands, in bytes from the first run.
+	Strings []int `json:"strings"`
+}
+
+// MarshalWithTail is like [Ledger.MarshalBinary], and also says how the encoding ends.
+func (l *Ledger) MarshalWithTail() ([]byte, Tail) {
+	e := l.encode(make([]byte, 0, l.likelySize()))
+	tail := Tail{
+		Missed: l.missed, Runs: l.runs.n, Bytes: len(e.b) - checksumSize - e.runsStart,
+		End: e.to, Expires: e.leases.newestExpiry(), Strings: e.stringStarts,
+	}
+	return e.b, tail
+}

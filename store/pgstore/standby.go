@@ -1,0 +1,79 @@
+package pgstore
+
+import (
+	"math/rand/v2"
+	"sync"
+	"time"
+)
+
+// A notification reaches all processes, but one is enough for one event. If twenty fetched it, nineteen would find nothing.
+//
+// So the process that has done the work says so, in another notification. A process that hears this three times in a row stands by: it answers
+// a hint only after a short time, and not at all if the work is reported meanwhile. If the other process is busy or gone, no report comes. Then
+// this one does the work, and answers at once from then on.
+//
+//	              0 ms    21 ms        50 to 150 ms
+//	A (answers)   hint    has fetched
+//	B (stands by) hint    hears that   nothing to do
+const (
+	lossesToStandBy          = 3
+	minStandby, standbyRange = 50 * time.Millisecond, 100 * time.Millisecond
+)
+
+// standby decides when this process answers the hints for one kind of work: to fetch for a group, or to move the pending events of a stream.
+type standby struct {
+	answer func() // must not block
+
+	mu     sync.Mutex
+	losses int         // how often others have done the work since this process has
+	timer  *time.Timer // calls answer; nil if no hint waits
+}
+
+// hint says that there may be work.
+func (s *standby) hint() {
+	if !s.postpone() {
+		s.answer()
+	}
+}
+
+// postpone reports whether the process stands by, and then sets the timer.
+func (s *standby) postpone() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.losses < lossesToStandBy {
+		return false
+	}
+	if s.timer == nil {
+		s.timer = time.AfterFunc(minStandby+rand.N(standbyRange), func() {
+			s.dropHint()
+			s.doneHere()
+			s.answer()
+		})
+	}
+	return true
+}
+
+// doneHere says that this process has done the work.
+func (s *standby) doneHere() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.losses = 0
+}
+
+// doneElsewhere says that another process has done all the work that earlier hints were about.
+func (s *standby) doneElsewhere() {
+	s.dropHint()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.losses++
+}
+
+// dropHint forgets a hint that waits.
+func (s *standby) dropHint() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.timer != nil {
+		s.timer.Stop()
+		s.timer = nil
+	}
+}

@@ -1,0 +1,151 @@
+package pgstore
+
+import (
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// groupWatcher sends hints to one consumer or receiver.
+type groupWatcher struct {
+	group   string
+	hints   chan struct{}
+	standby standby
+}
+
+func (w *groupWatcher) wake() {
+	select {
+	case w.hints <- struct{}{}:
+	default:
+	}
+}
+
+// groupWatchers has the watchers of groups by stream. The zero value is ready.
+type groupWatchers struct {
+	mu       sync.Mutex
+	byStream map[string][]*groupWatcher // a change replaces the slice
+}
+
+// NotifyGroup implements [store.GroupNotifier].
+func (p *pgStore) NotifyGroup(stream, group string) (hints <-chan struct{}, stop func()) {
+	w := &groupWatcher{group: group, hints: make(chan struct{}, 1)}
+	w.standby.answer = w.wake
+	p.groupWatchers.add(stream, w)
+	_, stopWatching := p.Notify(stream) // starts to listen, and lets the mover run
+	return w.hints, func() {
+		stopWatching()
+		p.groupWatchers.remove(stream, w)
+		w.standby.dropHint()
+	}
+}
+
+func (g *groupWatchers) add(stream string, w *groupWatcher) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.byStream == nil {
+		g.byStream = make(map[string][]*groupWatcher)
+	}
+	g.byStream[stream] = append(slices.Clip(g.byStream[stream]), w)
+}
+
+func (g *groupWatchers) remove(stream string, w *groupWatcher) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.byStream[stream] = slices.DeleteFunc(slices.Clone(g.byStream[stream]), func(other *groupWatcher) bool { return other == w })
+	if len(g.byStream[stream]) == 0 {
+		delete(g.byStream, stream)
+	}
+}
+
+func (g *groupWatchers) inStream(stream string) []*groupWatcher {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.byStream[stream]
+}
+
+func (g *groupWatchers) wakeAll() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, watchers := range g.byStream {
+		for _, w := range watchers {
+			w.wake()
+		}
+	}
+}
+
+// wakeHere wakes all watchers of a stream in this process at once.
+func (p *pgStore) wakeHere(stream string) {
+	p.watchers.Stream(stream).Wake()
+	for _, w := range p.groupWatchers.inStream(stream) {
+		w.wake()
+	}
+}
+
+// hintHere passes on the hint of another process. Consumers that stand by get it later, or not at all.
+func (p *pgStore) hintHere(stream string) {
+	p.watchers.Stream(stream).Wake()
+	for _, w := range p.groupWatchers.inStream(stream) {
+		w.standby.hint()
+	}
+}
+
+// queueServed queues a statement that tells other processes if a fetch, which has written this version, has left nothing for them.
+func (g *groupStorage) queueServed(batch *pgx.Batch, version int64) {
+	if g.options.WithoutNotify {
+		return
+	}
+	s := g.group.stream
+	payload := servedHint + g.id + separator + s.name + separator + g.group.name
+	batch.Queue(g.sql("notify_served"), s.id, g.group.id, g.clock.NowParameter(), version, g.names.notifyChannel(), payload)
+}
+
+// noteServed notes that this process has fetched events of the group.
+func (g *groupStorage) noteServed() {
+	for _, w := range g.groupWatchers.inStream(g.group.stream.name) {
+		if w.group == g.group.name {
+			w.standby.doneHere()
+		}
+	}
+}
+
+// hearServed reads what follows servedHint in a notification.
+func (p *pgStore) hearServed(report string) {
+	process, names, _ := strings.Cut(report, separator)
+	stream, group, _ := strings.Cut(names, separator)
+	if process == p.id {
+		return
+	}
+	for _, w := range p.groupWatchers.inStream(stream) {
+		if w.group == group {
+			w.standby.doneElsewhere()
+		}
+	}
+}
+
+// reportMoved tells other processes that this one has moved all pending events, if it has consumers and so keeps looking for more.
+func (p *pgStore) reportMoved(stream string) {
+	if !p.options.WithoutNotify && len(p.groupWatchers.inStream(stream)) > 0 {
+		p.sendHint(movedHint + p.id + separator + stream)
+	}
+}
+
+// hearPending reads what follows pendingHint in a notification.
+func (p *pgStore) hearPending(name string) {
+	s, isKnown := p.streams.Load(name)
+	if !isKnown {
+		p.wakeHere(name) // their next call finds the stream and its events
+		return
+	}
+	s.(*stream).moves.hint()
+}
+
+// hearMoved reads what follows movedHint in a notification.
+func (p *pgStore) hearMoved(report string) {
+	process, name, _ := strings.Cut(report, separator)
+	s, isKnown := p.streams.Load(name)
+	if isKnown && process != p.id {
+		s.(*stream).moves.doneElsewhere()
+	}
+}
