@@ -94,9 +94,9 @@ func (g *Group) readPending(ctx context.Context, states []store.PendingEvent) ([
 		at, found := slices.BinarySearchFunc(states, events[i].Sequence, func(s store.PendingEvent, n int64) int { return cmp.Compare(s.Sequence, n) })
 		if found {
 			state := &states[at]
-			pending = append(pending, PendingEvent{
-				Event: events[i], Attempts: state.Attempts, LastError: state.LastError, Consumer: state.Consumer, Until: state.Until,
-			})
+			event := PendingEvent{Event: events[i], Attempts: state.Attempts, GivenUp: state.GivenUp, Consumer: state.Consumer, Until: state.Until}
+			event.LastError, event.Progress = splitProgress(state.LastError)
+			pending = append(pending, event)
 		}
 	}
 	return pending, err

@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 
 	"github.com/rheo-go/rheo/store"
@@ -16,7 +17,10 @@ func (e *outcomeError) Progress() (progress string, continues bool) {
 }
 
 // decisionToContinue returns the decision for a handler that has returned [Continue].
-func decisionToContinue(_ *heldLease, progress string) decision {
+func decisionToContinue(l *heldLease, progress string) decision {
+	if !l.run.client.store.Capabilities().KeepsProgress { // the handler would repeat its first step forever
+		return decision{outcome: store.Reject, reason: fmt.Sprintf("%v: this store cannot keep the progress of Continue", ErrUnsupported)}
+	}
 	return decision{outcome: store.Release, continues: true, progress: progress}
 }
 

@@ -3,7 +3,6 @@ package rheo
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -186,7 +185,7 @@ func (s *settler) settleBatch(ctx context.Context, batch []pendingSettle) {
 		switch {
 		case isTemporary(p.err) && ctx.Err() == nil:
 			failed = append(failed, *p)
-		case (isRefusal(p.err) || errors.Is(p.err, store.ErrEarlierOpen)) && !p.isSecond:
+		case (isRefusal(p.err) || mustRelease(p.err)) && !p.isSecond:
 			p.lease.failBatch()
 			refused = append(refused, p.releaseInstead())
 		default:
@@ -299,8 +298,8 @@ func (s *settler) callStore(ctx context.Context, batch []pendingSettle) {
 	for i := range batch {
 		p := &batch[i]
 		request.Settlements[i] = store.Settlement{
-			Lease: p.lease.lease, Outcome: p.decision.outcome, Delay: p.decision.delay, Reason: p.decision.reason,
-			InTx: p.lease.isInTx.Load(), After: p.after, Held: p.lease.isHeldBack.Load(),
+			Lease: p.lease.lease, Outcome: p.decision.outcome, Delay: p.decision.delay, Reason: p.lease.textToStore(&p.decision),
+			InTx: p.lease.isInTx.Load(), After: p.after, Held: p.lease.isHeldBack.Load(), Continues: p.decision.continues,
 		}
 	}
 	limited, end := s.calls.limitTime(ctx, maxCallTime)
@@ -320,7 +319,7 @@ func (s *settler) callStore(ctx context.Context, batch []pendingSettle) {
 func (p *pendingSettle) setError(err error) {
 	l := p.lease
 	switch {
-	case errors.Is(err, store.ErrEarlierOpen): // the store still has the lease
+	case mustRelease(err):
 		p.err = err
 	case isLost(err) && l.ackedTx.Load(): // the transaction was committed, although the handler returned an error
 		p.err, p.decision = nil, decision{outcome: store.Acknowledge}

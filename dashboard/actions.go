@@ -72,13 +72,11 @@ var actions = map[string]action{
 		Explain:  "They become dead letters of %s and are not tried again, until you redrive them. Other groups do not notice.",
 		concerns: (*Dashboard).retries,
 		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
-			events := make([]rheo.PendingEvent, len(failures))
-			for i := range failures {
-				events[i].Event = failures[i].event()
-			}
-			return g.GiveUp(ctx, events...)
+			return g.GiveUp(ctx, asPendingEvents(failures)...)
 		},
 	},
+	giveUpInFlight: giveUpInFlightAction,
+
 	replay: {Name: replay, Verb: "Replay", Past: "will be delivered again", Thing: "event"},
 	pause: {
 		Name: pause, Verb: "Pause", Past: "paused",
@@ -86,6 +84,14 @@ var actions = map[string]action{
 	},
 	cancel: {Name: cancel, Past: "cancelled", Thing: "scheduled event", Explain: "The event %s will never be appended, and no group will get it."},
 	resume: {Name: resume, Verb: "Resume", Past: "resumed", Explain: "The consumers of %s go on where they have stopped."},
+}
+
+func asPendingEvents(failures []failure) []rheo.PendingEvent {
+	events := make([]rheo.PendingEvent, len(failures))
+	for i := range failures {
+		events[i].Event = failures[i].event()
+	}
+	return events
 }
 
 func asDeadLetters(failures []failure) []rheo.DeadLetter {
@@ -161,6 +167,9 @@ func (v *view) actionCommand(name string, s selection, chosen []failure) string 
 		for i := range chosen {
 			words = append(words, "--id", chosen[i].ID)
 		}
+	}
+	if name == giveUpInFlight {
+		return v.Command(giveUp, []string{s.Stream, s.Group}, append(words, "--in-flight")...)
 	}
 	return v.Command(name, []string{s.Stream, s.Group}, words...)
 }

@@ -126,6 +126,9 @@ func (v *view) showEvent(ctx context.Context, stream string, at place, f *failur
 				return nil, err
 			}
 			e.States = append(e.States, state)
+			if state.Name == stateFlight && !state.IsGivenUp {
+				e.Actions = append(e.Actions, v.offerGiveUp(state.groupID, event))
+			}
 		}
 	}
 	e.HasCauses = true

@@ -11,17 +11,21 @@ import (
 // eventState is what has become of an event in a group.
 type eventState struct {
 	groupID
-	Name     string
-	Attempts int       // that have failed
-	Error    string    // of the last attempt
-	Consumer string    // who has the event
-	Until    time.Time // of a retry: the time of the next attempt
+	Name      string
+	Attempts  int       // that have failed
+	Error     string    // of the last attempt
+	Consumer  string    // who has the event
+	Until     time.Time // of a retry: the time of the next attempt
+	IsGivenUp bool      // of an event in flight
 }
 
 // Text describes the state.
 func (s *eventState) Text() string {
 	switch s.Name {
 	case stateFlight:
+		if s.IsGivenUp {
+			return "given up, still in flight at " + formatLine(s.Consumer)
+		}
 		return "in flight at " + formatLine(s.Consumer)
 	case stateRetry:
 		return fmt.Sprintf("failed %s, next attempt %s", countTimes(s.Attempts), formatWait(s.Until))
@@ -76,7 +80,7 @@ func describePending(id groupID, e *rheo.PendingEvent) eventState {
 	case e == nil:
 		return eventState{}
 	case e.Consumer != "":
-		return eventState{groupID: id, Name: stateFlight, Attempts: e.Attempts, Consumer: e.Consumer}
+		return eventState{groupID: id, Name: stateFlight, Attempts: e.Attempts, Consumer: e.Consumer, IsGivenUp: e.GivenUp}
 	case isRetry(e):
 		return eventState{groupID: id, Name: stateRetry, Attempts: e.Attempts, Error: e.LastError, Until: e.Until}
 	}

@@ -25,6 +25,7 @@ type groupPage struct {
 	BusyKeys    []*pendingEvent
 	HandlerTime time.Duration // in this process; 0 if it has no consumer of the group
 	Consumers   []consumerRow
+	Work        []workRow
 	Retries     []reasonView
 	MoreReasons int64
 	Event       *eventView // one of the events that wait for a retry
@@ -61,6 +62,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	page.Title, page.Text = describeGroup(g, page.Problems)
 	page.Strips, page.All, page.Hidden = chooseStrips(v.drawPartitions(g, pending))
 	page.Consumers = v.listConsumers(id, pending)
+	page.Work = v.listWork(id, pending)
 	retries := retriesOf(id, pending)
 	page.BusyKeys, page.HeldUp = findBusyKeys(pending)
 	page.Failing = v.listFailing(g, pending)

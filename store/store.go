@@ -22,6 +22,10 @@ type Capabilities struct {
 	// WakesHeld is true if the store marks held events, and knows the repair action [Wake]. Otherwise consumers do not ask for it, and held
 	// events come again at their own time.
 	WakesHeld bool `json:"-"`
+	// StopsHandlers is true if the store knows the repair action [GiveUpInFlight].
+	StopsHandlers bool `json:"-"`
+	// KeepsProgress is true if the store knows [Settlement].Continues. Otherwise rheo.Continue rejects the event.
+	KeepsProgress bool `json:"-"`
 }
 
 // Guarantees are the promises that differ between stores.
@@ -218,6 +222,9 @@ type Settlement struct {
 	// Held is true if the consumer has chosen the Delay, because many events like this one fail. The store marks the event, so that [Wake] can
 	// end the delay, and it may make the delay up to a second longer. The mark lasts until the next fetch of the event.
 	Held bool `json:",omitzero"`
+	// Continues is true for a release whose handler has done a part of its work. Reason then replaces the text that the store has for the event,
+	// and the strikes are cleared. Other releases change neither. It is optional: see [Capabilities].KeepsProgress.
+	Continues bool `json:",omitzero"`
 	// InTx is true if rheo.AckTx was called for the lease. Its transaction may have committed, and may even still be open. If the store
 	// can settle the lease, that transaction must not commit any more.
 	InTx bool
@@ -286,6 +293,7 @@ type PendingEvent struct {
 	LastError string    // the reason of the last failed attempt
 	Consumer  string    // who has leased it; empty if it waits
 	Until     time.Time // when the lease ends, or the next attempt is due; zero if that is at once
+	GivenUp   bool      `json:",omitzero"` // see [GiveUpInFlight]
 }
 
 // TrimRequest asks to remove the oldest events of a stream: in each partition those up to the sequence in Through, and at most Limit in all.

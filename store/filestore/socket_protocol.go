@@ -201,6 +201,7 @@ func readRequest(from io.Reader) (*request, error) {
 // sentinels has the errors that [errors.Is] still finds in the other process, by their names in the protocol.
 var sentinels = map[string]error{
 	"earlier_open":     store.ErrEarlierOpen,
+	"given_up":         store.ErrGivenUp,
 	"not_found":        rheo.ErrNotFound,
 	"invalid":          rheo.ErrInvalid,
 	"conflict":         rheo.ErrConflict,

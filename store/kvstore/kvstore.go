@@ -98,6 +98,8 @@ func (k *kvStore) Capabilities() store.Capabilities {
 
 		RecordsChanges: true,
 		WakesHeld:      true,
+		StopsHandlers:  true,
+		KeepsProgress:  true,
 	}
 }
 

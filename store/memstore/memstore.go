@@ -58,6 +58,8 @@ func (m *memStore) Capabilities() store.Capabilities {
 
 		RecordsChanges: true,
 		WakesHeld:      true,
+		StopsHandlers:  true,
+		KeepsProgress:  true,
 	}
 }
 

@@ -178,6 +178,8 @@ func (m *mongoStore) Capabilities() store.Capabilities {
 
 		RecordsChanges: true,
 		WakesHeld:      true,
+		StopsHandlers:  true,
+		KeepsProgress:  true,
 	}
 }
 

@@ -140,5 +140,7 @@ func (m *mysqlStore) Capabilities() store.Capabilities {
 
 		RecordsChanges: true,
 		WakesHeld:      true,
+		StopsHandlers:  true,
+		KeepsProgress:  true,
 	}
 }

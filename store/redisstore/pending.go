@@ -56,6 +56,7 @@ func appendPending(page []store.PendingEvent, partition, limit int, reply any) (
 		if until, _ := event[4].(int64); until > 0 {
 			e.Until = time.UnixMilli(until).UTC()
 		}
+		e.GivenUp = event[5] == int64(1)
 		page = append(page, e)
 	}
 	for sequence := replayed[0]; sequence <= replayed[1] && len(page) < limit; sequence++ {

@@ -176,6 +176,8 @@ func (rs *redisStore) Capabilities() store.Capabilities {
 
 		RecordsChanges: true,
 		WakesHeld:      true,
+		StopsHandlers:  true,
+		KeepsProgress:  true,
 	}
 }
 

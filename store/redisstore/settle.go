@@ -36,18 +36,25 @@ func newSettleCall(g *group, p *partitionLeases, testTime string, settlements []
 	args := []any{g.name, testTime}
 	alike := func(a, b int) bool {
 		x, y := &settlements[a], &settlements[b]
-		return x.Outcome == y.Outcome && x.Delay == y.Delay && x.Held == y.Held && x.Reason == y.Reason
+		return x.Outcome == y.Outcome && x.Delay == y.Delay && x.Held == y.Held && x.Reason == y.Reason && x.Continues == y.Continues
 	}
 	rest := p.leases
 	p.eachRun(alike, func(first, last heldLease) {
 		s := &settlements[first.item]
 		run := rest[:last.sequence-first.sequence+1]
 		rest = rest[len(run):]
-		args = append(args, first.token, first.sequence, last.sequence, string(s.Outcome), ceilMillis(s.Delay), formatBool(s.Held), s.Reason,
+		args = append(args, first.token, first.sequence, last.sequence, formatOutcome(s), ceilMillis(s.Delay), formatBool(s.Held), s.Reason,
 			formatAfters(run, settlements))
 	})
 	k := &g.keys[p.partition]
 	return newCall(settleScript, []string{k.log, k.state, k.reasons, k.dead, k.batches, k.strikes}, args...)
+}
+
+func formatOutcome(s *store.Settlement) string {
+	if s.Outcome == store.Release && s.Continues {
+		return "continue"
+	}
+	return string(s.Outcome)
 }
 
 // formatAfters returns the field After for each lease of a run, with spaces between them. It returns "" if none of them counts.

@@ -30,7 +30,7 @@ func PendingEvents(page []store.PendingEvent, r store.PendingRequest, partition 
 }
 
 func pendingEvent(partition int, run *ledger.Run, now int64) store.PendingEvent {
-	e := store.PendingEvent{Partition: partition, Attempts: run.Attempt, LastError: run.Reason}
+	e := store.PendingEvent{Partition: partition, Attempts: run.Attempt, LastError: run.Reason, GivenUp: run.IsGivenUp()}
 	if run.State == ledger.Leased {
 		e.Attempts-- // the last one is under way
 		if run.At > now {

@@ -56,7 +56,7 @@ func (s *Settle) findPart(partition, capacity int) *settlePart {
 }
 
 func ledgerSettlement(s *store.Settlement, ref ledger.Ref, now time.Time) ledger.Settlement {
-	out := ledger.Settlement{Ref: ref, Reason: s.Reason, After: s.After}
+	out := ledger.Settlement{Ref: ref, Reason: s.Reason, After: s.After, Continues: s.Continues}
 	if s.Delay > 0 {
 		out.NotBefore = ledger.DueAt(now.Add(s.Delay).UnixMicro(), s.Held)
 	}

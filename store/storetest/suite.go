@@ -183,6 +183,8 @@ func allGroups() []group {
 		{"deadletters", deadLetterCases()},
 		{"pending", pendingCases()},
 		{"wait", groupWaitCases()},
+		{"give-up", giveUpCases()},
+		{"progress", progressCases()},
 		{"missing", missingCases()},
 		{"restore", restoreCases()},
 		{"retention", retentionCases()},
@@ -196,7 +198,7 @@ func allGroups() []group {
 		{"due", dueCases()},
 		{"durability", append(durabilityCases(), durableScheduleCase(), durableWaitingCase())},
 		{"sharing", append(sharingCases(), sharedScheduleCase())},
-		{"transactions", slices.Concat(transactionCases(), scheduleTxCases(), lateCommitCases(), groupWaitTxCases())},
+		{"transactions", slices.Concat(transactionCases(), scheduleTxCases(), lateCommitCases(), giveUpTxCases(), groupWaitTxCases())},
 	}
 	return append(groups, group{"crowded", crowdedCases(groups)})
 }

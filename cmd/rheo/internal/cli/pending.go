@@ -92,6 +92,9 @@ func (p *eventPrinter) printPending(row *pendingRow) error {
 	if row.isBehindKey {
 		next, why = "in turn", "waits behind its key"
 	}
+	if e.Progress != "" && !e.GivenUp {
+		why = "at " + formatText(e.Progress) + "; " + why
+	}
 	titles := eventRow{fmt.Sprintf(deadLetterFormat, "PARTITION", "SEQUENCE", "NEXT ATTEMPT", "FAILED"), "TYPE", "KEY", "ID", "REASON"}
 	first := fmt.Sprintf(deadLetterFormat, strconv.Itoa(e.Partition), strconv.FormatInt(e.Sequence, 10), next, strconv.Itoa(e.Attempts))
 	return p.printRow(titles, eventRow{first, e.Type, e.Key, e.ID, why})
@@ -111,6 +114,10 @@ func formatNextAttempt(e *rheo.PendingEvent) string {
 func describePending(e *rheo.PendingEvent) string {
 	reason := formatText(e.LastError)
 	switch {
+	case e.GivenUp && e.Consumer != "":
+		return "given up; its handler still runs at " + formatText(e.Consumer)
+	case e.GivenUp:
+		return "given up; the next fetch makes the dead letter"
 	case e.Consumer != "" && e.Attempts > 0:
 		return "handled by " + formatText(e.Consumer) + "; before: " + reason
 	case e.Consumer != "":

@@ -202,54 +202,39 @@ func rangesOf(events []rheo.Event) map[int][]store.Range {
 	return ranges
 }
 
-const giveUpHelp = `Makes dead letters of events that wait for a retry, so that they are not tried
-again. Without flags, it concerns all events of the group that wait for a retry.
-With --key or --type, it also concerns those that wait without having failed,
-for example because consumers hold them back.
-
-Use "rheo redrive" if you change your mind.`
-
-func (a *app) newGiveUpCommand() *cobra.Command {
-	var filter pendingFilter
-	cmd := a.newRepairCommand("give-up", "Make dead letters of events that wait for a retry", &repair{
-		thing: "event", result: "gave up %s of stream %s in group %s", field: "given_up",
-		warning: "this makes dead letters of %s that group %s would try again",
-		ids:     &filter.ids, find: filter.findHopeless,
-		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
-			pending := make([]rheo.PendingEvent, len(events))
-			for i := range events {
-				pending[i].Event = events[i]
-			}
-			n, err := group.GiveUp(ctx, pending...)
-			return int64(n), err
-		},
-	})
-	cmd.Long = giveUpHelp
-	cmd.Example = `  rheo give-up orders billing --id 01976f3e-8a01-7000-8000-2f6b1c9d4e11`
-	filter.addFlags(cmd)
-	return cmd
-}
-
 // findDelayed returns the selected events that have failed or are put off. Only the store knows which of the latter are held back. Without a
 // filter it returns none, because the store then needs no list.
 func (f *pendingFilter) findDelayed(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
 	if f.isEmpty() {
 		return func(func(rheo.Event, error) bool) {}
 	}
-	return f.findWaiting(ctx, group, func(e *rheo.PendingEvent) bool { return !waitsForTurn(e) })
+	return f.findPending(ctx, group, func(e *rheo.PendingEvent) (isWanted bool, whyNot string) {
+		if e.Consumer != "" {
+			return false, "is in flight already"
+		}
+		return !waitsForTurn(e), "has no delay, and waits only for its turn"
+	})
 }
 
-// findHopeless returns the selected events that have failed. If the filter names keys or types, it returns all of their events that wait.
-func (f *pendingFilter) findHopeless(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
-	return f.findWaiting(ctx, group, func(e *rheo.PendingEvent) bool { return waitsForRetry(e) || len(f.keys)+len(f.types) > 0 })
-}
-
-// findWaiting returns the selected events that no consumer has, and that are wanted.
-func (f *pendingFilter) findWaiting(ctx context.Context, group *rheo.Group, isWanted func(*rheo.PendingEvent) bool) iter.Seq2[rheo.Event, error] {
+// findPending returns the selected events that are wanted. If the person has named an event that is not wanted, the error says why.
+func (f *pendingFilter) findPending(
+	ctx context.Context, group *rheo.Group, choose func(*rheo.PendingEvent) (isWanted bool, whyNot string),
+) iter.Seq2[rheo.Event, error] {
 	return func(yield func(rheo.Event, error) bool) {
 		for event, err := range group.Pending(ctx) {
-			isChosen := event.Consumer == "" && f.selectsEvent(&event) && isWanted(&event)
-			if (err != nil || isChosen) && !yield(event.Event, err) {
+			if err != nil {
+				yield(rheo.Event{}, err)
+				return
+			}
+			if !f.selectsEvent(&event) {
+				continue
+			}
+			isWanted, whyNot := choose(&event)
+			if !isWanted && len(f.ids) > 0 {
+				yield(rheo.Event{}, fmt.Errorf("nothing has changed, because the event %q %s", event.ID, whyNot))
+				return
+			}
+			if isWanted && !yield(event.Event, nil) {
 				return
 			}
 		}

@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"context"
+	"iter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rheo-go/rheo"
+)
+
+const giveUpHelp = `Makes dead letters of events that wait for a retry, so that they are not tried
+again. Without flags, it concerns all events of the group that wait for a retry.
+With --id, --key or --type, it also concerns those that wait without having
+failed, for example because consumers hold them back.
+
+With --in-flight, it also concerns events that consumers work on. The context
+of each handler ends within five seconds, and its transaction cannot commit.
+The event becomes a dead letter when the handler has returned.
+
+Use "rheo redrive" if you change your mind.`
+
+// giveUpOptions has the flags of the command.
+type giveUpOptions struct {
+	pendingFilter
+	inFlight bool
+}
+
+func (a *app) newGiveUpCommand() *cobra.Command {
+	var o giveUpOptions
+	r := &repair{
+		thing: "event", result: "gave up %s of stream %s in group %s", field: "given_up",
+		warning: "this makes dead letters of %s that group %s would try again",
+		ids:     &o.ids, find: o.findEvents, change: o.giveUp,
+	}
+	cmd := a.newRepairCommand("give-up", "Make dead letters of events that wait for a retry", r)
+	cmd.Long = giveUpHelp
+	cmd.Example = `  rheo give-up orders billing --id 01976f3e-8a01-7000-8000-2f6b1c9d4e11
+  rheo give-up exports worker --id export-17 --in-flight`
+	o.addFlags(cmd)
+	cmd.Flags().BoolVar(&o.inFlight, "in-flight", false, "also stop the handlers that work on the events")
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if o.inFlight {
+			r.warning = "this makes dead letters of %s of group %s, and stops their handlers"
+			r.result += "\nan event in flight becomes a dead letter when its handler has stopped"
+		}
+		return run(cmd, args)
+	}
+	return cmd
+}
+
+// findEvents returns the selected events that have failed. If the flags name events, keys or types, it returns all of them that wait.
+func (o *giveUpOptions) findEvents(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
+	return o.findPending(ctx, group, func(e *rheo.PendingEvent) (isWanted bool, whyNot string) {
+		if e.Consumer != "" {
+			return o.inFlight, "is in flight; to stop its handler, add --in-flight"
+		}
+		isBetweenSteps := e.Progress != ""
+		return waitsForRetry(e) || o.inFlight && isBetweenSteps || len(o.ids)+len(o.keys)+len(o.types) > 0, ""
+	})
+}
+
+func (o *giveUpOptions) giveUp(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
+	pending := make([]rheo.PendingEvent, len(events))
+	for i := range events {
+		pending[i].Event = events[i]
+	}
+	giveUp := group.GiveUp
+	if o.inFlight {
+		giveUp = group.GiveUpInFlight
+	}
+	n, err := giveUp(ctx, pending...)
+	return int64(n), err
+}

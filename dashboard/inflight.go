@@ -1,0 +1,74 @@
+package dashboard
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+const giveUpInFlight = "give-up-in-flight"
+
+var giveUpInFlightAction = action{
+	Name: giveUpInFlight, Verb: "Give up on", When: " in flight", Past: "given up", Thing: "event", IsFinal: true,
+	Explain: "The context of the handler ends within five seconds, and its transaction cannot commit. When the handler has returned, " +
+		"the event becomes a dead letter of %s. What the handler has done so far stays done.",
+	concerns: (*Dashboard).unfinished,
+	run: func(g *rheo.Group, ctx context.Context, chosen []failure) (int, error) {
+		return g.GiveUpInFlight(ctx, asPendingEvents(chosen)...)
+	},
+}
+
+// unfinished returns all pending events, because the one that a person has seen in flight may have failed or ended a step since.
+func (d *Dashboard) unfinished(ctx context.Context, s *selection) ([]failure, error) {
+	if len(s.Events) == 0 {
+		return nil, fmt.Errorf("%w: events in flight can only be selected one by one", rheo.ErrInvalid)
+	}
+	g, err := d.group(s.groupID).Info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	pending, err := d.pendingEvents(ctx, &g)
+	all := make([]failure, len(pending))
+	for i := range pending {
+		e := &pending[i]
+		all[i] = newFailure(s.groupID, &e.Event, e.Attempts, e.LastError, e.Until)
+	}
+	return all, err
+}
+
+// offerGiveUp returns the button that stops the work of a group on one event.
+func (v *view) offerGiveUp(id groupID, e *rheo.Event) offer {
+	o := v.offer(giveUpInFlight, selection{groupID: id}.only(placeOf(e)), failure{ID: e.ID})
+	o.Label = "Give up in " + id.Group + "…"
+	o.Why = "To stop the handler of " + id.Group
+	return o
+}
+
+// workRow is an event that a handler works on.
+type workRow struct {
+	*pendingEvent
+	GiveUp offer
+}
+
+// SeenFor returns for how long pages have seen the event in flight.
+func (r workRow) SeenFor() time.Duration { return time.Since(r.Seen) }
+
+// listWork returns the events that have been in flight for the longest time. An event between two steps counts as in flight.
+func (v *view) listWork(id groupID, pending []pendingEvent) []workRow {
+	const most = 5
+	var rows []workRow
+	for i := range pending {
+		if e := &pending[i]; e.Consumer != "" || e.Progress != "" && e.Until.IsZero() {
+			rows = append(rows, workRow{pendingEvent: e})
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b workRow) int { return a.Seen.Compare(b.Seen) })
+	rows = rows[:min(len(rows), most)]
+	for i := range rows {
+		rows[i].GiveUp = v.offerGiveUp(id, &rows[i].Event)
+	}
+	return rows
+}

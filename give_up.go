@@ -1,0 +1,28 @@
+package rheo
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// GiveUpInFlight is like [Group.GiveUp], but also gives up events that a consumer has now. Use it to cancel work that takes long, such as an
+// export. It returns how many events it has given up, and does not wait for their handlers.
+//
+// The context of such a handler ends within five seconds, with the cause [ErrGivenUp], and [AckTx] fails at once. The event becomes a dead letter
+// when the handler has returned, whatever it returns. Until then it stays in flight, so the next event of its key or partition does not begin.
+// If its process has ended, the event becomes a dead letter with the first fetch after its lease.
+//
+// A store of your own may not be able to do this. Then the error is [ErrUnsupported].
+func (g *Group) GiveUpInFlight(ctx context.Context, events ...PendingEvent) (int, error) {
+	const action = "give up events of"
+	if err := g.checkCall(ctx); err != nil {
+		return 0, g.wrapError(action, err)
+	}
+	if !g.stream.client.store.Capabilities().StopsHandlers {
+		return 0, g.wrapError(action, fmt.Errorf("%w: this store cannot give up events in flight; use GiveUp when they wait", ErrUnsupported))
+	}
+	n, err := g.repairEvents(ctx, store.GiveUpInFlight, placesOfPending(events))
+	return n, g.wrapError(action, err)
+}

@@ -1,0 +1,215 @@
+package storetest
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+var stopper = ability{"the repair action GiveUpInFlight", func(s *subject) bool { return s.store.Capabilities().StopsHandlers }}
+
+// These cases are about events that a person gives up while a consumer has them; see [store.GiveUpInFlight].
+func giveUpCases() []testCase {
+	cases := []testCase{
+		{name: "only the selected events are given up", run: giveUpOneOfBatch},
+		{name: "events that wait are given up, too", run: giveUpWaitingAndLeased},
+		{name: "an event whose lease has expired is a dead letter at once", run: giveUpExpired},
+		{name: "an event that is given up need not wait for the one before it", run: giveUpIgnoresAfter},
+		{name: "a redrive delivers it like any other", run: redriveGivenUp},
+		{name: "it stays given up over a restart", needs: []ability{durable}, run: givenUpOutlastsRestart},
+	}
+	for _, outcome := range []store.Outcome{store.Retry, store.Reject, store.Release} {
+		cases = append(cases, testCase{
+			name: fmt.Sprintf("the outcome %s makes the dead letter", outcome),
+			run:  func(s *subject) { settleGivenUp(s, outcome) },
+		})
+	}
+	for _, ordering := range []rheo.Ordering{rheo.OrderingKey, rheo.OrderingPartition} {
+		cases = append(cases, testCase{
+			name: fmt.Sprintf("the next event waits until the lease ends, with ordering %s", ordering),
+			run:  func(s *subject) { nextWaitsForGivenUp(s, ordering) },
+		})
+	}
+	return addNeed(stopper, cases)
+}
+
+func giveUpTxCases() []testCase {
+	return addNeed(transactions, addNeed(stopper, []testCase{
+		{name: "a transaction cannot acknowledge an event that was given up", run: ackTxOfGivenUp},
+		{name: "an event that is given up before its commit has an effect or a dead letter", run: giveUpBeforeCommit},
+	}))
+}
+
+// giveUpInFlight returns how many events of the group g it has given up.
+func (s *subject) giveUpInFlight(deliveries ...*rheo.Delivery) int {
+	s.Helper()
+	events := make([]rheo.PendingEvent, len(deliveries))
+	for i, d := range deliveries {
+		events[i].Event = d.Event
+	}
+	n, err := s.stream.Group("g").GiveUpInFlight(s.Context(), events...)
+	s.noError(err)
+	return n
+}
+
+func (s *subject) checkGivenUp(what string, err error) {
+	s.Helper()
+	s.checkError(what, err, rheo.ErrStaleLease)
+	equal(s, what+" says that the event was given up", errors.Is(err, store.ErrGivenUp), true)
+}
+
+func giveUpOneOfBatch(s *subject) {
+	s.createStream(1, "g", "other")
+	s.fillPartition(0, 3)
+	d := s.fetchNext("g", 1, 2, 3)
+	other := s.fetchNext("other", 1, 2, 3)
+	equal(s, "events given up", s.giveUpInFlight(d[1]), 1)
+	equal(s, "events given up the second time", s.giveUpInFlight(d[1]), 0)
+	pending := s.pendingEvents("g")
+	equalList(s, "given up", []bool{pending[0].GivenUp, pending[1].GivenUp, pending[2].GivenUp}, []bool{false, true, false})
+	equal(s, "its consumer", pending[1].Consumer, pending[0].Consumer)
+	equal(s, "its lease ends with the others", pending[1].Until.Sub(pending[0].Until).Abs() < time.Second, true)
+
+	results := s.settle("g", settlementsAs(store.Acknowledge, d...)...)
+	s.noError(errors.Join(results[0], results[2]))
+	s.checkGivenUp("an acknowledgement", results[1])
+	results = s.renew("g", leaseDuration, d...)
+	s.checkGivenUp("a renewal", results[1])
+	equal(s, "a finished event counts as given up", errors.Is(results[2], store.ErrGivenUp), false)
+	s.checkDeadLetters("g")
+	s.release(d[1])
+	s.checkDeadLetters("g", 2)
+	s.ack(other...)
+}
+
+func settleGivenUp(s *subject, outcome store.Outcome) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	d := s.fetchNext("g", 1)
+	s.giveUpInFlight(d...)
+	s.settleAll(store.Settlement{Outcome: outcome, Reason: "context canceled"}, d)
+	letter := s.checkDeadLetters("g", 1)[0]
+	equal(s, "reason", letter.Reason, ledger.ReasonGivenUp)
+	equal(s, "attempts", letter.Attempts, 1)
+	s.checkError("a second settlement", s.trySettle(s.store, store.Settlement{Outcome: outcome}, d...), rheo.ErrStaleLease)
+	s.fetchAll("g")
+	equal(s, "lag", s.groupLag("g"), 0)
+}
+
+func giveUpWaitingAndLeased(s *subject) {
+	s.createStream(1, "g")
+	const failing = 300 // so many that a store may keep them in rows
+	s.fillPartition(0, failing)
+	s.retry("down", time.Hour, s.fetchEvents("g", failing)...)
+	s.fillPartition(0, 2)
+	d := s.fetchNext("g", failing+1)
+	equal(s, "events given up", s.repair("g", store.GiveUpInFlight, nil), failing+1)
+	equal(s, "dead letters", len(s.deadLetters("g")), failing)
+	s.release(d...)
+	s.ack(s.fetchAll("g", failing+2)...)
+	equal(s, "dead letters in the end", len(s.deadLetters("g")), failing+1)
+	equal(s, "lag", s.groupLag("g"), 0)
+}
+
+func giveUpExpired(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 3)
+	d := s.fetchNext("g", 1, 2, 3)
+	s.giveUpInFlight(d[2])
+	s.expireLeases()
+	equal(s, "events given up", s.giveUpInFlight(d...), 3)
+	equal(s, "reason", s.checkDeadLetters("g", 1, 2, 3)[0].Reason, ledger.ReasonGivenUp)
+	s.checkError("a late acknowledgement", s.tryAck(s.store, d[:2]...), rheo.ErrStaleLease)
+	s.fetchAll("g")
+}
+
+func giveUpIgnoresAfter(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingPartition})
+	s.fillPartition(0, 3)
+	d := s.fetchNext("g", 1, 2, 3)
+	s.giveUpInFlight(d[1])
+	s.noError(errors.Join(s.settle("g",
+		store.Settlement{Lease: d[1].Lease, Outcome: store.Reject, After: 1},
+		store.Settlement{Lease: d[2].Lease, Outcome: store.Acknowledge, After: 2},
+	)...))
+	s.checkDeadLetters("g", 2)
+}
+
+func nextWaitsForGivenUp(s *subject, ordering rheo.Ordering) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: ordering})
+	s.appendEvents(rheo.Event{Key: "acme"})
+	d := s.fetchNext("g", 1)
+	s.appendEvents(rheo.Event{Key: "acme"})
+	s.giveUpInFlight(d...)
+	for range 3 {
+		s.clock.Advance(leaseDuration / 2)
+		s.fetchAll("g")
+		s.checkGivenUp("a renewal", s.renew("g", leaseDuration, d...)[0])
+	}
+	s.checkDeadLetters("g")
+
+	s.expireLeases()
+	next, report := s.fetchReport("g", store.FetchRequest{Max: 10})
+	equal(s, "dead letters in the report", len(report.Dead), 1)
+	equal(s, "reason in the report", report.Dead[0].Reason, ledger.ReasonGivenUp)
+	equal(s, "reason", s.checkDeadLetters("g", 1)[0].Reason, ledger.ReasonGivenUp)
+	equalList(s, "events after the lease", sequencesOf(append(next, s.fetchEvents("g", 10)...)), []int64{2})
+}
+
+func redriveGivenUp(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	old := s.fetchNext("g", 1)
+	s.giveUpInFlight(old...)
+	s.release(old...)
+	s.repair("g", store.Redrive, nil)
+	s.fetchNext("g", 1)
+	s.checkError("the old lease", s.trySettle(s.store, store.Settlement{Outcome: store.Release}, old...), rheo.ErrStaleLease)
+	s.expireLeases()
+	s.ack(s.fetchNext("g", 1)...)
+	s.checkDeadLetters("g")
+}
+
+func givenUpOutlastsRestart(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 2)
+	s.giveUpInFlight(s.fetchNext("g", 1, 2)[0])
+	s.reopenStore()
+	s.expireLeases()
+	s.ack(s.fetchAll("g", 2)...)
+	equal(s, "reason", s.checkDeadLetters("g", 1)[0].Reason, ledger.ReasonGivenUp)
+}
+
+func ackTxOfGivenUp(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 2)
+	d := s.fetchNext("g", 1, 2)
+	s.giveUpInFlight(d[0])
+	equal(s, "the transaction of the event has committed", s.commitAck(d[0]), false)
+	equal(s, "the transaction of its neighbour has committed", s.commitAck(d[1]), true)
+	s.checkDeadLetters("g", 1)
+	equal(s, "lag", s.groupLag("g"), 0)
+}
+
+// A store may refuse the commit or accept it. Stores that lock the ledger let the person wait for the transaction.
+func giveUpBeforeCommit(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	d := s.fetchNext("g", 1)
+	tx := s.beginTx()
+	s.noError(s.settleTx(tx, store.Acknowledge, d...)[0])
+	if s.takesOverDuringTx() {
+		s.giveUpInFlight(d...)
+	}
+	hasCommitted := tx.Commit() == nil
+	s.giveUpInFlight(d...)
+	s.settle("g", store.Settlement{Lease: d[0].Lease, Outcome: store.Reject, InTx: true})
+	equal(s, "the event is a dead letter", len(s.deadLetters("g")) == 1, !hasCommitted)
+	equal(s, "lag", s.groupLag("g"), 0)
+}

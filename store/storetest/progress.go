@@ -1,0 +1,128 @@
+package storetest
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+var progressKeeper = ability{"Settlement.Continues", func(s *subject) bool { return s.store.Capabilities().KeepsProgress }}
+
+// These cases are about [rheo.Continue].
+func progressCases() []testCase {
+	return addNeed(progressKeeper, []testCase{
+		{name: "the progress outlasts failures and crashes", run: progressOutlastsFailures},
+		{name: "each step clears the strikes", run: stepClearsStrikes},
+		{name: "the progress lasts over a restart", needs: []ability{durable}, run: progressOutlastsRestart},
+		{name: "a replay and a redrive start from the beginning", run: replayForgetsProgress},
+		{name: "an erasure removes the progress", run: eraseRemovesProgress},
+		{name: "the next event of the key waits for the last step", run: keyWaitsForLastStep},
+	})
+}
+
+// handleNext receives one event of the group g as a user does, and settles it with the result.
+func (s *subject) handleNext(result error) *rheo.Delivery {
+	s.Helper()
+	receiver := rheo.NewReceiver(s.stream.Group("g"), nil)
+	defer func() { _ = receiver.Close() }()
+	deliveries, err := receiver.Receive(s.Context(), 1)
+	s.noError(err)
+	s.noError(receiver.Settle(s.Context(), result, deliveries...))
+	return deliveries[0]
+}
+
+func progressOutlastsFailures(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	longest := strings.Repeat("é", rheo.MaxProgressBytes/2)
+	equal(s, "progress at first", s.handleNext(rheo.Continue("page 1")).Progress, "")
+	equal(s, "progress after a step", s.handleNext(rheo.Release(0)).Progress, "page 1")
+	d := s.handleNext(rheo.RetryAfter(0, errors.New("down")))
+	equal(s, "progress after a release", d.Progress, "page 1")
+	equal(s, "attempt after a step", d.Attempt, 1)
+	equal(s, "error after a step", d.LastError, "")
+	equal(s, "progress after a failure", s.handleNext(rheo.Continue(longest)).Progress, "page 1")
+
+	s.fetchNext("g", 1)
+	s.expireLeases()
+	pending := s.pendingEvents("g")[0]
+	equal(s, "progress of the pending event", pending.Progress, longest)
+	equal(s, "its error", pending.LastError, "down")
+	d = s.handleNext(rheo.RetryAfter(0, errors.New(strings.Repeat("ü", store.MaxReasonBytes))))
+	equal(s, "progress after a crash", d.Progress, longest)
+	equal(s, "attempt after a crash", d.Attempt, 2)
+	equal(s, "progress after a long error", s.handleNext(nil).Progress, longest)
+	equal(s, "lag", s.groupLag("g"), 0)
+}
+
+// Work that takes days meets more crashes than one event may cause.
+func stepClearsStrikes(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	for range 3 {
+		s.fetchNext("g", 1)
+		s.expireLeases()
+		s.settleAll(store.Settlement{Outcome: store.Release, Continues: true}, s.fetchNext("g", 1))
+	}
+}
+
+func progressOutlastsRestart(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	s.handleNext(rheo.Continue("page 1"))
+	s.fetchNext("g", 1)
+	s.reopenStore()
+	s.expireLeases()
+	equal(s, "progress", s.handleNext(nil).Progress, "page 1")
+}
+
+func replayForgetsProgress(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 1})
+	s.fillPartition(0, 1)
+	s.handleNext(rheo.Continue("page 1"))
+	s.handleNext(nil)
+	s.replay("g", sequencesFrom(1))
+	equal(s, "progress after a replay", s.handleNext(rheo.Continue("page 1")).Progress, "")
+
+	s.handleNext(errors.New("down"))
+	equal(s, "reason after the last attempt", s.checkDeadLetters("g", 1)[0].Reason, "down")
+	s.repair("g", store.Redrive, nil)
+	equal(s, "progress after a redrive", s.handleNext(rheo.Continue("page 1")).Progress, "")
+
+	s.repair("g", store.GiveUp, nil)
+	equal(s, "reason after GiveUp", s.checkDeadLetters("g", 1)[0].Reason, ledger.ReasonGivenUp)
+}
+
+func eraseRemovesProgress(s *subject) {
+	s.createStream(1, "g")
+	s.appendEvents(rheo.Event{Key: "ann"})
+	s.handleNext(rheo.Continue("ann@example.com"))
+	running := s.fetchNext("g", 1)
+	_, err := s.stream.EraseKeys(s.Context(), "ann")
+	s.noError(err)
+	late := store.Settlement{Outcome: store.Release, Continues: true, Reason: "ann@example.com"}
+	s.checkError("a step that ends after the erasure", s.trySettle(s.store, late, running...), rheo.ErrStaleLease)
+	equal(s, "pending events in the store", len(s.readPendingPages("g", 10)), 0)
+	s.checkDeadLetters("g")
+}
+
+func keyWaitsForLastStep(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	const others = 300 // so many that a store may keep the events in rows
+	s.appendEvents(make([]rheo.Event, others)...)
+	s.retry("down", time.Hour, s.fetchEvents("g", others)...)
+	s.appendEvents(rheo.Event{ID: "export", Key: "acme"}, rheo.Event{ID: "mail", Key: "acme"})
+	s.handleNext(rheo.Continue("page 1"))
+	s.handleNext(rheo.RetryAfter(time.Minute, errors.New("down")))
+	s.appendEvents(newEvent("free"))
+	equal(s, "event while the export waits", s.handleNext(nil).ID, "free")
+	s.clock.Advance(2 * time.Minute)
+	equal(s, "progress", s.handleNext(nil).Progress, "page 1")
+	equal(s, "event after the last step", s.handleNext(nil).ID, "mail")
+}
