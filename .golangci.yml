@@ -73,7 +73,7 @@ linters:
         - pattern: ^context\.(Background|TODO)$
           msg: take the caller's ctx; for work that must outlive its end, context.WithoutCancel and a deadline
     funlen:
-      lines: 60
+      lines: 80
       statements: -1 # lines are enough
       ignore-comments: true
     gocritic:

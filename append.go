@@ -112,7 +112,8 @@ func (s *Stream) appendInto(
 	if err != nil {
 		return nil, 0, err
 	}
-	if stored, duplicates, err = s.storeEvents(ctx, into, r, partition, events, metadata); !errors.Is(err, ErrNotFound) {
+	stored, duplicates, err = s.storeEvents(ctx, into, r, partition, events, metadata)
+	if !errors.Is(err, ErrNotFound) {
 		return stored, duplicates, err
 	}
 	info, err := s.readInfo(ctx, into)
@@ -187,7 +188,8 @@ func checkRepeatedIDs(given, prepared []Event) error {
 // prepareEvent fills in what the caller left out, adds metadata, checks everything, and chooses the partition.
 func (s *Stream) prepareEvent(e *Event, partition, partitions int, metadata map[string]string) error {
 	now := time.Now()
-	e.Stream, e.Sequence = s.name, 0
+	e.Stream = s.name
+	e.Sequence = 0
 	if e.Timestamp.IsZero() {
 		e.Timestamp = now
 	}

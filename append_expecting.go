@@ -61,13 +61,16 @@ func (s *Stream) appendExpecting(
 		r := store.AppendRequest{Stream: s.name, Partitions: info.Config.Partitions, Expected: map[int]int64{partition: end}, OnlyKey: key}
 		stored, duplicates, err = s.storeEvents(ctx, s.client.store, r, partition, events, metadata)
 		if errors.Is(err, ErrNotFound) && !isRepeated { // the store has remembered a deleted stream
-			isRepeated, events = true, stored
+			isRepeated = true
+			events = stored
 			continue
 		}
 		if !errors.Is(err, store.ErrOtherLast) {
 			return stored, duplicates, err
 		}
-		seen, events = end, stored // they have IDs now
+		// they have IDs now
+		seen = end
+		events = stored
 	}
 }
 

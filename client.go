@@ -173,7 +173,8 @@ func (c *Client) forgetRun(r *run) (unused *maintenance) {
 	c.allRuns.remove(r)
 	c.outages.removeRun(r)
 	if len(c.running) == 0 {
-		unused, c.maintenance = c.maintenance, nil
+		unused = c.maintenance
+		c.maintenance = nil
 	}
 	return unused
 }

@@ -78,7 +78,8 @@ func (s *savedHolds) isEmpty() bool { return len(s.holds) == 0 && s.checkAt.IsZe
 
 // saveIfDue keeps the store's copy of the holds current. It returns when to call it again, or zero if there is nothing left to do.
 func (h *holder) saveIfDue(ctx context.Context) time.Time {
-	s, now := &h.saved, time.Now()
+	s := &h.saved
+	now := time.Now()
 	switch {
 	case s.checkAt.IsZero(): // a hold that ends at once is not worth a write
 		s.checkAt = now.Add(checkHoldsTime)

@@ -52,9 +52,11 @@ func (r *consumerRun) startWorkers(handling context.Context) {
 // startWorker starts a worker that ends when the queue is closed and empty.
 func (r *consumerRun) startWorker(handling context.Context) {
 	w := newWorker(handling, r)
-	ready, handle := r.queue, r.handleInOrder
+	ready := r.queue
+	handle := r.handleInOrder
 	if r.collector != nil {
-		ready, handle = r.collector.ready, r.handleBatches
+		ready = r.collector.ready
+		handle = r.handleBatches
 	}
 	go func() {
 		r.demand.addWorking(1)
@@ -102,7 +104,9 @@ func (w *worker) wasReplaced() bool {
 func (w *worker) beginCall(cancel context.CancelCauseFunc, leases ...*heldLease) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.cancel, w.leases, w.isOvertime = cancel, append(w.leases[:0], leases...), false
+	w.cancel = cancel
+	w.leases = append(w.leases[:0], leases...)
+	w.isOvertime = false
 	w.startTimer(w.run.overtime.limit)
 }
 

@@ -99,7 +99,8 @@ func (f *Filter) checkSelection(advice string) error {
 		}
 	}
 	for _, c := range f.Where {
-		switch p, err := c.parse(); {
+		p, err := c.parse()
+		switch {
 		case err != nil:
 			return err
 		case p.Op == "in" && len(p.Values) == 0 && !reflect.ValueOf(c.Value).IsNil():
@@ -280,7 +281,8 @@ func parseScalar(about string, value any) (any, error) {
 	case json.Number:
 		return parseNumber(about, value)
 	}
-	switch v := reflect.ValueOf(value); {
+	v := reflect.ValueOf(value)
+	switch {
 	case v.CanInt():
 		return json.Number(strconv.FormatInt(v.Int(), 10)), nil
 	case v.CanUint():

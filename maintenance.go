@@ -60,7 +60,8 @@ func (m *maintenance) stop() {
 }
 
 func (m *maintenance) run(ctx context.Context) {
-	keepAlive, trim := time.NewTimer(0), time.NewTimer(0)
+	keepAlive := time.NewTimer(0)
+	trim := time.NewTimer(0)
 	defer keepAlive.Stop()
 	defer trim.Stop()
 	for {
@@ -107,7 +108,8 @@ func (m *maintenance) trimStreams(ctx context.Context) time.Duration {
 // trimStream removes old events from a stream, unless it cannot have any yet. It returns the time until the next round.
 func (m *maintenance) trimStream(ctx context.Context, info *StreamInfo) (wait time.Duration) {
 	wait = keepAliveInterval
-	switch before := m.trimmed[info.Name]; {
+	before := m.trimmed[info.Name]
+	switch {
 	case !slices.Equal(info.Last, before.last) || info.Config != before.config:
 		wait = trimInterval
 	case time.Now().Before(before.restsUntil):
@@ -121,7 +123,9 @@ func (m *maintenance) trimStream(ctx context.Context, info *StreamInfo) (wait ti
 		})
 		switch {
 		case removed > 0 && ctx.Err() != nil:
-			wait, err = 0, nil // there was more to remove than the time of a call allows
+			// there was more to remove than the time of a call allows
+			wait = 0
+			err = nil
 		case removed > 0:
 			wait = trimInterval
 		case err == nil:

@@ -84,7 +84,8 @@ func (s *observedStore) Append(ctx context.Context, r store.AppendRequest, event
 		stored, duplicates, err = s.Store.Append(ctx, r, events)
 		return stored, err
 	}, func(stored []Event, result *observe.Result) {
-		result.Count, result.Duplicates = countAppended(stored, duplicates, result.Err), duplicates
+		result.Count = countAppended(stored, duplicates, result.Err)
+		result.Duplicates = duplicates
 	})
 	return stored, duplicates, err
 }

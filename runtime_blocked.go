@@ -30,12 +30,14 @@ func (r *run) lookAtGroup(ctx context.Context) {
 func (r *run) recordBlocked(ctx context.Context, partitions []PartitionInfo) {
 	var began, ended []int
 	reason := ""
-	before, now := r.blocked.blocked, make(map[int]bool)
+	before := r.blocked.blocked
+	now := make(map[int]bool)
 	for i := range partitions {
 		p := &partitions[i]
 		switch {
 		case p.Blocked != "" && !before[p.Partition]:
-			began, reason = append(began, p.Partition), p.Blocked
+			began = append(began, p.Partition)
+			reason = p.Blocked
 		case p.Blocked == "" && before[p.Partition]:
 			ended = append(ended, p.Partition)
 		}

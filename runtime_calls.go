@@ -139,7 +139,8 @@ func (l *outageLog) noteFailure(ctx context.Context, r *run, operation string, e
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.runs) == 0 {
-		l.runs, l.began = make(map[*run]bool), time.Now()
+		l.runs = make(map[*run]bool)
+		l.began = time.Now()
 		l.logger.LogAttrs(ctx, slog.LevelWarn, "the store fails; consumers try again until it works",
 			slog.String("operation", operation), slog.String("reason", reasonOf(err)), slog.Any("error", err))
 	}

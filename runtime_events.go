@@ -73,7 +73,9 @@ func (l *eventLog) writeWaiting(ctx context.Context) {
 // write writes one line. The caller holds the lock.
 func (l *eventLog) write(ctx context.Context, line *eventLine) {
 	l.written = time.Now()
-	message, reason, e := l.one, line.reason, &line.event
+	message := l.one
+	reason := line.reason
+	e := &line.event
 	attrs := make([]slog.Attr, 0, 8)
 	if line.count > 1 {
 		message = l.many
@@ -156,7 +158,9 @@ func (r *reporter) reportDeadLetters(ctx context.Context, line eventLine) {
 		return
 	}
 	notice := r.notice
-	notice.Kind, notice.Count, notice.Event = observe.DeadLetter, line.count, line.event
+	notice.Kind = observe.DeadLetter
+	notice.Count = line.count
+	notice.Event = line.event
 	r.observer.Notice(ctx, notice)
 }
 

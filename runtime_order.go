@@ -66,7 +66,8 @@ func (b *orderedBatch) removeOne() (last bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.left--
-	if last = b.left == 0; last {
+	last = b.left == 0
+	if last {
 		b.leases = nil
 	}
 	return last

@@ -104,7 +104,8 @@ func (r *renewer) renewLeases(ctx context.Context, leases []*heldLease) (failure
 			r.run.stopGivenUp(leases[i], err)
 		case err == nil, isLost(err) && (leases[i].ackedTx.Load() || leases[i].isDecided()): // it may just have been settled
 		case isLost(err):
-			lost, reasons = append(lost, leases[i]), append(reasons, err)
+			lost = append(lost, leases[i])
+			reasons = append(reasons, err)
 		case failure == nil:
 			failure = err
 		}

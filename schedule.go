@@ -81,7 +81,8 @@ func (s *Stream) withPartitions(ctx context.Context, in Store, do func(partition
 	if err != nil {
 		return err
 	}
-	if err = do(partitions); !errors.Is(err, ErrNotFound) {
+	err = do(partitions)
+	if !errors.Is(err, ErrNotFound) {
 		return err
 	}
 	s.client.partitions.Delete(s.name)
@@ -128,7 +129,8 @@ func (s *Stream) prepareScheduled(ctx context.Context, events []ScheduledEvent, 
 	if s.client.injector != nil {
 		metadata = s.client.injector.Inject(ctx)
 	}
-	prepared, now := slices.Clone(events), time.Now()
+	prepared = slices.Clone(events)
+	now := time.Now()
 	for i := range prepared {
 		e := &prepared[i]
 		err := cmp.Or(s.prepareEvent(&e.Event, 0, partitions, metadata), checkDueTime(e.At, now))
@@ -140,7 +142,8 @@ func (s *Stream) prepareScheduled(ctx context.Context, events []ScheduledEvent, 
 			e.Timestamp = time.Time{}
 		}
 		e.At = storedTime(e.At.Add(time.Microsecond - 1)) // rounded up, so that it is never early
-		e.Partition, e.Version = partitionOf(cmp.Or(e.Key, e.Name), partitions), s.client.ids.next(now)
+		e.Partition = partitionOf(cmp.Or(e.Key, e.Name), partitions)
+		e.Version = s.client.ids.next(now)
 		if events[i].ID != "" {
 			withID = append(withID, *e)
 		}
@@ -166,7 +169,8 @@ func lastOfEachName(events []ScheduledEvent) []ScheduledEvent {
 	seen := make(map[[2]string]bool, len(events))
 	for _, e := range slices.Backward(events) {
 		if name := [2]string{e.Key, e.Name}; e.Sequence == 0 && !seen[name] {
-			seen[name], kept = true, append(kept, e)
+			seen[name] = true
+			kept = append(kept, e)
 		}
 	}
 	slices.Reverse(kept)
@@ -298,7 +302,8 @@ func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]
 			if err != nil || len(page) == 0 {
 				return
 			}
-			r.AfterTime, r.AfterVersion = page[len(page)-1].At, page[len(page)-1].Version
+			r.AfterTime = page[len(page)-1].At
+			r.AfterVersion = page[len(page)-1].Version
 			page = slices.DeleteFunc(page, func(e ScheduledEvent) bool {
 				e.setTimestamp(e.At)
 				return !meetsAll(where, &e.Event)
@@ -331,7 +336,8 @@ func (s *Stream) eraseScheduled(ctx context.Context, filter Filter) (erased int6
 			return erased, err
 		}
 		ids, err := scheduler.Unschedule(ctx, store.ScheduleRequest{Stream: s.name}, page)
-		if erased += int64(len(ids)); err != nil {
+		erased += int64(len(ids))
+		if err != nil {
 			return erased, err
 		}
 	}
@@ -349,11 +355,13 @@ func (s *Stream) describeScheduled(ctx context.Context) (info ScheduleInfo, err 
 	if err != nil {
 		return ScheduleInfo{}, err
 	}
-	if info.Waiting, err = scheduler.CountScheduled(ctx, s.name); err != nil || info.Waiting == 0 {
+	info.Waiting, err = scheduler.CountScheduled(ctx, s.name)
+	if err != nil || info.Waiting == 0 {
 		return ScheduleInfo{}, err
 	}
 	next, now, err := scheduler.NextScheduled(ctx, []string{s.name})
-	if info.Next = next[s.name]; err != nil || info.Next.IsZero() {
+	info.Next = next[s.name]
+	if err != nil || info.Next.IsZero() {
 		return ScheduleInfo{}, err
 	}
 	info.Late = max(0, now.Sub(info.Next))

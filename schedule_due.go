@@ -55,7 +55,8 @@ func (d *dueEvents) appendPages(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 		page = untilRepeatedID(page)
-		first, last := page[0].Version, page[len(page)-1]
+		first := page[0].Version
+		last := page[len(page)-1]
 		before := d.appended
 		if err := d.appendPage(ctx, page); err != nil {
 			return false, err
@@ -65,7 +66,8 @@ func (d *dueEvents) appendPages(ctx context.Context) (more bool, err error) {
 		} else if isHeld, err := d.stillWaits(ctx, r, first); !isHeld {
 			return true, err
 		}
-		r.AfterTime, r.AfterVersion = last.At, last.Version
+		r.AfterTime = last.At
+		r.AfterVersion = last.Version
 	}
 	return true, nil
 }
@@ -96,7 +98,8 @@ func (d *dueEvents) appendPage(ctx context.Context, page []ScheduledEvent) error
 	}
 	for len(page) > 0 {
 		n, conflict := d.scheduler.AppendScheduled(ctx, d.stream.name, page)
-		if d.appended += n; !errors.Is(conflict, ErrConflict) {
+		d.appended += n
+		if !errors.Is(conflict, ErrConflict) {
 			return conflict
 		}
 		rest, err := d.dropConflicts(ctx, page)
@@ -183,9 +186,11 @@ func (c *Client) appendDueOnce(ctx context.Context, scheduler Scheduler) (wait t
 			wait = min(wait, max(minDueWait, first.Sub(now)))
 			continue
 		}
-		due, more := dueEvents{stream: c.Stream(name), now: now, first: first}, false
+		due := dueEvents{stream: c.Stream(name), now: now, first: first}
+		more := false
 		limited, cancel := context.WithTimeout(ctx, maxCallTime)
-		if due.scheduler, err = due.stream.findScheduler(ctx, c.ownStore, ""); err == nil {
+		due.scheduler, err = due.stream.findScheduler(ctx, c.ownStore, "")
+		if err == nil {
 			more, err = due.appendPages(limited)
 		}
 		cancel()

@@ -141,7 +141,8 @@ func (s *search) takeRanges(ranges map[int]store.Range) (taken []*marks.Candidat
 			continue
 		}
 		part := *c
-		part.First, part.Last = max(c.First, r.From), min(c.Last, r.To)
+		part.First = max(c.First, r.From)
+		part.Last = min(c.Last, r.To)
 		taken = append(taken, &part)
 		if r.From <= c.First {
 			c.First = part.Last + 1

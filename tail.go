@@ -95,11 +95,13 @@ func (t *tail) run(ctx context.Context, filter Filter) error {
 			}
 			wait = storeBackoff.delay(failures)
 		case errors.Is(err, errLogWentBack) && (doubtSince.IsZero() || time.Since(doubtSince) < doubtTime):
-			doubtSince, wait = cmp.Or(doubtSince, time.Now()), doubtTime
+			doubtSince = cmp.Or(doubtSince, time.Now())
+			wait = doubtTime
 		case err != nil:
 			return err
 		default:
-			failures, doubtSince = 0, time.Time{}
+			failures = 0
+			doubtSince = time.Time{}
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -142,12 +144,14 @@ func (t *tail) readNew(ctx context.Context) (left bool, err error) {
 		if !t.yieldPage(partition, page) {
 			return true, nil
 		}
-		if behind = behind[1:]; more && t.after[partition] < info.Last[partition] {
+		behind = behind[1:]
+		if more && t.after[partition] < info.Last[partition] {
 			behind = append(behind, partition)
 		}
 	}
 	if time.Since(t.checkedAt) >= checkInterval {
-		t.checked, t.checkedAt = (t.checked+1)%len(t.after), time.Now()
+		t.checked = (t.checked + 1) % len(t.after)
+		t.checkedAt = time.Now()
 	}
 	return false, nil
 }
@@ -161,7 +165,8 @@ func (t *tail) start(ctx context.Context, info *StreamInfo) (err error) {
 			t.after[partition] = first - 1
 		}
 	}
-	t.streamID, t.read = info.ID, make([]eventMark, len(t.after))
+	t.streamID = info.ID
+	t.read = make([]eventMark, len(t.after))
 	if !t.at.hasOnlySequences() { // else it keeps its form, which older versions can read
 		t.savedID = info.ID
 	}
@@ -218,7 +223,8 @@ func (t *tail) readPage(ctx context.Context, partition int) (page []Event, more 
 // yieldPage reports whether the caller wants more.
 func (t *tail) yieldPage(partition int, page []Event) bool {
 	for i := range page {
-		t.after[partition], t.read[partition] = page[i].Sequence, markOf(&page[i])
+		t.after[partition] = page[i].Sequence
+		t.read[partition] = markOf(&page[i])
 		if !meetsAll(t.where, &page[i]) {
 			continue
 		}

@@ -28,7 +28,8 @@ func (s *idSource) next(now time.Time) string {
 	const second = 1000 << 12
 	at := toUUIDTicks(now)
 	for {
-		last, mine := s.last.Load(), at
+		last := s.last.Load()
+		mine := at
 		if last >= at && last-at < second {
 			mine = last + 1
 		}
@@ -50,6 +51,9 @@ func formatUUID(at uint64) string {
 	hex.Encode(s[14:18], b[6:8])
 	hex.Encode(s[19:23], b[8:10])
 	hex.Encode(s[24:], b[10:])
-	s[8], s[13], s[18], s[23] = '-', '-', '-', '-'
+	s[8] = '-'
+	s[13] = '-'
+	s[18] = '-'
+	s[23] = '-'
 	return string(s[:])
 }

@@ -61,7 +61,8 @@ func runStatement(ctx context.Context, url, statement string) error {
 		return err
 	}
 	_, err = conn.Exec(ctx, statement)
-	if closed := conn.Close(ctx); err == nil {
+	closed := conn.Close(ctx)
+	if err == nil {
 		err = closed
 	}
 	return err

@@ -55,7 +55,8 @@ func (s *goChannelSession) Subscribe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.messages, s.window = messages, make(chan struct{}, goChannelWindow)
+	s.messages = messages
+	s.window = make(chan struct{}, goChannelWindow)
 	return nil
 }
 

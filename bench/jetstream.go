@@ -178,7 +178,8 @@ func (s *jetStreamSession) Consume(ctx context.Context, limit int, handle func([
 	if messages, err = s.consumer.Fetch(1, jetstream.FetchContext(ctx)); err != nil {
 		return 0, err
 	}
-	if n, err = ackAll(messages, handle); n > 0 {
+	n, err = ackAll(messages, handle)
+	if n > 0 {
 		return n, err
 	}
 	return 0, errors.Join(err, ctx.Err())

@@ -273,7 +273,8 @@ func runWorkers(ctx context.Context, workers []worker) error {
 	var running sync.WaitGroup
 	for i, work := range workers {
 		running.Go(func() {
-			if errs[i] = work(ctx); errs[i] != nil {
+			errs[i] = work(ctx)
+			if errs[i] != nil {
 				cancel()
 			}
 		})

@@ -47,13 +47,15 @@ func OpenBacklogs(ctx context.Context, dir string, postgres, redis Server, event
 			if err != nil {
 				return all, err
 			}
-			b.closers, newStore = []io.Closer{db}, func() rheo.Store { return pgstore.New(db.pool, nil) }
+			b.closers = []io.Closer{db}
+			newStore = func() rheo.Store { return pgstore.New(db.pool, nil) }
 		case "redis":
 			db, err := openRedis(ctx, redis, poolSize)
 			if err != nil {
 				return all, err
 			}
-			b.closers, newStore = []io.Closer{db}, func() rheo.Store { return redisstore.New(db.client, nil) }
+			b.closers = []io.Closer{db}
+			newStore = func() rheo.Store { return redisstore.New(db.client, nil) }
 		}
 		if err := b.fillStream(ctx, newStore, events); err != nil {
 			return all, err
@@ -69,12 +71,14 @@ func (b *Backlog) fillStream(ctx context.Context, newStore func() rheo.Store, n 
 		if session, err = openRheo(ctx, newStore(), partitions); err != nil {
 			return err
 		}
-		b.streams, b.closers = append(b.streams, session.stream), slices.Insert(b.closers, 0, io.Closer(session))
+		b.streams = append(b.streams, session.stream)
+		b.closers = slices.Insert(b.closers, 0, io.Closer(session))
 	}
 	b.events = n
 	events := makeEvents(n)
 	for i := range events {
-		if events[i].Key = ""; b.Keys > 0 {
+		events[i].Key = ""
+		if b.Keys > 0 {
 			events[i].Key = fmt.Sprint("customer-", rand.IntN(b.Keys))
 		}
 	}
@@ -100,7 +104,8 @@ func (b *Backlog) Measure(ctx context.Context, ordering rheo.Ordering, clients i
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	var total atomic.Int64
-	handled, consumers := make([]atomic.Int64, clients), make([]worker, clients)
+	handled := make([]atomic.Int64, clients)
+	consumers := make([]worker, clients)
 	for i := range consumers {
 		consumers[i] = rheo.NewConsumer(b.streams[i].Group(group.Name()), func(context.Context, *rheo.Delivery) error {
 			handled[i].Add(1)
@@ -112,7 +117,8 @@ func (b *Backlog) Measure(ctx context.Context, ordering rheo.Ordering, clients i
 	}
 	start := time.Now()
 	err = runWorkers(running, consumers)
-	rate, smallestShare = float64(b.events)/time.Since(start).Seconds(), 1
+	rate = float64(b.events) / time.Since(start).Seconds()
+	smallestShare = 1
 	for i := range handled {
 		smallestShare = min(smallestShare, float64(handled[i].Load())/float64(b.events))
 	}

@@ -115,8 +115,9 @@ func (o *Outbox) Measure(ctx context.Context, workloads ...OutboxWorkload) (resu
 	if o.consume != nil {
 		workers = append(workers, o.consume)
 	}
-	if err := runWorkers(ctx, workers); len(results) < len(workloads) {
-		return nil, err
+	runErr := runWorkers(ctx, workers)
+	if len(results) < len(workloads) {
+		return nil, runErr
 	}
 	return results, nil
 }
@@ -136,7 +137,8 @@ func (o *Outbox) measureWorkload(ctx context.Context, w OutboxWorkload) (result 
 var outboxText = strings.Repeat("x", 176)
 
 func (o *Outbox) placeOrders(ctx context.Context, w OutboxWorkload, duration time.Duration) (perSecond float64, err error) {
-	start, before := time.Now(), o.placed.Load()
+	start := time.Now()
+	before := o.placed.Load()
 	write := func(ctx context.Context) error {
 		for ok := true; ok; ok = time.Since(start) < duration {
 			order := o.placed.Add(1)
@@ -153,11 +155,13 @@ func (o *Outbox) placeOrders(ctx context.Context, w OutboxWorkload, duration tim
 	if err := runWorkers(ctx, slices.Repeat([]worker{write}, w.Writers)); err != nil {
 		return 0, err
 	}
-	end, handled := time.Now(), o.handled.Load()
+	end := time.Now()
+	handled := o.handled.Load()
 	if o.consume != nil {
 		err = pollWhile(ctx, func(again *bool) error {
 			if n := o.handled.Load(); n > handled {
-				end, handled = time.Now(), n
+				end = time.Now()
+				handled = n
 			}
 			*again = handled+o.missing < o.placed.Load() && time.Since(end) < outboxPatience
 			return nil

@@ -47,7 +47,8 @@ func (o *Outbox) useSQL(ctx context.Context, db *sql.DB, open openSQLOutbox) err
 		if err != nil {
 			return err
 		}
-		if _, err = tx.ExecContext(ctx, "INSERT INTO orders VALUES (?, 1)", order); err == nil {
+		_, err = tx.ExecContext(ctx, "INSERT INTO orders VALUES (?, 1)", order)
+		if err == nil {
 			err = publish(ctx, tx, order, payload)
 		}
 		if err != nil {

@@ -79,7 +79,8 @@ func (s PgxLog) Open(ctx context.Context, _ string) (Session, error) {
 		return nil, closeAll(err, db)
 	}
 	session := &pgxLogSession{database: db, partitions: make([]logPartition, s.Partitions)}
-	session.writes.of, session.reads.of = s.Partitions, s.Partitions
+	session.writes.of = s.Partitions
+	session.reads.of = s.Partitions
 	return session, nil
 }
 
@@ -100,10 +101,17 @@ type logPartition struct {
 // Append implements Session.
 func (s *pgxLogSession) Append(ctx context.Context, batch []Event) error {
 	times := make([]time.Time, len(batch))
-	ids, keys, types, payloads := make([]string, len(batch)), make([]string, len(batch)), make([]string, len(batch)), make([]string, len(batch))
+	ids := make([]string, len(batch))
+	keys := make([]string, len(batch))
+	types := make([]string, len(batch))
+	payloads := make([]string, len(batch))
 	for i := range batch {
 		e := &batch[i]
-		times[i], ids[i], keys[i], types[i], payloads[i] = e.Time, e.ID, e.Key, e.Type, string(e.Payload)
+		times[i] = e.Time
+		ids[i] = e.ID
+		keys[i] = e.Key
+		types[i] = e.Type
+		payloads[i] = string(e.Payload)
 	}
 	n := s.writes.nextNumber()
 	p := &s.partitions[n]

@@ -38,7 +38,8 @@ func (s RedisLog) Open(ctx context.Context, _ string) (Session, error) {
 	for p := range s.Partitions {
 		session.streams = append(session.streams, fmt.Sprintf("log:%d", p))
 	}
-	session.writes.of, session.reads.of = s.Partitions, s.Partitions
+	session.writes.of = s.Partitions
+	session.reads.of = s.Partitions
 	return session, nil
 }
 

@@ -31,7 +31,8 @@ func (t *tail) claimRange(ctx context.Context, limit uint64) (from, to uint64, e
 	for {
 		t.mu.Lock()
 		if t.next < t.high {
-			from, to = t.next+1, min(t.next+limit, t.high)
+			from = t.next + 1
+			to = min(t.next+limit, t.high)
 			t.next = to
 			t.mu.Unlock()
 			return from, to, nil

@@ -119,7 +119,8 @@ func drawSpark(points []point) string {
 // drawPath returns the path of a line. Scale returns 0 to 1 for each point.
 func drawPath(points []point, width, height float64, scale func(point) float64) string {
 	var b strings.Builder
-	from, to := points[0].At, points[len(points)-1].At
+	from := points[0].At
+	to := points[len(points)-1].At
 	for i, p := range points {
 		command := 'L'
 		if i == 0 {
@@ -183,7 +184,8 @@ func newChart(title string, points []point, isLog bool, format func(float64) str
 	c.Other = draw(lines[1])
 	const textHeight = 14
 	if gap := c.Other.Y - c.Main.Y; math.Abs(gap) < textHeight { // their names would cover each other
-		if c.Other.Y = c.Main.Y + textHeight; gap <= 0 || c.Other.Y > chartTop+chartHeight-textHeight/2 {
+		c.Other.Y = c.Main.Y + textHeight
+		if gap <= 0 || c.Other.Y > chartTop+chartHeight-textHeight/2 {
 			c.Other.Y = c.Main.Y - textHeight
 		}
 	}

@@ -15,7 +15,8 @@ const maxColumns = 6
 func parseColumns(text string) ([]string, error) {
 	var fields []string
 	for field := range strings.SplitSeq(text, ",") {
-		if field = strings.TrimSpace(field); field != "" {
+		field = strings.TrimSpace(field)
+		if field != "" {
 			fields = append(fields, field)
 		}
 	}
@@ -50,14 +51,16 @@ func newEventRow(e rheo.Event, columns []string) eventRow {
 // formatField returns the beginning of the value of a field, or a dash if the event does not have it.
 func formatField(e *rheo.Event, field string) string {
 	const most = 100
-	text, found := e.ID, true
+	text := e.ID
+	found := true
 	if name, ok := strings.CutPrefix(field, "metadata."); ok {
 		text, found = e.Metadata[name]
 	} else if field != "id" {
 		var raw []byte
 		var isString bool
 		raw, found = jsonscan.Lookup(e.Payload, splitPayloadPath(field))
-		if text, isString = jsonscan.String(raw); !isString {
+		text, isString = jsonscan.String(raw)
+		if !isString {
 			text = summarizeJSON(raw)
 		}
 	}

@@ -70,13 +70,15 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	page := &deadLettersPage{
 		Title: "No dead letters", Text: "No group has given up on an event. If one does, you find the event here, with its error.",
 	}
-	if page.Form.groupID = v.groupID(); page.Form.Group != "" {
+	page.Form.groupID = v.groupID()
+	if page.Form.Group != "" {
 		page.Text = page.Form.Group + " has not given up on an event. If it does, you find the event here, with its error."
 	}
 	var all []failure
 	total := int64(0)
 	for _, g := range groups {
-		all, total = append(all, g.failures...), total+g.total
+		all = append(all, g.failures...)
+		total = total + g.total
 		page.Warning += g.warning()
 	}
 	if len(all) == 0 {

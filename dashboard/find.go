@@ -24,7 +24,8 @@ func (v *view) loadFind(ctx context.Context) (any, error) {
 	text := strings.TrimSpace(v.Query.Get("q"))
 	page := &findPage{Title: "Find " + formatLine(text), Text: "No stream, group or event has this name or ID."}
 	if text == "" {
-		page.Title, page.Text = "Find", "Write a part of the name of a stream or a group, or the ID of an event."
+		page.Title = "Find"
+		page.Text = "Write a part of the name of a stream or a group, or the ID of an event."
 		return page, nil
 	}
 	contains := func(name string) bool { return strings.Contains(strings.ToLower(name), strings.ToLower(text)) }

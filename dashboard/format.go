@@ -117,7 +117,8 @@ func formatSeconds(t time.Time) string { return formatTimeOfDay(t, "15:04:05") }
 // formatShort returns a time for the rows of a table, which are in order.
 func formatShort(t time.Time) string {
 	const recent, thisYear = 20 * time.Hour, 300 * 24 * time.Hour
-	switch age := time.Since(t); {
+	age := time.Since(t)
+	switch {
 	case age < recent:
 		return t.Local().Format("15:04:05")
 	case age < thisYear:
@@ -129,7 +130,8 @@ func formatShort(t time.Time) string {
 func formatTimeOfDay(t time.Time, today string) string {
 	t = t.Local()
 	year, month, day := time.Now().Date()
-	switch midnight := time.Date(year, month, day, 0, 0, 0, 0, time.Local); {
+	midnight := time.Date(year, month, day, 0, 0, 0, 0, time.Local)
+	switch {
 	case !t.Before(midnight.AddDate(0, 0, 1)), t.Before(midnight.AddDate(0, 0, -6)):
 		return t.Format("2 Jan 2006, 15:04")
 	case !t.Before(midnight):

@@ -17,7 +17,8 @@ func summarizeJSON(document []byte) string {
 	p := jsonPrinter{oneLine: true}
 	text, complete := p.print(document, 4*most)
 	if fields, isObject := strings.CutPrefix(text, "{"); isObject {
-		if text = fields; complete {
+		text = fields
+		if complete {
 			text = strings.TrimSuffix(text, "}")
 		}
 	}

@@ -102,11 +102,16 @@ func (d *Dashboard) findRuns(id groupID, p *rheo.PartitionInfo, pending []pendin
 		r := run{State: "new", Count: 1, First: e.Sequence, Until: e.Until, Seen: e.Seen}
 		switch {
 		case e.Consumer != "":
-			r.State, r.Consumer, r.Letter, r.Attempt = "flight", e.Consumer, d.letters.letterOf(id, e.Consumer), e.Attempts+1
+			r.State = "flight"
+			r.Consumer = e.Consumer
+			r.Letter = d.letters.letterOf(id, e.Consumer)
+			r.Attempt = e.Attempts + 1
 		case isRetry(&e.PendingEvent):
-			r.State, r.Attempt = "retry", e.Attempts+1
+			r.State = "retry"
+			r.Attempt = e.Attempts + 1
 		case e.IsHeldUp:
-			r.State, r.HeldUp = "done", 1
+			r.State = "done"
+			r.HeldUp = 1
 		}
 		add(r)
 		at = e.Sequence
@@ -173,7 +178,8 @@ func placeRuns(strips []strip) {
 		x := float64(frontierX)
 		for j := range strips[i].Runs {
 			r := &strips[i].Runs[j]
-			r.X, r.Width = round(x), round(r.weight()*scale)
+			r.X = round(x)
+			r.Width = round(r.weight() * scale)
 			if len(strips[i].Runs) < maxRuns/2 {
 				r.Width = max(r.Width, narrowest)
 			}
@@ -193,7 +199,8 @@ func (r *run) Notches() []float64 {
 	notches := make([]float64, min(r.HeldUp, maxNotches, int64(r.Width/2)+1))
 	for i := range notches {
 		fromEdge := 0.28 * r.Width * float64(i/2+1) / float64((len(notches)+1)/2)
-		if notches[i] = round(r.X + fromEdge); i%2 == 1 {
+		notches[i] = round(r.X + fromEdge)
+		if i%2 == 1 {
 			notches[i] = round(r.X + r.Width - fromEdge)
 		}
 	}

@@ -45,10 +45,13 @@ func (v *view) loadLetters(ctx context.Context) (any, error) {
 	var letters []failure
 	for _, g := range groups {
 		s.groupID = g.groupID
-		switch found := s.filter(g.failures); {
+		found := s.filter(g.failures)
+		switch {
 		case len(found) == 0:
 		case letters == nil:
-			letters, page.groupID, page.Warning = found, g.groupID, g.warning()
+			letters = found
+			page.groupID = g.groupID
+			page.Warning = g.warning()
 			page.Title = countOf(g.total, "dead letter")
 			if int64(len(found)) < g.total {
 				page.Title = formatNumber(len(found)) + " of " + page.Title
@@ -65,7 +68,8 @@ func (v *view) loadLetters(ctx context.Context) (any, error) {
 	if err := v.listLetters(ctx, page, s.query(), letters); err != nil {
 		return nil, err
 	}
-	s.List, s.IsAll = page.List, s.isEmpty()
+	s.List = page.List
+	s.IsAll = s.isEmpty()
 	s.Search = s.Search.withFixedTimes()
 	page.Actions = v.offerRepairs(s, letters)
 	return page, nil
@@ -76,17 +80,20 @@ func (v *view) listLetters(ctx context.Context, page *lettersPage, q url.Values,
 	last := (len(letters)-1)/lettersOnPage + 1
 	number, _ := strconv.Atoi(v.Query.Get("page"))
 	number = min(max(number, 1), last)
-	from, to := (number-1)*lettersOnPage, min(number*lettersOnPage, len(letters))
+	from := (number - 1) * lettersOnPage
+	to := min(number*lettersOnPage, len(letters))
 	pageURL := func(n int) string {
 		q.Set("page", strconv.Itoa(n))
 		return "letters?" + q.Encode()
 	}
 	page.Pager.Text = fmt.Sprintf("%s to %s of %s", formatNumber(from+1), formatNumber(to), formatNumber(len(letters)))
 	if number > 1 {
-		page.Pager.First, page.Pager.Previous = pageURL(1), pageURL(number-1)
+		page.Pager.First = pageURL(1)
+		page.Pager.Previous = pageURL(number - 1)
 	}
 	if number < last {
-		page.Pager.Next, page.Pager.Last = pageURL(number+1), pageURL(last)
+		page.Pager.Next = pageURL(number + 1)
+		page.Pager.Last = pageURL(last)
 	}
 	here := pageURL(number)
 	page.List = q.Encode()

@@ -39,7 +39,8 @@ func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page)
 		_ = browser.SetWriteDeadline(time.Now().Add(writeTimeout)) // replaces the timeout of your server, which is for short responses
 		if !bytes.Equal(html, sent) {
 			fmt.Fprintf(w, "data: %s\n\n", dataLines.Replace(string(html)))
-			sent, sentAt = html, time.Now()
+			sent = html
+			sentAt = time.Now()
 		} else if time.Since(sentAt) > quietInterval {
 			fmt.Fprint(w, ":\n\n")
 			sentAt = time.Now()

@@ -31,7 +31,8 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 		return nil, v.StoreError
 	}
 	page := &overviewPage{Title: "No streams yet", Text: "A stream appears here when your service has created it. Or create one now:"}
-	groups, troubled := 0, 0
+	groups := 0
+	troubled := 0
 	var done lookups
 	for i := range v.Progress.Streams {
 		s := &v.Progress.Streams[i]
@@ -57,7 +58,8 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 	kinds := []string{"retry", "dead", "idle", "late", "paused"}
 	slices.SortStableFunc(page.Problems, func(a, b problem) int { return slices.Index(kinds, a.Kind) - slices.Index(kinds, b.Kind) })
 	if more := len(page.Problems) - maxProblems; more > 0 {
-		page.Problems, page.MoreProblems = page.Problems[:maxProblems], int64(more)
+		page.Problems = page.Problems[:maxProblems]
+		page.MoreProblems = int64(more)
 	}
 	if more := len(page.Tables) - maxTables; more > 0 {
 		slices.SortStableFunc(page.Tables, func(a, b groupTable) int { return cmp.Compare(b.urgency(), a.urgency()) })
@@ -112,7 +114,8 @@ func (t *groupTable) HasRate() bool {
 // urgency sorts streams: first those whose groups are furthest behind, and then those with a pause or dead letters.
 func (t *groupTable) urgency() (most time.Duration) {
 	for i := range t.Rows {
-		switch r := &t.Rows[i]; {
+		r := &t.Rows[i]
+		switch {
 		case r.IsLate():
 			most = max(most, r.Age)
 		case r.Paused != "" || r.DeadLetters > 0:
@@ -156,7 +159,9 @@ func (d *Dashboard) newGroupTable(s *streamProgress, streams int) groupTable {
 		row.X = ageX(row.Age)
 		if points := d.history.pointsOf(groupID{g.Stream, g.Name}); len(points) > 0 {
 			last := points[len(points)-1]
-			row.Handled, row.HasRate, table.Arrives = last.Handled, true, last.Appended
+			row.Handled = last.Handled
+			row.HasRate = true
+			table.Arrives = last.Appended
 			row.Spark = drawSpark(points)
 		}
 		table.Rows = append(table.Rows, row)

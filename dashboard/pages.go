@@ -102,7 +102,9 @@ func (v *view) render(ctx context.Context, p page, isUpdate bool) (html []byte, 
 	data, err := p.load(v, ctx)
 	status = http.StatusOK
 	if err != nil {
-		p.name, data, status = "error", describeError(err), statusOf(err)
+		p.name = "error"
+		data = describeError(err)
+		status = statusOf(err)
 	}
 	frame := frame{view: v, page: p, Page: data, Now: time.Now(), Files: fileVersions()}
 	root := "page"

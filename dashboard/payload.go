@@ -22,7 +22,8 @@ func (d *Dashboard) showPayload(e rheo.Event) (shown json.RawMessage) {
 			})
 		}
 	}()
-	if shown = d.options.ShowPayload(e); jsonscan.Validate(shown) != nil {
+	shown = d.options.ShowPayload(e)
+	if jsonscan.Validate(shown) != nil {
 		return rheo.JSON(strings.ReplaceAll(string(shown), "\x00", "\uFFFD"))
 	}
 	return shown
@@ -40,7 +41,8 @@ func (d *Dashboard) searchesShownPayload(s *search) bool {
 // parseShownSearch returns the part of a search that the store can apply, and a function for the rest. If the store compared payloads,
 // its answers would tell people what Options.ShowPayload hides.
 func (d *Dashboard) parseShownSearch(s *search) (stored rheo.Filter, matches func(e rheo.Event) bool, err error) {
-	if stored, err = s.filter(); err != nil || !d.searchesShownPayload(s) {
+	stored, err = s.filter()
+	if err != nil || !d.searchesShownPayload(s) {
 		return stored, func(rheo.Event) bool { return true }, err
 	}
 	meetsAll, err := stored.Matcher()

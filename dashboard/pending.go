@@ -31,7 +31,8 @@ func (d *Dashboard) pendingEvents(ctx context.Context, g *rheo.GroupInfo) ([]pen
 			if err != nil || len(all) == maxFailures {
 				break
 			}
-			event.Payload, event.Metadata = nil, nil
+			event.Payload = nil
+			event.Metadata = nil
 			all = append(all, pendingEvent{PendingEvent: event, Seen: findFirstSeen(before, &event)})
 		}
 		markHeldUp(all, &g.Config)
@@ -52,7 +53,8 @@ func findFirstSeen(before []pendingEvent, e *rheo.PendingEvent) time.Time {
 // markHeldUp finds the events that wait because of their key: behind an event that is in flight, has failed or is put off, or because the key has
 // reached MaxPerKey.
 func markHeldUp(events []pendingEvent, c *rheo.GroupConfig) {
-	isOrdered, limit := c.Ordering == rheo.OrderingKey, c.MaxPerKey
+	isOrdered := c.Ordering == rheo.OrderingKey
+	limit := c.MaxPerKey
 	if isOrdered {
 		limit = 1
 	}
@@ -61,7 +63,8 @@ func markHeldUp(events []pendingEvent, c *rheo.GroupConfig) {
 	}
 	holders := make(map[string][]*pendingEvent)
 	for i := range events {
-		switch e := &events[i]; {
+		e := &events[i]
+		switch {
 		case e.Key == "":
 		case e.Consumer != "" || isOrdered && (e.Attempts > 0 || isPutOff(&e.PendingEvent)):
 			holders[e.Key] = append(holders[e.Key], e)
@@ -77,7 +80,8 @@ func findBusyKeys(events []pendingEvent) (holders []*pendingEvent, heldUp int64)
 	const most = 5
 	for i := range events {
 		if e := &events[i]; e.HoldsUp > 0 {
-			holders, heldUp = append(holders, e), heldUp+e.HoldsUp
+			holders = append(holders, e)
+			heldUp = heldUp + e.HoldsUp
 		}
 	}
 	slices.SortStableFunc(holders, func(a, b *pendingEvent) int { return cmp.Compare(b.HoldsUp, a.HoldsUp) })

@@ -77,7 +77,8 @@ func (d *Dashboard) findProblems(ctx context.Context, g *rheo.GroupInfo, done *l
 		return problems, nil
 	}
 	waiting := countVerb(countWaiting(g), "event", "waits", "wait")
-	switch points := d.history.pointsOf(groupID{g.Stream, g.Name}); {
+	points := d.history.pointsOf(groupID{g.Stream, g.Name})
+	switch {
 	case g.InFlight == 0 && age > normalAge && (len(points) == 0 || points[len(points)-1].Handled == 0):
 		_ = add(describeIdle(g, "has no consumer"), nil)
 	case age > lateAge:
@@ -141,7 +142,8 @@ func (d *Dashboard) findRetries(ctx context.Context, g *rheo.GroupInfo, done *lo
 		Strip: d.drawPartition(g, pending, first.Partition),
 	}
 	if len(reasons) == 1 && len(reasons[0].Failures) == 1 {
-		if p.Intro = fmt.Sprintf("Attempt %d failed:", first.Attempts); g.Config.MaxAttempts > 0 {
+		p.Intro = fmt.Sprintf("Attempt %d failed:", first.Attempts)
+		if g.Config.MaxAttempts > 0 {
 			p.Intro = fmt.Sprintf("Attempt %d of %d failed:", first.Attempts, g.Config.MaxAttempts)
 		}
 		p.More = "The next attempt is due " + formatWait(first.At) + "."
@@ -205,7 +207,8 @@ func (d *Dashboard) findDeadLetters(ctx context.Context, g *rheo.GroupInfo, done
 	}
 	recent := letters.failures
 	first := recent[len(recent)-1].At
-	reasons, events := groupReasons(recent), countOf(len(recent), "event")
+	reasons := groupReasons(recent)
+	events := countOf(len(recent), "event")
 	if letters.isCut {
 		events = "at least " + events
 	}

@@ -139,13 +139,15 @@ func newReasonView(r *reason, url func(f *failure) string) reasonView {
 // selectFailure opens the reason of the event that the URL names, and returns the details of the event. If there is no such event in this
 // group, it takes the last failure of the first reason.
 func (v *view) selectFailure(ctx context.Context, reasons []reasonView, id groupID) (*eventView, error) {
-	selected, open := &reasons[0].Failures[0], &reasons[0]
+	selected := &reasons[0].Failures[0]
+	open := &reasons[0]
 	at, _ := parsePlace(v.Query.Get("event"))
 	for i := range reasons {
 		r := &reasons[i]
 		for j := range r.Failures {
 			if r.groupID == id && r.Failures[j].place == at {
-				selected, open = &r.Failures[j], r
+				selected = &r.Failures[j]
+				open = r
 			}
 		}
 	}

@@ -52,13 +52,15 @@ func (d *Dashboard) readScheduleInfo(ctx context.Context, stream string) (schedu
 func (v *view) loadScheduled(ctx context.Context) (any, error) {
 	page := &scheduledPage{Title: "No scheduled events", Stream: v.Query.Get("stream"), Search: parseSearch(v.Query)}
 	var err error
-	if page.Info, err = v.readScheduleInfo(ctx, page.Stream); err != nil || page.Info.Waiting == 0 {
+	page.Info, err = v.readScheduleInfo(ctx, page.Stream)
+	if err != nil || page.Info.Waiting == 0 {
 		return page, err
 	}
 	page.Title = countOf(page.Info.Waiting, "scheduled event")
 	number, _ := strconv.ParseInt(v.Query.Get("page"), 10, 32)
 	current := max(int(number), 1)
-	q, skipped := page.Search.query(page.Stream), (current-1)*maxRows
+	q := page.Search.query(page.Stream)
+	skipped := (current - 1) * maxRows
 	pageURL := func(n int) string {
 		q.Set("page", strconv.Itoa(n))
 		return "scheduled?" + q.Encode()
@@ -67,10 +69,12 @@ func (v *view) loadScheduled(ctx context.Context) (any, error) {
 		return v.readScheduled(ctx, page, skipped, q.Encode())
 	})
 	if current > 1 {
-		page.Pager.First, page.Pager.Previous = pageURL(1), pageURL(current-1)
+		page.Pager.First = pageURL(1)
+		page.Pager.Previous = pageURL(current - 1)
 	}
 	if len(page.Rows) > maxRows {
-		page.Rows, page.Pager.Next = page.Rows[:maxRows], pageURL(current+1)
+		page.Rows = page.Rows[:maxRows]
+		page.Pager.Next = pageURL(current + 1)
 	}
 	if len(page.Rows) > 0 {
 		page.Pager.Text = formatNumber(skipped+1) + " to " + formatNumber(skipped+len(page.Rows))
@@ -104,7 +108,8 @@ func (d *Dashboard) readScheduled(ctx context.Context, page *scheduledPage, skip
 
 // confirmCancel returns the question before a scheduled event is cancelled.
 func (v *view) confirmCancel(a action, s *selection) *confirmPage {
-	name, key := v.Query.Get("name"), s.Search.Key
+	name := v.Query.Get("name")
+	key := s.Search.Key
 	q := s.query()
 	q.Set("name", name)
 	what := strconv.Quote(name)

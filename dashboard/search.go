@@ -28,7 +28,8 @@ var operators = []string{"=", "!=", ">", ">=", "<", "<=", "in", "exists"}
 
 func parseSearch(q url.Values) search {
 	s := search{Type: q.Get("type"), Key: q.Get("key"), Error: q.Get("error")}
-	s.Since, s.Before = strings.TrimSpace(q.Get("since")), strings.TrimSpace(q.Get("before"))
+	s.Since = strings.TrimSpace(q.Get("since"))
+	s.Before = strings.TrimSpace(q.Get("before"))
 	for i, field := range q["field"] {
 		c := condition{Field: strings.TrimSpace(field)}
 		if i < len(q["op"]) {
@@ -163,7 +164,8 @@ func parseWord(word string, isText bool) any {
 
 // parseTime reads a time or a duration before now. It returns the zero time for an empty text.
 func parseTime(text string) (time.Time, error) {
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return time.Time{}, nil
 	}
 	t, err := times.Reader{Zone: time.Local}.ParseNear(text, time.Now(), false) // the pages show local times

@@ -75,7 +75,8 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page.Rows, page.Fields = found.rows, found.fields()
+	page.Rows = found.rows
+	page.Fields = found.fields()
 	if found.hasMore {
 		q := page.query()
 		q.Set("until", formatSequences(found.continueBefore()))
@@ -167,7 +168,8 @@ func (v *view) findNewest(ctx context.Context, s *streamProgress, page *streamPa
 			now.rows = mergeNewest(now.rows, found)
 		}
 		if len(now.rows) > maxRows {
-			now.rows, now.hasMore = now.rows[:maxRows:maxRows], true
+			now.rows = now.rows[:maxRows:maxRows]
+			now.hasMore = true
 		}
 		return now, nil
 	})
@@ -178,9 +180,11 @@ func mergeNewest(a, b []eventRow) []eventRow {
 	merged := make([]eventRow, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
 		if isNewer(&a[0].Event, &b[0].Event) {
-			merged, a = append(merged, a[0]), a[1:]
+			merged = append(merged, a[0])
+			a = a[1:]
 		} else {
-			merged, b = append(merged, b[0]), b[1:]
+			merged = append(merged, b[0])
+			b = b[1:]
 		}
 	}
 	return append(append(merged, a...), b...)
@@ -295,10 +299,13 @@ type partitionShare struct {
 func compareParts(s *rheo.StreamInfo) []partitionShare {
 	const few, most, uneven = 100, 32, 2
 	shares := make([]partitionShare, len(s.Last))
-	largest, sum := int64(1), int64(0)
+	largest := int64(1)
+	sum := int64(0)
 	for i, last := range s.Last {
 		n := last - s.First[i] + 1
-		shares[i].Events, largest, sum = n, max(largest, n), sum+n
+		shares[i].Events = n
+		largest = max(largest, n)
+		sum = sum + n
 	}
 	if sum < few || len(shares) < 2 || len(shares) > most || largest*int64(len(shares)) < uneven*sum {
 		return nil

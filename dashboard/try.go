@@ -36,22 +36,28 @@ func (v *view) loadTry(ctx context.Context) (any, error) {
 	which := "event " + formatNumber(s.Events[0].Sequence)
 	switch state.Name {
 	case stateDone:
-		page.Title, page.Text = "It worked", s.Group+" has handled "+which+"."
+		page.Title = "It worked"
+		page.Text = s.Group + " has handled " + which + "."
 	case stateFlight:
-		page.Title, page.Text = s.Group+" is handling the event", "This page shows the result as soon as it is known."
+		page.Title = s.Group + " is handling the event"
+		page.Text = "This page shows the result as soon as it is known."
 	case stateRetry:
-		page.Title, page.Text = "It has failed again", fmt.Sprintf("%s tries %s again %s.", s.Group, which, formatWait(state.Until))
+		page.Title = "It has failed again"
+		page.Text = fmt.Sprintf("%s tries %s again %s.", s.Group, which, formatWait(state.Until))
 	case stateDead:
-		page.Title, page.Text = "It has failed again", s.Group+" has given up on "+which+" once more."
+		page.Title = "It has failed again"
+		page.Text = s.Group + " has given up on " + which + " once more."
 	default:
-		page.Title, page.Text = "Waiting for a consumer", "No consumer of "+s.Group+" has fetched "+which+" yet."
+		page.Title = "Waiting for a consumer"
+		page.Text = "No consumer of " + s.Group + " has fetched " + which + " yet."
 	}
 	return page, v.offerRest(ctx, page, s)
 }
 
 // offerRest adds the button that redrives the other events of the selection.
 func (v *view) offerRest(ctx context.Context, page *tryPage, s selection) error {
-	if s.Events = nil; s.isEmpty() {
+	s.Events = nil
+	if s.isEmpty() {
 		return nil
 	}
 	letters, err := v.choose(ctx, actions[redrive], &s)

@@ -69,7 +69,8 @@ func removeBefore(ctx context.Context, db *sql.DB, before time.Time) (int64, err
 	if err != nil {
 		return 0, err
 	}
-	statement, options := removeOld, new(sql.TxOptions)
+	statement := removeOld
+	options := new(sql.TxOptions)
 	if d == mysql {
 		statement = strings.Replace(removeOld, "$1", "?", 1)
 		options.Isolation = sql.LevelReadCommitted // otherwise the statement locks all rows that it reads, and the gaps between them

@@ -89,14 +89,17 @@ func noteReturning(ctx context.Context, tx SQLExecutor, stream, group string, ev
 
 // noteWithToken does the same on MySQL, where an insert does not return its rows.
 func noteWithToken(ctx context.Context, tx SQLExecutor, stream, group string, events []observe.Event, added map[place]bool) error {
-	now, token := time.Now().Unix(), rand.Int64()
+	now := time.Now().Unix()
+	token := rand.Int64()
 	var rows, places []string
 	var rowArgs []any
 	placeArgs := []any{stream, group, token}
 	for i := range events {
 		e := &events[i]
-		rows, rowArgs = append(rows, "(?, ?, ?, ?, ?, ?)"), append(rowArgs, stream, group, e.Partition, e.ID, now, token)
-		places, placeArgs = append(places, "(?, ?)"), append(placeArgs, e.Partition, e.ID)
+		rows = append(rows, "(?, ?, ?, ?, ?, ?)")
+		rowArgs = append(rowArgs, stream, group, e.Partition, e.ID, now, token)
+		places = append(places, "(?, ?)")
+		placeArgs = append(placeArgs, e.Partition, e.ID)
 	}
 	if err := runStatement(ctx, tx, withRows(insertNotesMySQL, rows), rowArgs...); err != nil {
 		return err

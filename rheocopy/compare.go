@@ -46,7 +46,9 @@ func (c *copier) compareAll(ctx context.Context) error {
 	if c.journal.last.Erased != source.erased {
 		return differencef("the target lacks IDs of erased events")
 	}
-	if a, b := c.source.Config, c.target.Config; a.MaxAge != b.MaxAge || a.MaxEvents != b.MaxEvents || a.AbandonedAfter != b.AbandonedAfter {
+	a := c.source.Config
+	b := c.target.Config
+	if a.MaxAge != b.MaxAge || a.MaxEvents != b.MaxEvents || a.AbandonedAfter != b.AbandonedAfter {
 		return differencef("the limits of the streams differ")
 	}
 	if err := c.compareDigests("the scheduled events", func(s *side) (digest, error) { return s.digestScheduled(ctx) }); err != nil {
@@ -68,11 +70,14 @@ func (c *copier) compareEvents(ctx context.Context) error {
 		r := &readers[p]
 		if len(r.page) == 0 {
 			c.to.pageSize = min(c.to.pageSize, max(16, 4*pageEvents/len(readers))) // each partition keeps a page
-			if r.page, err = c.to.readPage(ctx, p, r.after, c.target.Last[p]); err != nil || len(r.page) == 0 {
+			r.page, err = c.to.readPage(ctx, p, r.after, c.target.Last[p])
+			if err != nil || len(r.page) == 0 {
 				return nil, err
 			}
 		}
-		e, r.page, r.after = &r.page[0], r.page[1:], r.page[0].Sequence
+		e = &r.page[0]
+		r.page = r.page[1:]
+		r.after = e.Sequence
 		return e, nil
 	}
 	done := make([]int64, len(c.source.Last))
@@ -81,7 +86,8 @@ func (c *copier) compareEvents(ctx context.Context) error {
 			err = c.from.readPages(ctx, p, done[p], s.Through[p], func(page []rheo.Event) (err error) {
 				for i := 0; i < len(page) && err == nil; i++ {
 					var copied *rheo.Event
-					if copied, err = readNext(c.routeEvent(&page[i])); err == nil {
+					copied, err = readNext(c.routeEvent(&page[i]))
+					if err == nil {
 						err = compareEvent(&page[i], copied)
 					}
 				}
@@ -148,7 +154,8 @@ func (c *copier) compareGroups(ctx context.Context, originals []rheo.GroupInfo) 
 		err = c.compareDigests(fmt.Sprintf("the settings, unfinished events or dead letters of group %q", name), func(s *side) (digest, error) {
 			return s.digestGroup(ctx, groups[s])
 		})
-		c.result.Groups, c.result.DeadLetters = c.result.Groups+1, c.result.DeadLetters+originals[i].DeadLetters
+		c.result.Groups = c.result.Groups + 1
+		c.result.DeadLetters = c.result.DeadLetters + originals[i].DeadLetters
 	}
 	return err
 }

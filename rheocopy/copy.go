@@ -83,7 +83,8 @@ func Follow(ctx context.Context, from, to rheo.Store, stream string, options *Op
 			if !isAway {
 				c.options.Logger.WarnContext(ctx, "the copy waits for a store", "stream", stream, "error", err)
 			}
-			isAway, err = true, nil
+			isAway = true
+			err = nil
 		} else {
 			isAway = false
 		}
@@ -120,7 +121,8 @@ func newCopier(from, to rheo.Store, stream string, options *Options) *copier {
 		c.options = *options
 	}
 	c.options.Logger = cmp.Or(c.options.Logger, slog.Default())
-	c.from, c.to = newSide(from, stream, c.options.Logger), newSide(to, cmp.Or(c.options.As, stream), c.options.Logger)
+	c.from = newSide(from, stream, c.options.Logger)
+	c.to = newSide(to, cmp.Or(c.options.As, stream), c.options.Logger)
 	c.journal = newJournal(c.to)
 	return c
 }
@@ -146,7 +148,8 @@ func (c *copier) catchUp(ctx context.Context, hasFailed bool) error {
 		return err
 	}
 	// If the source has several partitions and the target another number, an erased ID could hide a later event with this ID and another key.
-	from, to := c.source.Config.Partitions, c.target.Config.Partitions
+	from := c.source.Config.Partitions
+	to := c.target.Config.Partitions
 	if from > 1 && from != to || time.Since(c.erasedAt) < time.Minute {
 		return nil
 	}
@@ -197,7 +200,8 @@ func (c *copier) copyState(ctx context.Context, s *state) error {
 // finish gives the target its limits, notes its state, and lets retention go on in the source.
 func (c *copier) finish(ctx context.Context) error {
 	config := c.source.Config
-	config.Partitions, config.IndexKeys = c.target.Config.Partitions, c.target.Config.IndexKeys
+	config.Partitions = c.target.Config.Partitions
+	config.IndexKeys = c.target.Config.IndexKeys
 	for _, revision := range []int{0, config.Revision} { // first without it, because an operator may have changed the limits since the last run
 		config.Revision = revision
 		if err := c.to.store.EnsureStream(ctx, c.to.name, config); err != nil {
@@ -219,7 +223,8 @@ func (c *copier) copyEvents(ctx context.Context) error {
 	for step := &c.journal.last; ; c.isRepeated = false {
 		c.reportProgress(step.After)
 		if slices.Equal(step.After, step.Through) {
-			if step.Through = planRound(step.After, &c.source); slices.Equal(step.After, step.Through) {
+			step.Through = planRound(step.After, &c.source)
+			if slices.Equal(step.After, step.Through) {
 				return nil
 			}
 			if err := c.journal.write(ctx); err != nil {
@@ -235,7 +240,8 @@ func (c *copier) copyEvents(ctx context.Context) error {
 		if err := cmp.Or(c.readTarget(ctx), c.holdSource(ctx)); err != nil {
 			return err
 		}
-		step.After, step.Ends = step.Through, c.target.Last
+		step.After = step.Through
+		step.Ends = c.target.Last
 	}
 }
 
@@ -301,7 +307,9 @@ func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
 		seen[page[i].ID] = true
 	}
 	for i := range page {
-		page[i].Stream, page[i].Partition, page[i].Sequence = c.to.name, c.routeEvent(&page[i]), 0
+		page[i].Stream = c.to.name
+		page[i].Partition = c.routeEvent(&page[i])
+		page[i].Sequence = 0
 	}
 	stored, duplicates, err := c.to.store.Append(ctx, store.AppendRequest{Stream: c.to.name}, page)
 	if errors.Is(err, rheo.ErrConflict) {
@@ -310,7 +318,8 @@ func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
 	if err != nil {
 		return err
 	}
-	c.result.Events, c.result.Duplicates = c.result.Events+int64(len(page)-duplicates), c.result.Duplicates+int64(duplicates)
+	c.result.Events = c.result.Events + int64(len(page)-duplicates)
+	c.result.Duplicates = c.result.Duplicates + int64(duplicates)
 	if i := slices.IndexFunc(stored, func(e rheo.Event) bool { return e.Payload == nil }); i >= 0 {
 		return fmt.Errorf("%w: the ID %q is erased in the target, and the source has an event with it; %s", rheo.ErrConflict, stored[i].ID, startOver)
 	}

@@ -44,7 +44,9 @@ func (c *copier) copyErased(ctx context.Context, erased digest) error {
 	if c.target, err = c.to.readInfo(ctx); err != nil {
 		return err
 	}
-	step.Ends, step.Erased, step.IsErasing = c.target.Last, erased, false
+	step.Ends = c.target.Last
+	step.Erased = erased
+	step.IsErasing = false
 	return c.journal.write(ctx)
 }
 
@@ -107,7 +109,8 @@ func (r *eraser) fillPartition(ctx context.Context, partition int, erased, known
 	metadata := map[string]string{standInName: "true"}
 	for _, e := range erased {
 		if !taken[e.ID] && (r.fromCount != r.toCount || e.Partition == partition) {
-			taken[e.ID], standIns = true, append(standIns, rheo.Event{ID: e.ID, Type: e.Type, Timestamp: e.Timestamp, Metadata: metadata})
+			taken[e.ID] = true
+			standIns = append(standIns, rheo.Event{ID: e.ID, Type: e.Type, Timestamp: e.Timestamp, Metadata: metadata})
 		}
 	}
 	stored, err := r.to.stream.AppendTo(ctx, partition, standIns...)

@@ -115,7 +115,8 @@ func (x *exporter) exportErased(ctx context.Context, info *rheo.StreamInfo) erro
 	}
 	return x.from.readErased(ctx, info, func(page []rheo.Event) error {
 		for _, e := range page {
-			if e.Payload = []byte("null"); !isSelected(&e) {
+			e.Payload = []byte("null")
+			if !isSelected(&e) {
 				continue
 			}
 			if err := x.encoder.Encode(line{Erased: &erasedID{e.ID, e.Type, e.Timestamp, e.Partition, info.Config.Partitions}}); err != nil {

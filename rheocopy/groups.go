@@ -46,7 +46,9 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	to, stream, name := g.to.store, g.to.name, g.group.Name
+	to := g.to.store
+	stream := g.to.name
+	name := g.group.Name
 	if err := g.to.deleteGroup(ctx, name); err != nil {
 		return err
 	}
@@ -88,7 +90,8 @@ func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 	if err != nil {
 		return nil, err
 	}
-	fresh, selected := make(placeSet), make(placeSet)
+	fresh := make(placeSet)
+	selected := make(placeSet)
 	for p := range cursors {
 		err := g.from.readPages(ctx, p, cursors[p], g.marks[at].After[p], func(page []rheo.Event) error {
 			places, err := g.findCopies(ctx, g.marks, page)
@@ -237,7 +240,8 @@ func (g *groupCopier) failInPartition(ctx context.Context, partition int, ranges
 		if err := cmp.Or(err, g.settleLeases(ctx, wanted)); err != nil {
 			return err
 		}
-		r.Max, isPast = r.Max-len(wanted), isPast || len(deliveries) == 0 && report.Skipped == 0
+		r.Max = r.Max - len(wanted)
+		isPast = isPast || len(deliveries) == 0 && report.Skipped == 0
 	}
 	return g.settleLeases(ctx, others)
 }

@@ -34,7 +34,8 @@ func (s *side) readPending(ctx context.Context, group string, use func([]store.P
 		if err != nil || len(page) < r.Limit {
 			return err
 		}
-		r.AfterPartition, r.AfterSequence = page[len(page)-1].Partition, page[len(page)-1].Sequence
+		r.AfterPartition = page[len(page)-1].Partition
+		r.AfterSequence = page[len(page)-1].Sequence
 	}
 }
 
@@ -42,7 +43,8 @@ func (s *side) readPending(ctx context.Context, group string, use func([]store.P
 func (s *side) readPendingEvents(ctx context.Context, pending []store.PendingEvent) (events []rheo.Event, err error) {
 	const gap = 50 // so many events cost less than another call
 	for len(pending) > 0 && err == nil {
-		wanted, n := map[int64]bool{pending[0].Sequence: true}, 1
+		wanted := map[int64]bool{pending[0].Sequence: true}
+		n := 1
 		for ; n < len(pending) && pending[n].Sequence-pending[n-1].Sequence <= gap; n++ {
 			wanted[pending[n].Sequence] = true
 		}
@@ -67,9 +69,11 @@ func (s *side) readDeadLetters(ctx context.Context, group string, use func([]rhe
 		if err != nil || len(page) == 0 {
 			return err
 		}
-		count, end := len(page), page[len(page)-1]
+		count := len(page)
+		end := page[len(page)-1]
 		last = &end
-		if page = slices.DeleteFunc(page, func(d rheo.DeadLetter) bool { return d.ID == "" }); len(page) < count {
+		page = slices.DeleteFunc(page, func(d rheo.DeadLetter) bool { return d.ID == "" })
+		if len(page) < count {
 			s.logger.WarnContext(ctx, "dead letters are left out, because the store no longer has their events", "group", group, "count", count-len(page))
 		}
 		if err := splitPartitions(page, func(d *rheo.DeadLetter) int { return d.Partition }, use); err != nil || count < limit {

@@ -94,13 +94,15 @@ func (im *importer) addLine(ctx context.Context, text []byte) error {
 			return err
 		}
 	}
-	im.lines, im.size = append(im.lines, l), im.size+len(text)
+	im.lines = append(im.lines, l)
+	im.size = im.size + len(text)
 	return nil
 }
 
 func (im *importer) storeLines(ctx context.Context) error {
 	lines := im.lines
-	im.lines, im.size = nil, 0
+	im.lines = nil
+	im.size = 0
 	var events []rheo.Event
 	var scheduled []rheo.ScheduledEvent
 	for _, l := range lines {
@@ -143,6 +145,7 @@ func (im *importer) appendEvents(ctx context.Context, events []rheo.Event) (err 
 		return err
 	}
 	duplicates := im.to.counter.duplicates - before
-	im.result.Events, im.result.Duplicates = im.result.Events+int64(len(events))-duplicates, im.result.Duplicates+duplicates
+	im.result.Events = im.result.Events + int64(len(events)) - duplicates
+	im.result.Duplicates = im.result.Duplicates + duplicates
 	return nil
 }

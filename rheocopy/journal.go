@@ -65,7 +65,8 @@ func newJournal(target *side) *journal {
 
 // load reads the last step. If there is none, its sequence is 0.
 func (j *journal) load(ctx context.Context) error {
-	j.last, j.sequence = step{}, 0
+	j.last = step{}
+	j.sequence = 0
 	last, err := rheo.Collect(j.stream.Query(ctx, rheo.Filter{}, &rheo.QueryOptions{Descending: true, Limit: 1}))
 	if errors.Is(err, rheo.ErrNotFound) || err == nil && len(last) == 0 {
 		return nil
@@ -109,7 +110,8 @@ func (j *journal) write(ctx context.Context) error {
 		Timestamp: time.Now().UTC().Truncate(time.Microsecond),
 	}
 	if done := sum(j.last.After); j.sequence == 0 || done-j.marked >= roundEvents/2 {
-		e.Type, j.marked = markType, done
+		e.Type = markType
+		j.marked = done
 	}
 	_, _, err := j.store.Append(ctx, store.AppendRequest{Stream: j.name, Expected: map[int]int64{0: j.sequence}}, []rheo.Event{e})
 	if errors.Is(err, store.ErrOtherLast) {
@@ -173,7 +175,8 @@ func (c *copier) beginJournal(ctx context.Context) error {
 		}
 	}
 	start := make([]int64, len(c.source.Last))
-	j.last, j.sequence = step{Source: c.source.ID, Target: c.target.ID, After: start, Through: start, Ends: c.target.Last}, 0
+	j.last = step{Source: c.source.ID, Target: c.target.ID, After: start, Through: start, Ends: c.target.Last}
+	j.sequence = 0
 	return j.store.EnsureStream(ctx, j.name, rheo.StreamConfig{Partitions: 1})
 }
 
@@ -182,7 +185,8 @@ func (c *copier) resume(ctx context.Context) error {
 	step := &c.journal.last
 	c.isRepeated = !slices.Equal(step.After, step.Through)
 	if step.IsErasing {
-		step.Ends, step.IsErasing = c.target.Last, false
+		step.Ends = c.target.Last
+		step.IsErasing = false
 	}
 	if step.Finished != 0 {
 		if now, err := c.to.digestProgress(ctx); err != nil {
@@ -254,7 +258,8 @@ func (c *copier) holdSource(ctx context.Context) error {
 	if config := &c.source.Config; config.MaxAge <= 0 && config.MaxEvents <= 0 || time.Since(c.heldAt) < time.Minute {
 		return nil
 	}
-	s, name := c.from.store, namePrefix+shortHash(c.target.ID)
+	s := c.from.store
+	name := namePrefix + shortHash(c.target.ID)
 	if err := s.EnsureGroup(ctx, c.from.name, name, rheo.GroupConfig{}, make([]int64, len(c.source.Last))); err != nil {
 		return err
 	}

@@ -117,7 +117,8 @@ func (s *side) readErased(ctx context.Context, info *rheo.StreamInfo, use func([
 	for p := range info.Last {
 		for after := info.First[p] - 1; ok && after < info.Last[p]; after += window {
 			erased, err := reader.ReadErased(ctx, store.ReadRequest{Stream: s.name, Partition: p, After: after, Limit: int(min(window, info.Last[p]-after))})
-			if ok = !errors.Is(err, rheo.ErrUnsupported); ok && err != nil {
+			ok = !errors.Is(err, rheo.ErrUnsupported)
+			if ok && err != nil {
 				return err
 			}
 			for page := range slices.Chunk(erased, pageEvents) {
@@ -148,11 +149,14 @@ func (s *side) readScheduled(ctx context.Context, filter rheo.Filter, use func([
 		if err != nil {
 			return err
 		}
-		if page, size = append(page, e), size+len(e.Payload); len(page) == pageEvents || size >= pageBytes {
+		page = append(page, e)
+		size = size + len(e.Payload)
+		if len(page) == pageEvents || size >= pageBytes {
 			if err := use(page); err != nil {
 				return err
 			}
-			page, size = nil, 0
+			page = nil
+			size = 0
 		}
 	}
 	if len(page) == 0 {

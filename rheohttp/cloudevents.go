@@ -106,7 +106,8 @@ func (h *cloudEventsHandler) readEvent(w http.ResponseWriter, r *http.Request) (
 		return rheo.Event{}, refusef(http.StatusRequestTimeout, "the body has not arrived completely; send the event again")
 	}
 	var received cloudEvent
-	switch mediaType := mediaTypeOf(r.Header.Get("Content-Type")); {
+	mediaType := mediaTypeOf(r.Header.Get("Content-Type"))
+	switch {
 	case mediaType == "application/cloudevents+json":
 		received, err = parseStructured(body)
 	case strings.HasPrefix(mediaType, "application/cloudevents"):

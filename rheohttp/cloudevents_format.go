@@ -46,7 +46,8 @@ func parseBinary(header http.Header, body []byte) (cloudEvent, error) {
 		if len(values) != 1 {
 			return e, badRequestf("the header ce-%.40s must be sent once", name)
 		}
-		if e.attributes[name] = decodeHeader(values[0]); !utf8.ValidString(e.attributes[name]) {
+		e.attributes[name] = decodeHeader(values[0])
+		if !utf8.ValidString(e.attributes[name]) {
 			return e, badRequestf("the header ce-%.40s must be UTF-8", name)
 		}
 	}
@@ -117,7 +118,8 @@ func parseStructured(body []byte) (cloudEvent, error) {
 // setData makes a payload of the bytes, as their content type says.
 func (e *cloudEvent) setData(data []byte) error {
 	contentType := e.attributes["datacontenttype"]
-	mediaType, notJSON := mediaTypeOf(contentType), jsonscan.Validate(data)
+	mediaType := mediaTypeOf(contentType)
+	notJSON := jsonscan.Validate(data)
 	switch {
 	case len(data) == 0:
 	case hasFormat(mediaType, "json") && notJSON != nil:
@@ -127,7 +129,8 @@ func (e *cloudEvent) setData(data []byte) error {
 	case isUTF8Text(contentType) && utf8.Valid(data) && bytes.IndexByte(data, 0) < 0:
 		e.payload = rheo.JSON(string(data))
 	default:
-		e.payload, e.isBase64 = rheo.JSON(base64.StdEncoding.EncodeToString(data)), true
+		e.payload = rheo.JSON(base64.StdEncoding.EncodeToString(data))
+		e.isBase64 = true
 	}
 	return nil
 }

@@ -147,7 +147,8 @@ func (o *Observer) observeHolds(to metric.Observer, g *gauges, client *rheo.Clie
 	for _, h := range client.Holds() {
 		l := labels{stream: h.Stream, group: h.Group}
 		if hasNames {
-			l.key, l.eventType = h.Key, h.Type
+			l.key = h.Key
+			l.eventType = h.Type
 		}
 		counts[l]++
 	}

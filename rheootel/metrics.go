@@ -130,10 +130,12 @@ func combineOutcomes(outcomes []string) string {
 func (o *Observer) recordStoreCall(ctx context.Context, operation observe.Operation, result observe.Result) {
 	l := labels{stream: operation.Stream, group: operation.Group, operation: operation.Name, reason: result.Reason}
 	if isUnknownName(operation, result) {
-		l.stream, l.group = "", ""
+		l.stream = ""
+		l.group = ""
 	}
 	o.metrics.storeDuration.Record(ctx, result.Duration.Seconds(), o.labelOptions(l).record...)
-	l.operation, l.reason = "", ""
+	l.operation = ""
+	l.reason = ""
 	switch operation.Name {
 	case "store.fetch":
 		o.addCount(ctx, o.metrics.eventsFetched, result.Count, l)
@@ -165,7 +167,8 @@ func isUnknownName(operation observe.Operation, result observe.Result) bool {
 
 func (o *Observer) countSettled(ctx context.Context, operation observe.Operation, result observe.Result, l labels) {
 	if result.Err != nil {
-		l.outcome, l.reason = "failed", result.Reason
+		l.outcome = "failed"
+		l.reason = result.Reason
 		o.addCount(ctx, o.metrics.eventsSettled, operation.Count, l)
 		return
 	}
@@ -174,9 +177,11 @@ func (o *Observer) countSettled(ctx context.Context, operation observe.Operation
 		for n < len(rest) && rest[n] == rest[0] {
 			n++
 		}
-		l.outcome, l.reason = rest[0], ""
+		l.outcome = rest[0]
+		l.reason = ""
 		if rest[0] == "" {
-			l.outcome, l.reason = outcomeLost, "stale_lease"
+			l.outcome = outcomeLost
+			l.reason = "stale_lease"
 		}
 		o.addCount(ctx, o.metrics.eventsSettled, n, l)
 		rest = rest[n:]

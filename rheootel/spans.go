@@ -56,9 +56,11 @@ func newSpanTemplate(kind spanKind) *spanTemplate {
 	role := trace.SpanKindClient
 	switch kind.operation {
 	case observe.OperationAppend, observe.OperationAppendTx:
-		role, attributes = trace.SpanKindProducer, append(attributes, semconv.MessagingOperationTypeSend)
+		role = trace.SpanKindProducer
+		attributes = append(attributes, semconv.MessagingOperationTypeSend)
 	case observe.OperationHandle:
-		role, attributes = trace.SpanKindConsumer, append(attributes, semconv.MessagingOperationTypeProcess)
+		role = trace.SpanKindConsumer
+		attributes = append(attributes, semconv.MessagingOperationTypeProcess)
 	case "store.fetch":
 		attributes = append(attributes, semconv.MessagingOperationTypeReceive)
 	case "store.settle", "store.settle_tx":

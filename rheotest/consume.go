@@ -106,7 +106,8 @@ func collectResults(ctx context.Context, group *rheo.Group, results <-chan Resul
 	for wait := time.Millisecond; ; wait = min(2*wait, time.Minute) {
 		select {
 		case r := <-results:
-			all, wait = append(all, r), time.Millisecond
+			all = append(all, r)
+			wait = time.Millisecond
 			if errors.Is(r.Err, errExited) {
 				return nil, r.Err
 			}

@@ -35,7 +35,8 @@ func Forward(publisher message.Publisher, topic string, config *ForwardConfig) r
 	if config != nil {
 		c = *config
 	}
-	keyName, typeName := cmp.Or(c.KeyMetadata, "key"), cmp.Or(c.TypeMetadata, "type")
+	keyName := cmp.Or(c.KeyMetadata, "key")
+	typeName := cmp.Or(c.TypeMetadata, "type")
 	if c.Topic == nil {
 		c.Topic = func(rheo.Event) string { return topic }
 	}

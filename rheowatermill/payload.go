@@ -28,7 +28,8 @@ func encodePayload(payload []byte, exact bool) (encoded json.RawMessage, encodin
 	text := string(payload)
 	encoding = encodingText
 	if !utf8.ValidString(text) || strings.IndexByte(text, 0) >= 0 {
-		text, encoding = base64.StdEncoding.EncodeToString(payload), encodingBase64
+		text = base64.StdEncoding.EncodeToString(payload)
+		encoding = encodingBase64
 	}
 	encoded, _ = json.Marshal(text) // cannot fail for a valid string
 	return encoded, encoding

@@ -32,19 +32,22 @@ var republishMarks = []string{metadataReason, "topic_poisoned", "handler_poisone
 // setID gives the event for a message its ID. That is the UUID, unless the message is published again on purpose: by the poison queue, by
 // the requeuer, or by a handler into a topic in which it has been. The topic may then have the UUID already.
 func setID(e *rheo.Event, topic string, m *message.Message) {
-	if e.ID = m.UUID; e.ID == "" {
+	e.ID = m.UUID
+	if e.ID == "" {
 		return
 	}
 	isAgain := slices.ContainsFunc(republishMarks, func(name string) bool { return m.Metadata[name] != "" })
 	from := Delivery(m.Context())
 	if from != nil && messageUUID(from.ID, from.Metadata) == m.UUID {
 		topics := from.Metadata[MetadataTopics] + from.Stream + "\n"
-		if isAgain = isAgain || from.ID != m.UUID || slices.Contains(strings.Split(topics, "\n"), topic); !isAgain {
+		isAgain = isAgain || from.ID != m.UUID || slices.Contains(strings.Split(topics, "\n"), topic)
+		if !isAgain {
 			e.Metadata[MetadataTopics] = topics
 		}
 	}
 	if isAgain {
-		e.ID, e.Metadata[MetadataUUID] = roundID(m, from), m.UUID
+		e.ID = roundID(m, from)
+		e.Metadata[MetadataUUID] = m.UUID
 	}
 }
 

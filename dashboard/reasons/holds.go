@@ -27,7 +27,9 @@ type Hold struct {
 // MergeHolds merges the equal holds of several processes.
 func MergeHolds(holds []rheo.Hold) Holds {
 	var merged Holds
-	counts, most := make(map[string]int), 0 // of the holds of a process
+	// of the holds of a process
+	counts := make(map[string]int)
+	most := 0
 	for _, h := range slices.SortedStableFunc(slices.Values(holds), compareHolds) {
 		at := slices.IndexFunc(merged.List, func(other Hold) bool { return other.Kind == h.Kind && other.Key == h.Key && other.Type == h.Type })
 		if at < 0 {

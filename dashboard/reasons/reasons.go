@@ -84,7 +84,8 @@ func (v *values) areCauses() bool {
 // [Anything].
 func Match(text, reason string) (differs []string, ok bool) {
 	for i, part := range splitVariable(Headline(text)) {
-		if reason, ok = strings.CutPrefix(reason, part); !ok && i%2 == 1 {
+		reason, ok = strings.CutPrefix(reason, part)
+		if !ok && i%2 == 1 {
 			reason, ok = strings.CutPrefix(reason, Anything)
 			differs = append(differs, strings.Trim(part, `"'`))
 		}
@@ -99,7 +100,8 @@ func Match(text, reason string) (differs []string, ok bool) {
 func Contains(text, typed string) bool {
 	contains := func(text string) (found bool) {
 		for part := range strings.SplitSeq(typed, Anything) {
-			if _, text, found = strings.Cut(text, part); !found {
+			_, text, found = strings.Cut(text, part)
+			if !found {
 				return false
 			}
 		}

@@ -26,7 +26,8 @@ type Reader struct {
 // ParseNear reads what [Reader.Parse] reads, and times that depend on now: "now", "5m ago", "in 5m", a duration, and the time of
 // a day as the log has it. The last two lie ahead if isAhead is true, and otherwise in the past.
 func (r Reader) ParseNear(s string, now time.Time, isAhead bool) (time.Time, error) {
-	text, now := strings.TrimSpace(s), now.UTC()
+	text := strings.TrimSpace(s)
+	now = now.UTC()
 	if text == "now" {
 		return now, nil
 	}
@@ -83,13 +84,15 @@ var dateLayouts = []string{
 func (r Reader) Parse(text string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil {
-		if text = strings.Join(strings.Fields(text), " "); decimal.MatchString(text) {
+		text = strings.Join(strings.Fields(text), " ")
+		if decimal.MatchString(text) {
 			t, err = r.parseNumber(text)
 		} else {
 			t, err = r.parseText(text)
 		}
 	}
-	if t = t.UTC(); err == nil && (t.Year() < 1 || t.Year() > 9999) {
+	t = t.UTC()
+	if err == nil && (t.Year() < 1 || t.Year() > 9999) {
 		return time.Time{}, errYear
 	}
 	return t, err
@@ -165,7 +168,8 @@ func (r Reader) parseDate(text string) (time.Time, error) {
 		} else if r.Order == "" {
 			return time.Time{}, errors.New("may begin with the day or with the month; write the year first, as in 2018-02-01")
 		}
-		text, layouts = strings.ReplaceAll(text, "-", "/"), []string{map[string]string{"dmy": "2/1/2006", "mdy": "1/2/2006"}[r.Order]}
+		text = strings.ReplaceAll(text, "-", "/")
+		layouts = []string{map[string]string{"dmy": "2/1/2006", "mdy": "1/2/2006"}[r.Order]}
 	}
 	for _, layout := range layouts {
 		if t, err := time.Parse(layout, text); err == nil {

@@ -122,9 +122,11 @@ func NewText(s string) Text {
 
 // HasExcerpt reports whether the lines of the excerpt follow each other in t. A line "..." stands for any number of lines.
 func (t Text) HasExcerpt(excerpt Text) bool {
-	rest, found := string(t), false
+	rest := string(t)
+	found := false
 	for part := range strings.SplitSeq(string(excerpt), "\n...\n") {
-		if _, rest, found = strings.Cut(rest, part); !found {
+		_, rest, found = strings.Cut(rest, part)
+		if !found {
 			break
 		}
 	}

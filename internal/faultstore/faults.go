@@ -80,10 +80,12 @@ func holdFor(d time.Duration, hold func(<-chan struct{}) Fault) Fault {
 func FailLeases(choose func(store.Lease) error) Fault {
 	return func(ctx context.Context, c *Call, next Next) error {
 		passed := *c
-		passed.Settlements, passed.Leases = nil, nil
+		passed.Settlements = nil
+		passed.Leases = nil
 		results := make([]error, max(len(c.Settlements), len(c.Leases)))
 		for i := range results {
-			if results[i] = choose(leaseAt(c, i)); results[i] == nil {
+			results[i] = choose(leaseAt(c, i))
+			if results[i] == nil {
 				passed.addLease(c, i)
 			}
 		}
@@ -93,7 +95,8 @@ func FailLeases(choose func(store.Lease) error) Fault {
 		left := passed.Results
 		for i := range results {
 			if results[i] == nil {
-				results[i], left = left[0], left[1:]
+				results[i] = left[0]
+				left = left[1:]
 			}
 		}
 		c.Results = results

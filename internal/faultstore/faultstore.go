@@ -127,19 +127,23 @@ func (s *Store) Forget() {
 func (s *Store) callWithFaults(ctx context.Context, c *Call, call Next) error {
 	s.mu.Lock()
 	s.counts[c.Op]++
-	c.Number, c.At = s.counts[c.Op], time.Now()
+	c.Number = s.counts[c.Op]
+	c.At = time.Now()
 	next := call
 	for _, i := range slices.Backward(s.faults) {
 		if len(i.ops) == 0 || slices.Contains(i.ops, c.Op) {
-			fault, inner := i.fault, next
+			fault := i.fault
+			inner := next
 			next = func(ctx context.Context, c *Call) error { return fault(ctx, c, inner) }
 		}
 	}
 	s.mu.Unlock()
 	recorded := *c // with the original request, because a fault may change it
 	c.Err = next(ctx, c)
-	recorded.Deliveries, recorded.Results = slices.Clone(c.Deliveries), slices.Clone(c.Results)
-	recorded.Err, recorded.Took = c.Err, time.Since(c.At)
+	recorded.Deliveries = slices.Clone(c.Deliveries)
+	recorded.Results = slices.Clone(c.Results)
+	recorded.Err = c.Err
+	recorded.Took = time.Since(c.At)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls = append(s.calls, &recorded)

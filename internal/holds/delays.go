@@ -62,9 +62,11 @@ func (r *Rules) chooseDelay(e *Event, now time.Time) time.Duration {
 	}
 	byKey, keyTime := r.findTime(Scope{Key, e.Key}, now)
 	byType, typeTime := r.findTime(Scope{Type, e.Type}, now)
-	chosen, at := byKey, keyTime
+	chosen := byKey
+	at := keyTime
 	if typeTime.Before(keyTime) {
-		chosen, at = byType, typeTime
+		chosen = byType
+		at = typeTime
 	}
 	if at.Sub(now) >= queueTime {
 		return r.chooseLongDelay()

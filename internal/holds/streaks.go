@@ -96,7 +96,8 @@ func (r *Rules) countFailure(f *Failure, now time.Time) {
 		r.countInOrder(f, now)
 		return
 	}
-	key, eventType := Scope{Key, f.Key}, Scope{Type, f.Type}
+	key := Scope{Key, f.Key}
+	eventType := Scope{Type, f.Type}
 	known := r.findRecord(key)
 	if f.Key != "" && known.newHeld > 1 && !known.hasWorked {
 		// A wider hold has kept several events of this key, and none has worked since. Nineteen more failures would tell nothing new.

@@ -113,7 +113,8 @@ func (r *Rules) noteNewHeld(e *Event, now time.Time) {
 // keepBest keeps the events for the next round, and returns the rest.
 func (r *Rules) keepBest(held []Event) (rest []Event) {
 	t := &r.trouble.tries
-	t.newest, t.others = nil, nil
+	t.newest = nil
+	t.others = nil
 	for _, wantsNew := range [...]bool{true, false} {
 		best := r.findNewest(held, wantsNew)
 		if best >= 0 && t.countKept() < r.maxKept {
@@ -185,7 +186,8 @@ func (r *Rules) compareByKey(a, b *Event) int {
 	if a.Key == b.Key {
 		return cmp.Compare(a.Attempt, b.Attempt)
 	}
-	x, y := r.findRecord(Scope{Key, a.Key}), r.findRecord(Scope{Key, b.Key})
+	x := r.findRecord(Scope{Key, a.Key})
+	y := r.findRecord(Scope{Key, b.Key})
 	return cmp.Or(x.lastTry.Compare(y.lastTry), cmp.Compare(x.newHeld, y.newHeld), cmp.Compare(a.Attempt, b.Attempt))
 }
 
@@ -221,6 +223,7 @@ func (r *Rules) DropKept() (places []Place) {
 	for _, e := range slices.Concat(t.newest, t.others) {
 		places = append(places, e.Place)
 	}
-	t.newest, t.others = nil, nil
+	t.newest = nil
+	t.others = nil
 	return places
 }

@@ -154,7 +154,8 @@ func (r *Rules) recoverAfter(e *Event) (isNews bool) {
 		return isNews
 	}
 	r.recoveries++
-	t.tries.nextNewest, t.tries.nextOthers = time.Time{}, time.Time{}
+	t.tries.nextNewest = time.Time{}
+	t.tries.nextOthers = time.Time{}
 	if s := t.waking.search; s != nil {
 		s.isForKey = s.isForKey && hadKeyHold && !hadWideHold
 		s.laterCenters = append(s.laterCenters, e.Place)

@@ -54,7 +54,8 @@ func (s *scanner) scanValue(depth int) error {
 	if s.pos >= len(s.data) {
 		return errEnd
 	}
-	switch c := s.data[s.pos]; {
+	c := s.data[s.pos]
+	switch {
 	case c == '{':
 		return s.scanObject(depth + 1)
 	case c == '[':
@@ -148,7 +149,8 @@ func (s *scanner) scanString() error {
 		if s.pos == len(s.data) {
 			return errEnd
 		}
-		switch c := s.data[s.pos]; {
+		c := s.data[s.pos]
+		switch {
 		case c == '"':
 			s.pos++
 			return nil

@@ -20,7 +20,9 @@ func blockHash(key string, initial uint32) uint32 {
 		return initial
 	}
 	k := []byte(key)
-	a, b, c := uint32(phashGolden), uint32(phashGolden), initial
+	a := uint32(phashGolden)
+	b := uint32(phashGolden)
+	c := initial
 	for len(k) >= 12 {
 		a += binary.LittleEndian.Uint32(k)
 		b += binary.LittleEndian.Uint32(k[4:])

@@ -47,7 +47,8 @@ func Mongo(tb testing.TB) string {
 	defer sharedMongo.Unlock()
 	if sharedMongo.url == "" && sharedMongo.err == nil {
 		var set MongoSet
-		if set, sharedMongo.err = startMongoSet(tb.Context(), mongoSetName, 1); sharedMongo.err == nil {
+		set, sharedMongo.err = startMongoSet(tb.Context(), mongoSetName, 1)
+		if sharedMongo.err == nil {
 			sharedMongo.url = set[0].URL()
 		}
 	}
@@ -205,7 +206,8 @@ func (m *MongoServer) start(ctx context.Context) error {
 		_ = server.Wait()
 		close(exited)
 	})
-	m.server, m.exited = server, exited
+	m.server = server
+	m.exited = exited
 	return m.waitUntil(ctx, "")
 }
 

@@ -83,7 +83,8 @@ func runMongoCommand(ctx context.Context, address string, command bsonDocument) 
 	if err := binary.Read(conn, binary.LittleEndian, &length); err != nil {
 		return nil, err
 	}
-	if reply, err = io.ReadAll(io.LimitReader(conn, int64(length)-4)); err == nil && !reply.isOK() {
+	reply, err = io.ReadAll(io.LimitReader(conn, int64(length)-4))
+	if err == nil && !reply.isOK() {
 		err = fmt.Errorf("MongoDB has refused the command: %q", []byte(reply))
 	}
 	return reply, err

@@ -13,7 +13,8 @@ func OwnMongoShards(tb testing.TB, members ...int) (router *MongoServer, shards 
 	config := ownNamedSet(tb, "config", 1, "--configsvr")
 	router, err := newMongo("--configdb", config.describe("config"))
 	checkMongo(tb, err)
-	router.program, router.isRouter = filepath.Join(filepath.Dir(router.program), "mongos"), true
+	router.program = filepath.Join(filepath.Dir(router.program), "mongos")
+	router.isRouter = true
 	checkMongo(tb, router.start(tb.Context()))
 	tb.Cleanup(router.Kill)
 	for i, n := range members {

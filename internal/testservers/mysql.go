@@ -106,9 +106,11 @@ func (s *MySQLServer) listArguments(more ...string) []string {
 }
 
 func (s *MySQLServer) createData(ctx context.Context) error {
-	name, args := "mariadb-install-db", s.listArguments("--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve")
+	name := "mariadb-install-db"
+	args := s.listArguments("--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve")
 	if s.isOracle {
-		name, args = s.program, s.listArguments("--initialize-insecure")
+		name = s.program
+		args = s.listArguments("--initialize-insecure")
 	}
 	if out, err := s.account.newCommand(ctx, s.dir, name, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", name, err, out)
@@ -135,7 +137,8 @@ func (s *MySQLServer) startServer(ctx context.Context, more ...string) error {
 		giveUp()
 		close(exited)
 	})
-	s.server, s.exited = server, exited
+	s.server = server
+	s.exited = exited
 	if err = cmp.Or(err, pollUntil(starting, 2*time.Minute, func() error { return s.checkReady(starting) })); err != nil {
 		text, _ := os.ReadFile(logFile)
 		return fmt.Errorf("%s did not start: %w\n%s", s.program, err, text)

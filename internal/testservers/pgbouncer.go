@@ -98,7 +98,8 @@ func waitUntilListening(ctx context.Context, address string, exited <-chan struc
 // bouncerConfig has few connections to the server, so that clients do change
 // them from one transaction to the next.
 func bouncerConfig(target *url.URL, dir string, port int) string {
-	host, serverPort := target.Hostname(), target.Port()
+	host := target.Hostname()
+	serverPort := target.Port()
 	if serverPort == "" {
 		serverPort = "5432"
 	}

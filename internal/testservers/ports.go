@@ -18,7 +18,8 @@ func ReservePort() (port int, err error) {
 	const lowest, count, tries = 12_000, 18_000, 100
 	for range tries {
 		port = lowest + rand.N(count)
-		if err = lockPort(port); err == nil {
+		err = lockPort(port)
+		if err == nil {
 			return port, nil
 		}
 	}

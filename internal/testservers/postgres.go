@@ -139,7 +139,8 @@ func (c *Cluster) start(ctx context.Context) error {
 		args = append(args, "-c", s)
 	}
 	server := c.account.newCommand(context.WithoutCancel(ctx), c.dir, filepath.Join(c.bin, "postgres"), args...)
-	server.Stdout, server.Stderr = log, log
+	server.Stdout = log
+	server.Stderr = log
 	if err := server.Start(); err != nil {
 		return err
 	}
@@ -148,7 +149,8 @@ func (c *Cluster) start(ctx context.Context) error {
 		_ = server.Wait()
 		close(exited)
 	})
-	c.server, c.exited = server, exited
+	c.server = server
+	c.exited = exited
 	const patience = time.Minute
 	starting, giveUp := context.WithCancel(ctx)
 	defer giveUp()

@@ -109,7 +109,8 @@ func (r *RedisServer) start(ctx context.Context) error {
 	}, r.settings...)
 	args := make([]string, len(settings))
 	for i, s := range settings {
-		if args[i] = s; i%2 == 0 {
+		args[i] = s
+		if i%2 == 0 {
 			args[i] = "--" + s
 		}
 	}
@@ -122,7 +123,8 @@ func (r *RedisServer) start(ctx context.Context) error {
 		_ = server.Wait()
 		close(exited)
 	})
-	r.server, r.exited = server, exited
+	r.server = server
+	r.exited = exited
 	const patience = time.Minute
 	err := pollUntil(ctx, patience, func() error {
 		select {

@@ -112,7 +112,8 @@ func (c *RedisNodes) formCluster(ctx context.Context) error {
 	const slots = 16384
 	first := c.Masters[0]
 	for i, r := range c.Masters {
-		from, to := i*slots/clusterMasters, (i+1)*slots/clusterMasters-1
+		from := i * slots / clusterMasters
+		to := (i+1)*slots/clusterMasters - 1
 		if err := errors.Join(
 			r.runExpectingOK(ctx, "CLUSTER", "SET-CONFIG-EPOCH", strconv.Itoa(i+1)),
 			r.runExpectingOK(ctx, "CLUSTER", "ADDSLOTSRANGE", strconv.Itoa(from), strconv.Itoa(to)),

@@ -61,7 +61,8 @@ func (b *batch) receiveEvent(e *rheo.Event) bool {
 		}
 		b.last = b.claims[i]
 	}
-	c, deliveries := b.last, b.deliveriesOf(b.last)
+	c := b.last
+	deliveries := b.deliveriesOf(b.last)
 	if c.next >= len(deliveries) || deliveries[c.next].Lease.Sequence != e.Sequence {
 		var found bool
 		c.next, found = slices.BinarySearchFunc(deliveries, e.Sequence, func(d *rheo.Delivery, sequence int64) int {
@@ -73,7 +74,8 @@ func (b *batch) receiveEvent(e *rheo.Event) bool {
 	}
 	deliveries[c.next].Event = *e
 	c.next++
-	b.events, b.bytes = b.events+1, b.bytes+storekit.EventBytes(e)
+	b.events = b.events + 1
+	b.bytes = b.bytes + storekit.EventBytes(e)
 	return !b.isFull(b.bytes)
 }
 
@@ -85,7 +87,8 @@ func (b *batch) findUnread() (unread []Range) {
 			if b.isFull(bytes) {
 				return unread
 			}
-			if bytes += storekit.EventBytes(&d.Event); d.Sequence == 0 {
+			bytes += storekit.EventBytes(&d.Event)
+			if d.Sequence == 0 {
 				unread = extendRanges(unread, Range{c.Partition, d.Lease.Sequence, d.Lease.Sequence})
 			}
 		}
@@ -120,13 +123,15 @@ func (f *fetch) finishBatch(ctx context.Context) ([]*rheo.Delivery, error) {
 
 // chooseDeliveries returns the deliveries that handlers may have now, and how to settle the others.
 func (f *fetch) chooseDeliveries() (deliveries []*rheo.Delivery, others []store.Settlement) {
-	b, bytes := f.batch, 0
+	b := f.batch
+	bytes := 0
 	deliveries = b.deliveriesOf(b.claims[0])[:0] // it never overtakes the loop
 	for _, c := range b.claims {
 		isCut := !f.confirmKeys(c) // once an event goes back, the later ones of the partition do, too
 		for _, d := range b.deliveriesOf(c) {
 			outcome := store.Release
-			switch isCut = isCut || d.Sequence == 0 || b.isFull(bytes); {
+			isCut = isCut || d.Sequence == 0 || b.isFull(bytes)
+			switch {
 			case isCut:
 			case d.Payload == nil: // erased
 				outcome = store.Acknowledge
@@ -135,7 +140,8 @@ func (f *fetch) chooseDeliveries() (deliveries []*rheo.Delivery, others []store.
 				f.report.KeyWaits = true
 				f.report.Skipped++
 			default:
-				deliveries, bytes = append(deliveries, d), bytes+storekit.EventBytes(&d.Event)
+				deliveries = append(deliveries, d)
+				bytes = bytes + storekit.EventBytes(&d.Event)
 				continue
 			}
 			others = append(others, store.Settlement{Lease: d.Lease, Outcome: outcome})
@@ -155,7 +161,8 @@ func (f *fetch) explainUnread(ctx context.Context, unread []Range) error {
 	q.Partitions = slices.Compact(q.Partitions)
 	losses := make(map[int]loss)
 	err := f.updateLedgers(ctx, q, func(ctx context.Context, s *step) error {
-		b.events, b.bytes = 0, 0
+		b.events = 0
+		b.bytes = 0
 		if err := readAll(ctx, s.reader, unread, false, func(_ int, e *rheo.Event) bool { return b.receiveEvent(e) }); err != nil {
 			return err
 		}
@@ -179,7 +186,9 @@ func (f *fetch) explainUnread(ctx context.Context, unread []Range) error {
 	for _, c := range b.claims {
 		lost := losses[c.Partition]
 		c.deliveries = slices.DeleteFunc(b.deliveriesOf(c), func(d *rheo.Delivery) bool { return storekit.InRanges(lost.ended, d.Lease.Sequence) })
-		f.report.Skipped, f.report.Missed, f.report.Deleted = f.report.Skipped+lost.finished, f.report.Missed+lost.missed, f.report.Deleted+lost.deleted
+		f.report.Skipped = f.report.Skipped + lost.finished
+		f.report.Missed = f.report.Missed + lost.missed
+		f.report.Deleted = f.report.Deleted + lost.deleted
 		if lost.isShorter {
 			f.noteEnd(c.Partition, lost.last, f.ticks.Add(1))
 			f.report.Shortened = append(f.report.Shortened, c.Partition)
@@ -219,7 +228,8 @@ func (b *batch) endLost(row *Change, ranges []Range) (lost loss) {
 		if sequence <= row.Last {
 			acks = append(acks, ledger.Settlement{Ref: ledger.Ref{Sequence: sequence, Claim: b.plan.Claim()}, Outcome: ledger.Ack})
 		} else {
-			lost.isShorter, lost.last = true, row.Last
+			lost.isShorter = true
+			lost.last = row.Last
 		}
 	}
 	for i, isHeld := range row.Ledger.Settle(acks, 0).Held {
@@ -227,9 +237,11 @@ func (b *batch) endLost(row *Change, ranges []Range) (lost loss) {
 			continue
 		}
 		lost.finished++
-		switch sequence := acks[i].Sequence; {
+		sequence := acks[i].Sequence
+		switch {
 		case sequence >= row.First:
-			lost.missed, lost.deleted = lost.missed+1, lost.deleted+1
+			lost.missed = lost.missed + 1
+			lost.deleted = lost.deleted + 1
 		case sequence > c.before: // it was trimmed before the group had it
 			lost.missed++
 		}

@@ -155,7 +155,8 @@ func (m *memory) noteEnd(partition int, last int64, began uint64) (isShorter boo
 	defer p.mu.Unlock()
 	isShorter = last < p.end && p.endFound < began
 	if isShorter || last > p.end {
-		p.end, p.endFound = last, m.ticks.Add(1)
+		p.end = last
+		p.endFound = m.ticks.Add(1)
 	}
 	return isShorter
 }
@@ -180,9 +181,11 @@ func (l *cacheLimit) add(p *partition) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.queue = append(l.queue, p); len(l.queue) > maxCached {
+	l.queue = append(l.queue, p)
+	if len(l.queue) > maxCached {
 		l.queue[0].isQueued.Store(false)
 		l.queue[0].cached.Store(nil)
-		l.queue[0], l.queue = nil, l.queue[1:]
+		l.queue[0] = nil
+		l.queue = l.queue[1:]
 	}
 }

@@ -65,7 +65,8 @@ func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fet
 		}
 	}
 	sortRanges(ranges)
-	keys, newest := make([][]string, len(ranges)), make([]eventMark, len(ranges))
+	keys := make([][]string, len(ranges))
+	newest := make([]eventMark, len(ranges))
 	for i, r := range ranges {
 		keys[i] = make([]string, r.To-r.From+1)
 	}

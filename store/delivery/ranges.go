@@ -16,7 +16,9 @@ func readAll(ctx context.Context, reader Reader, ranges []Range, keysOnly bool, 
 	for i, r := range ranges {
 		isRead[i] = make([]bool, r.To-r.From+1)
 	}
-	hasFound, wantsMore, at := true, true, 0
+	hasFound := true
+	wantsMore := true
+	at := 0
 	r := ReadRequest{Ranges: ranges, KeysOnly: keysOnly, Receive: func(e *rheo.Event) bool {
 		if ranges[at].compareTo(e.Partition, e.Sequence) != 0 {
 			i, found := findRange(ranges, e.Partition, e.Sequence)
@@ -26,7 +28,9 @@ func readAll(ctx context.Context, reader Reader, ranges []Range, keysOnly bool, 
 			at = i
 		}
 		if mark := &isRead[at][e.Sequence-ranges[at].From]; !*mark && wantsMore {
-			*mark, hasFound, wantsMore = true, true, receive(at, e)
+			*mark = true
+			hasFound = true
+			wantsMore = receive(at, e)
 		}
 		return wantsMore
 	}}
@@ -38,7 +42,8 @@ func readAll(ctx context.Context, reader Reader, ranges []Range, keysOnly bool, 
 		r.Ranges = nil
 		for i, whole := range ranges {
 			for offset, ok := range isRead[i] {
-				if sequence := whole.From + int64(offset); !ok {
+				sequence := whole.From + int64(offset)
+				if !ok {
 					r.Ranges = extendRanges(r.Ranges, Range{whole.Partition, sequence, sequence})
 				}
 			}

@@ -25,10 +25,13 @@ func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, erro
 			if err := g.updateLedgers(ctx, q, func(ctx context.Context, s *step) error { return g.repairLedgers(ctx, s, r, results) }); err != nil {
 				return 0, addDoubt(err, hasWritten)
 			}
-			q.Partitions, r.Ranges = nil, make(map[int][]store.Range)
+			q.Partitions = nil
+			r.Ranges = make(map[int][]store.Range)
 			for p := range results {
-				if total += results[p].Count; len(results[p].Rest) > 0 {
-					q.Partitions, r.Ranges[p] = append(q.Partitions, p), results[p].Rest
+				total += results[p].Count
+				if len(results[p].Rest) > 0 {
+					q.Partitions = append(q.Partitions, p)
+					r.Ranges[p] = results[p].Rest
 				}
 			}
 		}
@@ -52,7 +55,10 @@ func (g *Group) repairLedgers(ctx context.Context, s *step, r store.RepairReques
 		if err != nil {
 			return err
 		}
-		c.Rejected, c.Revived, c.Waiting, results[c.Partition] = repaired.Dead, repaired.Removed, repaired.Waiting, repaired
+		c.Rejected = repaired.Dead
+		c.Revived = repaired.Removed
+		c.Waiting = repaired.Waiting
+		results[c.Partition] = repaired
 		c.isChanged = c.isChanged || repaired.Count > 0 || repaired.Waiting != nil
 	}
 	return nil
@@ -69,7 +75,8 @@ func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) 
 		return g.updateLedgers(ctx, q, func(_ context.Context, s *step) error {
 			s.write.Wakes = true
 			for _, c := range s.ledgers {
-				c.Ledger, c.isChanged = ledger.New(max(after[c.Partition], c.First-1)), true
+				c.Ledger = ledger.New(max(after[c.Partition], c.First-1))
+				c.isChanged = true
 				c.Revived = []store.Range{{From: c.Ledger.Cursor() + 1, To: math.MaxInt64}}
 			}
 			return nil
@@ -124,7 +131,8 @@ func (g *Group) readPending(ctx context.Context, q *Query, r store.PendingReques
 		if err == nil {
 			page, err = storekit.PendingWithRows(ctx, page, r, c.Partition, c.Ledger, rows, s.now)
 		}
-		if hasRows = true; err != nil {
+		hasRows = true
+		if err != nil {
 			return nil, false, err
 		}
 	}

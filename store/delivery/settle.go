@@ -34,10 +34,12 @@ func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flushLa
 	q.Partitions = plan.Partitions()
 	wakes := storekit.MakesAvailable(r.Settlements)
 	settlement.apply = func(_ context.Context, s *step) error {
-		s.write.FlushLater, s.write.Wakes = flushLater, wakes
+		s.write.FlushLater = flushLater
+		s.write.Wakes = wakes
 		for _, c := range s.ledgers {
 			dead, isChanged := plan.Apply(c.Partition, c.Ledger, s.config.settings.MaxAttempts)
-			c.Rejected, c.isChanged = dead, c.isChanged || isChanged
+			c.Rejected = dead
+			c.isChanged = c.isChanged || isChanged
 		}
 		return nil
 	}

@@ -117,7 +117,8 @@ func (g *Group) runStep(ctx context.Context, q *Query, apply change) (s *step, e
 	asked := g.options.Clock.Now()
 	err = g.locker.Lock(ctx, q, func(ctx context.Context, snapshot Snapshot) (_ *Write, err error) {
 		g.noteLockWait(g.options.Clock.Now().Sub(asked))
-		if planned, err = g.newStep(q, &snapshot); err == nil {
+		planned, err = g.newStep(q, &snapshot)
+		if err == nil {
 			err = apply(ctx, planned)
 		}
 		if err != nil {
@@ -168,7 +169,8 @@ func (g *Group) updateLedgers(ctx context.Context, q Query, apply change) error 
 		if err != nil {
 			return addDoubt(err, hasWritten)
 		}
-		q.Partitions, hasWritten = s.conflicts(), hasWritten || s.hasWritten()
+		q.Partitions = s.conflicts()
+		hasWritten = hasWritten || s.hasWritten()
 	}
 	return nil
 }

@@ -180,7 +180,8 @@ func (part *appendPart) copyIDs(events []rheo.Event) {
 	rest := all.String()
 	for at, i := range part.items {
 		n := len(events[i].ID)
-		part.ids[at], rest = rest[:n], rest[n:]
+		part.ids[at] = rest[:n]
+		rest = rest[n:]
 	}
 }
 
@@ -190,7 +191,8 @@ func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []
 	for at, i := range part.items {
 		sequence := sequences[at]
 		if sequence == 0 {
-			part.items[kept], part.ids[kept] = i, part.ids[at]
+			part.items[kept] = i
+			part.ids[kept] = part.ids[at]
 			kept++
 			continue
 		}
@@ -199,7 +201,8 @@ func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []
 			return err
 		}
 		if len(stored) == 0 { // it was removed meanwhile
-			part.items[kept], part.ids[kept] = i, part.ids[at]
+			part.items[kept] = i
+			part.ids[kept] = part.ids[at]
 			kept++
 			continue
 		}
@@ -212,13 +215,15 @@ func (a *appendCall) dropDuplicates(db *database, part *appendPart, sequences []
 		a.stored[i] = stored[0]
 		a.duplicates++
 	}
-	part.items, part.ids = part.items[:kept], part.ids[:kept]
+	part.items = part.items[:kept]
+	part.ids = part.ids[:kept]
 	return nil
 }
 
 func (part *appendPart) encodeEvents(events []rheo.Event) {
 	const perHead = 48 // without the strings
-	heads, payloads := 0, 0
+	heads := 0
+	payloads := 0
 	for _, i := range part.items {
 		heads += perHead + len(events[i].ID) + len(events[i].Key) + len(events[i].Type)
 		payloads += len(events[i].Payload)

@@ -68,7 +68,8 @@ func parseBlock(bucket, key, checksummed []byte) (block, error) {
 	}
 	b := block{last: int64(binary.BigEndian.Uint64(key[len(key)-sequenceSize:]))}
 	count := f.readUint()
-	if newest := f.readBytes(timeSize); !f.bad {
+	newest := f.readBytes(timeSize)
+	if !f.bad {
 		b.newest = int64(binary.LittleEndian.Uint64(newest))
 	}
 	b.heads = f.readBytes(f.readUint())
@@ -87,7 +88,8 @@ type offset struct{ head, payload int }
 func (b *block) findOffset(n int64) (at offset, err error) {
 	f := fields{b: b.heads}
 	for range n {
-		head, payload := f.readUint(), f.readUint()
+		head := f.readUint()
+		payload := f.readUint()
 		f.readBytes(head)
 		at.payload += int(payload)
 	}
@@ -100,7 +102,8 @@ func (b *block) findOffset(n int64) (at offset, err error) {
 
 // sliceEvents returns the bytes of the events from first to last, which the block must have.
 func (b *block) sliceEvents(first, last int64) (blockPiece, error) {
-	from, to := offset{}, offset{len(b.heads), len(b.payloads)}
+	from := offset{}
+	to := offset{len(b.heads), len(b.payloads)}
 	var err error
 	if first > b.first {
 		if from, err = b.findOffset(first - b.first); err != nil {
@@ -151,10 +154,13 @@ func (b *block) appendIDs(ids [][]byte) ([][]byte, error) {
 // eraseEvents returns the events of the block without the content of those that isErased selects, and how many these are. Events that have
 // no content do not count.
 func (b *block) eraseEvents(isErased func(sequence int64) bool) (all blockPiece, erased int64, err error) {
-	f, payloads := fields{b: b.heads}, fields{b: b.payloads}
+	f := fields{b: b.heads}
+	payloads := fields{b: b.payloads}
 	for sequence := b.first; sequence <= b.last; sequence++ {
-		headLength, payloadLength := f.readUint(), f.readUint()
-		head, payload := f.readBytes(headLength), payloads.readBytes(payloadLength)
+		headLength := f.readUint()
+		payloadLength := f.readUint()
+		head := f.readBytes(headLength)
+		payload := payloads.readBytes(payloadLength)
 		if len(payload) > 0 && isErased(sequence) {
 			old := fields{b: head}
 			head = bytes.Clone(old.readBytes(timeSize))
@@ -194,13 +200,15 @@ func (r *eventReader) readUint() uint64 {
 			return v
 		}
 	}
-	r.heads, r.bad = "", true
+	r.heads = ""
+	r.bad = true
 	return 0
 }
 
 func (r *eventReader) readString(length uint64) string {
 	if length > uint64(len(r.heads)) {
-		r.heads, r.bad = "", true
+		r.heads = ""
+		r.bad = true
 		return ""
 	}
 	s := r.heads[:length]
@@ -212,7 +220,8 @@ func (r *eventReader) readEvent(e *rheo.Event) {
 	r.readUint() // length of the head
 	payload := r.readUint()
 	if payload > uint64(len(r.payloads)) {
-		r.bad, payload = true, 0
+		r.bad = true
+		payload = 0
 	}
 	if payload > 0 {
 		e.Payload = r.payloads[:payload:payload]
@@ -321,7 +330,9 @@ type blockWriter struct {
 }
 
 func (w *blockWriter) write(events *encodedEvents) error {
-	from, size := 0, 0 // the events that can join the next block together
+	// the events that can join the next block together
+	from := 0
+	size := 0
 	for i := range events.ends {
 		event := events.sliceEvents(i, i+1)
 		if !w.hasRoom(i-from+1, size+event.len()) {
@@ -329,7 +340,8 @@ func (w *blockWriter) write(events *encodedEvents) error {
 			if err := w.finishBlock(); err != nil {
 				return err
 			}
-			from, size = i, 0
+			from = i
+			size = 0
 		}
 		size += event.len()
 	}
@@ -383,7 +395,9 @@ func (w *blockWriter) encodeBlock(key []byte) []byte {
 	for i := range w.pieces {
 		v = append(v, w.pieces[i].payloads...)
 	}
-	w.count, w.size, w.pieces = 0, 0, w.pieces[:0]
+	w.count = 0
+	w.size = 0
+	w.pieces = w.pieces[:0]
 	return appendChecksum(w.name, key, v)
 }
 

@@ -45,7 +45,8 @@ type fields struct {
 func (f *fields) readUint() uint64 {
 	v, n := binary.Uvarint(f.b)
 	if n <= 0 {
-		f.b, f.bad = nil, true
+		f.b = nil
+		f.bad = true
 		return 0
 	}
 	f.b = f.b[n:]
@@ -59,7 +60,8 @@ func (f *fields) readInt() int64 {
 
 func (f *fields) readBytes(n uint64) []byte {
 	if n > uint64(len(f.b)) {
-		f.b, f.bad = nil, true
+		f.b = nil
+		f.bad = true
 		return nil
 	}
 	b := f.b[:n:n]

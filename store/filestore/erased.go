@@ -30,7 +30,8 @@ func (f *fileStore) ReadErased(ctx context.Context, r store.ReadRequest) ([]rheo
 	err = p.readBlocks(d.db, r.After+1, min(r.After+int64(r.Limit), p.last.Load()), false, func(b *block, from, to int64) (bool, error) {
 		heads := fields{b: b.heads}
 		for sequence := b.first; sequence <= to; sequence++ {
-			headLength, payloadLength := heads.readUint(), heads.readUint()
+			headLength := heads.readUint()
+			payloadLength := heads.readUint()
 			heads.readBytes(headLength)
 			if payloadLength > 0 || sequence < from {
 				continue

@@ -182,7 +182,8 @@ func decodeDefinition(bucket, key, checksummed []byte, config any) (number uint3
 		return 0, time.Time{}, err
 	}
 	f := fields{b: v}
-	number, createdAt = uint32(f.readUint()), timeOf(f.readInt())
+	number = uint32(f.readUint())
+	createdAt = timeOf(f.readInt())
 	if f.bad {
 		return 0, time.Time{}, errMalformed
 	}

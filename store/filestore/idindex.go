@@ -131,7 +131,8 @@ func (p *partition) writeIndexEnd(bucket *bbolt.Bucket, sequence int64) error {
 // addToIndex adds the IDs of neighbouring events, without those that were removed meanwhile. The index must not have any of them.
 func (p *partition) addToIndex(bucket *bbolt.Bucket, first int64, ids []string) error {
 	removed := max(0, min(p.nextFirst-first, int64(len(ids))))
-	first, ids = first+removed, ids[removed:]
+	first = first + removed
+	ids = ids[removed:]
 	if len(ids) == 0 {
 		return nil
 	}
@@ -271,7 +272,8 @@ func (l *idLeaf) mergeEntries(add []idEntry, first int64) ([]idEntry, error) {
 			break
 		}
 		for len(add) > 0 && bytes.Compare(add[0].id, e.id) < 0 {
-			merged, add = append(merged, add[0]), add[1:]
+			merged = append(merged, add[0])
+			add = add[1:]
 		}
 		isRemoved := int64(e.sequence) < first
 		if len(add) > 0 && bytes.Equal(add[0].id, e.id) {
@@ -316,7 +318,8 @@ func (p *partition) writeLeaves(bucket *bbolt.Bucket, before, last []byte, entri
 		if err := bucket.Put(key, appendChecksum(p.index, key, leaf)); err != nil {
 			return err
 		}
-		before, leaf = key, nil
+		before = key
+		leaf = nil
 	}
 	return nil
 }

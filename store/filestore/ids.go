@@ -58,7 +58,8 @@ func (r *recentIDs) lastSequence() int64 {
 }
 
 func (r *recentIDs) findSequence(id string) (sequence int64, found bool) {
-	if sequence, found = r.newer.sequences[id]; !found {
+	sequence, found = r.newer.sequences[id]
+	if !found {
 		sequence, found = r.older.sequences[id]
 	}
 	return sequence, found
@@ -98,7 +99,9 @@ func (r *recentIDs) dropIndexed() {
 	r.indexed += int64(len(r.older.order))
 	clear(r.older.sequences)
 	clear(r.older.order)
-	r.older, r.newer = r.newer, idGroup{r.older.sequences, r.older.order[:0]}
+	emptied := idGroup{r.older.sequences, r.older.order[:0]}
+	r.older = r.newer
+	r.newer = emptied
 	r.changes++
 }
 
@@ -116,7 +119,8 @@ func (p *partition) findStoredIDs(db *database, ids []string) (sequences []int64
 	r := &p.ids
 	r.mu.RLock()
 	check = idCheck{last: r.lastSequence(), changes: r.changes}
-	first, last := p.first.Load(), p.last.Load()
+	first := p.first.Load()
+	last := p.last.Load()
 	for i, id := range ids {
 		sequence, found := r.findSequence(id)
 		switch {

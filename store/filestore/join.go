@@ -32,7 +32,9 @@ import (
 func Join(dir string, options *Options) *Store {
 	local := newFileStore(dir, options)
 	j := &joinedStore{local: local, timeout: cmp.Or(local.openTimeout, time.Second)}
-	local.isTool, local.openTimeout = true, 0 // findOwner waits for the lock and for the socket at the same time
+	// findOwner waits for the lock and for the socket at the same time
+	local.isTool = true
+	local.openTimeout = 0
 	return &Store{j}
 }
 
@@ -85,8 +87,11 @@ func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) 
 	}
 	defer closeOnDone(ctx, conn)()
 	var out reply
-	r.Events, r.Scheduled = slices.Clone(r.Events), slices.Clone(r.Scheduled) // writeMessage changes them
-	if err = writeMessage(conn, r); err == nil {
+	// writeMessage changes them
+	r.Events = slices.Clone(r.Events)
+	r.Scheduled = slices.Clone(r.Scheduled)
+	err = writeMessage(conn, r)
+	if err == nil {
 		err = readMessage(json.NewDecoder(conn), &out)
 	}
 	var unencodable *json.MarshalerError
@@ -105,7 +110,8 @@ func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) 
 // the operating system.
 func (j *joinedStore) releasePages(ctx context.Context) {
 	const interval, large = 50 * time.Millisecond, 32 << 20
-	now, before := time.Now().UnixNano(), j.releasedAt.Load()
+	now := time.Now().UnixNano()
+	before := j.releasedAt.Load()
 	if now-before < int64(interval) || !j.releasedAt.CompareAndSwap(before, now) {
 		return
 	}
@@ -130,7 +136,8 @@ func (j *joinedStore) findOwner(ctx context.Context) (connection, error) {
 		}
 		var inUse error
 		if !j.hasService.Load() {
-			if inUse = j.local.ensureOpen(ctx); !errors.Is(inUse, errInUse) {
+			inUse = j.local.ensureOpen(ctx)
+			if !errors.Is(inUse, errInUse) {
 				return nil, inUse
 			}
 		}
@@ -162,7 +169,8 @@ func (j *joinedStore) dialOwner(ctx context.Context) (connection, error) {
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	var g greeting
-	if err = json.NewDecoder(conn).Decode(&g); err == nil && g.Version != protocolVersion {
+	err = json.NewDecoder(conn).Decode(&g)
+	if err == nil && g.Version != protocolVersion {
 		err = unknownRequestError(fmt.Errorf("%w %d, not %d", errOtherProtocol, g.Version, protocolVersion))
 	}
 	if err != nil {

@@ -188,7 +188,8 @@ func (c *treeCheck) checkSubtree(number int64, depth int, lower, upper []byte, l
 		return errTree
 	}
 	for i := range page.count {
-		next, nextChild := upper, int64(0)
+		next := upper
+		nextChild := int64(0)
 		if i+1 < page.count {
 			if next, nextChild, err = page.readBranch(i + 1); err != nil {
 				return err
@@ -200,7 +201,8 @@ func (c *treeCheck) checkSubtree(number int64, depth int, lower, upper []byte, l
 		if err := c.checkSubtree(child, depth-1, key, next, leaves); err != nil {
 			return err
 		}
-		key, child = next, nextChild
+		key = next
+		child = nextChild
 	}
 	return nil
 }
@@ -241,7 +243,8 @@ func (p *treePage) readBranch(i int) (key []byte, child int64, err error) {
 	if !ok || i >= p.count {
 		return nil, 0, errTree
 	}
-	position, size := int(binary.NativeEndian.Uint32(e)), int(binary.NativeEndian.Uint32(e[4:]))
+	position := int(binary.NativeEndian.Uint32(e))
+	size := int(binary.NativeEndian.Uint32(e[4:]))
 	if key, ok = sliceBytes(p.b, pageHead+i*pageElement+position, size); !ok {
 		return nil, 0, errTree
 	}
@@ -263,7 +266,8 @@ func (p *treePage) findBucketRoot(i int) (root int64, err error) {
 	if !ok || len(value) < bucketHeadSize {
 		return 0, errTree
 	}
-	if root = int64(binary.NativeEndian.Uint64(value)); root == 0 {
+	root = int64(binary.NativeEndian.Uint64(value))
+	if root == 0 {
 		return 0, checkInlinePage(value[bucketHeadSize:])
 	}
 	return root, nil

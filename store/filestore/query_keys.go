@@ -156,18 +156,26 @@ func (s source) LocateKeys(ctx context.Context, partition int, lookup storekit.K
 
 // locateKey also checks the entries on both sides of the result, because a damaged entry may look like one of another key.
 func (p *partition) locateKey(cursor *bbolt.Cursor, key string, lookup *storekit.KeyLookup) (sequences []int64, err error) {
-	from, end := encodeKeyEntry(key, lookup.First), encodeKeyEntry(key, lookup.Last+1)
+	from := encodeKeyEntry(key, lookup.First)
+	end := encodeKeyEntry(key, lookup.Last+1)
 	var k, v []byte
 	advance := cursor.Next
 	if lookup.Descending {
 		advance = cursor.Prev
-		if k, v, err = seekChecked(cursor, end); k == nil {
+		k, v, err = seekChecked(cursor, end)
+		if k == nil {
 			k, v = cursor.Last()
 		}
-	} else if k, _, err = seekChecked(cursor, from); k == nil {
-		k, v = cursor.Last()
-	} else if k, v = cursor.Prev(); k == nil {
-		k, v = cursor.First()
+	} else {
+		k, _, err = seekChecked(cursor, from)
+		if k == nil {
+			k, v = cursor.Last()
+		} else {
+			k, v = cursor.Prev()
+			if k == nil {
+				k, v = cursor.First()
+			}
+		}
 	}
 	for step := 0; err == nil && k != nil && len(sequences) < lookup.Limit; step++ {
 		if _, err := verifyChecksum(p.keys, k, v); err != nil {

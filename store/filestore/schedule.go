@@ -22,8 +22,10 @@ type schedule struct {
 
 // openSchedule returns a schedule whose buckets are nil if the stream has never had a scheduled event.
 func (s *stream) openSchedule(tx *bbolt.Tx) (sc schedule, err error) {
-	sc.timeBucket, sc.nameBucket = bucketName(timesLetter, s.number, 0), bucketName(namesLetter, s.number, 0)
-	sc.byTime, sc.byName = tx.Bucket(sc.timeBucket), tx.Bucket(sc.nameBucket)
+	sc.timeBucket = bucketName(timesLetter, s.number, 0)
+	sc.nameBucket = bucketName(namesLetter, s.number, 0)
+	sc.byTime = tx.Bucket(sc.timeBucket)
+	sc.byName = tx.Bucket(sc.nameBucket)
 	if (sc.byTime == nil) != (sc.byName == nil) {
 		return schedule{}, errMissing
 	}
@@ -62,7 +64,8 @@ func (sc *schedule) put(e *rheo.ScheduledEvent) error {
 	if err != nil {
 		return err
 	}
-	name, key := nameKey(e), timeKey(e.At, e.Version)
+	name := nameKey(e)
+	key := timeKey(e.At, e.Version)
 	return errors.Join(
 		sc.byName.Put(name, appendChecksum(sc.nameBucket, name, bytes.Clone(key))),
 		putCounted(sc.byTime, key, appendChecksum(sc.timeBucket, key, encodeScheduled(e))))
@@ -90,16 +93,22 @@ func (sc *schedule) decode(key, checksummed []byte) (e rheo.ScheduledEvent, err 
 	}
 	const timeSize = 8
 	f := fields{b: v}
-	e.At, e.Version = timeOf(int64(binary.BigEndian.Uint64(key))), string(key[timeSize:])
-	e.Partition, e.Timestamp = int(f.readUint()), timeOf(f.readInt())
-	e.ID, e.Name, e.Key, e.Type = f.string(), f.string(), f.string(), f.string()
+	e.At = timeOf(int64(binary.BigEndian.Uint64(key)))
+	e.Version = string(key[timeSize:])
+	e.Partition = int(f.readUint())
+	e.Timestamp = timeOf(f.readInt())
+	e.ID = f.string()
+	e.Name = f.string()
+	e.Key = f.string()
+	e.Type = f.string()
 	if n := f.readUint(); n > 0 {
 		for e.Metadata = make(map[string]string); n > 0 && !f.bad; n-- {
 			name := f.string()
 			e.Metadata[name] = f.string()
 		}
 	}
-	if e.Payload = bytes.Clone(f.b); f.bad {
+	e.Payload = bytes.Clone(f.b)
+	if f.bad {
 		return e, errMalformed
 	}
 	return e, nil
@@ -165,7 +174,8 @@ func (f *fileStore) Schedule(ctx context.Context, r store.ScheduleRequest, event
 		return d.committer.commit(ctx, size, func(b *batch) error {
 			return b.changeSchedule(s, func(sc *schedule) (err error) {
 				b.changed = true
-				if sc.byTime, err = b.tx.CreateBucketIfNotExists(sc.timeBucket); err == nil {
+				sc.byTime, err = b.tx.CreateBucketIfNotExists(sc.timeBucket)
+				if err == nil {
 					sc.byName, err = b.tx.CreateBucketIfNotExists(sc.nameBucket)
 				}
 				for i := 0; i < len(events) && err == nil; i++ {
@@ -217,7 +227,8 @@ func (f *fileStore) AppendScheduled(ctx context.Context, name string, events []r
 					if key, err := sc.find(&events[i], events[i].Version); err != nil {
 						return err
 					} else if key != nil {
-						waiting, a.events = append(waiting, &events[i]), append(a.events, events[i].Event)
+						waiting = append(waiting, &events[i])
+						a.events = append(a.events, events[i].Event)
 					}
 				}
 				return nil
@@ -225,7 +236,8 @@ func (f *fileStore) AppendScheduled(ctx context.Context, name string, events []r
 			if err != nil || len(waiting) == 0 {
 				return err
 			}
-			if err = a.prepareParts(d.db); err == nil {
+			err = a.prepareParts(d.db)
+			if err == nil {
 				err = d.committer.commit(ctx, a.size, func(b *batch) error { return b.stageScheduled(a, waiting) })
 			}
 			if err == nil {
@@ -245,12 +257,14 @@ func (b *batch) stageScheduled(a *appendCall, events []*rheo.ScheduledEvent) err
 	err := b.changeSchedule(a.stream, func(sc *schedule) (err error) {
 		keys := make([][]byte, len(events))
 		for i, e := range events {
-			if keys[i], err = sc.find(e, e.Version); keys[i] == nil {
+			keys[i], err = sc.find(e, e.Version)
+			if keys[i] == nil {
 				refusal = errStoredMeanwhile
 				return err
 			}
 		}
-		if refusal = a.stageEvents(b); refusal != nil {
+		refusal = a.stageEvents(b)
+		if refusal != nil {
 			return nil //nolint:nilerr // nothing has changed, so the other calls of the batch go on
 		}
 		b.changed = true

@@ -89,7 +89,8 @@ func (l searchLog) ReadMarks(ctx context.Context, blocks []store.Block) (marks [
 }
 
 func (p *partition) readMark(tx *bbolt.Tx, b store.Block) (mark store.TimeMark, ok bool) {
-	name, key := p.marksBucket(), markKey(b)
+	name := p.marksBucket()
+	key := markKey(b)
 	bucket := tx.Bucket(name)
 	if bucket == nil {
 		return mark, false
@@ -129,7 +130,8 @@ func (p *partition) measureMark(db *database, wanted store.Block) (store.TimeMar
 	err := p.readBlocks(db, wanted.First, wanted.Last, false, func(b *block, from, to int64) (bool, error) {
 		heads := fields{b: b.heads}
 		for sequence := b.first; sequence <= to; sequence++ {
-			headLength, payloadLength := heads.readUint(), heads.readUint()
+			headLength := heads.readUint()
+			payloadLength := heads.readUint()
 			head := heads.readBytes(headLength)
 			if len(head) < timeSize {
 				return false, errMalformed

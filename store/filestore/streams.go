@@ -260,8 +260,11 @@ func (s *stream) describeStream() rheo.StreamInfo {
 	info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity}
 	s.config.Load().Describe(&info)
 	for _, p := range s.partitions {
-		first, last := p.first.Load(), p.last.Load() // in this order, because first never passes last+1
-		info.First, info.Last = append(info.First, first), append(info.Last, last)
+		// in this order, because first never passes last+1
+		first := p.first.Load()
+		last := p.last.Load()
+		info.First = append(info.First, first)
+		info.Last = append(info.Last, last)
 		info.Events += last - first + 1
 	}
 	return info

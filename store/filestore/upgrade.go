@@ -48,7 +48,8 @@ func upgradeFormat2(tx *bbolt.Tx, now time.Time) error {
 		}
 	}
 	return convertValues(tx, groupsBucket, func(key []byte, f *fields) ([]byte, error) {
-		number, createdAt := uint32(f.readUint()), timeOf(f.readInt())
+		number := uint32(f.readUint())
+		createdAt := timeOf(f.readInt())
 		stored := storedGroup{seenAt: now}
 		err := json.Unmarshal(f.readBytes(uint64(len(f.b))), &stored.config)
 		if err != nil {
@@ -71,7 +72,8 @@ func upgradeFormat1(tx *bbolt.Tx) error {
 		return err
 	}
 	return convertValues(tx, groupsBucket, func(key []byte, f *fields) ([]byte, error) {
-		number, createdAt := uint32(f.readUint()), timeOf(f.readInt())
+		number := uint32(f.readUint())
+		createdAt := timeOf(f.readInt())
 		config := rheo.GroupConfig{MaxAttempts: int(f.readUint()), Ordering: rheo.Ordering(f.string())}
 		stream := binary.BigEndian.Uint32(key)
 		reads := make([]bool, partitions[stream])
@@ -101,7 +103,8 @@ func addLedgers(tx *bbolt.Tx, stream, group uint32, reads []bool) error {
 		if err != nil {
 			return err
 		}
-		key, l := ledgerKey(group, partition), ledger.New(int64(events.Sequence()))
+		key := ledgerKey(group, partition)
+		l := ledger.New(int64(events.Sequence()))
 		if err := tx.Bucket(ledgersBucket).Put(key, encodeLedger(key, 0, l)); err != nil {
 			return err
 		}

@@ -30,7 +30,8 @@ func (k *kvStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 func (s *stream) appendEvents(events []rheo.Event, r store.AppendRequest) (duplicates int, err error) {
 	grown := make(map[int]bounds)
 	for i := range events {
-		e, p := &events[i], events[i].Partition
+		e := &events[i]
+		p := events[i].Partition
 		if p >= s.Config.Partitions {
 			return 0, storekit.ErrNoStream // it had more partitions before it was deleted
 		}
@@ -51,7 +52,8 @@ func (s *stream) appendEvents(events []rheo.Event, r store.AppendRequest) (dupli
 			}
 		}
 		b.Last++
-		grown[p], e.Sequence = b, b.Last
+		grown[p] = b
+		e.Sequence = b.Last
 		s.putEvent(*e)
 		s.tx.putJSON(s.idKey(p, e.ID), e.Sequence)
 	}

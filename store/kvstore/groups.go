@@ -148,7 +148,8 @@ func (k *kvStore) Groups(ctx context.Context, streamName string, names ...string
 }
 
 func (g *group) readInfo() rheo.GroupInfo {
-	s, now := g.stream, g.tx.now
+	s := g.stream
+	now := g.tx.now
 	info := rheo.GroupInfo{Stream: s.Name, Name: g.Name, CreatedAt: g.CreatedAt, ID: g.identity(), Idle: now.Sub(g.SeenAt)}
 	g.Config.Describe(&info, now)
 	g.Pause.AddTo(&info, now)
@@ -172,7 +173,8 @@ func (g *group) readInfo() rheo.GroupInfo {
 }
 
 func (g *group) getLedger(p int) *ledger.Ledger {
-	l, key := new(ledger.Ledger), g.ledgerKey(p)
+	l := new(ledger.Ledger)
+	key := g.ledgerKey(p)
 	g.tx.noteDamage(key, l.UnmarshalBinary(g.tx.getBytes(key)))
 	return l
 }

@@ -94,7 +94,8 @@ func (s *stream) readInfo() rheo.StreamInfo {
 	s.Config.Describe(&info)
 	for p := range s.Config.Partitions {
 		b := s.getBounds(p)
-		info.First, info.Last = append(info.First, b.First), append(info.Last, b.Last)
+		info.First = append(info.First, b.First)
+		info.Last = append(info.Last, b.Last)
 		info.Events += b.Last - b.First + 1
 	}
 	return info

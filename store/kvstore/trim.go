@@ -15,7 +15,8 @@ func (k *kvStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) 
 		return 0, err
 	}
 	return withSameStream(ctx, k.db.Update, r.Stream, r.StreamID, func(s *stream) (int64, error) {
-		info, groups := s.readInfo(), s.listGroups()
+		info := s.readInfo()
+		groups := s.listGroups()
 		through, count := storekit.PlanTrim(r, info.First, info.Last)
 		for p := range through {
 			s.trimPartition(p, through[p], findNeeded(ctx, groups, p, through[p]))
@@ -61,7 +62,9 @@ func (k *kvStore) Erase(ctx context.Context, r store.EraseRequest) (int64, error
 		for p, ranges := range r.Ranges {
 			for sequence := range storekit.EachIn(ranges) {
 				if e := s.getEvent(p, sequence); e.Payload != nil {
-					e.Key, e.Metadata, e.Payload = "", nil, nil
+					e.Key = ""
+					e.Metadata = nil
+					e.Payload = nil
 					s.putEvent(e)
 					erased++
 				}

@@ -41,7 +41,8 @@ func runTx[T any](ctx context.Context, begin beginFunc, run func(*transaction) (
 		now, err := raw.Now()
 		t := &transaction{raw: raw, now: now.UTC().Truncate(time.Microsecond), err: err}
 		result, err = run(t)
-		err, kind = cmp.Or(ctx.Err(), t.err, err), rheo.ErrUnavailable
+		err = cmp.Or(ctx.Err(), t.err, err)
+		kind = rheo.ErrUnavailable
 		if err == nil && t.changed {
 			kind = rheo.ErrAmbiguous
 		}
@@ -93,13 +94,15 @@ func (t *transaction) getBytes(key string) (value []byte) {
 
 func (t *transaction) putBytes(key string, value []byte) {
 	if t.err == nil {
-		t.err, t.changed = t.raw.Put(key, value), true
+		t.err = t.raw.Put(key, value)
+		t.changed = true
 	}
 }
 
 func (t *transaction) deleteKey(key string) {
 	if t.err == nil {
-		t.err, t.changed = t.raw.Delete(key), true
+		t.err = t.raw.Delete(key)
+		t.changed = true
 	}
 }
 

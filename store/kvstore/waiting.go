@@ -63,7 +63,8 @@ type rowScan struct{ prefix, from string }
 func (s rowSource) readRows(ctx context.Context, set int64, limit int, scans ...rowScan) ([]waiting.Row, error) {
 	read := func(g *group) (rows []waiting.Row, _ error) {
 		for _, scan := range scans {
-			prefix, left := g.rowsPrefix(s.partition, set)+scan.prefix, limit
+			prefix := g.rowsPrefix(s.partition, set) + scan.prefix
+			left := limit
 			for entry := range g.tx.scanPages(prefix+scan.from, prefixEnd(prefix), min(limit, pageSize)) {
 				rows = append(rows, waiting.Row{})
 				left--

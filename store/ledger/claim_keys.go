@@ -119,7 +119,9 @@ func (f *fetch) takeByKey(e *editor) bool {
 			e.keepRun()
 			continue
 		}
-		sequence, key, ok := e.cur.From, uint64(0), f.left+f.reserved > 0 && f.keys.canLookFurther()
+		sequence := e.cur.From
+		key := uint64(0)
+		ok := f.left+f.reserved > 0 && f.keys.canLookFurther()
 		if ok { // otherwise the caller need not know the key
 			key, ok = f.keys.find(sequence)
 		}
@@ -133,7 +135,8 @@ func (f *fetch) takeByKey(e *editor) bool {
 		wasHeld := e.cur.State == Available && isHeldAt(e.cur.At)
 		switch {
 		case isDue && !f.keys.isFree(sequence, key):
-			f.KeyWaits, f.Blocked = true, ExtendRanges(f.Blocked, sequence)
+			f.KeyWaits = true
+			f.Blocked = ExtendRanges(f.Blocked, sequence)
 		case isDue && (hasTurn || f.keys.taken[key]): // the later events of a key share the turn of the first
 			done = f.takeRun(e, sequence)
 		}

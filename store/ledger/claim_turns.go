@@ -32,7 +32,8 @@ func (l *Ledger) planTurns(c *Claim) *turns {
 			}
 		}
 		n := min(d.To-d.From+1, left)
-		t.chosen, left = append(t.chosen, Range{d.From, d.From + n - 1}), left-n
+		t.chosen = append(t.chosen, Range{d.From, d.From + n - 1})
+		left = left - n
 	}
 	slices.SortFunc(t.chosen, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
 	return t
@@ -55,7 +56,8 @@ func (r *runList) hasManyDelayed(c *Claim) bool {
 	n := int64(0)
 	for run := range r.all() {
 		if c.isDelayed(run) {
-			if n += run.len(); n > FewDelayed {
+			n += run.len()
+			if n > FewDelayed {
 				return true
 			}
 		}

@@ -113,7 +113,8 @@ func (d *decoder) readRun(run *Run) {
 	head &= 1<<d.shift - 1
 	d.readBounds(run, head)
 	if head&flagReason != 0 {
-		if run.Reason = d.readString(); run.Reason == "" {
+		run.Reason = d.readString()
+		if run.Reason == "" {
 			d.fail("an empty reason")
 		}
 	}
@@ -125,7 +126,8 @@ func (d *decoder) readRun(run *Run) {
 	case head&flagLeased != 0:
 		d.readLeasedRun(run, short)
 	case !short:
-		if run.At = d.readDelta(d.at); run.At == 0 {
+		run.At = d.readDelta(d.at)
+		if run.At == 0 {
 			d.fail("a time of 0 in long form")
 		}
 		d.at = run.At
@@ -134,7 +136,8 @@ func (d *decoder) readRun(run *Run) {
 
 func (d *decoder) readStrikes(run *Run, isLeased bool) {
 	strikes := d.readUint(maxStrikes<<1 + 1)
-	run.Strikes, run.Alone = int(strikes>>1), strikes&1 != 0
+	run.Strikes = int(strikes >> 1)
+	run.Alone = strikes&1 != 0
 	if run.Strikes == 0 || run.Alone && !isLeased {
 		d.fail("strikes that cannot be")
 	}
@@ -143,7 +146,8 @@ func (d *decoder) readStrikes(run *Run, isLeased bool) {
 // readBounds reads where the run begins and ends.
 func (d *decoder) readBounds(run *Run, head uint64) {
 	room := uint64(d.cursor - d.to) // sequences left for runs
-	gap, length := uint64(0), uint64(1)
+	gap := uint64(0)
+	length := uint64(1)
 	if head&flagGap != 0 {
 		gap = 1 + d.readUint(math.MaxInt64)
 	}
@@ -164,7 +168,10 @@ func (d *decoder) readLeasedRun(run *Run, same bool) {
 		d.fail("a lease without an attempt")
 	}
 	l := d.readLease(same)
-	run.State, run.Claim, run.At, run.Consumer = Leased, l.claim, l.expires, l.consumer
+	run.State = Leased
+	run.Claim = l.claim
+	run.At = l.expires
+	run.Consumer = l.consumer
 }
 
 func (d *decoder) readLease(same bool) lease {

@@ -105,7 +105,8 @@ func (e *editor) keepThrough(to int64) {
 
 // replaceThrough puts cur, up to and including to, into the state of run.
 func (e *editor) replaceThrough(to int64, run Run) {
-	run.From, run.To = e.cur.From, to
+	run.From = e.cur.From
+	run.To = to
 	e.writeRun(&run)
 	e.dropThrough(to)
 }
@@ -135,7 +136,9 @@ func (e *editor) overwriteRange(run Run) {
 // since what follows may have to merge with it.
 func (e *editor) load(i int, sequence int64) {
 	e.chunk = max(0, min(i, len(e.runs.chunks)-1))
-	e.first, e.pos, e.open = 0, 0, false
+	e.first = 0
+	e.pos = 0
+	e.open = false
 	if len(e.runs.chunks) == 0 {
 		return
 	}
@@ -152,7 +155,8 @@ func (e *editor) load(i int, sequence int64) {
 
 func (e *editor) read() {
 	runs := e.runs.chunks[e.chunk].runs
-	if e.open = e.pos < len(runs); e.open {
+	e.open = e.pos < len(runs)
+	if e.open {
 		e.cur = runs[e.pos]
 	}
 	e.runs.work++
@@ -192,5 +196,7 @@ func (e *editor) flush() {
 	}
 	clear(e.out)
 	e.out = e.out[:0]
-	e.chunk, e.open, e.changed = -1, false, false
+	e.chunk = -1
+	e.open = false
+	e.changed = false
 }

@@ -157,7 +157,8 @@ func (e *encoder) writeString(s string) {
 }
 
 func (e *encoder) writeRun(run *Run) {
-	gap, length := run.From-e.to-1, run.len()
+	gap := run.From - e.to - 1
+	length := run.len()
 	e.writeUint(uint64(run.Attempt)<<e.shift | e.chooseFlags(run))
 	if gap > 0 {
 		e.writeUint(uint64(gap) - 1)

@@ -35,7 +35,8 @@ func (r *renewal) renewFrom(i int) int {
 	if !r.edit.seekLease(first) {
 		return i + 1
 	}
-	run, to := r.edit.cur, first.Sequence
+	run := r.edit.cur
+	to := first.Sequence
 	for ; i < len(r.refs); i++ {
 		at := indexAt(r.order, i)
 		ref := r.refs[at]
@@ -47,7 +48,8 @@ func (r *renewal) renewFrom(i int) int {
 		}
 		r.held[at] = ref.Claim == first.Claim
 	}
-	run.At, run.Alone = r.expires, run.Alone && first.Alone
+	run.At = r.expires
+	run.Alone = run.Alone && first.Alone
 	r.edit.replaceThrough(to, run)
 	return i
 }

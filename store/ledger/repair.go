@@ -66,9 +66,11 @@ func (l *Ledger) Finish(ranges []Range) (changed bool) {
 
 // Rewind makes the events after last new again, because the log has lost them and others will get their sequences.
 func (l *Ledger) Rewind(last int64) {
-	if last = max(last, 0); last < l.cursor {
+	last = max(last, 0)
+	if last < l.cursor {
 		l.Finish([]Range{{last + 1, l.cursor}})
-		l.cursor, l.missed = last, min(l.missed, last)
+		l.cursor = last
+		l.missed = min(l.missed, last)
 	}
 }
 

@@ -37,7 +37,9 @@ func (l *Ledger) ReopenEach(ranges []Range, maxRuns int) error {
 }
 
 func (l *Ledger) reopenRange(e *editor, r Range) {
-	if from, to := max(r.From, 1), min(r.To, l.cursor); from <= to {
+	from := max(r.From, 1)
+	to := min(r.To, l.cursor)
+	if from <= to {
 		e.overwriteRange(Run{From: from, To: to, State: Available})
 	}
 }

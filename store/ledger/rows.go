@@ -23,7 +23,8 @@ func (l *Ledger) Rows() Rows { return l.rows }
 
 // SetRows is for package waiting.
 func (l *Ledger) SetRows(r Rows) {
-	if l.rows = r; r.Count == 0 {
+	l.rows = r
+	if r.Count == 0 {
 		l.rows = Rows{}
 	}
 }
@@ -64,7 +65,8 @@ func (d *decoder) readRows() (r Rows) {
 		*v = int64(d.readUint(math.MaxInt64))
 	}
 	order := d.readUint(math.MaxUint64)
-	r.InOrder, r.Unranked = order&1 != 0, int64(order>>1)
+	r.InOrder = order&1 != 0
+	r.Unranked = int64(order >> 1)
 	if r.Set == 0 || r.Floor == 0 || r.Count > d.cursor-r.Floor+1 || r.Failed > r.Count-r.PutOff {
 		d.fail("rows that cannot be")
 	}

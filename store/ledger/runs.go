@@ -25,7 +25,8 @@ func newChunk(runs []Run) chunk {
 }
 
 func (c *chunk) summarize() {
-	c.due, c.leasedUntil = math.MaxInt64, math.MinInt64
+	c.due = math.MaxInt64
+	c.leasedUntil = math.MinInt64
 	for i := range c.runs {
 		c.addToSummary(&c.runs[i])
 	}
@@ -143,7 +144,8 @@ func (r *runList) replaceRuns(i, from, to int, with []Run) {
 	r.work += len(c.runs) + len(with)
 	c.runs = slices.Replace(c.runs, from, to, with...)
 	after := i + 1
-	switch n := len(c.runs); {
+	n := len(c.runs)
+	switch {
 	case n == 0:
 		r.remove(i)
 		after = i
@@ -180,7 +182,8 @@ func (r *runList) joinChunks(i int) {
 	if i <= 0 || i >= len(r.chunks) {
 		return
 	}
-	left, right := &r.chunks[i-1], &r.chunks[i]
+	left := &r.chunks[i-1]
+	right := &r.chunks[i]
 	if left.lastRun().canMergeWith(&right.runs[0]) {
 		left.lastRun().To = right.runs[0].To
 		right.runs = slices.Delete(right.runs, 0, 1)

@@ -43,7 +43,8 @@ func (m *memStore) Append(ctx context.Context, r store.AppendRequest, events []r
 	stored = make([]rheo.Event, len(events))
 	for i := range events {
 		var duplicate bool
-		if stored[i], duplicate = s.partitions[events[i].Partition].appendEvent(&events[i]); duplicate {
+		stored[i], duplicate = s.partitions[events[i].Partition].appendEvent(&events[i])
+		if duplicate {
 			duplicates++
 		}
 	}

@@ -68,7 +68,10 @@ func (m *memStore) DeadLetters(ctx context.Context, stream, group string, after 
 		}
 		for _, d := range progress.deadAfter(sequence, limit-len(letters)) {
 			event, _ := s.partitions[p].findEvent(s.partitions[p].view(), d.sequence)
-			event.Stream, event.Partition, event.Sequence = s.name, p, d.sequence // also if the event is missing
+			// also if the event is missing
+			event.Stream = s.name
+			event.Partition = p
+			event.Sequence = d.sequence
 			letters = append(letters, rheo.DeadLetter{Event: event, Attempts: d.attempts, Reason: d.reason, FailedAt: d.failedAt})
 		}
 	}

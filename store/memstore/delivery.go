@@ -40,7 +40,9 @@ func (g *groupStorage) Load(_ context.Context, q *delivery.Query) (delivery.Snap
 		pr.mu.Lock()
 		row := g.newRow(p)
 		isWanted := q.Wants(row.Ledger, row.Last, s.Now)
-		if row.Ledger, row.IsOmitted = nil, q.Due != nil; !row.IsOmitted {
+		row.Ledger = nil
+		row.IsOmitted = q.Due != nil
+		if !row.IsOmitted {
 			row.Ledger = pr.ledger.Clone()
 		}
 		pr.mu.Unlock()
@@ -53,7 +55,8 @@ func (g *groupStorage) Load(_ context.Context, q *delivery.Query) (delivery.Snap
 
 // newRow returns the row of a partition whose progress the caller has locked.
 func (g *groupStorage) newRow(partition int) delivery.Row {
-	pr, v := g.group.progress[partition], g.stream.partitions[partition].view()
+	pr := g.group.progress[partition]
+	v := g.stream.partitions[partition].view()
 	return delivery.Row{Partition: partition, Version: pr.version, Cursor: pr.ledger.Cursor(), Ledger: pr.ledger, First: v.first, Last: v.last()}
 }
 
@@ -82,7 +85,8 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		row.Dead = pr.deadIn(delivery.RangesIn(q.Dead, p))
 		s.Rows = append(s.Rows, row)
 	}
-	s.Now, s.Config = g.store.now(), g.group.encodedConfig()
+	s.Now = g.store.now()
+	s.Config = g.group.encodedConfig()
 	w, err := plan(ctx, s)
 	if w == nil {
 		return err
@@ -92,7 +96,8 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		if c.Ledger.Rows().Count == 0 && pr.ledger.Rows().Count > 0 {
 			c.Waiting = new(waiting.Write) // also after a seek, no row is left
 		}
-		pr.ledger, pr.version = c.Ledger, c.NewVersion
+		pr.ledger = c.Ledger
+		pr.version = c.NewVersion
 		pr.rows.Apply(c.Waiting)
 		pr.removeDeadLetters(c.Revived)
 		pr.addDeadLetters(c.Rejected, s.Now)

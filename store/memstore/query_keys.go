@@ -19,7 +19,8 @@ func (x keyIndex) add(e *rheo.Event) {
 
 func (x keyIndex) remove(e *rheo.Event) {
 	sequences := x[e.Key]
-	switch i, found := slices.BinarySearch(sequences, e.Sequence); {
+	i, found := slices.BinarySearch(sequences, e.Sequence)
+	switch {
 	case !found:
 	case len(sequences) == 1:
 		delete(x, e.Key)

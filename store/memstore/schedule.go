@@ -44,7 +44,8 @@ func (s *schedule) remove(e *rheo.ScheduledEvent) {
 	if i, _ := slices.BinarySearchFunc(s.byTime, e, storekit.CompareScheduled); i > 0 {
 		s.byTime = slices.Delete(s.byTime, i, i+1)
 	} else { // the usual case copies nothing
-		s.byTime[0], s.byTime = nil, s.byTime[1:]
+		s.byTime[0] = nil
+		s.byTime = s.byTime[1:]
 	}
 }
 
@@ -65,7 +66,8 @@ func (m *memStore) Schedule(ctx context.Context, r store.ScheduleRequest, events
 		}
 		e.Event = storekit.CloneEvent(&e.Event)
 		i, _ := slices.BinarySearchFunc(s.byTime, &e, storekit.CompareScheduled)
-		s.byName[name], s.byTime = &e, slices.Insert(s.byTime, i, &e)
+		s.byName[name] = &e
+		s.byTime = slices.Insert(s.byTime, i, &e)
 	}
 	return nil
 }
@@ -97,7 +99,8 @@ func (m *memStore) AppendScheduled(ctx context.Context, stream string, events []
 	var due []rheo.Event
 	for i := range events {
 		if e := s.find(&events[i]); e != nil {
-			waiting, due = append(waiting, e), append(due, events[i].Event)
+			waiting = append(waiting, e)
+			due = append(due, events[i].Event)
 		}
 	}
 	if _, _, err := m.Append(ctx, store.AppendRequest{Stream: stream}, due); err != nil {
@@ -123,7 +126,8 @@ func (m *memStore) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]r
 	page := storekit.ScheduledPage{Request: r}
 	for _, waiting := range s.byTime[i:] {
 		e := *waiting
-		if e.Event = storekit.CloneEvent(&e.Event); !page.Add(e) {
+		e.Event = storekit.CloneEvent(&e.Event)
+		if !page.Add(e) {
 			break
 		}
 	}

@@ -97,7 +97,8 @@ func (s *stream) info() rheo.StreamInfo {
 	s.mu.Unlock()
 	for _, p := range s.partitions {
 		v := p.view()
-		info.First, info.Last = append(info.First, v.first), append(info.Last, v.last())
+		info.First = append(info.First, v.first)
+		info.Last = append(info.Last, v.last())
 		info.Events += v.last() - v.first + 1
 	}
 	return info

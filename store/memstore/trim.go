@@ -127,14 +127,17 @@ func (p *partition) eraseRanges(ranges []store.Range) (erased int64) {
 		if sequence < p.first || sequence > p.viewLocked().last() {
 			continue
 		}
-		chunk, i := int(sequence-1)/chunkSize, int(sequence-1)%chunkSize
+		chunk := int(sequence-1) / chunkSize
+		i := int(sequence-1) % chunkSize
 		if !copied[chunk] {
 			p.chunks[chunk] = append(make([]rheo.Event, 0, chunkSize), p.chunks[chunk]...)
 			copied[chunk] = true
 		}
 		if e := &p.chunks[chunk][i]; e.Payload != nil {
 			p.keys.remove(e)
-			e.Key, e.Metadata, e.Payload = "", nil, nil
+			e.Key = ""
+			e.Metadata = nil
+			e.Payload = nil
 			erased++
 		}
 	}

@@ -181,7 +181,8 @@ func checkCommitSizes(events []rheo.Event) error {
 
 // checkDuplicate returns ErrConflict if another event with the same ID has another content.
 func (e *pendingEvent) checkDuplicate(other *entry) error {
-	existing, given := other.toEvent("", e.partition, e.sequence, e.id), e.given.toEvent("", e.partition, e.sequence, e.id)
+	existing := other.toEvent("", e.partition, e.sequence, e.id)
+	given := e.given.toEvent("", e.partition, e.sequence, e.id)
 	return storekit.CheckDuplicate(&existing, &given)
 }
 

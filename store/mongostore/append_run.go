@@ -63,7 +63,8 @@ func (m *mongoStore) newAppendRun(s *stream, calls []*appendCall, r store.Append
 				byPartition[e.partition] = p
 				a.partitions = append(a.partitions, p)
 			}
-			if e.sameAs = p.byID[e.id]; e.sameAs == nil {
+			e.sameAs = p.byID[e.id]
+			if e.sameAs == nil {
 				p.byID[e.id] = e
 				p.events = append(p.events, e)
 			} else if err := e.checkDuplicate(&e.sameAs.given); err != nil {
@@ -354,7 +355,8 @@ func (p *partitionAppend) noteCommit(c *foundCommit, first int64, onlyKey string
 		if e := p.byID[id]; e != nil && e.sequence == 0 && c.First+int64(i) >= first {
 			e.sequence = c.First + int64(i)
 			if c.Token != p.token {
-				e.isDuplicate, e.entry = true, nil
+				e.isDuplicate = true
+				e.entry = nil
 			}
 		}
 	}
@@ -386,13 +388,16 @@ func (a *appendRun) newCommit(p *partitionAppend, first int64) *commit {
 	var ids []string
 	var entries []entry
 	for _, e := range p.missingEvents() {
-		ids, entries = append(ids, e.id), append(entries, *e.entry)
+		ids = append(ids, e.id)
+		entries = append(entries, *e.entry)
 	}
 	c := newCommit(a.stream.log, p.partition, first, ids, entries)
-	c.Token, c.Born = p.token, a.stream.createdAt.UnixMicro()
+	c.Token = p.token
+	c.Born = a.stream.createdAt.UnixMicro()
 	if a.store.schema.hasPayloadIndex.Load() {
 		const bytesPerHash = 18
-		if c.Hashes = hashValues(entries); c.countBytes()+bytesPerHash*len(c.Hashes) > maxCommitSize {
+		c.Hashes = hashValues(entries)
+		if c.countBytes()+bytesPerHash*len(c.Hashes) > maxCommitSize {
 			c.Hashes = []int64{incomplete}
 		}
 	}

@@ -77,7 +77,8 @@ func newCommit(log string, partition int, first int64, ids []string, events []en
 		IDs: ids, Events: events,
 	}
 	for i := range events {
-		c.Oldest, c.Newest = min(c.Oldest, events[i].At), max(c.Newest, events[i].At)
+		c.Oldest = min(c.Oldest, events[i].At)
+		c.Newest = max(c.Newest, events[i].At)
 	}
 	return c
 }

@@ -66,7 +66,8 @@ func (u *ledgerUpdate) moveToPages() {
 	}
 	slices.SortFunc(u.new.Dead, func(x, y deadRange) int { return cmp.Compare(x.From, y.From) })
 	for rest := u.new.Dead; len(rest) > 0; {
-		n, bytes := 0, 0
+		n := 0
+		bytes := 0
 		for n < len(rest) && n < maxDeadRanges && bytes < maxReasonBytes {
 			bytes += len(rest[n].Reason)
 			n++
@@ -128,7 +129,8 @@ func (u *ledgerUpdate) deadIn(ranges []store.Range) []store.Range {
 }
 
 func (d deadRange) cutTo(from, to int64) deadRange {
-	d.From, d.To = from, to
+	d.From = from
+	d.To = to
 	return d
 }
 

@@ -48,7 +48,10 @@ func (m *mongoStore) DeadLetters(ctx context.Context, stream, group string, afte
 	letters := make([]rheo.DeadLetter, len(dead))
 	for i, d := range dead {
 		event := commits.findEvent(g.stream, d.partition, d.sequence)
-		event.Stream, event.Partition, event.Sequence = g.stream.name, d.partition, d.sequence // also if the event is missing
+		// also if the event is missing
+		event.Stream = g.stream.name
+		event.Partition = d.partition
+		event.Sequence = d.sequence
 		letters[i] = rheo.DeadLetter{Event: event, Attempts: d.Attempts, Reason: d.Reason, FailedAt: time.UnixMicro(d.At).UTC()}
 	}
 	return letters, nil
@@ -57,9 +60,11 @@ func (m *mongoStore) DeadLetters(ctx context.Context, stream, group string, afte
 // findDeadLetters returns the first dead letters that follow after, by partition and sequence. If another process replaces a page
 // at the same time, it starts again.
 func (m *mongoStore) findDeadLetters(ctx context.Context, g *group, after *rheo.DeadLetter, limit int) ([]deadLetter, error) {
-	firstPartition, firstSequence := 0, int64(1)
+	firstPartition := 0
+	firstSequence := int64(1)
 	if after != nil {
-		firstPartition, firstSequence = after.Partition, after.Sequence+1
+		firstPartition = after.Partition
+		firstSequence = after.Sequence + 1
 	}
 	var pause retryPause
 	for {
@@ -102,7 +107,8 @@ func (m *mongoStore) findDeadLettersIn(ctx context.Context, d *ledgerDocument, f
 		if err != nil {
 			return nil, err
 		}
-		ranges, pages = append(ranges, more...), pages[n:]
+		ranges = append(ranges, more...)
+		pages = pages[n:]
 	}
 	slices.SortFunc(ranges, func(x, y deadRange) int { return cmp.Compare(x.From, y.From) })
 	var dead []deadLetter
@@ -210,9 +216,11 @@ func (m *mongoStore) FindKept(ctx context.Context, r store.KeptRequest) (places 
 	if err != nil {
 		return nil, err
 	}
-	field, values := "ids", r.IDs
+	field := "ids"
+	values := r.IDs
 	if len(r.Keys) > 0 {
-		field, values = "events.key", r.Keys
+		field = "events.key"
+		values = r.Keys
 	}
 	partitions := make([]int, len(s.lasts)) // with them, the indexes fit
 	for p := range partitions {

@@ -37,7 +37,8 @@ func (g *groupStorage) readAhead(ctx context.Context, rows []delivery.Row, limit
 		}
 		for run := range r.Ledger.All() {
 			if n := min(run.To-run.From+1, again); run.At <= now.UnixMicro() && n > 0 {
-				ranges, again = append(ranges, eventRange{r.Partition, run.From, run.From + n - 1}), again-n
+				ranges = append(ranges, eventRange{r.Partition, run.From, run.From + n - 1})
+				again = again - n
 			}
 		}
 	}
@@ -70,9 +71,11 @@ func (g *groupStorage) Read(ctx context.Context, r delivery.ReadRequest) error {
 // Read implements [delivery.Reader].
 func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 	s := c.storage.group.stream
-	missing, ranges := int64(0), make([]eventRange, len(r.Ranges))
+	missing := int64(0)
+	ranges := make([]eventRange, len(r.Ranges))
 	for i, wanted := range r.Ranges {
-		missing, ranges[i] = missing+wanted.To-wanted.From+1, eventRange{wanted.Partition, wanted.From, wanted.To}
+		missing = missing + wanted.To - wanted.From + 1
+		ranges[i] = eventRange{wanted.Partition, wanted.From, wanted.To}
 	}
 	hasRoom := true
 	receive := func(found *commit) bool {
@@ -80,7 +83,8 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 			for sequence := part.From; sequence <= part.To && hasRoom; sequence++ {
 				if entry := &found.Events[sequence-found.First]; entry.At != 0 || entry.Payload != "" { // an erased event still has its time
 					e := found.eventAt(sequence)
-					missing, hasRoom = missing-1, r.Receive(&e)
+					missing = missing - 1
+					hasRoom = r.Receive(&e)
 				}
 			}
 		}
@@ -108,10 +112,13 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 // The cache may have commits from before a restore. So walkCommits always asks the server, which leaves out the events of those that are still the same.
 func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
 	s := g.group.stream
-	erasedAt, cached := s.erasedAt.Load(), make(map[int64]*commit)
-	filters, count := make(bson.A, len(ranges)), int64(0)
+	erasedAt := s.erasedAt.Load()
+	cached := make(map[int64]*commit)
+	filters := make(bson.A, len(ranges))
+	count := int64(0)
 	for i, r := range ranges {
-		filters[i], count = r.selectCommits(log), add(count, add(r.to-r.from, 1))
+		filters[i] = r.selectCommits(log)
+		count = add(count, add(r.to-r.from, 1))
 		for c := s.commits.findCommit(log, r.partition, r.from); c != nil && c.First <= r.to; c = s.commits.findCommit(log, r.partition, c.Last+1) {
 			cached[c.revision()] = c
 		}

@@ -166,7 +166,9 @@ func countContent(commits []*commit, ranges map[int][]store.Range) int64 {
 func (c *commit) eraseEvents(ranges []store.Range) (isChanged bool) {
 	for sequence := c.First; sequence <= c.Last; sequence++ {
 		if e := &c.Events[sequence-c.First]; e.Payload != "" && storekit.InRanges(ranges, sequence) {
-			e.Key, e.Metadata, e.Payload = "", nil, ""
+			e.Key = ""
+			e.Metadata = nil
+			e.Payload = ""
 			isChanged = true
 		}
 	}

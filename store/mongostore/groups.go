@@ -244,7 +244,8 @@ func (m *mongoStore) createGroup(
 		return false, err
 	}
 	for p := range after {
-		d.Partitions, d.Starts = append(d.Partitions, p), append(d.Starts, max(after[p], s.first(p)-1))
+		d.Partitions = append(d.Partitions, p)
+		d.Starts = append(d.Starts, max(after[p], s.first(p)-1))
 	}
 	_, err = m.collections.groups.InsertOne(ctx, d)
 	switch {
@@ -328,7 +329,8 @@ func (m *mongoStore) Groups(ctx context.Context, stream string, names ...string)
 			return nil, err
 		}
 		m.finishNotesOf(ctx, g, documents)
-		existing, ledgers = append(existing, g), append(ledgers, documents)
+		existing = append(existing, g)
+		ledgers = append(ledgers, documents)
 	}
 	if err := m.updateLasts(ctx, s); err != nil {
 		return nil, err

@@ -58,7 +58,8 @@ const maxVersionsBefore = 16
 func ledgerID(g *group, partition int) string { return g.id.Hex() + "/" + strconv.Itoa(partition) }
 
 func (d *ledgerDocument) setLedger(l *ledger.Ledger) {
-	d.Cursor, d.Frontier = l.Cursor(), l.Frontier()
+	d.Cursor = l.Cursor()
+	d.Frontier = l.Frontier()
 	d.Data, _ = l.MarshalBinary() // never fails
 }
 
@@ -114,9 +115,11 @@ func (m *mongoStore) readLedgersIn(
 func (m *mongoStore) findLedgers(
 	ctx context.Context, ledgers *mongo.Collection, g *group, partitions []int, notes []delivery.Range,
 ) ([]*ledgerDocument, error) {
-	ids, index := make([]string, len(partitions)), make(map[int]int, len(partitions))
+	ids := make([]string, len(partitions))
+	index := make(map[int]int, len(partitions))
 	for i, p := range partitions {
-		ids[i], index[p] = ledgerID(g, p), i
+		ids[i] = ledgerID(g, p)
+		index[p] = i
 	}
 	notes = slices.DeleteFunc(slices.Clone(notes), func(r delivery.Range) bool { return !slices.Contains(partitions, r.Partition) })
 	var found []struct {
@@ -130,9 +133,11 @@ func (m *mongoStore) findLedgers(
 	if err != nil {
 		return nil, m.readError(ctx, err)
 	}
-	documents, notesOf := make([]*ledgerDocument, len(partitions)), make(map[int][]note)
+	documents := make([]*ledgerDocument, len(partitions))
+	notesOf := make(map[int][]note)
 	for i := range found {
-		if d := &found[i].Ledger; found[i].Note.Sequence == 0 {
+		d := &found[i].Ledger
+		if found[i].Note.Sequence == 0 {
 			documents[index[d.Partition]] = d
 		} else {
 			notesOf[d.Partition] = append(notesOf[d.Partition], found[i].Note)
@@ -192,9 +197,11 @@ type ledgerUpdate struct {
 
 func newLedgerUpdate(old *ledgerDocument, l *ledger.Ledger) *ledgerUpdate {
 	changed := *old
-	changed.Version, changed.notes = newToken(), nil
+	changed.Version = newToken()
+	changed.notes = nil
 	changed.Before = append([]int64{old.Version}, old.Before[:min(len(old.Before), maxVersionsBefore-1)]...)
-	changed.Dead, changed.Pages = slices.Clone(old.Dead), slices.Clone(old.Pages)
+	changed.Dead = slices.Clone(old.Dead)
+	changed.Pages = slices.Clone(old.Pages)
 	return &ledgerUpdate{partition: old.Partition, old: old, new: &changed, ledger: l}
 }
 
@@ -314,9 +321,11 @@ func (m *mongoStore) replaceLedgers(ctx context.Context, updates []*ledgerUpdate
 
 // findWritten finds out which of the updates were written, and sets written for these.
 func (m *mongoStore) findWritten(ctx context.Context, updates []*ledgerUpdate) error {
-	ids, byID := make([]string, len(updates)), make(map[string]*ledgerUpdate, len(updates))
+	ids := make([]string, len(updates))
+	byID := make(map[string]*ledgerUpdate, len(updates))
 	for i, u := range updates {
-		ids[i], byID[u.old.ID] = u.old.ID, u
+		ids[i] = u.old.ID
+		byID[u.old.ID] = u
 	}
 	var found []ledgerDocument
 	cursor, err := m.collections.ledgers.Find(ctx, withID(ids),

@@ -250,7 +250,8 @@ func (m *mongoStore) updateLasts(ctx context.Context, s *stream) error {
 
 // readNewLasts reads, with one command, the ends of the last commit that this process knows and of all later ones.
 func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
-	filters, unconfirmed := make(bson.A, len(s.lasts)), make([]int64, len(s.lasts))
+	filters := make(bson.A, len(s.lasts))
+	unconfirmed := make([]int64, len(s.lasts))
 	for p := range s.lasts {
 		unconfirmed[p] = s.last(p)
 		filters[p] = bson.D{

@@ -129,7 +129,8 @@ func (m *mongoStore) Query(ctx context.Context, r store.QueryRequest) (events []
 
 // Query implements [rheo.SearchLog].
 func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
-	m, s := l.store, l.stream
+	m := l.store
+	s := l.stream
 	ctx, err = m.begin(ctx)
 	if err != nil {
 		return nil, false, err
@@ -185,7 +186,8 @@ func (q *query) sortDirection() int {
 
 // bySequence fills the page.
 func (q *query) bySequence(ctx context.Context) error {
-	filter, narrowed := q.filterSequences(q.Partitions), q.filterContent()
+	filter := q.filterSequences(q.Partitions)
+	narrowed := q.filterContent()
 	second := "last"
 	if len(narrowed) > 0 {
 		second = "first" // this is the same order, and the indexes for the narrower filters have this field
@@ -265,7 +267,8 @@ func (q *query) filterSequences(partitions []int) bson.D {
 
 // filterRange limits both ends of the commits, so that MongoDB reads only a part of each index.
 func (q *query) filterRange(partition any, from, to int64) bson.D {
-	first, last := bson.D{{Key: "$gt", Value: from - store.MaxBatch}}, bson.D{{Key: "$gte", Value: from}}
+	first := bson.D{{Key: "$gt", Value: from - store.MaxBatch}}
+	last := bson.D{{Key: "$gte", Value: from}}
 	if to < math.MaxInt64 {
 		first = append(first, bson.E{Key: "$lte", Value: to})
 		last = append(last, bson.E{Key: "$lt", Value: add(to, store.MaxBatch)})

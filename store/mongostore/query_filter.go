@@ -78,7 +78,8 @@ func filterTimes(values []any) bson.D {
 	if len(values) == 0 {
 		return nil
 	}
-	first, last := values[0].(time.Time), values[0].(time.Time)
+	first := values[0].(time.Time)
+	last := values[0].(time.Time)
 	for _, v := range values {
 		if t := v.(time.Time); t.Before(first) {
 			first = t

@@ -42,9 +42,11 @@ func selectWaiting(s *stream, e *rheo.ScheduledEvent, version string) bson.D {
 
 // selectVersions returns a filter for those of the events that have not been replaced. No version belongs to two events.
 func selectVersions(s *stream, events []rheo.ScheduledEvent) bson.D {
-	keys, versions := make([]string, len(events)), make([]string, len(events))
+	keys := make([]string, len(events))
+	versions := make([]string, len(events))
 	for i := range events {
-		keys[i], versions[i] = scheduledKey(s, &events[i]), events[i].Version
+		keys[i] = scheduledKey(s, &events[i])
+		versions[i] = events[i].Version
 	}
 	return append(withID(keys), bson.E{Key: "version", Value: bson.D{{Key: "$in", Value: versions}}})
 }
@@ -70,10 +72,12 @@ func (m *mongoStore) Schedule(ctx context.Context, r store.ScheduleRequest, even
 	}
 	writes, err := newScheduleWrites(s, events)
 	for pause := (retryPause{}); err == nil; {
-		if _, err = m.collections.scheduled.BulkWrite(ctx, writes, options.BulkWrite().SetOrdered(false)); !onlyDuplicates(err) {
+		_, err = m.collections.scheduled.BulkWrite(ctx, writes, options.BulkWrite().SetOrdered(false))
+		if !onlyDuplicates(err) {
 			return addDoubt(m.writeError(ctx, err), pause.tries > 0 && len(events) > 1)
 		}
-		if _, _, err = m.finishMoves(ctx, s); err == nil { // they have some of the names
+		_, _, err = m.finishMoves(ctx, s)
+		if err == nil { // they have some of the names
 			err = pause.wait(ctx)
 		}
 		err = addDoubt(err, len(events) > 1)
@@ -106,14 +110,16 @@ func (t *txStore) Schedule(ctx context.Context, r store.ScheduleRequest, events 
 	if err != nil {
 		return err
 	}
-	if _, err = t.mongo.collections.scheduled.BulkWrite(inTx, writes); onlyDuplicates(err) {
+	_, err = t.mongo.collections.scheduled.BulkWrite(inTx, writes)
+	if onlyDuplicates(err) {
 		_, _, _ = t.mongo.finishMoves(outside, s) // the transaction has failed, and its repetition finds the name free
 	}
 	return t.convertError(inTx, err)
 }
 
 func (t *txStore) beginSchedule(ctx context.Context, r store.ScheduleRequest) (outside, inTx context.Context, s *stream, err error) {
-	if outside, inTx, err = t.begin(ctx); err == nil {
+	outside, inTx, err = t.begin(ctx)
+	if err == nil {
 		_, s, err = t.mongo.beginSchedule(outside, r)
 	}
 	return outside, inTx, s, err
@@ -126,7 +132,8 @@ func (m *mongoStore) Unschedule(ctx context.Context, r store.ScheduleRequest, ev
 		return nil, err
 	}
 	ids, err := m.deleteWaiting(ctx, s, events)
-	if err = m.writeError(ctx, err); err == nil && len(ids) < len(events) {
+	err = m.writeError(ctx, err)
+	if err == nil && len(ids) < len(events) {
 		_, _, err = m.finishMoves(ctx, s)
 	}
 	return ids, addDoubt(err, len(ids) > 0)
@@ -190,7 +197,8 @@ func (m *mongoStore) finishMoves(ctx context.Context, s *stream) (deleted int, c
 		if errors.Is(err, rheo.ErrConflict) || errors.Is(err, rheo.ErrInvalid) { // or they are too large together
 			n, err = m.appendEach(ctx, s, marked, conflicts)
 		}
-		if deleted += n; err != nil {
+		deleted += n
+		if err != nil {
 			return deleted, conflicts, err
 		}
 	}
@@ -205,7 +213,8 @@ func (m *mongoStore) appendEach(ctx context.Context, s *stream, marked []rheo.Sc
 			_, err = m.collections.scheduled.UpdateOne(ctx, selectVersions(s, one), unmark)
 			err = m.writeError(ctx, err)
 		}
-		if deleted += n; err != nil {
+		deleted += n
+		if err != nil {
 			return deleted, err
 		}
 	}
@@ -294,7 +303,8 @@ func (m *mongoStore) NextScheduled(ctx context.Context, streams []string) (next 
 	if err == nil {
 		err = cursor.All(ctx, &firsts)
 	}
-	err, next = m.readError(ctx, err), make(map[string]time.Time)
+	err = m.readError(ctx, err)
+	next = make(map[string]time.Time)
 	for i := 0; i < len(firsts) && err == nil; i++ {
 		next[streamOf(firsts[i].Log)], _, err = storekit.ParsePlace(firsts[i].Place)
 	}

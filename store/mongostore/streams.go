@@ -77,13 +77,15 @@ func (m *mongoStore) newStream(d *streamDocument) *stream {
 	for p := range s.firsts {
 		s.firsts[p].Store(1)
 	}
-	s.appends, s.txLasts = make([]storekit.Combiner[*appendCall], d.Partitions+1), make([]atomic.Int64, d.Partitions)
+	s.appends = make([]storekit.Combiner[*appendCall], d.Partitions+1)
+	s.txLasts = make([]atomic.Int64, d.Partitions)
 	s.overtakers = make([]atomic.Int64, d.Partitions)
 	run := func(ctx context.Context, calls []*appendCall) error {
 		return m.runAppends(ctx, s, calls, store.AppendRequest{})
 	}
 	for i := range s.appends {
-		s.appends[i].Life, s.appends[i].Run = &m.life, run
+		s.appends[i].Life = &m.life
+		s.appends[i].Run = run
 	}
 	return s
 }
@@ -323,8 +325,10 @@ func (s *stream) info() rheo.StreamInfo {
 	info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity}
 	s.config.Load().decoded.Describe(&info)
 	for p := range s.lasts {
-		first, last := s.first(p), s.last(p)
-		info.First, info.Last = append(info.First, first), append(info.Last, last)
+		first := s.first(p)
+		last := s.last(p)
+		info.First = append(info.First, first)
+		info.Last = append(info.Last, last)
 		info.Events += last - first + 1
 	}
 	return info

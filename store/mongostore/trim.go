@@ -125,7 +125,8 @@ func (m *mongoStore) deleteTrimmed(ctx context.Context, s *stream, r store.TrimR
 		err = m.editCommit(ctx, commits[i], func(c *commit) bool {
 			c.Trimmed = through[p]
 			for sequence := c.First; sequence <= min(c.Last, through[p]); sequence++ {
-				c.IDs[sequence-c.First], c.Events[sequence-c.First] = "", entry{}
+				c.IDs[sequence-c.First] = ""
+				c.Events[sequence-c.First] = entry{}
 			}
 			return true
 		})
@@ -209,7 +210,8 @@ func (m *mongoStore) keepNeeded(ctx context.Context, s *stream, groups []*group,
 	if len(kept) == 0 {
 		return nil
 	}
-	if _, err = m.collections.log.InsertMany(ctx, kept, options.InsertMany().SetOrdered(false)); err != nil && !onlyDuplicates(err) {
+	_, err = m.collections.log.InsertMany(ctx, kept, options.InsertMany().SetOrdered(false))
+	if err != nil && !onlyDuplicates(err) {
 		return m.readError(ctx, err) // the copies alone change nothing
 	}
 	return nil

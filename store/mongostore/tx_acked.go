@@ -48,7 +48,8 @@ func (g *group) allNotes() []delivery.Range {
 func selectLedgers(g *group, ids []string, notes []delivery.Range) bson.D {
 	var filters bson.A
 	for _, r := range notes {
-		from, to := noteID(g, r.Partition, r.From), noteID(g, r.Partition, r.To)
+		from := noteID(g, r.Partition, r.From)
+		to := noteID(g, r.Partition, r.To)
 		if from == to {
 			ids = append(ids, from)
 		} else {
@@ -249,7 +250,8 @@ func (g *groupStorage) removeNotes(ctx context.Context, rows []delivery.Row) err
 	for _, r := range rows {
 		for _, n := range r.Notes {
 			token, _ := strconv.ParseInt(n.Location, 10, 64) // withClaim has written it
-			ids, tokens = append(ids, noteID(g.group, r.Partition, n.Sequence)), append(tokens, token)
+			ids = append(ids, noteID(g.group, r.Partition, n.Sequence))
+			tokens = append(tokens, token)
 		}
 	}
 	if len(ids) == 0 {

@@ -46,7 +46,8 @@ func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events [
 	m.watcher.wakeStream(r.Stream)
 	stored = slices.Clone(events)
 	for i, e := range call.events {
-		switch first := call.stored[uniqueIDOf(e)]; {
+		first := call.stored[uniqueIDOf(e)]
+		switch {
 		case first == e:
 			stored[i].Sequence = e.Sequence
 		case isLarge:

@@ -42,14 +42,17 @@ func (g *groupStorage) Now(ctx context.Context) (time.Time, error) {
 func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
 	const maxSent = 4096 // the process has probably cached a larger ledger
 	m := g.session.store
-	condition, maxBytes := newClause("TRUE"), math.MaxInt32
+	condition := newClause("TRUE")
+	maxBytes := math.MaxInt32
 	if q.Due != nil {
-		condition, maxBytes = m.newStatement("is-due", m.nowInSQL(), q.Due.Ahead), maxSent
+		condition = m.newStatement("is-due", m.nowInSQL(), q.Due.Ahead)
+		maxBytes = maxSent
 	}
 	s, hasPending, err := g.group.readSnapshot(ctx, g.session, q, condition, maxBytes)
 	if err == nil && hasPending {
 		var again bool
-		if again, err = g.stream.mover.MoveForRead(store.AllowPending(ctx)); again && err == nil {
+		again, err = g.stream.mover.MoveForRead(store.AllowPending(ctx))
+		if again && err == nil {
 			s, _, err = g.group.readSnapshot(ctx, g.session, q, condition, maxBytes)
 		}
 	}
@@ -73,7 +76,8 @@ func (g *group) readSnapshot(
 	for i := range rows {
 		r := &rows[i]
 		if r.Partition == 0 {
-			s.Now, s.Config = from.store.clock.AddSample(sent, r.now), r.config
+			s.Now = from.store.clock.AddSample(sent, r.now)
+			s.Config = r.config
 		}
 		if _, isWanted := slices.BinarySearch(q.Partitions, r.Partition); isWanted && r.isSelected {
 			r.IsOmitted = r.Encoded == nil
@@ -130,13 +134,15 @@ func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query
 	for i := range rows {
 		r := &rows[i]
 		if at := slices.IndexFunc(s.Rows, func(other delivery.Row) bool { return other.Partition == r.Partition }); at >= 0 {
-			r.First, r.Last = s.Rows[at].First, s.Rows[at].Last
+			r.First = s.Rows[at].First
+			r.Last = s.Rows[at].Last
 		} else if q.WithBounds {
 			return nil, storekit.ErrNoStream
 		}
 		r.Dead = dead[r.Partition]
 	}
-	s.Rows, s.Reader = rows, eventSource{g.stream, tx}
+	s.Rows = rows
+	s.Reader = eventSource{g.stream, tx}
 	w, err := plan(ctx, s)
 	if w == nil {
 		return nil, err
@@ -223,7 +229,9 @@ func (g *group) addChecks(m *mysqlStore, condition clause, config string, change
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
 	query := storekit.PlanQuery(store.QueryRequest{Where: where, Limit: limit}, g.stream.partitions)
 	return delivery.SelectEach(where, ranges, limit, func(r delivery.Range) iter.Seq2[*rheo.Event, error] {
-		query.Partitions, query.After, query.Until = []int{r.Partition}, r.From-1, r.To
+		query.Partitions = []int{r.Partition}
+		query.After = r.From - 1
+		query.Until = r.To
 		return g.stream.walkEvents(ctx, g.session, query, g.session.store.throughIndex("PRIMARY"))
 	})
 }
@@ -240,15 +248,19 @@ func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 	if r.KeysOnly {
 		statements = []string{"read-keys"}
 	}
-	missing, hasRoom := int64(0), true
+	missing := int64(0)
+	hasRoom := true
 	for _, wanted := range r.Ranges {
 		missing += wanted.To - wanted.From + 1
 	}
 	var e rheo.Event
 	scan := func(rows *sql.Rows, _ *struct{}) (err error) {
-		if e = (rheo.Event{}); hasRoom {
-			if err = s.stream.scanEvent(rows, &e); err == nil {
-				missing, hasRoom = missing-1, r.Receive(&e)
+		e = (rheo.Event{})
+		if hasRoom {
+			err = s.stream.scanEvent(rows, &e)
+			if err == nil {
+				missing = missing - 1
+				hasRoom = r.Receive(&e)
 			}
 		}
 		return err

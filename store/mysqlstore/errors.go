@@ -81,7 +81,8 @@ func errorCode(err error) uint16 {
 
 // storeError turns an error of the driver into one of package rheo.
 func storeError(ctx context.Context, err error, does intent) error {
-	switch code := errorCode(err); {
+	code := errorCode(err)
+	switch {
 	case err == nil, errors.Is(err, rheo.ErrRefused): // Rheo could not read a value of the database
 		return err
 	case errors.Is(err, sql.ErrTxDone):

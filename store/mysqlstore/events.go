@@ -44,7 +44,9 @@ func (s *stream) scanEventAnd(rows *sql.Rows, e *rheo.Event, more ...any) error 
 	if err := rows.Scan(append(columns, more...)...); err != nil {
 		return err
 	}
-	e.Stream, e.Partition, e.Timestamp = s.name, int(r.partition), time.UnixMicro(r.micros).UTC()
+	e.Stream = s.name
+	e.Partition = int(r.partition)
+	e.Timestamp = time.UnixMicro(r.micros).UTC()
 	if r.metadata == nil {
 		return nil
 	}
@@ -145,7 +147,8 @@ func (known eventsByID) addNew(events []*rheo.Event) (added, conflicting []*rheo
 			known[uniqueIDOf(e)] = e
 			added = append(added, e)
 		} else if conflict := storekit.CheckDuplicate(first, e); conflict != nil {
-			conflicting, err = append(conflicting, e), cmp.Or(err, conflict)
+			conflicting = append(conflicting, e)
+			err = cmp.Or(err, conflict)
 		}
 	}
 	return added, conflicting, err

@@ -130,7 +130,8 @@ func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.Query
 		if len(plan.Partitions) == 0 || plan.After >= plan.Until {
 			return
 		}
-		r, where := plan.Request, translateQuery(&plan)
+		r := plan.Request
+		where := translateQuery(&plan)
 		for size := min(r.Limit+1, maxChunk); ; size = min(4*size, maxChunk) {
 			order, following := translateOrder(&r)
 			events, isFull, err := s.queryPage(ctx, q, "query", s.id, source, newClause("$1 AND ($2)", where, following), order, size)
@@ -147,7 +148,9 @@ func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.Query
 				return
 			}
 			last := &events[len(events)-1]
-			r.AfterTime, r.AfterPartition, r.AfterSequence = last.Timestamp, last.Partition, last.Sequence
+			r.AfterTime = last.Timestamp
+			r.AfterPartition = last.Partition
+			r.AfterSequence = last.Sequence
 		}
 	}
 }

@@ -12,12 +12,15 @@ import (
 // translateOrder returns the order of a query, and the condition for events that follow the page before. It does not compare rows, as in
 // (part, seq) > (1, 2), because the server would use no index for that.
 func translateOrder(r *store.QueryRequest) (order, following clause) {
-	columns, condition := "part ASC, seq ASC", "part > $1 OR part = $1 AND seq > $2"
+	columns := "part ASC, seq ASC"
+	condition := "part > $1 OR part = $1 AND seq > $2"
 	if r.ByTime {
-		columns, condition = "ts ASC, "+columns, "ts > $3 OR ts = $3 AND ("+condition+")"
+		columns = "ts ASC, " + columns
+		condition = "ts > $3 OR ts = $3 AND (" + condition + ")"
 	}
 	if r.Descending {
-		columns, condition = strings.ReplaceAll(columns, "ASC", "DESC"), strings.ReplaceAll(condition, ">", "<")
+		columns = strings.ReplaceAll(columns, "ASC", "DESC")
+		condition = strings.ReplaceAll(condition, ">", "<")
 	}
 	if r.AfterSequence == 0 {
 		condition = "TRUE"

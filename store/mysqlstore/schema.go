@@ -143,7 +143,8 @@ func (m *mysqlStore) logger() *slog.Logger { return cmp.Or(m.options.Logger, slo
 func (m *mysqlStore) createSchemaLease(ctx context.Context) error {
 	_, err := m.pool.exec(ctx, "insert-schema-lease")
 	if errorCode(err) == codeNoTable {
-		if _, err = m.pool.exec(ctx, "create-schema-lease"); err == nil {
+		_, err = m.pool.exec(ctx, "create-schema-lease")
+		if err == nil {
 			_, err = m.pool.exec(ctx, "insert-schema-lease")
 		}
 	}

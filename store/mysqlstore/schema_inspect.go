@@ -89,7 +89,8 @@ func (m *mysqlStore) repairViews(ctx context.Context) error {
 		return err
 	}
 	for _, view := range found {
-		if defect := describeBadView(view); slices.Contains(left, view) {
+		defect := describeBadView(view)
+		if slices.Contains(left, view) {
 			m.logger().WarnContext(ctx, defect.String())
 		} else {
 			m.logger().WarnContext(ctx, "repaired the schema", "reason", defect.Text)

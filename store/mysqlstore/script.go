@@ -126,7 +126,8 @@ func (q *session) runSteps(ctx context.Context, steps []step) (result []int64, e
 
 // sendScript runs a script in one round trip.
 func (q *session) sendScript(ctx context.Context, form scriptForm, sc script) (result []int64, err error) {
-	m, server := q.store, q.store.server.Load()
+	m := q.store
+	server := q.store.server.Load()
 	var begin []step
 	if !q.inTransaction {
 		begin = []step{{statement: m.newStatement("begin")}}

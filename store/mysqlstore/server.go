@@ -112,7 +112,8 @@ func chooseOverrides(settings map[string]string) ([]string, error) {
 }
 
 func checkVersion(version string) error {
-	oldest, found := []int{8, 0, 16}, make([]int, 3)
+	oldest := []int{8, 0, 16}
+	found := make([]int, 3)
 	if strings.Contains(version, "MariaDB") {
 		oldest = []int{10, 6, 0}
 	}

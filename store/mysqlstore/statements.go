@@ -132,9 +132,11 @@ func splitBySize[T any](items []T, size func(T) int) iter.Seq[[]T] {
 	const maxItems, maxBytes = 1000, 1 << 20
 	return func(yield func([]T) bool) {
 		for rest := items; len(rest) > 0; {
-			n, total := 1, size(rest[0])
+			n := 1
+			total := size(rest[0])
 			for ; n < min(len(rest), maxItems); n++ {
-				if total += size(rest[n]); total > maxBytes {
+				total += size(rest[n])
+				if total > maxBytes {
 					break
 				}
 			}
@@ -227,5 +229,6 @@ func (e *encoder) writeBytes(b []byte) {
 }
 
 func (e *encoder) writeParameter(placeholder string, value any) {
-	e.text, e.parameters = append(e.text, placeholder...), append(e.parameters, value)
+	e.text = append(e.text, placeholder...)
+	e.parameters = append(e.parameters, value)
 }

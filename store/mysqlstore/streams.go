@@ -102,7 +102,8 @@ func (m *mysqlStore) cacheStream(name string, row streamRow) *stream {
 	}
 	s := &stream{id: row.id, name: name, partitions: row.config.Partitions, indexKeys: row.config.IndexKeys}
 	s.identity = storekit.Identity(time.UnixMicro(row.createdAt), row.id)
-	s.mover, s.appends = m.newMover(s), m.newCombiner(s)
+	s.mover = m.newMover(s)
+	s.appends = m.newCombiner(s)
 	s.appended = make([]atomic.Int64, s.partitions)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, m.newCombiner(s))
@@ -252,7 +253,8 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 			infos = append(infos, info)
 		}
 		info := &infos[len(infos)-1]
-		info.First, info.Last = append(info.First, r.first), append(info.Last, r.last)
+		info.First = append(info.First, r.first)
+		info.Last = append(info.Last, r.last)
 		info.Events += r.last - r.first + 1
 		if r.hasPending {
 			pending = append(pending, r.name)
@@ -278,7 +280,8 @@ func (s *stream) readPartitions(ctx context.Context, q *session) (first, last []
 		return nil, nil, cmp.Or(err, storekit.ErrNoStream)
 	}
 	for _, r := range rows {
-		first, last = append(first, r.first), append(last, r.last)
+		first = append(first, r.first)
+		last = append(last, r.last)
 	}
 	return first, last, nil
 }

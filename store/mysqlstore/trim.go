@@ -145,7 +145,8 @@ func (m *mysqlStore) removeKept(ctx context.Context, s *stream) error {
 		needed, err := s.findNeeded(ctx, q, rangesOf(kept))
 		return slices.DeleteFunc(slices.Clone(kept), func(p place) bool { return storekit.InRanges(needed[p.partition], p.sequence) }), err
 	}
-	if kept, err = findUnneeded(m.pool); err != nil || len(kept) == 0 {
+	kept, err = findUnneeded(m.pool)
+	if err != nil || len(kept) == 0 {
 		return err
 	}
 	return m.changeStream(ctx, s, func(q *session) error {

@@ -72,7 +72,8 @@ type pendingBatch struct {
 
 // step is a [storekit.MoveStep]. It is safe to repeat, so an interrupted call counts as reading.
 func (p *pendingMove) step(ctx context.Context, wait bool) (storekit.Moved, error) {
-	m, s := p.store, p.stream
+	m := p.store
+	s := p.stream
 	batch, err := p.chooseBatch(ctx)
 	if err != nil || len(batch.rows) == 0 {
 		return storekit.Moved{}, err
@@ -126,7 +127,8 @@ var errTakenMeanwhile = errors.New("another transaction has taken some of the ev
 //
 // It plans without a lock, and its script fails if the plan no longer fits. Each new plan has fewer events to add, so it comes to an end.
 func (p *pendingMove) moveRows(ctx context.Context, rows []pendingRow, wait bool) (dropped []*rheo.Event, err error) {
-	m, s := p.store, p.stream
+	m := p.store
+	s := p.stream
 	option := "SKIP LOCKED"
 	if wait {
 		option = ""
@@ -135,7 +137,8 @@ func (p *pendingMove) moveRows(ctx context.Context, rows []pendingRow, wait bool
 		among := m.newStatement("pending-among", commaList(arrivalsOf(rows)))
 		steps := []step{m.newLock(s, partitionsOfRows(rows), option), newCheck(among, len(rows), errTakenMeanwhile)}
 		_, failure := m.runScript(ctx, script{level: readCommitted, steps: append(steps, m.listMoves(s, rows, added)...)})
-		switch before := len(added); {
+		before := len(added)
+		switch {
 		case errors.Is(failure, errTakenMeanwhile):
 			rows, err = queryRows(ctx, m.pool, scanPendingRow, "still-pending", among)
 			added = rows
@@ -157,7 +160,8 @@ func (p *pendingMove) moveRows(ctx context.Context, rows []pendingRow, wait bool
 
 // findNew returns the rows whose IDs are new to the log, and the events that differ from the first one with their ID.
 func (p *pendingMove) findNew(ctx context.Context, rows []pendingRow) (added []pendingRow, dropped []*rheo.Event, err error) {
-	q, s := p.store.pool, p.stream
+	q := p.store.pool
+	s := p.stream
 	pending, err := queryRows(ctx, q, s.scanEvent, "read-pending", commaList(arrivalsOf(rows)))
 	if err != nil {
 		return nil, nil, err

@@ -45,7 +45,8 @@ func (w *watcher) addConsumer(stream string) (mustStart bool) {
 		w.consumers = make(map[string]int)
 	}
 	w.consumers[stream]++
-	mustStart, w.isPolling = !w.isPolling, true
+	mustStart = !w.isPolling
+	w.isPolling = true
 	return mustStart
 }
 
@@ -80,7 +81,8 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 		if len(streams) == 0 {
 			return
 		}
-		switch hasChanged, err := m.wakeChanged(ctx, streams, counters); {
+		hasChanged, err := m.wakeChanged(ctx, streams, counters)
+		switch {
 		case err != nil: // the consumers report it when they fetch
 			pause = pauseAfterFailure
 		case hasChanged:
@@ -112,7 +114,8 @@ func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters
 		}
 		hasChanged = hasChanged || r.hasPending
 		if r.hasPending && s == nil || r.counter != counters[r.stream] {
-			counters[r.stream], hasChanged = r.counter, true
+			counters[r.stream] = r.counter
+			hasChanged = true
 			m.watcher.wakeStream(r.stream)
 		}
 	}

@@ -108,7 +108,8 @@ func (c *appendCall) storedEvents(events []rheo.Event) (stored []rheo.Event, dup
 		case e.call != c || e.row != i:
 			first := e.toEvent()
 			stored[i] = storekit.CloneEvent(&first)
-			stored[i].Stream, stored[i].Sequence = events[i].Stream, e.sequence
+			stored[i].Stream = events[i].Stream
+			stored[i].Sequence = e.sequence
 			duplicates++
 		default:
 			stored[i] = events[i]
@@ -125,7 +126,9 @@ func collectEvents(calls []*appendCall) ([]*newEvent, error) {
 	for _, c := range calls {
 		n += c.columns.len()
 	}
-	unique, byKey, all := make([]*newEvent, 0, n), make(map[eventKey]*newEvent, n), make([]newEvent, n)
+	unique := make([]*newEvent, 0, n)
+	byKey := make(map[eventKey]*newEvent, n)
+	all := make([]newEvent, n)
 	for _, c := range calls {
 		c.events = make([]*newEvent, c.columns.len())
 		for row := range c.events {
@@ -268,7 +271,8 @@ func withoutExisting(events []*newEvent, existing []rheo.Event) (added []*newEve
 		byKey[eventKey{int32(existing[i].Partition), existing[i].ID}] = &existing[i]
 	}
 	for _, e := range events {
-		if e.existing = byKey[e.uniqueKey()]; e.existing == nil {
+		e.existing = byKey[e.uniqueKey()]
+		if e.existing == nil {
 			added = append(added, e)
 		} else if err := e.checkDuplicate(*e.existing); err != nil {
 			return nil, err

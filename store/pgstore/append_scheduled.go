@@ -69,7 +69,8 @@ func (p *pgStore) writeScheduled(ctx context.Context, s *stream, scheduled []rhe
 		versions[i] = scheduled[e.row].Version
 		isNew[i] = e.existing == nil
 	}
-	first, last := &scheduled[0], &scheduled[len(scheduled)-1]
+	first := &scheduled[0]
+	last := &scheduled[len(scheduled)-1]
 	arguments := append([]any{s.id, yields, first.At, first.Version, last.At, last.Version, versions, isNew}, w.columns.columnArguments()...)
 	locked := make(map[int32]int64)
 	var hasYielded bool

@@ -83,7 +83,8 @@ func (p *pgStore) stageEvents(ctx context.Context, send sender, s *stream, w *lo
 // queueWrite queues the cheapest statement that fits. It locks several partitions in ascending order first, as all writers do, so that no two
 // of them wait for each other.
 func (p *pgStore) queueWrite(batch *pgx.Batch, s *stream, w *logWrite, yields bool) {
-	switch c := w.columns; {
+	c := w.columns
+	switch {
 	case len(w.request.Expected) > 0 || w.serials != nil:
 		p.queueCheckedWrite(batch, s, w, yields)
 	case c.len() == 1 && yields:

@@ -54,7 +54,8 @@ func (c *poolConn) quickTrip(ctx context.Context, i intent, queue func(*pgx.Batc
 		if level == "read committed" {
 			batch := new(pgx.Batch)
 			queue(batch)
-			if again, err = sendLast(ctx, conn, batch, i); again {
+			again, err = sendLast(ctx, conn, batch, i)
+			if again {
 				delete(known, levelKey) // you may have changed it
 			}
 			return again, err

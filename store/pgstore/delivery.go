@@ -175,7 +175,8 @@ func (r *reply) finishSnapshot() (delivery.Snapshot, error) {
 	}
 	for i := range r.Rows {
 		row := &r.Rows[i]
-		row.Notes, row.Dead = r.notes[row.Partition], r.dead[row.Partition]
+		row.Notes = r.notes[row.Partition]
+		row.Dead = r.dead[row.Partition]
 	}
 	return r.Snapshot, nil
 }
@@ -188,7 +189,8 @@ func (g *groupStorage) queueGroup(batch *pgx.Batch, r *reply, isPending *bool) {
 	scan := scanRow(&found, nil, &micros, isPending, &r.Config)
 	batch.Queue(g.sql("fetch_begin"), g.group.id, g.group.name, g.clock.NowParameter()).QueryRow(func(row pgx.Row) error {
 		err := scan(row)
-		if r.isMissing = !found; found {
+		r.isMissing = !found
+		if found {
 			r.Now = g.clock.AddSample(sent, micros)
 		}
 		return err
@@ -233,7 +235,9 @@ func (g *groupStorage) queueAfterLock(batch *pgx.Batch, q *delivery.Query, r *re
 // flattenRanges returns the partition, the first and the last sequence of each range.
 func flattenRanges(ranges []delivery.Range) (partitions []int, first, last []int64) {
 	for _, r := range ranges {
-		partitions, first, last = append(partitions, r.Partition), append(first, r.From), append(last, r.To)
+		partitions = append(partitions, r.Partition)
+		first = append(first, r.From)
+		last = append(last, r.To)
 	}
 	return partitions, first, last
 }
@@ -299,16 +303,24 @@ func (p *pgStore) queueBesideLedger(batch *pgx.Batch, group int64, c *delivery.C
 	p.queueRemoveNotes(batch, group, c.Partition, c.Notes)
 	p.queueWaiting(batch, group, c)
 	if n := len(c.Revived); n > 0 {
-		first, last := make([]int64, n), make([]int64, n)
+		first := make([]int64, n)
+		last := make([]int64, n)
 		for i, r := range c.Revived {
-			first[i], last[i] = r.From, r.To
+			first[i] = r.From
+			last[i] = r.To
 		}
 		batch.Queue(p.sql("dead_letters_remove"), group, c.Partition, first, last)
 	}
 	if n := len(c.Rejected); n > 0 {
-		first, last, attempts, reasons := make([]int64, n), make([]int64, n), make([]int32, n), make([]string, n)
+		first := make([]int64, n)
+		last := make([]int64, n)
+		attempts := make([]int32, n)
+		reasons := make([]string, n)
 		for i, d := range c.Rejected {
-			first[i], last[i], attempts[i], reasons[i] = d.From, d.To, int32(d.Attempts), d.Reason
+			first[i] = d.From
+			last[i] = d.To
+			attempts[i] = int32(d.Attempts)
+			reasons[i] = d.Reason
 		}
 		batch.Queue(p.sql("dead_letters_add"), group, c.Partition, c.NewVersion, p.clock.NowParameter(), first, last, attempts, reasons)
 	}

@@ -29,7 +29,8 @@ func (p *pgStore) sendRead(ctx context.Context, queue func(*pgx.Batch)) error {
 
 // Read implements [delivery.Reader].
 func (e eventReader) Read(ctx context.Context, r delivery.ReadRequest) error {
-	g, s := e.storage, e.storage.group.stream
+	g := e.storage
+	s := e.storage.group.stream
 	partitions, first, last := flattenRanges(r.Ranges)
 	return e.send(ctx, func(batch *pgx.Batch) {
 		batch.Queue(g.sql("settings"), false, false)
@@ -45,7 +46,8 @@ func (e eventReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 // queueEvents queues statements that read events of the log. When their rows arrive, they ignore the partitions that are not wanted.
 func (g *groupStorage) queueEvents(batch *pgx.Batch, r delivery.ReadRequest, isWanted func(partition int) bool) {
 	const maxStatements = 4 // for one partition
-	s, hasRoom := g.group.stream, true
+	s := g.group.stream
+	hasRoom := true
 	scan := scanEvents(s.name, func(e *rheo.Event) bool {
 		if !hasRoom || !isWanted(e.Partition) {
 			return false
@@ -54,7 +56,8 @@ func (g *groupStorage) queueEvents(batch *pgx.Batch, r delivery.ReadRequest, isW
 		return hasRoom
 	})
 	for ranges := r.Ranges; len(ranges) > 0; {
-		partition, n := ranges[0].Partition, 1
+		partition := ranges[0].Partition
+		n := 1
 		for n < len(ranges) && ranges[n].Partition == partition {
 			n++
 		}

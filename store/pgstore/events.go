@@ -176,12 +176,16 @@ func readEvents(stream string, into *[]rheo.Event) func(pgx.Rows) error {
 func scanEvents(stream string, receive func(*rheo.Event) bool) func(pgx.Rows) error {
 	return func(rows pgx.Rows) error {
 		defer rows.Close()
-		fast, slow := binaryReader{stream: stream}, rowReader{stream: stream}
-		targets, isBinary, first := slow.scanTargets(), false, true
+		fast := binaryReader{stream: stream}
+		slow := rowReader{stream: stream}
+		targets := slow.scanTargets()
+		isBinary := false
+		first := true
 		var e rheo.Event
 		for rows.Next() {
 			if first {
-				isBinary, first = sendsBinary(rows.FieldDescriptions()), false
+				isBinary = sendsBinary(rows.FieldDescriptions())
+				first = false
 			}
 			var err error
 			if isBinary {
@@ -215,7 +219,9 @@ func (r *rowReader) scanTargets() []any {
 // readEvent returns the event of the last row that was scanned into the targets.
 func (r *rowReader) readEvent() (rheo.Event, error) {
 	e := r.row
-	e.Stream, e.Timestamp, e.Payload = r.stream, r.row.Timestamp.UTC(), r.payload
+	e.Stream = r.stream
+	e.Timestamp = r.row.Timestamp.UTC()
+	e.Payload = r.payload
 	r.payload = nil
 	err := decodeMetadata(&e, r.metadata)
 	return e, err
@@ -273,7 +279,8 @@ func (r *binaryReader) decodeEvent(v [][]byte) (rheo.Event, error) {
 	if r.kind != string(v[5]) {
 		r.kind = string(v[5])
 	}
-	e.Key, e.Type = r.key, r.kind
+	e.Key = r.key
+	e.Type = r.kind
 	if v[6] == nil {
 		return e, nil
 	}

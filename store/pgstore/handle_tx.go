@@ -96,7 +96,8 @@ func (h *handlerEnd) Bind(rheo.Store) (rheo.Store, error) { return h, nil }
 // Settle implements [rheo.Store]. If nobody knows whether the commit has happened, it succeeds, as AckTx does before such a commit.
 func (h *handlerEnd) Settle(ctx context.Context, _ store.SettleRequest) ([]error, error) {
 	var server *pgconn.PgError
-	switch err := h.tx.Commit(ctx); {
+	err := h.tx.Commit(ctx)
+	switch {
 	case errors.Is(err, pgx.ErrTxClosed):
 		return nil, h.txError(ctx, err)
 	case !errors.As(err, &server) || closesConnection(server):

@@ -212,9 +212,11 @@ func (q *query) queueStatement(batch *pgx.Batch, from string, w *where, order st
 
 // byTime fills the page. The database sorts the events.
 func (q *query) byTime(ctx context.Context) error {
-	order, follows := "e.ts, e.partition, e.sequence", ">"
+	order := "e.ts, e.partition, e.sequence"
+	follows := ">"
 	if q.Request.Descending {
-		order, follows = "e.ts DESC, e.partition DESC, e.sequence DESC", "<"
+		order = "e.ts DESC, e.partition DESC, e.sequence DESC"
+		follows = "<"
 	}
 	last := rheo.Event{Timestamp: q.Request.AfterTime, Partition: q.Request.AfterPartition, Sequence: q.Request.AfterSequence}
 	for {

@@ -190,9 +190,11 @@ func (w *where) comparePayload(p *store.Predicate) {
 			return
 		}
 	}
-	field, path := "e.payload", []any(nil)
+	field := "e.payload"
+	path := []any(nil)
 	if len(p.Path) > 0 {
-		field, path = "(e.payload #> %s::text[])", []any{p.Path}
+		field = "(e.payload #> %s::text[])"
+		path = []any{p.Path}
 	}
 	with := func(more ...any) []any { return append(slices.Clone(path), more...) }
 	switch p.Op {
@@ -224,9 +226,11 @@ func (w *where) containsOneOf(path, values []string) {
 	if len(path) == 0 || len(values) == 0 || len(values) > maxValues || slices.ContainsFunc(path, arrayIndex.MatchString) {
 		return
 	}
-	alternatives, arguments := make([]string, len(values)), make([]any, len(values))
+	alternatives := make([]string, len(values))
+	arguments := make([]any, len(values))
 	for i, v := range values {
-		alternatives[i], arguments[i] = "e.payload @> %s::jsonb", nestValue(path, v)
+		alternatives[i] = "e.payload @> %s::jsonb"
+		arguments[i] = nestValue(path, v)
 	}
 	w.addCondition("("+strings.Join(alternatives, " OR ")+")", arguments...)
 }

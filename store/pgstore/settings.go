@@ -56,7 +56,8 @@ func (p *pgStore) findBadSettings(ctx context.Context) (found []storekit.BadSett
 
 func (p *pgStore) hasStreams(ctx context.Context) (has bool, err error) {
 	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
-		if has, err = p.relationExists(ctx, conn, "streams"); has {
+		has, err = p.relationExists(ctx, conn, "streams")
+		if has {
 			err = conn.QueryRow(ctx, p.sql("has_streams")).Scan(&has)
 		}
 		return false, storeError(ctx, err, reading)

@@ -46,7 +46,8 @@ func parsePrefix(prefix string) (names, error) {
 	const maxBytes = 40 // PostgreSQL cuts names after 63 bytes
 	n := names{prefix: prefix}
 	if dot := strings.LastIndexByte(prefix, '.'); dot >= 0 {
-		n.schema, n.prefix = prefix[:dot], prefix[dot+1:]
+		n.schema = prefix[:dot]
+		n.prefix = prefix[dot+1:]
 		if n.schema == "" {
 			return n, fmt.Errorf("%w: Options.Prefix %q has no schema before its dot", rheo.ErrInvalid, prefix)
 		}

@@ -132,8 +132,10 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	if err != nil {
 		return nil, err
 	}
-	s.identity, s.indexKeys = storekit.Identity(createdAt, s.id), config.IndexKeys
-	s.mover, s.appends = p.newMover(s), p.newCombiner(s)
+	s.identity = storekit.Identity(createdAt, s.id)
+	s.indexKeys = config.IndexKeys
+	s.mover = p.newMover(s)
+	s.appends = p.newCombiner(s)
 	s.moves.answer = s.mover.Hint
 	s.appended = make([]atomic.Int64, s.partitions)
 	for range s.partitions {
@@ -209,21 +211,25 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 // readStreamInfos returns a function that reads the description of a stream from each row. It adds the names of streams with
 // pending events to pending.
 func readStreamInfos(infos *[]rheo.StreamInfo, pending *[]string) func(pgx.Rows) error {
-	*infos, *pending = nil, nil
+	*infos = nil
+	*pending = nil
 	return func(rows pgx.Rows) error {
 		var info rheo.StreamInfo
 		var id int64
 		var config []byte
 		var isPending bool
 		_, err := pgx.ForEachRow(rows, []any{&id, &info.Name, &config, &info.CreatedAt, &info.First, &info.Last, &isPending}, func() error {
-			info.CreatedAt, info.ID, info.Events = info.CreatedAt.UTC(), storekit.Identity(info.CreatedAt, id), 0
+			info.CreatedAt = info.CreatedAt.UTC()
+			info.ID = storekit.Identity(info.CreatedAt, id)
+			info.Events = 0
 			for partition, last := range info.Last {
 				info.Events += last - info.First[partition] + 1
 			}
 			stored, err := decodeStreamConfig(config, len(info.Last))
 			stored.Describe(&info)
 			*infos = append(*infos, info)
-			info.First, info.Last = nil, nil
+			info.First = nil
+			info.Last = nil
 			if isPending {
 				*pending = append(*pending, info.Name)
 			}

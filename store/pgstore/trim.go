@@ -17,11 +17,13 @@ func (p *pgStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64,
 	}
 	var first, last []int64
 	err = p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
-		first, last = nil, nil
+		first = nil
+		last = nil
 		batch.Queue(p.sql("trim_bounds"), s.id, s.name).Query(func(rows pgx.Rows) error {
 			var from, to int64
 			_, err := pgx.ForEachRow(rows, []any{nil, &from, &to}, func() error {
-				first, last = append(first, from), append(last, to)
+				first = append(first, from)
+				last = append(last, to)
 				return nil
 			})
 			return err
@@ -57,7 +59,9 @@ func (p *pgStore) queueTrim(batch *pgx.Batch, s *stream, first, through []int64,
 	var from, to []int64
 	for partition := range first {
 		if first[partition] <= through[partition] {
-			partitions, from, to = append(partitions, partition), append(from, first[partition]), append(to, through[partition])
+			partitions = append(partitions, partition)
+			from = append(from, first[partition])
+			to = append(to, through[partition])
 		}
 	}
 	batch.Queue(p.sql("trim_keep"), s.id, partitions, from, to)

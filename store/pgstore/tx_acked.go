@@ -108,7 +108,8 @@ func (g *group) listLeases(c *delivery.Change) string {
 	}
 	var ranges []string
 	for run := range c.Ledger.All() {
-		if base := (c.NewVersion ^ int64(run.Claim)) >> 2; run.State == ledger.Leased {
+		base := (c.NewVersion ^ int64(run.Claim)) >> 2
+		if run.State == ledger.Leased {
 			ranges = append(ranges, fmt.Sprintf("[%d,%d]", base+run.From, base+run.To))
 		}
 	}

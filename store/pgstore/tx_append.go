@@ -155,7 +155,8 @@ func (p *pgStore) trafficOf(stream string) *txTraffic {
 func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (channel string) {
 	const hintInterval = 100 * time.Millisecond
 	now := time.Now()
-	isBusy, hintedAt := traffic.pace.Add(now), traffic.hintedAt.Load()
+	isBusy := traffic.pace.Add(now)
+	hintedAt := traffic.hintedAt.Load()
 	switch {
 	case p.options.WithoutNotify:
 		p.hintMover(stream)

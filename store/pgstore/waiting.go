@@ -62,8 +62,14 @@ func (p *pgStore) queueWaiting(batch *pgx.Batch, group int64, c *delivery.Change
 		removed = append(removed, r.To)
 	}
 	for _, r := range w.Add {
-		first, last, lanes, ranks = append(first, r.From), append(last, r.To), append(lanes, r.Lane), append(ranks, r.Rank)
-		turns, dues, attempts, reasons = append(turns, r.Turn), append(dues, r.Due), append(attempts, r.Attempt), append(reasons, r.Reason)
+		first = append(first, r.From)
+		last = append(last, r.To)
+		lanes = append(lanes, r.Lane)
+		ranks = append(ranks, r.Rank)
+		turns = append(turns, r.Turn)
+		dues = append(dues, r.Due)
+		attempts = append(attempts, r.Attempt)
+		reasons = append(reasons, r.Reason)
 	}
 	batch.Queue(p.sql("waiting_change"), group, c.Partition, c.NewVersion, w.Set, removed, first, last, lanes, ranks, turns, dues, attempts, reasons)
 }

@@ -155,7 +155,8 @@ func (n *notifier) add(hint string) (start bool) {
 		n.hints = make(map[string]int)
 	}
 	n.hints[hint]++
-	start, n.busy = !n.busy, true
+	start = !n.busy
+	n.busy = true
 	return start
 }
 
@@ -203,6 +204,7 @@ func (n *notifier) takeHints() map[string]int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	hints := n.hints
-	n.hints, n.busy = nil, len(hints) > 0
+	n.hints = nil
+	n.busy = len(hints) > 0
 	return hints
 }

@@ -76,7 +76,8 @@ func (rs *redisStore) runAppends(ctx context.Context, e effect, appends []partit
 		_, _ = rs.runCalls(ctx, e, run...)
 		run = nil
 		for i, c := range calls {
-			switch list, _ := c.reply.([]any); {
+			list, _ := c.reply.([]any)
+			switch {
 			case isForeignEntry(c.err):
 				c.err = rs.moveForeignEntries(ctx, appends[i].part.keys())
 			case errorCode(c.err) == codeOtherID:
@@ -134,7 +135,8 @@ func splitEvents(s *stream, events []rheo.Event) []partitionAppend {
 	}
 	for i := range appends {
 		a := &appends[i]
-		if a.risingIDs = a.hasRisingIDs(events); !a.risingIDs {
+		a.risingIDs = a.hasRisingIDs(events)
+		if !a.risingIDs {
 			a.separateRepeats(events)
 		}
 	}
@@ -200,8 +202,12 @@ func (rs *redisStore) newAppendCall(a *partitionAppend, r store.AppendRequest, e
 func (rs *redisStore) appendArguments(a *partitionAppend, expected string, events []rheo.Event) (keys []string, args []any) {
 	const options = 6
 	args = make([]any, options+len(a.places))
-	args[0], args[1], args[2] = rs.testTime(), formatInt(rs.options.IdempotencyWindow.Milliseconds()), expected
-	args[3], args[4], args[5] = formatBool(a.hasRisingTimestamps(events)), formatBool(a.risingIDs), a.part.identity
+	args[0] = rs.testTime()
+	args[1] = formatInt(rs.options.IdempotencyWindow.Milliseconds())
+	args[2] = expected
+	args[3] = formatBool(a.hasRisingTimestamps(events))
+	args[4] = formatBool(a.risingIDs)
+	args[5] = a.part.identity
 	for i, place := range a.places {
 		args[options+i] = encodeEvent(&events[place])
 	}

@@ -104,7 +104,8 @@ func (rs *redisStore) runCalls(ctx context.Context, e effect, calls ...*call) (s
 		return 0, err
 	}
 	for i, c := range calls {
-		c.reply, c.err = results[i].reply, rs.translateError(results[i].err, e)
+		c.reply = results[i].reply
+		c.err = rs.translateError(results[i].err, e)
 		if c.err == nil {
 			succeeded++
 		} else if err == nil {
@@ -143,7 +144,8 @@ func (rs *redisStore) sendCalls(ctx context.Context, calls []*call) []result {
 	for i, c := range calls {
 		if errorCode(commands[i].Err()) == codeNoScript {
 			args := append([]any{"eval", c.script.text}, c.args[2:]...)
-			repeated, places = append(repeated, command{redis.NewCmd(ctx, args...)}), append(places, i)
+			repeated = append(repeated, command{redis.NewCmd(ctx, args...)})
+			places = append(places, i)
 		}
 	}
 	if len(repeated) > 0 {
@@ -154,7 +156,8 @@ func (rs *redisStore) sendCalls(ctx context.Context, calls []*call) []result {
 	}
 	results := make([]result, len(commands))
 	for i, c := range commands {
-		results[i].reply, results[i].err = c.Val(), c.Err()
+		results[i].reply = c.Val()
+		results[i].err = c.Err()
 	}
 	return results
 }

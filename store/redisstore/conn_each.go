@@ -28,7 +28,8 @@ func (rs *redisStore) runForEach(ctx context.Context, e effect, s *script, items
 		var keys []string
 		args := []any{rs.testTime()}
 		for _, place := range places {
-			keys, args = append(keys, items[place].keys...), append(args, items[place].args...)
+			keys = append(keys, items[place].keys...)
+			args = append(args, items[place].args...)
 		}
 		calls[i] = newCall(s, keys, args...)
 	}

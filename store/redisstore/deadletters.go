@@ -26,7 +26,8 @@ func (rs *redisStore) DeadLetters(
 	parts := g.stream.parts()
 	var sequence int64 // after which to begin in the first partition
 	if after != nil {
-		parts, sequence = parts[min(after.Partition, len(parts)):], after.Sequence
+		parts = parts[min(after.Partition, len(parts)):]
+		sequence = after.Sequence
 	}
 	const together = 64 // partitions in one round trip
 	var letters []rheo.DeadLetter
@@ -35,7 +36,8 @@ func (rs *redisStore) DeadLetters(
 		if err != nil {
 			return nil, err
 		}
-		if letters = append(letters, found...); len(letters) == limit {
+		letters = append(letters, found...)
+		if len(letters) == limit {
 			break
 		}
 		sequence = 0
@@ -123,7 +125,10 @@ func decodeDeadLetter(p part, member string) (rheo.DeadLetter, error) {
 	if err := cmp.Or(errSequence, errAttempts, errTime); err != nil {
 		return letter, err
 	}
-	letter.Sequence, letter.Attempts, letter.Reason, letter.FailedAt = sequence, attempts, field[3], time.UnixMilli(failedAt).UTC()
+	letter.Sequence = sequence
+	letter.Attempts = attempts
+	letter.Reason = field[3]
+	letter.FailedAt = time.UnixMilli(failedAt).UTC()
 	return letter, nil
 }
 

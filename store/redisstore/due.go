@@ -47,7 +47,8 @@ func (rs *redisStore) selectGroups(ctx context.Context, script *script, groups [
 		}
 		for p := range g.keys {
 			k := &g.keys[p]
-			items, names = append(items, scriptItem{k.base, []string{k.meta, k.log, k.state}, []any{name.Group, g.identity}}), append(names, name)
+			items = append(items, scriptItem{k.base, []string{k.meta, k.log, k.state}, []any{name.Group, g.identity}})
+			names = append(names, name)
 		}
 	}
 	replies, err := rs.runForEach(ctx, readOnly, script, items)

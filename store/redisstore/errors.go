@@ -108,20 +108,25 @@ var blamesCall = regexp.MustCompile(`(?i)script|unknown (sub)?command|wrong numb
 // translateServerError translates an error that the server has reported, by the rule of [storekit.UnknownError]. After a known code,
 // nothing was changed, because a script fails before its first change or not at all.
 func translateServerError(err error, e effect) error {
-	kind, text := rheo.ErrRefused, "Redis refuses the command"
+	kind := rheo.ErrRefused
+	text := "Redis refuses the command"
 	code := errorCode(err)
 	if isReadOnly(err) {
 		code = codeReadOnly
 	}
 	switch code {
 	case codeReadOnly:
-		kind, text = rheo.ErrUnavailable, "this Redis server is a replica; connect to the master, through Sentinel or as a cluster"
+		kind = rheo.ErrUnavailable
+		text = "this Redis server is a replica; connect to the master, through Sentinel or as a cluster"
 	case codeOOM:
-		kind, text = rheo.ErrUnavailable, "Redis has reached its maxmemory; raise it, or shorten Options.IdempotencyWindow"
+		kind = rheo.ErrUnavailable
+		text = "Redis has reached its maxmemory; raise it, or shorten Options.IdempotencyWindow"
 	case codeMisconf:
-		kind, text = rheo.ErrUnavailable, "Redis cannot write to its disk; see the log of the server"
+		kind = rheo.ErrUnavailable
+		text = "Redis cannot write to its disk; see the log of the server"
 	case codeLoading, codeBusy, codeClusterDown, codeMasterDown, codeTryAgain, codeMoved, codeAsk, codeNoReplicas:
-		kind, text = rheo.ErrUnavailable, "Redis is not ready"
+		kind = rheo.ErrUnavailable
+		text = "Redis is not ready"
 	case codeNoPerm:
 		text = "the ACL of this Redis user lacks a permission; docs/guides/redis.md lists all that Rheo needs"
 	case codeNoAuth, codeWrongPass:

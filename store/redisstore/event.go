@@ -52,14 +52,18 @@ func decodeEvent(e *rheo.Event, text string) error {
 		if found == (i == parts-1) {
 			return errors.New("it is not an event")
 		}
-		part[i], text = before, after
+		part[i] = before
+		text = after
 	}
 	micros, err := strconv.ParseInt(part[0], 10, 64)
 	if err != nil {
 		return fmt.Errorf("it has no timestamp: %w", err)
 	}
 	e.Timestamp = time.UnixMicro(micros).UTC()
-	e.ID, e.Key, e.Type, e.Payload = part[1], part[2], part[3], nil
+	e.ID = part[1]
+	e.Key = part[2]
+	e.Type = part[3]
+	e.Payload = nil
 	if part[5] != "" { // it is empty if the event was erased
 		e.Payload = json.RawMessage(part[5])
 	}

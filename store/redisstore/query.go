@@ -148,7 +148,8 @@ func (s source) Walk(ctx context.Context, partition int, first, last int64, desc
 			if err != nil || !page.more {
 				break
 			}
-			if end := page.events[len(page.events)-1].Sequence; descending {
+			end := page.events[len(page.events)-1].Sequence
+			if descending {
 				last = end - 1
 			} else {
 				first = end + 1

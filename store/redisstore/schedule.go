@@ -48,7 +48,8 @@ func (rs *redisStore) changeScheduled(
 	}
 	var calls []*call
 	for p := range s.partitions {
-		if k := &s.partitions[p]; args[p] != nil {
+		k := &s.partitions[p]
+		if args[p] != nil {
 			calls = append(calls, newCall(change, []string{k.meta, k.scheduled(), k.scheduledByTime()}, args[p]...))
 		}
 	}
@@ -115,7 +116,8 @@ func (rs *redisStore) tryAppendScheduled(
 	}
 	rs.runAppends(ctx, mayChange, appends, calls, events)
 	for i, c := range calls {
-		switch pair, _ := c.reply.([]any); {
+		pair, _ := c.reply.([]any)
+		switch {
 		case c.err != nil:
 			err = cmp.Or(err, rs.explainLoss(ctx, s, "", c.err))
 		case len(pair) != 2:
@@ -146,7 +148,8 @@ func (rs *redisStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (
 	s, err := rs.loadStream(ctx, r.Stream, "")
 	for after, _ := storekit.PlacesOf(r); err == nil && len(events) == 0; { // events can leave between the two reads
 		var members []scheduledMember
-		if members, err = rs.readMembers(ctx, s, r, after); len(members) == 0 {
+		members, err = rs.readMembers(ctx, s, r, after)
+		if len(members) == 0 {
 			break
 		}
 		after = members[len(members)-1].place
@@ -173,7 +176,8 @@ func (rs *redisStore) readMembers(ctx context.Context, s *stream, r store.Schedu
 			place, rest, _ := strings.Cut(text, separator)
 			size, field, _ := strings.Cut(rest, separator)
 			n, _ := strconv.Atoi(size)
-			if members = append(members, scheduledMember{p, place, field, n}); i == share-1 {
+			members = append(members, scheduledMember{p, place, field, n})
+			if i == share-1 {
 				end = min(end, place)
 			}
 		}
@@ -212,7 +216,8 @@ func (rs *redisStore) readScheduled(ctx context.Context, s *stream, members []sc
 // runPipeline sends n commands that only read, in one round trip.
 func runPipeline[C redis.Cmder](ctx context.Context, rs *redisStore, n int, queue func(redis.Pipeliner, int) C) ([]C, error) {
 	return runReads(ctx, rs, func() ([]C, error) {
-		pipeline, commands := rs.client.Pipeline(), make([]C, n)
+		pipeline := rs.client.Pipeline()
+		commands := make([]C, n)
 		for i := range commands {
 			commands[i] = queue(pipeline, i)
 		}
@@ -232,11 +237,13 @@ func (rs *redisStore) NextScheduled(ctx context.Context, streams []string) (next
 		}
 		for p := 0; err == nil && p < len(s.partitions); p++ {
 			k := &s.partitions[p]
-			items, names = append(items, scriptItem{slot: k.base, keys: []string{k.scheduledByTime()}}), append(names, name)
+			items = append(items, scriptItem{slot: k.base, keys: []string{k.scheduledByTime()}})
+			names = append(names, name)
 		}
 	}
 	if len(items) == 0 {
-		if err = rs.beginCall(ctx); err == nil {
+		err = rs.beginCall(ctx)
+		if err == nil {
 			now, err = rs.readTime(ctx)
 		}
 		return nil, now, err

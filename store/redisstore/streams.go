@@ -298,10 +298,12 @@ func (rs *redisStore) describeStreams(ctx context.Context, streams ...*stream) (
 		info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity}
 		s.config.Describe(&info)
 		for _, e := range ends[:len(s.partitions)] {
-			info.First, info.Last = append(info.First, e.first), append(info.Last, e.last)
+			info.First = append(info.First, e.first)
+			info.Last = append(info.Last, e.last)
 			info.Events += e.last - e.first + 1
 		}
-		infos[i], ends = info, ends[len(s.partitions):]
+		infos[i] = info
+		ends = ends[len(s.partitions):]
 	}
 	return infos, nil
 }
@@ -351,7 +353,8 @@ func (rs *redisStore) readEnds(ctx context.Context, parts []part) ([]partitionEn
 	for i, p := range parts {
 		fields, _ := replies[i].([]any)
 		var exists bool
-		if ends[i], exists = decodeMeta(fields); !exists {
+		ends[i], exists = decodeMeta(fields)
+		if !exists {
 			return nil, rs.explainLostPartition(ctx, p.stream, p.keys().meta, nil)
 		}
 	}

@@ -27,9 +27,11 @@ func (rs *redisStore) Trim(ctx context.Context, r store.TrimRequest) (int64, err
 	if err != nil {
 		return 0, err
 	}
-	first, last := make([]int64, len(ends)), make([]int64, len(ends))
+	first := make([]int64, len(ends))
+	last := make([]int64, len(ends))
 	for p, e := range ends {
-		first[p], last[p] = e.first, e.last
+		first[p] = e.first
+		last[p] = e.last
 	}
 	through, _ := storekit.PlanTrim(r, first, last)
 	left := make(map[int]bool) // partitions
@@ -45,7 +47,8 @@ func (rs *redisStore) Trim(ctx context.Context, r store.TrimRequest) (int64, err
 	if err != nil {
 		return 0, err
 	}
-	removed, steps := int64(0), 0
+	removed := int64(0)
+	steps := 0
 	for len(left) > 0 {
 		partitions := slices.Sorted(maps.Keys(left))
 		replies, err := rs.runWithGroups(ctx, s, &groups, trimScript, partitions, func(p int) []any { return []any{formatInt(through[p])} })
@@ -106,13 +109,15 @@ func (rs *redisStore) runWithGroups(
 			calls[i] = newCall(script, keys, args...)
 		}
 		n, err := rs.runCalls(ctx, mayChange, calls...)
-		if succeeded += n; err != nil {
+		succeeded += n
+		if err != nil {
 			return nil, errorAfter(succeeded, rs.explainLoss(ctx, s, "", err))
 		}
 		var again []int
 		for i, place := range left {
 			list, _ := calls[i].reply.([]any)
-			if replies[place] = leadingIntegers(list); len(replies[place]) > 0 {
+			replies[place] = leadingIntegers(list)
+			if len(replies[place]) > 0 {
 				continue
 			}
 			again = append(again, place)

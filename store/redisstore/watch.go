@@ -53,7 +53,8 @@ func (rs *redisStore) listenTo(stream string) (stop func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.added == nil {
-		l.added, l.streams = make(chan struct{}, 1), make(map[string]*watchedStream)
+		l.added = make(chan struct{}, 1)
+		l.streams = make(map[string]*watchedStream)
 		rs.life.Go(func() { storekit.Reconnect(rs.life.Context(), rs.listenOnce) })
 	}
 	w := l.streams[stream]
@@ -195,14 +196,23 @@ func (rs *redisStore) newBlockingClient(connections int) redis.UniversalClient {
 	disabled := &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	if cluster, ok := rs.client.(*redis.ClusterClient); ok {
 		o := *cluster.Options()
-		o.PoolSize, o.MinIdleConns, o.MaxIdleConns, o.MaxActiveConns = connections, 0, 0, 0
-		o.MaintNotificationsConfig, o.ContextTimeoutEnabled = disabled, true
+		o.PoolSize = connections
+		o.MinIdleConns = 0
+		o.MaxIdleConns = 0
+		o.MaxActiveConns = 0
+		o.MaintNotificationsConfig = disabled
+		o.ContextTimeoutEnabled = true
 		return redis.NewClusterClient(&o)
 	}
 	o := *rs.client.(*redis.Client).Options()
-	o.PoolSize, o.MinIdleConns, o.MaxIdleConns, o.MaxActiveConns = connections, 0, 0, 0
-	o.MaintNotificationsConfig, o.PushNotificationProcessor = disabled, nil
-	o.ContextTimeoutEnabled, o.MaxRetries = true, -1
+	o.PoolSize = connections
+	o.MinIdleConns = 0
+	o.MaxIdleConns = 0
+	o.MaxActiveConns = 0
+	o.MaintNotificationsConfig = disabled
+	o.PushNotificationProcessor = nil
+	o.ContextTimeoutEnabled = true
+	o.MaxRetries = -1
 	return redis.NewClient(&o)
 }
 

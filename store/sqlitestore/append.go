@@ -82,7 +82,9 @@ func newAppendCall(s *stream, events []rheo.Event, rows []eventRow, r store.Appe
 // the rows again without the duplicates.
 func (a *appendCall) run(ctx context.Context, tx *transaction) error {
 	a.sequences = make([]int64, len(a.rows))
-	a.existing, a.repeats, a.added = nil, nil, 0
+	a.existing = nil
+	a.repeats = nil
+	a.added = 0
 	for i := range a.partitions {
 		p := &a.partitions[i]
 		if err := a.checkPartition(ctx, tx, p); err != nil {
@@ -131,7 +133,8 @@ func (a *appendCall) checkPartition(ctx context.Context, tx *transaction, p *par
 		return nil
 	}
 	if key := a.request.OnlyKey; key != "" && want < p.ends.last {
-		after, last := a.stream.placeOf(p.number, want), a.stream.placeOf(p.number, p.ends.last)
+		after := a.stream.placeOf(p.number, want)
+		last := a.stream.placeOf(p.number, p.ends.last)
 		hasKey, err := tx.queryRow(ctx, "find-key", []any{new(int64)}, after, last, key)
 		if err != nil || !hasKey {
 			return err
@@ -211,7 +214,8 @@ func (a *appendCall) deleteInserted(ctx context.Context, tx *transaction) error 
 // findDuplicates removes the duplicates from the added rows, and fills in existing and repeats. It returns [rheo.ErrConflict] if a
 // partition has another event with the same ID.
 func (a *appendCall) findDuplicates(ctx context.Context, tx *transaction) error {
-	a.existing, a.repeats = make(map[int]*rheo.Event), make(map[int]int)
+	a.existing = make(map[int]*rheo.Event)
+	a.repeats = make(map[int]int)
 	for i := range a.partitions {
 		p := &a.partitions[i]
 		p.added = nil

@@ -101,9 +101,11 @@ func (s *sqliteStore) FindKept(ctx context.Context, r store.KeptRequest) (places
 	if err != nil {
 		return nil, err
 	}
-	statement, values := "kept-by-id", r.IDs
+	statement := "kept-by-id"
+	values := r.IDs
 	if len(r.Keys) > 0 {
-		statement, values = "kept-by-key", r.Keys
+		statement = "kept-by-key"
+		values = r.Keys
 	}
 	var place int64
 	err = s.session.queryRows(ctx, statement, []any{&place}, func() error {

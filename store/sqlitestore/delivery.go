@@ -123,7 +123,8 @@ func (g *groupStorage) readSnapshot(ctx context.Context, tx *transaction, q *del
 			return s, err
 		}
 	} else {
-		s.Now, s.Rows = g.store.now(), make([]delivery.Row, len(q.Partitions))
+		s.Now = g.store.now()
+		s.Rows = make([]delivery.Row, len(q.Partitions))
 		for i, p := range q.Partitions {
 			s.Rows[i].Partition = p
 		}
@@ -135,13 +136,15 @@ func (g *groupStorage) readSnapshot(ctx context.Context, tx *transaction, q *del
 		if err != nil && (l == nil || !q.Resets) {
 			return s, err
 		}
-		*r, s.Config = delivery.Row{Partition: r.Partition, Version: l.revision, Ledger: l.Ledger}, l.config
+		*r = delivery.Row{Partition: r.Partition, Version: l.revision, Ledger: l.Ledger}
+		s.Config = l.config
 		if q.WithBounds {
 			ends, err := tx.loadPartition(ctx, g.stream, r.Partition)
 			if err != nil {
 				return s, err
 			}
-			r.First, r.Last = ends.first, ends.last
+			r.First = ends.first
+			r.Last = ends.last
 		}
 		if r.Dead, err = g.group.deadLettersIn(ctx, tx.session, r.Partition, delivery.RangesIn(q.Dead, r.Partition)); err != nil {
 			return s, err
@@ -176,19 +179,22 @@ var errEnough = errors.New("the fetch has enough events")
 // Read implements [delivery.Reader]. If the gap between two ranges is small, it reads the events there, too, because that is faster than another statement.
 func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 	const maxGap = 16
-	statement, reader := "leased-events", newEventReader(s.stream)
+	statement := "leased-events"
+	reader := newEventReader(s.stream)
 	if r.KeysOnly {
 		statement = "keys"
 	}
 	var e rheo.Event
 	receive := func() (err error) {
-		if e, err = reader.decode(); err == nil && !r.Receive(&e) {
+		e, err = reader.decode()
+		if err == nil && !r.Receive(&e) {
 			err = errEnough
 		}
 		return err
 	}
 	for ranges := r.Ranges; len(ranges) > 0; {
-		p, n := ranges[0].Partition, 1
+		p := ranges[0].Partition
+		n := 1
 		for n < len(ranges) && ranges[n].Partition == p && ranges[n].From-ranges[n-1].To <= maxGap {
 			n++
 		}

@@ -43,7 +43,8 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 	st := l.stream
 	plan := storekit.PlanSearch(r, st.config.Partitions, within)
 	src := &source{stream: st, session: l.db.session, condition: newCondition(&plan), chunkSize: min(max(r.Limit+1, minChunk), maxChunk)}
-	if src.byKey = st.config.IndexKeys && plan.Keys() != nil; src.byKey {
+	src.byKey = st.config.IndexKeys && plan.Keys() != nil
+	if src.byKey {
 		src.condition.add("stream_id = ?", st.id)
 	}
 	if r.ByTime && within == nil {
@@ -106,7 +107,8 @@ func (s *source) Walk(ctx context.Context, partition int, first, last int64, des
 			if !more {
 				return
 			}
-			if end := events[len(events)-1].Sequence; descending {
+			end := events[len(events)-1].Sequence
+			if descending {
 				last = end - 1
 			} else {
 				first = end + 1
@@ -158,7 +160,9 @@ func (s *source) queryByTime(ctx context.Context, plan *storekit.QueryPlan) (eve
 			return events, more, nil
 		}
 		last := &chunk[len(chunk)-1]
-		r.AfterTime, r.AfterPartition, r.AfterSequence = last.Timestamp, last.Partition, last.Sequence
+		r.AfterTime = last.Timestamp
+		r.AfterPartition = last.Partition
+		r.AfterSequence = last.Sequence
 	}
 }
 
@@ -183,9 +187,11 @@ func (s *source) limitPartitions(plan *storekit.QueryPlan) {
 func (s *source) readNextByTime(ctx context.Context, r *store.QueryRequest, limit int) (events []rheo.Event, more bool, err error) {
 	where := "stream_id = ?" + s.condition.text.String()
 	args := append([]any{s.stream.id}, s.condition.args...)
-	compare, direction := ">", ""
+	compare := ">"
+	direction := ""
 	if r.Descending {
-		compare, direction = "<", " DESC"
+		compare = "<"
+		direction = " DESC"
 	}
 	if r.AfterSequence > 0 {
 		where += " AND (timestamp, place) " + compare + " (?, ?)"

@@ -76,7 +76,8 @@ func (c *condition) addContained(p *store.Predicate) {
 	if len(p.Values) > maxValues {
 		return
 	}
-	text, values := `(instr(`+p.Field+`, '\') > 0`, make([]any, len(p.Values))
+	text := `(instr(` + p.Field + `, '\') > 0`
+	values := make([]any, len(p.Values))
 	for i, v := range p.Values {
 		switch v := v.(type) {
 		case string:

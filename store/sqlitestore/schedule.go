@@ -38,7 +38,8 @@ func (s *sqliteStore) Schedule(ctx context.Context, r store.ScheduleRequest, eve
 	}
 	return s.changeSchedule(ctx, r, func(ctx context.Context, tx *transaction, st *stream) (err error) {
 		for i := 0; i < len(events) && err == nil; i++ {
-			e, row := &events[i], &rows[i]
+			e := &events[i]
+			row := &rows[i]
 			_, err = tx.write(ctx, "schedule",
 				st.id, e.Key, e.Name, e.At.UnixMicro(), e.Version, e.Partition, e.ID, row.timestamp, e.Type, row.metadata, string(row.payload))
 		}
@@ -57,7 +58,8 @@ func (t *transaction) findWaiting(ctx context.Context, s *stream, events []rheo.
 			return nil, "", err
 		}
 		if found {
-			waiting, numbers = append(waiting, e), append(numbers, row)
+			waiting = append(waiting, e)
+			numbers = append(numbers, row)
 		}
 	}
 	return waiting, string(rheo.JSON(numbers)), nil
@@ -68,7 +70,8 @@ func (s *sqliteStore) Unschedule(ctx context.Context, r store.ScheduleRequest, e
 	var waiting []rheo.Event
 	err = s.changeSchedule(ctx, r, func(ctx context.Context, tx *transaction, st *stream) (err error) {
 		var rows string
-		if waiting, rows, err = tx.findWaiting(ctx, st, events); len(waiting) > 0 {
+		waiting, rows, err = tx.findWaiting(ctx, st, events)
+		if len(waiting) > 0 {
 			_, err = tx.write(ctx, "unschedule", rows)
 		}
 		return err
@@ -84,7 +87,8 @@ func (s *sqliteStore) AppendScheduled(ctx context.Context, name string, events [
 	var waiting []rheo.Event
 	err := s.changeSchedule(ctx, store.ScheduleRequest{Stream: name}, func(ctx context.Context, tx *transaction, st *stream) (err error) {
 		var numbers string
-		if waiting, numbers, err = tx.findWaiting(ctx, st, events); len(waiting) == 0 {
+		waiting, numbers, err = tx.findWaiting(ctx, st, events)
+		if len(waiting) == 0 {
 			return err
 		}
 		rows, err := newRows(waiting)
@@ -116,10 +120,13 @@ func (s *sqliteStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (
 	var e rheo.ScheduledEvent
 	var due int64
 	var partition int
-	reader, page := newEventReader(st, &e.Name, &due, &e.Version, &partition), storekit.ScheduledPage{Request: r}
+	reader := newEventReader(st, &e.Name, &due, &e.Version, &partition)
+	page := storekit.ScheduledPage{Request: r}
 	err = s.session.queryRows(ctx, "scheduled", reader.dest, func() (err error) {
 		e.Event, err = reader.decode()
-		e.At, e.Partition, e.Sequence = time.UnixMicro(due).UTC(), partition, 0
+		e.At = time.UnixMicro(due).UTC()
+		e.Partition = partition
+		e.Sequence = 0
 		if err == nil && !page.Add(e) {
 			return errPageFull
 		}

@@ -222,7 +222,8 @@ func (s *stream) describeStream(ctx context.Context, from *session) (rheo.Stream
 	s.config.Describe(&info)
 	ends, err := s.readPartitions(ctx, from)
 	for _, p := range ends {
-		info.First, info.Last = append(info.First, p.first), append(info.Last, p.last)
+		info.First = append(info.First, p.first)
+		info.Last = append(info.Last, p.last)
 		info.Events += p.last - p.first + 1
 	}
 	return info, err

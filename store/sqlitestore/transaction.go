@@ -53,7 +53,8 @@ func (t *transaction) loadPartition(ctx context.Context, s *stream, number int) 
 		return nil, storekit.ErrNoStream
 	}
 	p = cmp.Or(t.partitions[log], p)
-	t.partitions[log], p.checkedFor = p, s
+	t.partitions[log] = p
+	p.checkedFor = s
 	return p, nil
 }
 
@@ -115,12 +116,14 @@ func (t *transaction) loadLedger(ctx context.Context, g *group, partition int) (
 
 // replaceLedger replaces a ledger that the transaction has loaded.
 func (t *transaction) replaceLedger(g *group, partition int, by *openLedger) {
-	t.ledgers[ledgerKey{g.id, partition}], by.changed = by, true
+	t.ledgers[ledgerKey{g.id, partition}] = by
+	by.changed = true
 	t.changes++
 }
 
 func (t *transaction) markChanged(l *openLedger) {
-	l.changed, l.revision = true, storekit.RandomVersion()
+	l.changed = true
+	l.revision = storekit.RandomVersion()
 	t.changes++
 }
 

@@ -78,9 +78,11 @@ func (t *transaction) trimEvents(ctx context.Context, s *stream, r store.TrimReq
 	if err != nil {
 		return 0, err
 	}
-	first, last := make([]int64, len(partitions)), make([]int64, len(partitions))
+	first := make([]int64, len(partitions))
+	last := make([]int64, len(partitions))
 	for p, ends := range partitions {
-		first[p], last[p] = ends.first, ends.last
+		first[p] = ends.first
+		last[p] = ends.last
 	}
 	through, removed := storekit.PlanTrim(r, first, last)
 	if removed == 0 {
@@ -97,14 +99,16 @@ func (t *transaction) trimEvents(ctx context.Context, s *stream, r store.TrimReq
 		if err := t.keepOpen(ctx, groups, p, ends.first, through[p]); err != nil {
 			return 0, err
 		}
-		after, until := s.placeOf(p, ends.first-1), s.placeOf(p, through[p])
+		after := s.placeOf(p, ends.first-1)
+		until := s.placeOf(p, through[p])
 		if _, err := t.write(ctx, "trim-events", after, until, s.id, after, until); err != nil {
 			return 0, err
 		}
 		if _, err := t.write(ctx, "keep-events", after, until); err != nil {
 			return 0, err
 		}
-		ends.first, ends.changed = through[p]+1, true
+		ends.first = through[p] + 1
+		ends.changed = true
 	}
 	return removed, nil
 }

@@ -58,7 +58,8 @@ func (c *DatabaseClock) AddSample(sent time.Time, micros int64) time.Time {
 	delay := received.Sub(sent)
 	earliest := time.UnixMicro(micros).UTC()
 	latest := earliest.Add(delay)
-	switch expected := c.timeAt(received); {
+	expected := c.timeAt(received)
+	switch {
 	case c.here.IsZero() || expected.Before(earliest):
 		c.database = earliest
 	case expected.After(latest):

@@ -96,7 +96,8 @@ func (c *Combiner[C]) takeWaiting() []*combinedCall[C] {
 	calls := c.waiting[:n:n]
 	c.waiting = c.waiting[n:]
 	if n == 0 {
-		c.busy, c.waiting = false, nil
+		c.busy = false
+		c.waiting = nil
 	}
 	return calls
 }

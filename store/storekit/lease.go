@@ -54,7 +54,8 @@ func (lp *leaseParser) parseLease(l *store.Lease, partitions int) (partition int
 		if err != nil {
 			return 0, ledger.Ref{}, ErrLeaseLost
 		}
-		lp.digits, lp.claim = digits, claim
+		lp.digits = digits
+		lp.claim = claim
 	}
 	place := l.ID[claimDigits+1:]
 	p, s, _ := strings.Cut(place, "-")

@@ -16,7 +16,8 @@ func DecodeLedger(encoded []byte, cursor int64, partition int) (*ledger.Ledger, 
 	if len(encoded) == 0 {
 		return l, nil
 	}
-	switch err := l.UnmarshalBinary(encoded); {
+	err := l.UnmarshalBinary(encoded)
+	switch {
 	case errors.Is(err, ledger.ErrVersion):
 		return nil, NewerVersionError(fmt.Errorf("the ledger of partition %d: %w", partition, err))
 	case err != nil:

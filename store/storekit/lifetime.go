@@ -58,7 +58,8 @@ func (l *Lifetime) Go(f func()) {
 // Close ends the context and waits for the goroutines. It reports whether this was the first call.
 func (l *Lifetime) Close() (first bool) {
 	l.mu.Lock()
-	first, l.closed = !l.closed, true
+	first = !l.closed
+	l.closed = true
 	l.contextLocked()
 	l.cancel()
 	l.mu.Unlock()

@@ -64,7 +64,8 @@ func (m *Mover) MoveAll(ctx context.Context) error {
 		}
 		moved, err := m.step(ctx, true)
 		m.turn.Unlock()
-		if newest = min(newest, moved.Newest); err != nil || moved.Last >= newest {
+		newest = min(newest, moved.Newest)
+		if err != nil || moved.Last >= newest {
 			return err
 		}
 	}
@@ -146,13 +147,17 @@ func (m *Mover) moveWhileEventsArrive(ctx context.Context) error {
 		case err != nil:
 			return err
 		case moved.Last < moved.Newest:
-			pause, isBusy = 0, false
+			pause = 0
+			isBusy = false
 		case before > 0 && moved.Last >= before+many:
-			pause, isBusy = max(crowdedInterval-time.Since(began), moveInterval), true
+			pause = max(crowdedInterval-time.Since(began), moveInterval)
+			isBusy = true
 		case isHinted || moved.IsBusy || moved.Last > 0:
-			pause, isBusy = moveInterval, m.pace.Add(time.Now())
+			pause = moveInterval
+			isBusy = m.pace.Add(time.Now())
 		default:
-			pause, isBusy = max(2*pause, moveInterval), false
+			pause = max(2*pause, moveInterval)
+			isBusy = false
 		}
 		before = moved.Last
 	}

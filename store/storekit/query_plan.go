@@ -94,7 +94,8 @@ func (q *QueryPlan) limitSequence(p *store.Predicate) bool {
 	n = min(max(n, 0), math.MaxInt64-1) // no sequence lies beyond
 	switch p.Op {
 	case "=":
-		q.After, q.Until = max(q.After, n-1), min(q.Until, n)
+		q.After = max(q.After, n-1)
+		q.Until = min(q.Until, n)
 	case ">":
 		q.After = max(q.After, n)
 	case ">=":
@@ -126,7 +127,8 @@ func (q *QueryPlan) limitTimestamp(p *store.Predicate) bool {
 	}
 	switch p.Op {
 	case "=":
-		q.Since, q.Before = laterOf(q.Since, first), earlierOf(q.Before, next)
+		q.Since = laterOf(q.Since, first)
+		q.Before = earlierOf(q.Before, next)
 	case ">":
 		q.Since = laterOf(q.Since, next)
 	case ">=":
@@ -160,7 +162,8 @@ func earlierOf(a, b time.Time) time.Time {
 // Bounds returns the sequences of a partition that this page can have. Last is the sequence of the partition's last event. If
 // first > last, there are none. Queries by time have to compare with the last event of the page before in addition.
 func (q *QueryPlan) Bounds(partition int, last int64) (first, lastToRead int64) {
-	first, last = q.After+1, min(last, q.Until)
+	first = q.After + 1
+	last = min(last, q.Until)
 	if q.Within != nil {
 		first = max(first, q.Within[partition].From)
 		last = min(last, q.Within[partition].To)

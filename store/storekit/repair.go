@@ -53,7 +53,8 @@ func reopenEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired,
 	last = min(last, l.Cursor())
 	var selected []store.Range
 	for _, r := range ranges {
-		if r.To = min(r.To, last); r.From <= r.To {
+		r.To = min(r.To, last)
+		if r.From <= r.To {
 			selected = append(selected, r)
 		}
 	}

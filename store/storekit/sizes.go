@@ -50,7 +50,8 @@ func (s *EventSizes) CutAtLimit(
 	if r.MaxBytes <= 0 {
 		return deliveries
 	}
-	n, bytes := 0, 0
+	n := 0
+	bytes := 0
 	for ; n < len(deliveries) && bytes < r.MaxBytes; n++ {
 		bytes += EventBytes(&deliveries[n].Event)
 	}

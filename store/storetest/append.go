@@ -157,7 +157,8 @@ func largestBatch(s *subject) {
 func idIsStoredOnce(s *subject) {
 	s.createStream(1)
 	e := newEvent("e1")
-	e.Type, e.Metadata = "first", map[string]string{"k": "v"}
+	e.Type = "first"
+	e.Metadata = map[string]string{"k": "v"}
 	first, duplicates := s.appendDirectly(e)
 	equal(s, "duplicates at first", duplicates, 0)
 	s.appendEvents(newEvent("e2"))
@@ -211,7 +212,8 @@ func concurrentAppendsOfOneID(s *subject) {
 	const callers = 8
 	rounds := s.scaleCount(20)
 	var mu sync.Mutex
-	returned, added := make(map[string][]rheo.Event), make(map[string]int)
+	returned := make(map[string][]rheo.Event)
+	added := make(map[string]int)
 	s.runTogether(callers, func(i int) error {
 		for r := range rounds {
 			e := rheo.Event{ID: fmt.Sprint("e", r), Payload: []byte(strconv.Itoa(r)), Metadata: map[string]string{"caller": strconv.Itoa(i)}}
@@ -412,7 +414,8 @@ func keysConflictAlone(s *subject) {
 			if err != nil {
 				return err
 			}
-			if n = len(events); n > 0 {
+			n = len(events)
+			if n > 0 {
 				last = events[n-1].Sequence
 			}
 			next := rheo.Event{Payload: rheo.JSON(n + 1)}

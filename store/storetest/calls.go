@@ -140,7 +140,8 @@ func storeCalls() []call {
 		}},
 		{"Store.Append", aStream, func(ctx context.Context, s rheo.Store, stream, _ string) error {
 			e := newEvent("from-a-call")
-			e.Stream, e.Timestamp = stream, time.Unix(1, 0).UTC()
+			e.Stream = stream
+			e.Timestamp = time.Unix(1, 0).UTC()
 			_, _, err := s.Append(ctx, store.AppendRequest{Stream: stream}, []rheo.Event{e})
 			return err
 		}},

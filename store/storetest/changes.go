@@ -81,7 +81,9 @@ func repairChanged(action store.RepairAction) Change {
 
 func changedEvent(partition int, id string) rheo.Event {
 	e := newEvent(id)
-	e.Stream, e.Partition, e.Timestamp = changedStream, partition, time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	e.Stream = changedStream
+	e.Partition = partition
+	e.Timestamp = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	return e
 }
 

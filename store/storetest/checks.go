@@ -78,7 +78,8 @@ func equalList[T comparable](s *subject, what string, got, want []T) {
 
 // shortenList returns the elements around an index, as text.
 func shortenList[T any](list []T, index int) string {
-	from, to := min(len(list), max(0, index-20)), min(len(list), index+20)
+	from := min(len(list), max(0, index-20))
+	to := min(len(list), index+20)
 	return fmt.Sprintf("%v (%d of %d)", list[from:to], to-from, len(list))
 }
 

@@ -17,7 +17,8 @@ func (s *subject) tryFetch(from rheo.Store, group string, r store.FetchRequest) 
 
 // tryFetchReport is like tryFetch. It also returns the report.
 func (s *subject) tryFetchReport(from rheo.Store, group string, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
-	r.Stream, r.Group = s.stream.Name(), group
+	r.Stream = s.stream.Name()
+	r.Group = group
 	r.Consumer = cmp.Or(r.Consumer, "consumer")
 	r.Max = cmp.Or(r.Max, 1)
 	r.LeaseDuration = cmp.Or(r.LeaseDuration, leaseDuration)

@@ -54,9 +54,11 @@ func (s *subject) checkEndedContext(ctx context.Context, cause error) {
 		return joinErrors(results, err)
 	}})
 	for _, c := range all {
-		stream, group := s.stream.Name(), "g"
+		stream := s.stream.Name()
+		group := "g"
 		if strings.Contains(c.name, "Ensure") {
-			stream, group = s.stream.Name(), "new"
+			stream = s.stream.Name()
+			group = "new"
 		}
 		if c.needs == nothing {
 			stream = "new"

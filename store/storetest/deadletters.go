@@ -32,7 +32,9 @@ func deadLetterCases() []testCase {
 func deadLetterHasEvent(s *subject) {
 	s.createStream(1, "g")
 	e := newEvent("e1")
-	e.Key, e.Type, e.Metadata = "key", "type", map[string]string{"k": "v"}
+	e.Key = "key"
+	e.Type = "type"
+	e.Metadata = map[string]string{"k": "v"}
 	s.appendEvents(e)
 	s.clock.Advance(time.Hour)
 	s.retry("once", 0, s.fetchNext("g", 1)...)

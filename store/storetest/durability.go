@@ -32,7 +32,8 @@ func eventsAfterRestart(s *subject) {
 		Timestamp: time.Date(2020, 1, 2, 3, 4, 5, 6000, time.UTC),
 	})
 	s.fillPartition(1, 300)
-	want, before := fmt.Sprintf("%+v", s.readPartition(0)), s.describeAll()
+	want := fmt.Sprintf("%+v", s.readPartition(0))
+	before := s.describeAll()
 	s.reopenStore()
 	equal(s, "the event", fmt.Sprintf("%+v", s.readPartition(0)), want)
 	equal(s, "everything", s.describeAll(), before)
@@ -142,7 +143,8 @@ func leasesAfterRestart(s *subject) {
 	s.reopenStore()
 	settled := make(map[int64]bool)
 	for _, d := range old[:2] {
-		switch err := s.tryAck(s.store, d); {
+		err := s.tryAck(s.store, d)
+		switch {
 		case err == nil:
 			settled[d.Sequence] = true
 		case !errors.Is(err, rheo.ErrStaleLease):

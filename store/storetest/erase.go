@@ -95,7 +95,9 @@ func erasedIDsAreListed(s *subject) {
 	equalList(s, "erased events among the sequences 3 and 4", idsOf(read(0, 2, 2)), []string{"e4"})
 	equal(s, "erased events of another partition", len(read(1, 0, 100)), 0)
 	want := before[0]
-	want.Key, want.Metadata, want.Payload = "", nil, nil
+	want.Key = ""
+	want.Metadata = nil
+	want.Payload = nil
 	equal(s, "what is left", fmt.Sprint(read(0, 1, 1)), fmt.Sprint([]rheo.Event{want}))
 }
 

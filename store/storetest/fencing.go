@@ -170,7 +170,8 @@ func unknownLease(s *subject) {
 func leaseOfAnotherGroup(s *subject) {
 	s.createStream(1, "g", "other")
 	s.fillPartition(0, 2)
-	first, second := s.fetchNext("g", 1)[0], s.fetchNext("g", 2)[0]
+	first := s.fetchNext("g", 1)[0]
+	second := s.fetchNext("g", 2)[0]
 	ofOther := s.fetchNext("other", 1)[0]
 	forged := *first
 	forged.Group = "other"

@@ -148,9 +148,11 @@ type history struct {
 // recordCall makes a call and returns when it ran.
 func (h *history) recordCall(call func() error) (span, error) {
 	var s span
-	s.from, s.began = h.counter.Add(1), h.clock.Now()
+	s.from = h.counter.Add(1)
+	s.began = h.clock.Now()
 	err := call()
-	s.ended, s.to = h.clock.Now(), h.counter.Add(1)
+	s.ended = h.clock.Now()
+	s.to = h.counter.Add(1)
 	return s, err
 }
 

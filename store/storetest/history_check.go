@@ -40,7 +40,8 @@ func (h *history) checkHistory() {
 // checkAppends compares what each append has returned with the log, and the order of appends that ran one after the other.
 func (h *history) checkAppends() {
 	h.Helper()
-	added, total := 0, 0
+	added := 0
+	total := 0
 	for i, a := range h.appends {
 		for _, e := range a.stored {
 			equal(h.subject, "event at the sequence that an append has returned", h.idInLog(e.Partition, e.Sequence), e.ID)
@@ -236,14 +237,17 @@ func (c *historyCheck) checkAttempts(list []*recordedDelivery) {
 		c.reportDelivery(list[0], "the first attempt does not have the number 1")
 	}
 	for i, next := range list[1:] {
-		d, attempt := list[i], list[i].Attempt
+		d := list[i]
+		attempt := list[i].Attempt
 		if s := d.successfulSettle(); s != nil {
-			lastError, notBefore := d.LastError, s.began.Add(s.Delay)
+			lastError := d.LastError
+			notBefore := s.began.Add(s.Delay)
 			switch {
 			case d.finalSettle(c.groupHistory.config.MaxAttempts) != nil:
 				c.reportDelivery(d, "the event came again although it was finished")
 			case s.Outcome == store.Retry:
-				attempt, lastError = d.Attempt+1, s.Reason
+				attempt = d.Attempt + 1
+				lastError = s.Reason
 			case next.Lease.Alone: // a fetch of suspects may ignore a short delay
 				notBefore = s.began
 			}

@@ -95,7 +95,8 @@ func (c *historyCheck) checkLastAttempt(list []*recordedDelivery, letter rheo.De
 	if end == nil {
 		attempts--
 	}
-	switch strikes := maxStrikes(list[first:]); {
+	strikes := maxStrikes(list[first:])
+	switch {
 	case end == nil && !isDead:
 		c.reportDelivery(last, "the event was not finished and never came again")
 	case end == nil && strikes < 10:
@@ -150,7 +151,8 @@ func (c *historyCheck) checkProgress(first, second recordedInfo, partition int) 
 	if !first.isBefore(second.span) {
 		return
 	}
-	p, q := first.partitions[partition], second.partitions[partition]
+	p := first.partitions[partition]
+	q := second.partitions[partition]
 	replayed := slices.ContainsFunc(c.replays, func(r recordedReplay) bool { return r.to > first.from && r.from < second.to })
 	if q.Last < p.Last || highestDelivered(q) < highestDelivered(p) || !replayed && q.Frontier < p.Frontier {
 		c.Fatalf("group %s: the progress went back from %+v to %+v", c.name, p, q)

@@ -105,9 +105,11 @@ func readersEnd(s *subject) {
 	s.noError(err)
 	equal(s, "dead letters of the new group", len(letters), 1)
 
-	at, ended := rheo.Beginning, error(nil)
+	at := rheo.Beginning
+	ended := error(nil)
 	for event, err := range stream.Tail(s.Context(), rheo.Filter{}, &at) {
-		if ended = err; event.Sequence > 2 {
+		ended = err
+		if event.Sequence > 2 {
 			break
 		}
 		if event.Sequence == 2 {
@@ -122,7 +124,8 @@ func readersEnd(s *subject) {
 func oldRequestsFail(s *subject) {
 	s.createStream(1, "g")
 	other, _ := s.otherProcess()
-	ctx, name := s.Context(), s.stream.Name()
+	ctx := s.Context()
+	name := s.stream.Name()
 	for what, call := range map[string]func(id string) error{
 		"Read": func(id string) error {
 			return errorOf(other.Read(ctx, store.ReadRequest{Stream: name, StreamID: id, Limit: 1}))
@@ -176,7 +179,8 @@ type namedCall struct {
 }
 
 func (s *subject) callsOnNewStream(other rheo.Store, stream *rheo.Stream) []namedCall {
-	ctx, group := s.Context(), stream.Group("g")
+	ctx := s.Context()
+	group := stream.Group("g")
 	keyed := make([]rheo.Event, 10)
 	for i := range keyed {
 		keyed[i].Key = strconv.Itoa(i)

@@ -36,7 +36,9 @@ func leaseCases() []testCase {
 func deliveryHasEvent(s *subject) {
 	s.createStream(1, "g")
 	e := newEvent("e1")
-	e.Key, e.Type, e.Metadata = "key", "type", map[string]string{"k": "v"}
+	e.Key = "key"
+	e.Type = "type"
+	e.Metadata = map[string]string{"k": "v"}
 	e.Timestamp = time.Date(2020, 2, 29, 1, 2, 3, 4000, time.UTC)
 	s.appendEvents(e)
 	d := s.fetchNext("g", 1)[0]

@@ -172,7 +172,8 @@ func timestampsAreKept(s *subject) {
 func defaultsAreFilledIn(s *subject) {
 	s.createStream(1)
 	before := time.Now().Add(-time.Microsecond)
-	first, second := s.appendEvents(rheo.Event{})[0], s.appendEvents(rheo.Event{})[0]
+	first := s.appendEvents(rheo.Event{})[0]
+	second := s.appendEvents(rheo.Event{})[0]
 	if len(first.ID) != 36 || first.ID[14] != '7' || first.ID >= second.ID && first.ID[:13] > second.ID[:13] {
 		s.Fatalf("the IDs %q and %q are not UUIDv7", first.ID, second.ID)
 	}

@@ -70,7 +70,9 @@ func deletedEventsAreMissed(s *subject) {
 			if len(deliveries) == 0 && report.Skipped == 0 {
 				break
 			}
-			ids, missed, deleted = append(ids, deliveredIDs(deliveries)...), missed+report.Missed, deleted+report.Deleted
+			ids = append(ids, deliveredIDs(deliveries)...)
+			missed = missed + report.Missed
+			deleted = deleted + report.Deleted
 			s.ack(deliveries...)
 		}
 		equalList(s, "events of "+group, ids, []string{"0-2", "0-4", "0-6"})

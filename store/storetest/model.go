@@ -176,7 +176,8 @@ func (m *model) addGroup(name string, c rheo.GroupConfig) {
 	m.Helper()
 	m.createGroup(name, c)
 	g := &modelGroup{name: name, config: c, maxAttempts: c.MaxAttempts}
-	g.ordered, g.keyed = c.Ordering == rheo.OrderingPartition, c.Ordering == rheo.OrderingKey
+	g.ordered = c.Ordering == rheo.OrderingPartition
+	g.keyed = c.Ordering == rheo.OrderingKey
 	g.resetProgress(m.logs)
 	m.groups = append(m.groups, g)
 }
@@ -184,7 +185,8 @@ func (m *model) addGroup(name string, c rheo.GroupConfig) {
 func (m *model) doStep() {
 	m.Helper()
 	g := m.groups[m.rng.IntN(len(m.groups))]
-	switch n := m.rng.IntN(104); {
+	n := m.rng.IntN(104)
+	switch {
 	case n < 12:
 		m.appendSome()
 	case n < 35:

@@ -22,7 +22,9 @@ func (m *model) checkGroup(g *modelGroup) {
 			}
 		}
 		got := info.Partitions[p]
-		got.OldestUnfinished, got.Behind, got.PutOff = time.Time{}, 0, 0
+		got.OldestUnfinished = time.Time{}
+		got.Behind = 0
+		got.PutOff = 0
 		part.learnPassed(&m.logs[p], got.Last-(got.Unfinished-got.InFlight-got.Retrying), g.keyed)
 		want := part.expectInfo(p, &m.logs[p], got.Retrying, now)
 		if g.keyed && got != want {
@@ -63,7 +65,9 @@ func (m *model) forgetPassed(g *modelGroup, p int) {
 
 // expectInfo returns what the store must say of the partition. It may count events that the next fetch makes dead letters as retrying.
 func (p *modelPartition) expectInfo(number int, log *modelLog, gotRetrying int64, now time.Time) rheo.PartitionInfo {
-	retrying, spent, inFlight := int64(len(p.ahead)), int64(0), int64(0)
+	retrying := int64(len(p.ahead))
+	spent := int64(0)
+	inFlight := int64(0)
 	for _, e := range p.events {
 		switch {
 		case e.isSpent(now):

@@ -18,7 +18,8 @@ type findable struct {
 }
 
 func (m *model) findDue(g *modelGroup, p int) (f findable) {
-	now, part := m.clock.Now(), g.partitions[p]
+	now := m.clock.Now()
+	part := g.partitions[p]
 	open := part.openSequences()
 	part.takesTurns = !g.ordered && (len(open) > mostInOrder || part.takesTurns && len(open) > 0)
 	if g.ordered && slices.ContainsFunc(open, func(sequence int64) bool { return part.events[sequence].isInFlight(now) }) {
@@ -55,7 +56,8 @@ func (m *model) findDue(g *modelGroup, p int) (f findable) {
 
 // findDueByKey is findDue for a group that keeps the order of each key.
 func (m *model) findDueByKey(g *modelGroup, p int, open []int64) (f findable) {
-	now, part := m.clock.Now(), g.partitions[p]
+	now := m.clock.Now()
+	part := g.partitions[p]
 	held := make(map[string]bool) // keys whose events must wait
 	for _, sequence := range open {
 		if part.events[sequence].isInFlight(now) {
@@ -65,7 +67,8 @@ func (m *model) findDueByKey(g *modelGroup, p int, open []int64) (f findable) {
 	held[""] = false
 	dueKeys := make(map[string]bool)
 	for _, sequence := range open {
-		e, key := part.events[sequence], keyAt(sequence)
+		e := part.events[sequence]
+		key := keyAt(sequence)
 		switch {
 		case e.isInFlight(now), e.isSpent(now) && !held[key]:
 			continue
@@ -109,9 +112,11 @@ func (m *model) fetchSome(g *modelGroup, n int, partitions []int) int {
 		if len(f.due) > 0 {
 			due[p] = f.due
 		}
-		suspects, behind = append(suspects, f.suspects...), append(behind, f.behind...)
+		suspects = append(suspects, f.suspects...)
+		behind = append(behind, f.behind...)
 	}
-	left, suspectDue := n, false
+	left := n
+	suspectDue := false
 	for left > 0 {
 		deliveries, report := m.fetchReport(g.name, store.FetchRequest{Max: left, LeaseDuration: duration, Partitions: partitions})
 		m.recordDead(g, partitions, report.Dead)
@@ -135,7 +140,8 @@ func (m *model) fetchSome(g *modelGroup, n int, partitions []int) int {
 	m.recordSuspects(g, suspects, suspectDue, left > 0 && (!g.ordered || left == n))
 	for _, e := range behind {
 		if suspectDue {
-			e.unsure, e.hiddenUntil = true, m.clock.Now().Add(30*time.Second)
+			e.unsure = true
+			e.hiddenUntil = m.clock.Now().Add(30 * time.Second)
 		}
 	}
 	if left > 0 && !g.ordered {
@@ -223,7 +229,10 @@ func (m *model) recordDelivery(g *modelGroup, d *rheo.Delivery, duration time.Du
 	equal(m.subject, what+"lease ID used before", m.leaseIDs[d.Lease.ID], false)
 	m.leaseIDs[d.Lease.ID] = true
 	m.checkTime(what+"end of the lease", d.Lease.ExpiresAt, m.clock.Now().Add(duration))
-	e.state, e.at, e.lease = leased, m.clock.Now().Add(duration), d.Lease
-	e.unsure, e.hiddenUntil = false, time.Time{}
+	e.state = leased
+	e.at = m.clock.Now().Add(duration)
+	e.lease = d.Lease
+	e.unsure = false
+	e.hiddenUntil = time.Time{}
 	g.deliveries = append(g.deliveries, d)
 }

@@ -85,7 +85,8 @@ func (m *model) recordGivenUp(g *modelGroup, selects func(partition int, sequenc
 			}
 			if isDead {
 				e.endLease(m.clock.Now())
-				e.state, e.expired = dead, e.expired || e.reason == ""
+				e.state = dead
+				e.expired = e.expired || e.reason == ""
 				n++
 			}
 		}
@@ -122,7 +123,8 @@ func (m *model) checkPending(g *modelGroup) {
 			if !e.isSuspect(now) { // a fetch may have hidden a suspect
 				m.checkTime(what+"until", got.Until, want.Until)
 			}
-			got.Until, want.Until = time.Time{}, time.Time{}
+			got.Until = time.Time{}
+			want.Until = time.Time{}
 			equal(m.subject, what+"state", got, want)
 		}
 	}

@@ -69,7 +69,8 @@ func (m *model) settleSome(g *modelGroup) {
 	}
 	deliveries := m.chooseDeliveries(g)
 	if len(g.fetches) > 0 && m.rng.IntN(2) == 0 {
-		deliveries, outcomes = m.chooseFetch(g), []store.Outcome{outcomes[m.rng.IntN(len(outcomes))]}
+		deliveries = m.chooseFetch(g)
+		outcomes = []store.Outcome{outcomes[m.rng.IntN(len(outcomes))]}
 	}
 	if len(deliveries) == 0 {
 		return
@@ -109,7 +110,8 @@ func (m *model) checkLeaseUse(g *modelGroup, d *rheo.Delivery, err error) *model
 	if err != nil {
 		m.Fatalf("group %s: the lease of %s is valid, but it was refused: %v", g.name, d.ID, err)
 	}
-	e.unsure, e.hiddenUntil = false, time.Time{}
+	e.unsure = false
+	e.hiddenUntil = time.Time{}
 	return e
 }
 
@@ -118,13 +120,19 @@ func (e *modelEvent) applySettlement(s store.Settlement, now time.Time, maxAttem
 	case s.Outcome == store.Acknowledge:
 		e.state = finished
 	case s.Outcome == store.Release:
-		e.state, e.at = waiting, now.Add(s.Delay)
+		e.state = waiting
+		e.at = now.Add(s.Delay)
 	case s.Outcome == store.Retry && e.failed+1 < maxAttempts:
-		e.state, e.at, e.reason, e.expired = waiting, now.Add(s.Delay), s.Reason, false
+		e.state = waiting
+		e.at = now.Add(s.Delay)
+		e.reason = s.Reason
+		e.expired = false
 		e.failed++
 		e.strikes = 0
 	default:
-		e.state, e.reason, e.expired = dead, s.Reason, false
+		e.state = dead
+		e.reason = s.Reason
+		e.expired = false
 		e.failed++
 	}
 }
@@ -153,7 +161,8 @@ func (m *model) replaySome(g *modelGroup) {
 	m.Helper()
 	var filter rheo.Filter
 	var selects func(partition int, sequence int64) bool
-	if from := int64(1 + m.rng.IntN(60)); m.rng.IntN(2) == 0 {
+	from := int64(1 + m.rng.IntN(60))
+	if m.rng.IntN(2) == 0 {
 		filter = sequencesFrom(from)
 		selects = func(_ int, sequence int64) bool { return sequence >= from }
 	} else {
@@ -205,7 +214,8 @@ func (m *model) seekSomewhere(g *modelGroup) {
 	for p := range after {
 		after[p] = m.rng.Int64N(m.logs[p].last + 3)
 		part := g.partitions[p]
-		part.cursor, part.ahead = max(after[p], m.logs[p].first-1), nil
+		part.cursor = max(after[p], m.logs[p].first-1)
+		part.ahead = nil
 		for sequence, e := range part.events {
 			if e.state != dead || sequence > part.cursor {
 				delete(part.events, sequence)

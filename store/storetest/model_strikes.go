@@ -28,7 +28,10 @@ func (e *modelEvent) isSpent(now time.Time) bool { return e.state == leased && e
 // endLease changes the event as a fetch does that finds its lease expired.
 func (e *modelEvent) endLease(now time.Time) {
 	if e.state == leased {
-		e.strikes, e.state, e.at, e.expired = e.strikesAt(now), waiting, now, true
+		e.strikes = e.strikesAt(now)
+		e.state = waiting
+		e.at = now
+		e.expired = true
 	}
 }
 
@@ -99,7 +102,8 @@ func (m *model) recordDead(g *modelGroup, partitions []int, reported []store.Dea
 			if e == nil || !asked[r.Partition] || !e.isSpent(m.clock.Now()) || e.failed != r.Attempts || r.Reason == "" {
 				m.Fatalf("group %s: a fetch has reported a wrong dead letter: %+v", g.name, r)
 			}
-			e.state, e.expired = dead, true
+			e.state = dead
+			e.expired = true
 		}
 	}
 }
@@ -123,7 +127,8 @@ func (m *model) recordSuspects(g *modelGroup, suspects []*modelEvent, reported, 
 	now := m.clock.Now()
 	surelyVisible := func(e *modelEvent) bool { return now.After(e.hiddenUntil) }
 	mayBeVisible := func(e *modelEvent) bool { return e.unsure || !now.Before(e.hiddenUntil) }
-	must, may := false, false
+	must := false
+	may := false
 	for _, e := range suspects {
 		must = must || all && surelyVisible(e)
 		may = may || mayBeVisible(e)

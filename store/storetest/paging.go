@@ -94,7 +94,9 @@ func (s *subject) readStorePages(o rheo.QueryOptions, filter rheo.Filter) []stri
 			s.Fatalf("a page of at most %d has %d events, and there are more", o.Limit, len(page))
 		}
 		last := page[len(page)-1]
-		r.AfterTime, r.AfterPartition, r.AfterSequence = last.Timestamp, last.Partition, last.Sequence
+		r.AfterTime = last.Timestamp
+		r.AfterPartition = last.Partition
+		r.AfterSequence = last.Sequence
 	}
 }
 
@@ -116,7 +118,8 @@ func emptyPageIsLast(s *subject) {
 	n := s.scaleCount(4000)
 	s.fillPartition(0, n)
 	s.fillPartition(1, n)
-	first, last := idAt(0, 1), idAt(1, int64(n))
+	first := idAt(0, 1)
+	last := idAt(1, int64(n))
 	for name, o := range allSortings() {
 		o.Limit = 1
 		filter := where("payload.id", "in", []string{first, last})
@@ -251,7 +254,8 @@ func tailContinues(s *subject) {
 		var ids []string
 		for e, err := range s.stream.Tail(s.Context(), rheo.Filter{}, &at) {
 			s.noError(err)
-			if ids = append(ids, e.ID); len(ids) == n {
+			ids = append(ids, e.ID)
+			if len(ids) == n {
 				break
 			}
 		}

@@ -23,7 +23,8 @@ func keyDecidesPartition(s *subject) {
 		return p
 	}
 	for i := range 40 {
-		key, id := fmt.Sprint("key-", i), fmt.Sprint("id-", i)
+		key := fmt.Sprint("key-", i)
+		id := fmt.Sprint("id-", i)
 		byKey := rheo.Event{ID: id, Key: key, Partition: (partitionOf(key) + 1) % n} // Append ignores Partition
 		byID := rheo.Event{ID: id + "x"}
 		equal(s, "partition by key", s.appendEvents(byKey)[0].Partition, partitionOf(key))

@@ -42,7 +42,8 @@ func (s *subject) readPendingPages(group string, size int) []store.PendingEvent 
 		if len(page) < size { // only the last page may be smaller
 			return all
 		}
-		r.AfterPartition, r.AfterSequence = page[size-1].Partition, page[size-1].Sequence
+		r.AfterPartition = page[size-1].Partition
+		r.AfterSequence = page[size-1].Sequence
 	}
 }
 

@@ -237,7 +237,8 @@ func ownFields(s *subject) {
 		e := newEvent(id)
 		e.Timestamp = noon.Add(time.Duration(i) * time.Microsecond)
 		if i > 0 {
-			e.Key, e.Type = fmt.Sprint("key", i), fmt.Sprint("type", i)
+			e.Key = fmt.Sprint("key", i)
+			e.Type = fmt.Sprint("type", i)
 		}
 		s.appendEvents(e)
 	}

@@ -137,7 +137,8 @@ func (q *randomQuery) addCondition(f queryField, op string, value any) {
 }
 
 func (q *randomQuery) addRandomCondition(rng *rand.Rand) {
-	field, op := queryFields[rng.IntN(len(queryFields))], randomOperators[rng.IntN(len(randomOperators))]
+	field := queryFields[rng.IntN(len(queryFields))]
+	op := randomOperators[rng.IntN(len(randomOperators))]
 	var value any
 	switch op {
 	case "exists":
@@ -242,7 +243,8 @@ func randomQueries(s *subject) {
 			e := newEvent(idAt(p, int64(sequence+1)))
 			raw, err := json.Marshal(map[string]any{"a": newPayload(rng, 0), "b": newPayload(rng, 0), "c.c": newScalar(rng, false)})
 			s.noError(err)
-			e.Payload, e.Timestamp = raw, start.Add(time.Duration(rng.IntN(50))*time.Second)
+			e.Payload = raw
+			e.Timestamp = start.Add(time.Duration(rng.IntN(50)) * time.Second)
 			if v, ok := newScalar(rng, true).(string); ok {
 				e.Metadata = map[string]string{"m": v}
 			}

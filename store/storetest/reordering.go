@@ -105,7 +105,8 @@ func reorderingKeepsSettings(s *subject) {
 	equal(s, "the error names the call", strings.Contains(err.Error(), "SetOrdering"), true)
 
 	s.setOrdering("g", rheo.OrderingKey)
-	want.Ordering, want.MaxPerKey = rheo.OrderingKey, 0
+	want.Ordering = rheo.OrderingKey
+	want.MaxPerKey = 0
 	equalConfig(s, "another ordering", s.groupInfo("g").Config, want)
 	equal(s, "pause", s.groupInfo("g").Paused, "a deploy")
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})

@@ -80,7 +80,8 @@ func (t Target) configFor(s *subject) Config {
 		c.Join = func(*testing.T, rheo.Store, storekit.Clock) rheo.Store { return t.Open(s.clock) }
 	}
 	c.BeginTx = func(*testing.T, rheo.Store) Transaction {
-		tx, err := Transaction{}, rheo.ErrUnsupported
+		tx := Transaction{}
+		err := rheo.ErrUnsupported
 		if t.BeginTx != nil {
 			tx, err = t.BeginTx(s.Context())
 		}

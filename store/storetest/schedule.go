@@ -138,7 +138,8 @@ func scheduledKeepsContent(s *subject) {
 	}}
 	s.schedule(full, rheo.ScheduledEvent{At: s.timeAfter(2 * time.Hour), Event: rheo.Event{ID: "bare"}})
 	listed := s.listScheduled()
-	full.Stream, full.Version = s.stream.Name(), listed[0].Version
+	full.Stream = s.stream.Name()
+	full.Version = listed[0].Version
 	var err error
 	full.Partition, err = s.stream.PartitionOf(s.Context(), full.Key)
 	s.noError(err)
@@ -158,7 +159,8 @@ func scheduledKeepsContent(s *subject) {
 func scheduledKeepOrder(s *subject) {
 	s.createStream(3)
 	const n = 1100 // more than a page
-	events, ids := make([]rheo.ScheduledEvent, n), make([]string, n)
+	events := make([]rheo.ScheduledEvent, n)
+	ids := make([]string, n)
 	byKey := make(map[string][]string)
 	for i := range n { // the second half is due first, and each half at one time
 		events[i] = s.laterEvents(time.Duration(2-i/(n/2))*time.Hour, fmt.Sprint("e", n-i))[0]
@@ -166,7 +168,8 @@ func scheduledKeepOrder(s *subject) {
 	}
 	for i := range n {
 		e := &events[(i+n/2)%n]
-		ids[i], byKey[e.Key] = e.ID, append(byKey[e.Key], e.ID)
+		ids[i] = e.ID
+		byKey[e.Key] = append(byKey[e.Key], e.ID)
 	}
 	s.schedule(events...)
 	s.checkScheduled(ids...)
@@ -270,7 +273,8 @@ func scheduledTwice(s *subject) {
 func scheduledIDIsTaken(s *subject) {
 	s.createStream(1)
 	events := s.laterEvents(time.Hour, "a", "taken", "same", "b", "b", "c")
-	events[4].Name, events[4].Type = "b again", "other"
+	events[4].Name = "b again"
+	events[4].Type = "other"
 	s.schedule(events...)
 	s.appendEvents(rheo.Event{ID: "taken", Type: "other"}, newEvent("same"))
 	s.appendDueAfter(time.Hour)
@@ -283,7 +287,8 @@ func scheduledIDIsTaken(s *subject) {
 func cancelRacesAppend(s *subject, other *rheo.Stream) {
 	s.createStream(2)
 	const workers = 3
-	kept, rounds := make([][]string, workers), s.scaleCount(30)
+	kept := make([][]string, workers)
+	rounds := s.scaleCount(30)
 	var finished atomic.Int32
 	s.runTogether(workers+2, func(w int) (err error) {
 		if w >= workers {
@@ -294,7 +299,8 @@ func cancelRacesAppend(s *subject, other *rheo.Stream) {
 		}
 		defer finished.Add(1)
 		for round := 0; round < rounds && err == nil; round++ {
-			e, cancelled := s.laterEvents(0, fmt.Sprint(w, "-", round))[0], false
+			e := s.laterEvents(0, fmt.Sprint(w, "-", round))[0]
+			cancelled := false
 			for i := 0; i <= round%2 && err == nil; i++ {
 				_, err = s.stream.Schedule(s.Context(), e)
 			}
@@ -316,7 +322,9 @@ func scheduledAreErased(s *subject) {
 	s.createStream(1)
 	s.appendPeople("alice", "bob")
 	events := s.laterEvents(time.Hour, "a1", "b1", "a2")
-	events[0].Key, events[1].Key, events[2].Key = "alice", "bob", "alice"
+	events[0].Key = "alice"
+	events[1].Key = "bob"
+	events[2].Key = "alice"
 	s.schedule(events...)
 	for _, filter := range []rheo.Filter{{Keys: []string{"carol"}}, {Before: time.Unix(1, 0)}, where("sequence", "<", 1)} {
 		n, err := s.stream.Erase(s.Context(), filter)
@@ -485,7 +493,8 @@ func openTransactionHoldsFew(s *subject) {
 		return
 	}
 	s.schedule(s.laterEvents(time.Hour, "later")...)
-	first, second := s.beginTx(), s.beginTx()
+	first := s.beginTx()
+	second := s.beginTx()
 	for i, tx := range []Transaction{first, second} { // in the same gap of an index
 		cancelled, err := s.stream.CancelTx(s.Context(), tx.Tx, "", fmt.Sprint("missing ", i))
 		s.noError(err)

@@ -72,9 +72,11 @@ func resultsInOrder(s *subject) {
 		batch = append(batch, store.Settlement{Lease: d.Lease, Outcome: outcome, Reason: fmt.Sprint("reason ", d.Sequence)})
 	}
 	rng.Shuffle(len(batch), func(i, j int) { batch[i], batch[j] = batch[j], batch[i] })
-	open, dead := make(map[int64]store.Outcome), make(map[int64]bool)
+	open := make(map[int64]store.Outcome)
+	dead := make(map[int64]bool)
 	for i, err := range s.settle("g", batch...) {
-		sequence, outcome := batch[i].Lease.Sequence, batch[i].Outcome
+		sequence := batch[i].Lease.Sequence
+		outcome := batch[i].Outcome
 		if lost[sequence] {
 			s.checkError(fmt.Sprint("settlement ", i), err, rheo.ErrStaleLease)
 			continue
@@ -102,9 +104,11 @@ func (s *subject) checkSettled(open map[int64]store.Outcome, dead map[int64]bool
 	again := s.fetchEvents("g", 2*len(open)+1)
 	equal(s, "events delivered again", len(again), len(open))
 	for _, d := range again {
-		attempt, reason := 1, ""
+		attempt := 1
+		reason := ""
 		if open[d.Sequence] == store.Retry {
-			attempt, reason = 2, fmt.Sprint("reason ", d.Sequence)
+			attempt = 2
+			reason = fmt.Sprint("reason ", d.Sequence)
 		}
 		equal(s, fmt.Sprint("attempt of ", d.Sequence), d.Attempt, attempt)
 		equal(s, fmt.Sprint("last error of ", d.Sequence), d.LastError, reason)

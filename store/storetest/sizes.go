@@ -35,7 +35,8 @@ func fetchLimitsBytes(s *subject) {
 					s.Fatalf("group %s: a fetch has gone on after %d bytes, with the limit %d: %q", group, bytes, limit, deliveredIDs(deliveries))
 				}
 				equal(s, "attempt", d.Attempt, 1)
-				if bytes += len(d.Payload); d.Partition == 0 {
+				bytes += len(d.Payload)
+				if d.Partition == 0 {
 					got = append(got, d.ID)
 				}
 			}

@@ -70,7 +70,8 @@ func (s *subject) useStore(st rheo.Store) {
 	if s.stream != nil {
 		name = s.stream.Name()
 	}
-	s.store, s.client = st, newClient(st)
+	s.store = st
+	s.client = newClient(st)
 	s.stream = s.client.Stream(name)
 }
 

@@ -117,7 +117,8 @@ func (s *subject) commitEvents(events ...rheo.Event) {
 // Nothing reads the stream between the commit and the append, which has one partition, or all, or a duplicate.
 func appendAfterCommit(s *subject) {
 	s.createStream(3)
-	ctx, other := s.Context(), s.stream
+	ctx := s.Context()
+	other := s.stream
 	if s.config.Join != nil {
 		other = newClient(s.joinStore()).Stream(s.stream.Name())
 	}

@@ -131,7 +131,8 @@ func checkShorterLog(s *subject, config rheo.GroupConfig) {
 	wanted := rheo.Event{Key: "key", Type: "wanted"}
 	s.appendNamed("old ", 2, wanted)
 	s.finishAll("g")
-	restore, running := s.backUp(), s.store
+	restore := s.backUp()
+	running := s.store
 	s.appendNamed("lost ", 20, wanted)
 	s.finishAll("g")
 	restore()

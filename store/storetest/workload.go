@@ -89,7 +89,8 @@ type worker struct {
 
 func (w *worker) doStep() error {
 	g := w.groups[w.rng.IntN(len(w.groups))]
-	switch n := w.rng.IntN(100); {
+	n := w.rng.IntN(100)
+	switch {
 	case n < 14:
 		return w.appendSome()
 	case n < 46:

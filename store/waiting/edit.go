@@ -63,7 +63,8 @@ func (c *change) loadPageOf(ctx context.Context, ranges []ledger.Range, isSelect
 	if err != nil {
 		return nil, nil, err
 	}
-	if part = ranges; len(rows) == int(limit) {
+	part = ranges
+	if len(rows) == int(limit) {
 		part, rest = splitRanges(ranges, rows[limit-1].To)
 	}
 	c.loadStored(slices.DeleteFunc(rows, func(r Row) bool {
@@ -89,7 +90,8 @@ func splitRanges(ranges []ledger.Range, last int64) (part, rest []ledger.Range) 
 // OpenIn is [ledger.Ledger.OpenIn] for a ledger that may have rows. Nobody may change the rows meanwhile, or else the caller checks
 // afterwards that the ledger has the same [ledger.Rows].Stamp.
 func OpenIn(ctx context.Context, l *ledger.Ledger, source Source, first, last int64) ([]int64, error) {
-	open, sum := slices.Collect(l.OpenIn(first, last)), l.Rows()
+	open := slices.Collect(l.OpenIn(first, last))
+	sum := l.Rows()
 	for from := max(first, sum.Floor); sum.Count > 0 && from <= last; {
 		limit := int(min(last-from, pageRows-1) + 1)
 		rows, err := source.Rows(ctx, sum.Set, from, limit)

@@ -28,7 +28,10 @@ func (x *Index) Apply(w *Write) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if w.Set != x.set {
-		x.set, x.all, x.heads, x.inLane = w.Set, nil, nil, nil
+		x.set = w.Set
+		x.all = nil
+		x.heads = nil
+		x.inLane = nil
 	}
 	for i := range w.Remove {
 		x.all.remove(&w.Remove[i], bySequence)
@@ -95,7 +98,8 @@ func (s *sortedRows) add(r *Row, order rowOrder) {
 	}
 	at, i, _ := s.findPlace(r, order)
 	chunk := slices.Insert((*s)[at], i, r)
-	if (*s)[at] = chunk; len(chunk) == maxChunk {
+	(*s)[at] = chunk
+	if len(chunk) == maxChunk {
 		*s = slices.Replace(*s, at, at+1, slices.Clone(chunk[:maxChunk/2]), slices.Clone(chunk[maxChunk/2:]))
 	}
 }

@@ -33,7 +33,8 @@ func (m *Memory) Skim(l *ledger.Ledger) int64 {
 
 // AllowsLateKeys reports whether a fetch may lease new events before it knows their keys; see [ledger.Keys].
 func (m *Memory) AllowsLateKeys(l *ledger.Ledger) bool {
-	h, sum := m.heads.Load(), l.Rows()
+	h := m.heads.Load()
+	sum := l.Rows()
 	return m.Skim(l) == 0 && (!sum.InOrder || h != nil && h.areAll())
 }
 

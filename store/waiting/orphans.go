@@ -47,7 +47,8 @@ func removeOrphans(ctx context.Context, sets Sets, after int64, steps int) (int6
 		}
 		// A ledger that is damaged, or of a newer release, may name the set.
 		if l := ledger.New(0); len(encoded) == 0 || l.UnmarshalBinary(encoded) == nil && l.Rows().Set != set {
-			if steps, err = removeSet(ctx, sets, set, steps); err != nil || steps == 0 {
+			steps, err = removeSet(ctx, sets, set, steps)
+			if err != nil || steps == 0 {
 				return after, err
 			}
 		}

@@ -38,7 +38,8 @@ func waitingIn(l *ledger.Ledger, ranges []ledger.Range) iter.Seq2[int, ledger.Ru
 		for run := range l.All() {
 			for i := len(ranges) - len(rangesFrom(ranges, run.From)); mayPark(&run) && i < len(ranges) && ranges[i].From <= run.To; i++ {
 				part := run
-				part.From, part.To = max(run.From, ranges[i].From), min(run.To, ranges[i].To)
+				part.From = max(run.From, ranges[i].From)
+				part.To = min(run.To, ranges[i].To)
 				if !yield(i, part) {
 					return
 				}

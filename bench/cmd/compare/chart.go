@@ -41,17 +41,20 @@ func drawOutboxes(writers []int, lines []outboxLine) []byte {
 	y := 44
 	for i, l := range lines {
 		y += lineHeight
-		bar, label := "peer", ""
+		bar := "peer"
+		label := ""
 		if i == 0 || lines[i-1].Database != l.Database {
 			y += lineHeight / 2
-			bar, label = "rheo", "bold"
+			bar = "rheo"
+			label = "bold"
 			text(16, y, "note", l.Database)
 		} else if l.Name == bench.PlainInsert {
 			bar = "limit"
 		}
 		text(110, y, label, l.Name)
 		for column := range writers {
-			x, width := labelWidth+column*columnWidth, int(longestBar*l.perSecond(column)/most)
+			x := labelWidth + column*columnWidth
+			width := int(longestBar * l.perSecond(column) / most)
 			fmt.Fprintf(&body, `<rect x="%d" y="%d" width="%d" height="16" rx="2" class="%s"/>`+"\n", x, y-13, width, bar)
 			text(x+width+6, y, label, fmt.Sprintf("%.0f", l.perSecond(column)))
 		}

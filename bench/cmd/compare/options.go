@@ -65,7 +65,8 @@ func parse(args []string, output io.Writer, postgres, redis bench.Server) (optio
 	o.pace.Events = min(o.workload.Events, 10*o.pace.PerSecond) // ten seconds
 	var err error
 	if o.outbox.time > 0 {
-		if o.callers, err = parseCallers(cmp.Or(*callers, "1,16")); err == nil {
+		o.callers, err = parseCallers(cmp.Or(*callers, "1,16"))
+		if err == nil {
 			o.outbox.subjects, err = chooseOutboxes(bench.OutboxSubjects(postgres, mysqlServer()), *only)
 		}
 		return o, err

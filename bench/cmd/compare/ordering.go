@@ -77,8 +77,11 @@ func (l *orderingLine) measureRound(ctx context.Context) error {
 		return err
 	}
 	key, keyShare, err := l.Measure(ctx, rheo.OrderingKey, l.clients)
-	l.none, l.key, l.ratio = append(l.none, none), append(l.key, key), append(l.ratio, key/none)
-	l.noneShare, l.keyShare = append(l.noneShare, noneShare), append(l.keyShare, keyShare)
+	l.none = append(l.none, none)
+	l.key = append(l.key, key)
+	l.ratio = append(l.ratio, key/none)
+	l.noneShare = append(l.noneShare, noneShare)
+	l.keyShare = append(l.keyShare, keyShare)
 	return err
 }
 

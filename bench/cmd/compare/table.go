@@ -103,9 +103,12 @@ func formatRatio(of, to []bench.Result) string {
 // formatSpread returns the slowest and the fastest round; a star marks that a round
 // ran out of time, which a slow subject may do.
 func formatSpread(results []bench.Result) string {
-	low, high, star := results[0].PerSecond(), results[0].PerSecond(), ""
+	low := results[0].PerSecond()
+	high := results[0].PerSecond()
+	star := ""
 	for _, r := range results {
-		low, high = min(low, r.PerSecond()), max(high, r.PerSecond())
+		low = min(low, r.PerSecond())
+		high = max(high, r.PerSecond())
 		if r.Partial {
 			star = "*"
 		}

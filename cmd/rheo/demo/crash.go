@@ -114,7 +114,9 @@ func (t *tour) takeOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ids, delivered, again := t.printed, 0, 0
+	ids := t.printed
+	delivered := 0
+	again := 0
 	for id := range seen {
 		delivered++
 		if ids[id] {

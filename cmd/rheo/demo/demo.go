@@ -43,7 +43,8 @@ func Run(ctx context.Context, o Options) (err error) {
 		if failed != nil {
 			return failed
 		}
-		t.Store, t.temporary = newDirectoryStore(dir, o.Stderr), true
+		t.Store = newDirectoryStore(dir, o.Stderr)
+		t.temporary = true
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
 	if err := t.connect(ctx); err != nil {
@@ -96,9 +97,11 @@ func (t *tour) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.client, t.closeStore = client, closeStore
+	t.client = client
+	t.closeStore = closeStore
 	t.quakes = client.Stream(streamName)
-	t.archive, t.alarms = t.quakes.Group("archive"), t.quakes.Group(alarmsName)
+	t.archive = t.quakes.Group("archive")
+	t.alarms = t.quakes.Group(alarmsName)
 	return nil
 }
 

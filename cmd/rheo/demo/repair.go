@@ -100,7 +100,8 @@ func (t *tour) searchStream(ctx context.Context) error {
 			return err
 		}
 		if q.Properties.Mag > strongest.Properties.Mag {
-			strongest, event = q, e
+			strongest = q
+			event = e
 		}
 	}
 	t.printResult("%s of magnitude 5 and more, found in %s. The strongest:\nM %.1f, %s, %s", countOf(len(found), "earthquake"),

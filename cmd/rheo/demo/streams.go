@@ -57,7 +57,8 @@ func (t *tour) fillStream(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	elapsed, appended := time.Since(began), countEvents(last)
+	elapsed := time.Since(began)
+	appended := countEvents(last)
 	t.printResult("%s appended in %s, each one on disk.\nThe partitions hold %s.", countOf(appended, "event"), formatElapsed(elapsed),
 		strings.Trim(strings.ReplaceAll(fmt.Sprint(last), " ", ", "), "[]"))
 	if last, err = t.appendEvents(ctx, events); err != nil {

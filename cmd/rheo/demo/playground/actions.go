@@ -27,7 +27,8 @@ func (w *world) runAction(ctx context.Context, a action) error {
 	case "pause":
 		w.isPaused = !w.isPaused
 	case "crash-any":
-		w.wantsCrash, w.isPaused = w.hasRunningConsumer(), false
+		w.wantsCrash = w.hasRunningConsumer()
+		w.isPaused = false
 		if !w.wantsCrash {
 			w.setStory("No consumer is running. Start one first.")
 		}

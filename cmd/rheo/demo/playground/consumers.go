@@ -60,7 +60,8 @@ func (w *world) startConsumer(ctx context.Context, c *consumer) {
 	running, stop := context.WithCancel(ctx)
 	c.starts++
 	p := &process{notifyingStore: w.store, name: fmt.Sprintf("%s-%d", c.name, c.starts), stop: stop}
-	c.process, c.isRunning = p, true
+	c.process = p
+	c.isRunning = true
 	client := rheo.New(p, &rheo.Options{ProcessName: p.name, Logger: silentLogger})
 	alarms := client.Stream(w.alarms.Stream().Name()).Group(w.alarms.Name())
 	handler := rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, q quake) error {

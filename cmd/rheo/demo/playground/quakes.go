@@ -45,7 +45,9 @@ func readWeek() ([]quake, error) {
 		if err := json.Unmarshal(line, &feature); err != nil {
 			return nil, err
 		}
-		if p, at := feature.Properties, feature.Geometry.Coordinates; p.Mag >= weakest {
+		p := feature.Properties
+		at := feature.Geometry.Coordinates
+		if p.Mag >= weakest {
 			week = append(week, quake{
 				Place: distance.ReplaceAllString(p.Place, ""), Magnitude: p.Mag, Longitude: at[0], Latitude: at[1],
 				Time: time.UnixMilli(p.Time).UTC(),

@@ -96,7 +96,8 @@ func (w *world) readGroup(ctx context.Context) (*groupState, error) {
 func (g *groupState) findState(at place) string {
 	p := &g.Partitions[at.partition]
 	undelivered := p.Unfinished - p.InFlight - p.Retrying
-	switch e, isPending := g.pending[at]; {
+	e, isPending := g.pending[at]
+	switch {
 	case e.Consumer != "":
 		return stateFlight
 	case e.Attempts > 0:
@@ -130,7 +131,8 @@ func (w *world) publishSnapshot(ctx context.Context) error {
 			} else if e.State == stateDone && e.Sequence <= g.Partitions[p].Frontier-shown {
 				continue
 			}
-			w.log[p], s.Log[p] = append(w.log[p], e), append(s.Log[p], *e)
+			w.log[p] = append(w.log[p], e)
+			s.Log[p] = append(s.Log[p], *e)
 		}
 	}
 	for _, c := range w.consumers {
@@ -145,7 +147,8 @@ func (w *world) publishSnapshot(ctx context.Context) error {
 
 // updateEntry sets the state of an event. If a visitor waits for this change, the story tells it.
 func (w *world) updateEntry(e *entry, g *groupState, at place) {
-	before, process := e.State, g.pending[at].Consumer
+	before := e.State
+	process := g.pending[at].Consumer
 	e.State = g.findState(at)
 	e.Holder, _, _ = strings.Cut(process, "-")
 	switch {
@@ -158,23 +161,27 @@ func (w *world) updateEntry(e *entry, g *groupState, at place) {
 	}
 	for _, c := range w.consumers {
 		if c.process.name == process && c.process.isCrashed.Load() {
-			e.LostBy, e.lostProcess = c.name, process
+			e.LostBy = c.name
+			e.lostProcess = process
 		}
 	}
 }
 
 func newCard(c *consumer, g *groupState) card {
 	shown := card{Name: c.name, IsRunning: c.isRunning, IsSlow: c.isSlow.Load(), IsCrashed: c.process.isCrashed.Load()}
-	switch j := c.process.job.Load(); {
+	j := c.process.job.Load()
+	switch {
 	case shown.IsCrashed:
 		shown.Text = "Crashed"
 		for _, e := range g.pending {
 			if left := time.Until(e.Until).Seconds(); e.Consumer == c.process.name && left > 0 {
-				shown.Text, shown.Progress = fmt.Sprintf("Crashed. Its lease ends in %.0f s", math.Ceil(left)), left/leaseDuration.Seconds()
+				shown.Text = fmt.Sprintf("Crashed. Its lease ends in %.0f s", math.Ceil(left))
+				shown.Progress = left / leaseDuration.Seconds()
 			}
 		}
 	case j != nil:
-		shown.Text, shown.Progress = j.text, min(1, time.Since(j.began).Seconds()/j.takes.Seconds())
+		shown.Text = j.text
+		shown.Progress = min(1, time.Since(j.began).Seconds()/j.takes.Seconds())
 	case c.isRunning:
 		shown.Text = "Free"
 	default:

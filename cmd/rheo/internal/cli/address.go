@@ -26,7 +26,8 @@ func parseAddress(address string) (r request) {
 		r.url = text[1 : len(text)-1] // as Docker passes it on from a .env file
 	}
 	scheme := urlScheme.FindString(r.url)
-	r.scheme, r.location = strings.ToLower(strings.TrimSuffix(scheme, ":")), r.url[len(scheme):]
+	r.scheme = strings.ToLower(strings.TrimSuffix(scheme, ":"))
+	r.location = r.url[len(scheme):]
 	if isLocalScheme(r.scheme) {
 		r.scheme = strings.TrimSuffix(r.scheme, "3")
 		if file, _, _ := strings.Cut(r.location, "?"); r.scheme == "file" && isRegularFile(findLocalPath(file, isRegularFile)) {
@@ -34,7 +35,8 @@ func parseAddress(address string) (r request) {
 		}
 		return r
 	}
-	r.url, r.location = strings.TrimSpace(r.url), strings.TrimSpace(r.location)
+	r.url = strings.TrimSpace(r.url)
+	r.location = strings.TrimSpace(r.location)
 	switch {
 	case strings.HasPrefix(r.location, "//") && scheme != "":
 		r.url = r.scheme + ":" + r.location
@@ -42,11 +44,14 @@ func parseAddress(address string) (r request) {
 			r.scheme = alias
 		}
 	case postgresSettings.MatchString(r.url):
-		r.scheme, r.location = "postgres", r.url
+		r.scheme = "postgres"
+		r.location = r.url
 	case mysqlDataSource.MatchString(r.url):
-		r.scheme, r.location = "mysql", r.url
+		r.scheme = "mysql"
+		r.location = r.url
 	case sqliteFile.MatchString(r.url):
-		r.scheme, r.location = "sqlite", r.url
+		r.scheme = "sqlite"
+		r.location = r.url
 	}
 	return r
 }

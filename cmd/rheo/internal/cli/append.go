@@ -218,7 +218,8 @@ func (ap *appender) printResult() error {
 
 func (ap *appender) newReader(in *input) *records.Reader {
 	o := ap.format
-	o.Name, o.MaxBytes = in.name, maxLine
+	o.Name = in.name
+	o.MaxBytes = maxLine
 	if !ap.paths.isEmpty() {
 		o.HasFields = ap.paths.hasAny
 	}
@@ -343,7 +344,8 @@ func (ap *appender) appendRecords(ctx context.Context, in *input, next func() (r
 }
 
 func (ap *appender) countBatch(b *lineBatch) {
-	ap.read, ap.last = ap.read+int64(len(b.events)), b.last
+	ap.read = ap.read + int64(len(b.events))
+	ap.last = b.last
 	for i := range b.events {
 		if ap.paths.key != nil && b.events[i].Key == "" {
 			ap.withoutKey++
@@ -377,14 +379,18 @@ func (ap *appender) collectBatch(ctx context.Context, results <-chan readResult)
 			}
 			e, err := ap.newEvent(ctx, r)
 			if err != nil {
-				b.wrongPlace, b.wrong = r.Place, err
+				b.wrongPlace = r.Place
+				b.wrong = err
 				return b
 			}
 			if b.events == nil {
-				b.first, due = r.Place, time.After(batchWait)
+				b.first = r.Place
+				due = time.After(batchWait)
 				b.events = make([]rheo.ScheduledEvent, 0, ap.batchSize)
 			}
-			b.events, b.last, size = append(b.events, e), r.Place, size+len(r.JSON)
+			b.events = append(b.events, e)
+			b.last = r.Place
+			size = size + len(r.JSON)
 		case <-due:
 			return b
 		case <-ctx.Done():

@@ -79,7 +79,8 @@ func (a *app) holdRecords(source func() (records.Record, error), search *pathSea
 
 func (h *heldRecords) next() (r records.Record, err error) {
 	for len(h.search.missing) > 0 {
-		if r, err = h.source(); errors.Is(err, io.EOF) && h.count > 0 {
+		r, err = h.source()
+		if errors.Is(err, io.EOF) && h.count > 0 {
 			return records.Record{Place: records.Place{Line: 1}}, h.search.checkFound()
 		}
 		if err != nil || !h.search.add(r) {
@@ -95,7 +96,8 @@ func (h *heldRecords) next() (r records.Record, err error) {
 	case h.count > 0:
 		return h.releaseRecord()
 	case h.found != nil:
-		r, h.found = *h.found, nil
+		r = *h.found
+		h.found = nil
 		return r, nil
 	}
 	return h.source()
@@ -140,8 +142,10 @@ func (h *heldRecords) releaseRecord() (r records.Record, err error) {
 func (h *heldRecords) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.isClosed = true; h.file != nil {
+	h.isClosed = true
+	if h.file != nil {
 		h.note.Stop()
-		_, _ = h.file.Close(), os.Remove(h.file.Name()) // nobody needs its content
+		_ = h.file.Close() // nobody needs its content
+		_ = os.Remove(h.file.Name())
 	}
 }

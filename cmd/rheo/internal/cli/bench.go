@@ -112,7 +112,8 @@ func (a *app) runBenchmark(ctx context.Context, o *benchOptions) error {
 		Go: runtime.Version(), System: runtime.GOOS + "/" + runtime.GOARCH, CPUs: runtime.GOMAXPROCS(0),
 		Partitions: o.partitions, Payload: o.payload, Results: []benchResult{},
 	}
-	heading, formatRow := benchHeading, (*benchResult).formatRow
+	heading := benchHeading
+	formatRow := (*benchResult).formatRow
 	if len(o.processes) > 0 {
 		heading = o.formatFleetHeading()
 		formatRow = (*benchResult).formatFleetRow

@@ -53,7 +53,8 @@ func (m *measurement) newResult() benchResult {
 	}
 	if len(m.latencies) > 0 {
 		slices.Sort(m.latencies)
-		r.P50Milliseconds, r.P99Milliseconds = m.findPercentile(50), m.findPercentile(99)
+		r.P50Milliseconds = m.findPercentile(50)
+		r.P99Milliseconds = m.findPercentile(99)
 	}
 	return r
 }

@@ -156,7 +156,8 @@ func (a *app) newCommand(
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     a.completeArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			a.began, a.args = true, args
+			a.began = true
+			a.args = args
 			return run(cmd.Context(), args)
 		},
 	}

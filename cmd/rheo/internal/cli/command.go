@@ -32,7 +32,8 @@ func (c *consumption) runCommand(ctx context.Context, stdin []byte, environment 
 	cmd.Stdin = bytes.NewReader(stdin)
 	stdout := &lineWriter{to: c.app.stdout}
 	stderr := &lineWriter{to: c.app.stderr}
-	cmd.Stdout, cmd.Stderr = stdout, stderr
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
 	// Processes that the command has left in the background may keep the output open. They are killed, so do not wait for them.
 	cmd.WaitDelay = time.Second
 	err := c.app.children.run(cmd)

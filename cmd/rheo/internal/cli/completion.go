@@ -29,7 +29,9 @@ func (a *app) completeArgument(cmd *cobra.Command, args []string, _ string) ([]s
 	default:
 		return nil, noFiles
 	}
-	a.logLevel, a.watch, a.watchInterval = slog.LevelError, false, 0
+	a.logLevel = slog.LevelError
+	a.watch = false
+	a.watchInterval = 0
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
 	var names []string

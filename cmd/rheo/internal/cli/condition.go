@@ -68,11 +68,13 @@ func cutOperator(s string) (op, value string, err error) {
 	}
 	n := len(s) - len(strings.TrimLeft(s, operatorCharacters))
 	if n == 0 {
-		if n = strings.IndexAny(s, " \t[\"{"); n < 0 {
+		n = strings.IndexAny(s, " \t[\"{")
+		if n < 0 {
 			n = len(s)
 		}
 	}
-	switch op = s[:n]; op {
+	op = s[:n]
+	switch op {
 	case "=", "!=", ">", ">=", "<", "<=", "in", "exists":
 		return op, s[n:], nil
 	case "==":

@@ -179,7 +179,8 @@ func (o consumeOptions) withDefaults() consumeOptions {
 
 // handleEvent implements [rheo.Handler].
 func (c *consumption) handleEvent(ctx context.Context, d *rheo.Delivery) error {
-	switch n := c.begun.Add(1); {
+	n := c.begun.Add(1)
+	switch {
 	case c.options.limit > 0 && n > int64(c.options.limit):
 		return rheo.Release(0)
 	case n == int64(c.options.limit):
@@ -248,7 +249,9 @@ func (c *consumption) explainWait(ctx context.Context, consumer *rheo.Consumer) 
 }
 
 func (c *consumption) printSummary() {
-	acknowledged, failed, rejected := c.acknowledged.Load(), c.failed.Load(), c.rejected.Load()
+	acknowledged := c.acknowledged.Load()
+	failed := c.failed.Load()
+	rejected := c.rejected.Load()
 	text := fmt.Sprintf("handled %s: %s acknowledged, %s failed, %s rejected",
 		countOf(acknowledged+failed+rejected, "event"), formatNumber(acknowledged), formatNumber(failed), formatNumber(rejected))
 	if n := c.putOff.Load(); n > 0 {

@@ -76,11 +76,13 @@ func (c *copyCommand) run(ctx context.Context, from *connection, stream string) 
 	if _, err := from.Stream(stream).Info(ctx); err != nil { // before a target store is created for a typing error
 		return err
 	}
-	operation, purpose := rheocopy.Copy, creating
+	operation := rheocopy.Copy
+	purpose := creating
 	if c.follow {
 		operation = rheocopy.Follow
 	} else if c.compare {
-		operation, purpose = rheocopy.Compare, using
+		operation = rheocopy.Compare
+		purpose = using
 	}
 	to := from
 	if c.to != "" && c.to != c.app.storeURL() {
@@ -108,7 +110,8 @@ func (c *copyCommand) showProgress(stream string) (stop func()) {
 	var part atomic.Int64
 	bar := c.app.showProgress("stream "+stream, whole, part.Load)
 	stop = func() { bar.stop(); bar = nil }
-	shownAt, hasCaughtUp := time.Now(), false
+	shownAt := time.Now()
+	hasCaughtUp := false
 	c.options.Progress = func(done, total int64) {
 		part.Store(done * whole / max(total, 1))
 		switch {

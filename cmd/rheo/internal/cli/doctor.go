@@ -31,7 +31,8 @@ func (a *app) newDoctorCommand() *cobra.Command {
 			if err := d.examineStore(ctx); err != nil {
 				return err
 			}
-			problems, warnings := d.counts[database.Problem], d.counts[database.Warning]
+			problems := d.counts[database.Problem]
+			warnings := d.counts[database.Warning]
 			summary := countOf(problems, "problem") + ", " + countOf(warnings, "warning")
 			if problems > 0 || strict && warnings > 0 {
 				return errors.New(summary)
@@ -64,7 +65,8 @@ func (d *doctor) examineStore(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() {
-		if err = errors.Join(err, db.Close(ctx)); d.conn != nil {
+		err = errors.Join(err, db.Close(ctx))
+		if d.conn != nil {
 			err = errors.Join(err, d.conn.close())
 		}
 	}()

@@ -122,7 +122,8 @@ func (d *doctor) checkRetention(_ context.Context, found *database.Findings) err
 
 func (d *doctor) checkGroups(_ context.Context, found *database.Findings) error {
 	for g := range d.allGroups() {
-		name, left := g.Stream+"/"+g.Name, countOf(g.Unfinished, "unfinished event")
+		name := g.Stream + "/" + g.Name
+		left := countOf(g.Unfinished, "unfinished event")
 		blocked := slices.IndexFunc(g.Partitions, func(p rheo.PartitionInfo) bool { return p.Blocked != "" })
 		beyond := slices.IndexFunc(g.Partitions, func(p rheo.PartitionInfo) bool { return p.Frontier > p.Last })
 		switch {
@@ -165,7 +166,8 @@ func (d *doctor) checkGroups(_ context.Context, found *database.Findings) error 
 
 // reportHolds reports a problem if all events are held back, and else a warning, because the others go on.
 func (d *doctor) reportHolds(found *database.Findings, g *rheo.GroupInfo) {
-	holds, level := reasons.MergeHolds(g.Holds), database.Warning
+	holds := reasons.MergeHolds(g.Holds)
+	level := database.Warning
 	if holds.List[0].Kind == rheo.HoldEverything {
 		level = database.Problem
 	}
@@ -210,7 +212,8 @@ func (d *doctor) checkPartitions(ctx context.Context, found *database.Findings) 
 		for _, last := range s.Last {
 			total += last
 		}
-		most, others := slices.Max(s.Last), int64(len(s.Last)-1)
+		most := slices.Max(s.Last)
+		others := int64(len(s.Last) - 1)
 		if most < hotEvents || most*others <= hotFactor*(total-most) {
 			continue
 		}
@@ -228,7 +231,8 @@ func (d *doctor) checkPartitions(ctx context.Context, found *database.Findings) 
 }
 
 func describeBusiestKey(events []rheo.Event) string {
-	counts, busiest := make(map[string]int), ""
+	counts := make(map[string]int)
+	busiest := ""
 	for i := range events {
 		if key := events[i].Key; key != "" {
 			counts[key]++

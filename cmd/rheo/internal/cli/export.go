@@ -96,7 +96,8 @@ func writeBuffered(to io.Writer, compress bool, write func(io.Writer) error) err
 	finish := func() error { return nil }
 	if compress {
 		compressed := gzip.NewWriter(out)
-		lines, finish = compressed, compressed.Close
+		lines = compressed
+		finish = compressed.Close
 	}
 	if err := write(lines); err != nil {
 		return err

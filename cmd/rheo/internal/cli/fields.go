@@ -146,7 +146,8 @@ func findValue(document any, p path) (value any, exists bool) {
 			value, exists = container[name]
 		case []any:
 			if i, err := strconv.Atoi(name); err == nil && i >= 0 && i < len(container) {
-				value, exists = container[i], true
+				value = container[i]
+				exists = true
 			}
 		}
 		if !exists {

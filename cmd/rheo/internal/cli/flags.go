@@ -78,7 +78,9 @@ func (intsFlag) Type() string { return "N,..." }
 
 func (f intsFlag) Set(s string) error {
 	if !*f.isSet {
-		*f.to, *f.isSet = nil, true // remove the default
+		// remove the default
+		*f.to = nil
+		*f.isSet = true
 	}
 	for word := range strings.SplitSeq(s, ",") {
 		var n int
@@ -185,7 +187,8 @@ func (f choiceFlag) Type() string { return strings.Join(f.choices, "|") }
 
 func (f choiceFlag) Set(s string) error {
 	if !slices.Contains(f.choices, s) {
-		choices, last := strings.Join(f.choices[:len(f.choices)-1], ", "), f.choices[len(f.choices)-1]
+		choices := strings.Join(f.choices[:len(f.choices)-1], ", ")
+		last := f.choices[len(f.choices)-1]
 		if choices == "" {
 			return fmt.Errorf("must be %s", last)
 		}

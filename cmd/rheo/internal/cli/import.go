@@ -64,7 +64,8 @@ func (a *app) importFile(
 					return
 				}
 				if ok {
-					if where = in.formatPlace(r.Place); !yield(r.JSON, r.err) {
+					where = in.formatPlace(r.Place)
+					if !yield(r.JSON, r.err) {
 						return
 					}
 				}

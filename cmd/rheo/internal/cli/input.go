@@ -56,7 +56,8 @@ func (a *app) openInput(name string) (*input, error) {
 		if err != nil {
 			return nil, err
 		}
-		in.reader, in.close = file, file.Close
+		in.reader = file
+		in.close = file.Close
 	}
 	file, ok := in.reader.(*os.File)
 	if !ok {
@@ -69,7 +70,8 @@ func (a *app) openInput(name string) (*input, error) {
 	case info.IsDir():
 		return nil, errors.Join(fmt.Errorf("%s is a directory, not a file of events", name), in.close())
 	case info.Mode().IsRegular():
-		in.file, in.size = file, info.Size()
+		in.file = file
+		in.size = info.Size()
 	case isTerminal(file):
 		fmt.Fprintln(a.stderr, "Type one JSON value on each line. Ctrl-D ends the input.")
 	}
@@ -144,7 +146,8 @@ func addFormat(cmd *cobra.Command, o *records.Options) {
 	addChoice(cmd, &o.Format, "format", []string{records.Lines, records.JSON, records.CSV, records.TSV}, "default: the content decides")
 	addEncoding(cmd, &o.Encoding)
 	cmd.Flags().Var(textFlag{"CHAR", func(s string) error {
-		if o.Table.Separator = s; !records.IsSeparator(s) {
+		o.Table.Separator = s
+		if !records.IsSeparator(s) {
 			return errors.New("must be a comma, a semicolon or |; for tabs, use --format tsv")
 		}
 		return nil

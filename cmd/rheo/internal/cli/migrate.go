@@ -133,7 +133,8 @@ func selectMigrations(script string, after int) (string, error) {
 	latest := 0
 	for i, title := range titles {
 		if title[2] >= 0 {
-			if latest, _ = strconv.Atoi(script[title[2]:title[3]]); latest <= after { // it has four digits
+			latest, _ = strconv.Atoi(script[title[2]:title[3]])
+			if latest <= after { // it has four digits
 				continue
 			}
 		}

@@ -28,7 +28,8 @@ func findNearest(typed string, names []string) (nearest string, ok bool) {
 			typos = min(typos, most)
 		}
 		if typos < fewest {
-			nearest, fewest = name, typos
+			nearest = name
+			fewest = typos
 		}
 	}
 	return nearest, fewest <= most

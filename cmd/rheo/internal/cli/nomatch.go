@@ -59,7 +59,8 @@ func (a *app) explainNoMatch(ctx context.Context, stream *rheo.Stream, filter rh
 func respellCondition(c rheo.Condition) (other rheo.Condition, description string) {
 	other = c
 	inPayload := strings.HasPrefix(c.Field, "payload")
-	switch _, isNumber := c.Value.(json.Number); {
+	_, isNumber := c.Value.(json.Number)
+	switch {
 	case c.Op == "exists" || c.Op == "!=":
 		return c, ""
 	case c.Op == "in":
@@ -68,18 +69,22 @@ func respellCondition(c rheo.Condition) (other rheo.Condition, description strin
 		for i := range values {
 			others[i] = respellValue(values[i], inPayload)
 		}
-		if other.Value = others; slices.Equal(values, others) {
+		other.Value = others
+		if slices.Equal(values, others) {
 			return c, ""
 		}
 	case c.Op != "=" && isNumber && inPayload:
-		other.Op, other.Value = ">=", ""
+		other.Op = ">="
+		other.Value = ""
 		return other, fmt.Sprintf("text at %s, and a number is compared only with numbers.", c.Field)
 	default:
-		if other.Value = respellValue(c.Value, inPayload); other.Value == c.Value {
+		other.Value = respellValue(c.Value, inPayload)
+		if other.Value == c.Value {
 			return c, ""
 		}
 	}
-	value, kind := string(rheo.JSON(other.Value)), "the value"
+	value := string(rheo.JSON(other.Value))
+	kind := "the value"
 	if _, isText := other.Value.(string); isText {
 		kind = "the text"
 	}
@@ -115,7 +120,8 @@ func checkWherePath(ctx context.Context, stream *rheo.Stream, c rheo.Condition) 
 	if err != nil || len(found) > 0 {
 		return err
 	}
-	if found, err = rheo.Collect(stream.Query(ctx, rheo.Filter{}, one)); len(found) == 0 {
+	found, err = rheo.Collect(stream.Query(ctx, rheo.Filter{}, one))
+	if len(found) == 0 {
 		return err
 	}
 	document, _ := decodeJSON(found[0].Payload)

@@ -55,7 +55,8 @@ func escapeControls(s string) string {
 	isUnsafe := func(c rune) bool {
 		return (c < ' ' || c > '~') && c != '\n' && c != '\t' && (unicode.IsControl(c) || unicode.Is(unicode.Bidi_Control, c))
 	}
-	if s = strings.ToValidUTF8(s, "\ufffd"); !strings.ContainsFunc(s, isUnsafe) {
+	s = strings.ToValidUTF8(s, "\ufffd")
+	if !strings.ContainsFunc(s, isUnsafe) {
 		return s
 	}
 	var b strings.Builder

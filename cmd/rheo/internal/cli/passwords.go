@@ -102,12 +102,15 @@ func findUserPassword(address string) (from, to int) {
 	at := strings.LastIndexByte(rest, '@')
 	if place, query, _ := strings.Cut(rest, "?"); strings.Contains(query, "=") && strings.LastIndexByte(place, '/') > strings.LastIndexByte(place, '@') &&
 		(strings.Contains(place, "@") || hasPortsOnly(place)) {
-		rest, at = place, strings.LastIndexByte(place, '@') // a later @ belongs to a parameter
+		// a later @ belongs to a parameter
+		rest = place
+		at = strings.LastIndexByte(place, '@')
 	}
 	if colon := strings.IndexByte(rest, ':'); colon >= 0 && colon < at {
 		return start + colon + 1, start + at
 	}
-	if m := portOrPassword.FindStringSubmatchIndex(rest); start > 0 && at < 0 && !hasPortsOnly(rest) {
+	m := portOrPassword.FindStringSubmatchIndex(rest)
+	if start > 0 && at < 0 && !hasPortsOnly(rest) {
 		return start + m[2], start + m[3]
 	}
 	return 0, 0

@@ -141,7 +141,8 @@ func (p *proofPrinter) printResult(r prove.Result) error {
 		p.repeat = append(p.repeat, text)
 	}
 	if r.Topic != p.topic {
-		if text = r.Topic + "\n" + text; p.topic != "" {
+		text = r.Topic + "\n" + text
+		if p.topic != "" {
 			text = "\n" + text
 		}
 		p.topic = r.Topic

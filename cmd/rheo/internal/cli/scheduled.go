@@ -93,7 +93,8 @@ func (a *app) newCancelCommand() *cobra.Command {
 func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name string) error {
 	cancelled, err := stream.Cancel(ctx, key, name)
 	if err == nil && !cancelled && key == "" {
-		if key, err = a.findKey(ctx, stream, name); key != "" {
+		key, err = a.findKey(ctx, stream, name)
+		if key != "" {
 			cancelled, err = stream.Cancel(ctx, key, name)
 		}
 	}
@@ -149,7 +150,8 @@ func (d *doctor) checkScheduled(ctx context.Context, found *database.Findings) e
 			return err
 		}
 		waiting += info.Waiting
-		if name := quoteWord(s.Name); info.Late > dueLateAfter {
+		name := quoteWord(s.Name)
+		if info.Late > dueLateAfter {
 			found.Addf(database.Warning, "%s has %s, and the first has been due for %s.", name, countOf(info.Waiting, "scheduled event"), formatDuration(info.Late)).
 				Advise("Start a consumer of the stream; if one runs, see its log. Without consumers, run this regularly:",
 					d.app.formatCommand("scheduled", name, "--append-due"))

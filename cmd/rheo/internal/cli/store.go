@@ -121,7 +121,8 @@ var readableAddress = regexp.MustCompile(`^[\w./~-]*$|^\w+://\w*:[^@]*@[\w.:/-]*
 // findStoreKind returns how to open the store with this URL.
 func (a *app) findStoreKind(url string, p purpose) (storeKind, request, error) {
 	r := parseAddress(url)
-	r.purpose, r.logger = p, a.newLogger()
+	r.purpose = p
+	r.logger = a.newLogger()
 	if kind, ok := a.stores[r.scheme]; ok {
 		return kind, r, nil
 	}

@@ -47,9 +47,11 @@ func openMongo(ctx context.Context, r request) (rheo.Store, func() error, error)
 func parseMongoURL(r request) (config *options.ClientOptions, database string, storeOptions *mongostore.Options, err error) {
 	place, query, _ := strings.Cut(r.url, "?")
 	rest, ok := strings.CutPrefix(place, r.scheme+"://")
-	user, hosts := "", rest
+	user := ""
+	hosts := rest
 	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-		user, hosts = rest[:at], rest[at+1:]
+		user = rest[:at]
+		hosts = rest[at+1:]
 	}
 	_, err = url.PathUnescape(user)
 	if !ok || err != nil || strings.ContainsAny(user, "/#@") || strings.ContainsAny(query, "@#") || strings.Contains(hosts, "#") {

@@ -82,7 +82,8 @@ func parseMySQLURL(r request) (*mysql.Config, *mysqlstore.Options, error) {
 	if !ok { // an error of the parser may contain a part of the password
 		return nil, nil, invalidURLError("mysql://USER:PASSWORD@HOST:PORT/DATABASE")
 	}
-	options, socket := &mysqlstore.Options{Prefix: query.Get(prefixParameter)}, query.Get("socket")
+	options := &mysqlstore.Options{Prefix: query.Get(prefixParameter)}
+	socket := query.Get("socket")
 	query.Del(prefixParameter)
 	query.Del("socket")
 	if err := checkParameters(query, prefixParameter); err != nil {
@@ -96,9 +97,13 @@ func parseMySQLURL(r request) (*mysql.Config, *mysqlstore.Options, error) {
 		return nil, nil, usagef("%v", err)
 	}
 	if socket != "" {
-		config.Net, config.Addr = "unix", socket
+		config.Net = "unix"
+		config.Addr = socket
 	}
-	config.User, config.Passwd, config.DBName, config.Logger = place.User, place.Passwd, place.DBName, &mysql.NopLogger{}
+	config.User = place.User
+	config.Passwd = place.Passwd
+	config.DBName = place.DBName
+	config.Logger = &mysql.NopLogger{}
 	return config, options, nil
 }
 

@@ -78,7 +78,8 @@ func splitHosts(location string) (first string, others []string, ok bool) {
 	rest, ok := strings.CutPrefix(location, "//")
 	user := ""
 	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-		user, rest = rest[:at+1], rest[at+1:]
+		user = rest[:at+1]
+		rest = rest[at+1:]
 	}
 	end := strings.IndexAny(rest, "/?#")
 	if end < 0 {

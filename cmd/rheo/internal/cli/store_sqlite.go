@@ -77,7 +77,8 @@ const prefixParameter = "rheo_prefix"
 func parseSQLiteLocation(r request) (*sqliteLocation, error) {
 	file, query, _ := strings.Cut(r.location, "?"+prefixParameter+"=")
 	if at := strings.LastIndexByte(r.location, '?'); !isRegularFile(file) && at >= 0 && strings.Contains(r.location[at:], "=") {
-		file, query = r.location[:at], r.location[at+1:]
+		file = r.location[:at]
+		query = r.location[at+1:]
 	} else if query != "" {
 		query = prefixParameter + "=" + query
 	}

@@ -17,7 +17,8 @@ func newTable(headings ...string) *table {
 	t := &table{rows: make([][]string, 1)}
 	for _, heading := range headings {
 		title, isNumber := strings.CutPrefix(heading, ">")
-		t.rows[0], t.isNumber = append(t.rows[0], title), append(t.isNumber, isNumber)
+		t.rows[0] = append(t.rows[0], title)
+		t.isNumber = append(t.isNumber, isNumber)
 	}
 	return t
 }
@@ -75,7 +76,8 @@ func (t *table) formatRow(cells []string, widths []int, gap, limit int) string {
 	var above, line string
 	column := 0 // where the column of the cell begins
 	for i, cell := range cells {
-		used, start := utf8.RuneCountInString(line), column
+		used := utf8.RuneCountInString(line)
+		start := column
 		switch {
 		case t.isNumber[i]:
 			start += widths[i] - utf8.RuneCountInString(cell)
@@ -83,7 +85,9 @@ func (t *table) formatRow(cells []string, widths []int, gap, limit int) string {
 			start = max(start, used+gap)
 		}
 		if i > 0 && start < used+gap {
-			above, line, used = above+line+"\n", "", 0
+			above = above + line + "\n"
+			line = ""
+			used = 0
 		}
 		line += strings.Repeat(" ", start-used) + cell
 		column += widths[i] + gap

@@ -18,7 +18,8 @@ it to --start.
 
 func (a *app) newTailCommand() *cobra.Command {
 	var filter rheo.Filter
-	start, limit := rheo.End, 0
+	start := rheo.End
+	limit := 0
 	cmd := a.newCommand("tail STREAM [flags]", "Print events as they arrive", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {

@@ -59,7 +59,8 @@ func (w *waitReports) printIfIdle(ctx context.Context, group *rheo.Group, consum
 	if text == "" || text == w.last || until.Before(w.next) || consumer.Health().InFlight > 0 {
 		return
 	}
-	w.next, w.last = until, text
+	w.next = until
+	w.last = text
 	w.app.printNote("%s", text)
 }
 

@@ -83,8 +83,10 @@ func (a *app) redrawScreen(title string, isFirst bool, show func() error) error 
 func (a *app) captureOutput(show func() error) (string, error) {
 	var text strings.Builder
 	both := &sharedWriter{w: &text}
-	stdout, stderr := a.stdout.(*sharedWriter), a.stderr.(*sharedWriter)
-	realStdout, realStderr := stdout.swap(both), stderr.swap(both)
+	stdout := a.stdout.(*sharedWriter)
+	stderr := a.stderr.(*sharedWriter)
+	realStdout := stdout.swap(both)
+	realStderr := stderr.swap(both)
 	err := show()
 	stdout.swap(realStdout)
 	stderr.swap(realStderr)

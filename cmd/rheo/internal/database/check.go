@@ -56,7 +56,10 @@ func (f Findings) Has(level Level) bool {
 }
 
 // Advise sets what to do. The command may be empty.
-func (f *Finding) Advise(advice, command string) { f.Advice, f.Command = advice, command }
+func (f *Finding) Advise(advice, command string) {
+	f.Advice = advice
+	f.Command = command
+}
 
 // Check looks at one subject.
 type Check struct {
@@ -166,9 +169,11 @@ func clockCheck(readTime func(ctx context.Context) (time.Time, error)) Check {
 			return err
 		}
 		// The server has read its clock between before and now, so a slow reply never looks like a wrong clock.
-		difference, direction := time.Until(server), "ahead of"
+		difference := time.Until(server)
+		direction := "ahead of"
 		if server.Before(before) {
-			difference, direction = before.Sub(server), "behind"
+			difference = before.Sub(server)
+			direction = "behind"
 		}
 		if difference > time.Second {
 			found.Addf(Warning, "The server is %v %s this machine. Leases are safe, but the timestamps and ages of events can be wrong.",
@@ -224,9 +229,11 @@ func compareIndexes(found *Findings, needed []neededIndex, existing []index) {
 		if slices.Contains(existing, i.index) {
 			continue
 		}
-		kind, effect := "index", "Calls get slower as the store grows."
+		kind := "index"
+		effect := "Calls get slower as the store grows."
 		if i.Unique {
-			kind, effect = "unique index", "Calls can fail, be slow, or store the same thing twice."
+			kind = "unique index"
+			effect = "Calls can fail, be slow, or store the same thing twice."
 		}
 		found.Addf(Problem, "%s has no valid %s on (%s). %s", i.Table, kind, i.Columns, effect).
 			Advise("Create it. If its name is taken, drop that index first.", i.create)

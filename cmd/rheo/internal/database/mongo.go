@@ -83,7 +83,8 @@ func (m *mongo) checkServer(ctx context.Context, found *Findings) error {
 		return err
 	}
 	checkVersion(found, "MongoDB", build.Version, 5, 0)
-	switch hello, err := m.runHello(ctx); {
+	hello, err := m.runHello(ctx)
+	switch {
 	case err != nil:
 		return err
 	case !hello.Writable:
@@ -120,7 +121,8 @@ func (m *mongo) checkIndexes(ctx context.Context, found *Findings) error {
 	for _, i := range indexes {
 		var fields, keys []string
 		for _, key := range i.Keys {
-			fields, keys = append(fields, key.Key), append(keys, fmt.Sprintf("%q: 1", key.Key))
+			fields = append(fields, key.Key)
+			keys = append(keys, fmt.Sprintf("%q: 1", key.Key))
 		}
 		create := fmt.Sprintf("db.getCollection(%q).createIndex(\n{%s},\n{name: %q, unique: %t})",
 			i.Collection, strings.Join(keys, ", "), i.Name, i.Unique)
@@ -187,7 +189,8 @@ func (m *mongo) Sandbox(name SandboxName) Sandbox {
 		},
 		Open: func(clock Clock) rheo.Store {
 			o := m.options
-			o.Prefix, o.Clock = prefix, clock
+			o.Prefix = prefix
+			o.Clock = clock
 			return mongostore.New(m.db, &o)
 		},
 	}

@@ -95,9 +95,11 @@ func (m *mysql) checkDurability(ctx context.Context, found *Findings) error {
 	}
 	flush := settings["innodb_flush_log_at_trx_commit"]
 	if flush == "0" || flush == "2" {
-		level, crash := Problem, "the machine crashes"
+		level := Problem
+		crash := "the machine crashes"
 		if settings["wsrep_on"] == "ON" {
-			level, crash = Warning, "all nodes of the cluster crash at once"
+			level = Warning
+			crash = "all nodes of the cluster crash at once"
 		}
 		found.Addf(level, "innodb_flush_log_at_trx_commit is %s. If %s, you lose the latest confirmed events.", flush, crash).
 			Advise("Set it to 1 in the configuration of the server.", "")
@@ -179,7 +181,8 @@ func (m *mysql) Sandbox(name SandboxName) Sandbox {
 		Remove: func(ctx context.Context) error { return m.dropTables(ctx, prefix) },
 		Open: func(clock Clock) rheo.Store {
 			options := m.options
-			options.Prefix, options.Clock = prefix, clock
+			options.Prefix = prefix
+			options.Clock = clock
 			return mysqlstore.New(m.db, &options)
 		},
 		BeginTx: func(ctx context.Context) (storetest.Transaction, error) {

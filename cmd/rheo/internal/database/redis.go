@@ -94,9 +94,11 @@ func (r *redis) checkServer(ctx context.Context, found *Findings) error {
 	var products []string
 	err := r.forEachMaster(ctx, func(master *driver.Client) error {
 		info := master.InfoMap(ctx, "server") // without the permission, all items are empty
-		product, version := "Redis", info.Item("Server", "redis_version")
+		product := "Redis"
+		version := info.Item("Server", "redis_version")
 		if valkey := info.Item("Server", "valkey_version"); valkey != "" {
-			product, version = "Valkey", valkey
+			product = "Valkey"
+			version = valkey
 		}
 		checkVersion(found, product, version, 6, 2)
 		products = append(products, strings.TrimSpace(product+" "+version))
@@ -191,7 +193,8 @@ func (r *redis) Sandbox(name SandboxName) Sandbox {
 		},
 		Open: func(clock Clock) rheo.Store {
 			options := r.options
-			options.Prefix, options.Clock = prefix, clock
+			options.Prefix = prefix
+			options.Clock = clock
 			return redisstore.New(r.client, &options)
 		},
 	}

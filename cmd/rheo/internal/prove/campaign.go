@@ -148,7 +148,8 @@ func (c *campaign) appendBatch(ctx context.Context, stream *rheo.Stream, events 
 	defer cancel()
 	for waitFor(ctx, appendInterval) {
 		var stored []rheo.Event
-		if stored, err = stream.Append(work, events...); err == nil {
+		stored, err = stream.Append(work, events...)
+		if err == nil {
 			c.mu.Lock()
 			c.history.confirmed = append(c.history.confirmed, stored...)
 			c.mu.Unlock()

@@ -66,7 +66,8 @@ func (h *history) findGap() error {
 
 // findDisorder looks only at the first delivery of each event. If acknowledgements are lost, earlier events come again.
 func (h *history) findDisorder() error {
-	seen, last := make(map[string]bool), make(map[string]int64)
+	seen := make(map[string]bool)
+	last := make(map[string]int64)
 	for _, e := range h.handled {
 		if seen[e.ID] {
 			continue
@@ -74,7 +75,8 @@ func (h *history) findDisorder() error {
 		if e.Sequence < last[e.Key] {
 			return fmt.Errorf("for %s, sequence %d came before %d", e.Key, last[e.Key], e.Sequence)
 		}
-		seen[e.ID], last[e.Key] = true, e.Sequence
+		seen[e.ID] = true
+		last[e.Key] = e.Sequence
 	}
 	return nil
 }

@@ -170,9 +170,11 @@ func (p *Proof) reportResult(ctx context.Context, r Result) error {
 func newResult(topic, promise string, err error) Result {
 	r := Result{Topic: topic, Promise: promise, Outcome: Held}
 	if errors.Is(err, storetest.ErrSkipped) {
-		r.Outcome, r.Detail = Skipped, strings.TrimPrefix(err.Error(), storetest.ErrSkipped.Error()+": ")
+		r.Outcome = Skipped
+		r.Detail = strings.TrimPrefix(err.Error(), storetest.ErrSkipped.Error()+": ")
 	} else if err != nil {
-		r.Outcome, r.Detail = Broken, err.Error()
+		r.Outcome = Broken
+		r.Detail = err.Error()
 	}
 	return r
 }

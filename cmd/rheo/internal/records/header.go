@@ -33,7 +33,8 @@ func (t *table) skipTitle() (line int, err error) {
 	at := slices.IndexFunc(t.sample, func(r row) bool {
 		return !isComment(r) && (2*r.countFilled() > columns || isIndexHeader(r, columns))
 	})
-	header, below := t.sample[at], t.sample[at+1:]
+	header := t.sample[at]
+	below := t.sample[at+1:]
 	for _, cell := range header.cells {
 		if dataCell.MatchString(cell) && !year.MatchString(cell) {
 			return header.line, fmt.Errorf("a CSV file needs a header, and %q does not look like the name of a column; add a header, or name its line with --header-line", cell)

@@ -86,7 +86,8 @@ func (v *valueReader) readValue(place Place, c byte) (Record, error) {
 		isOutside := n.depth <= 0 && !n.inString
 		switch {
 		case v.inArray && isOutside && (c == ',' || c == ']'):
-			v.inArray, v.needsElement = c == ',', c == ','
+			v.inArray = c == ','
+			v.needsElement = c == ','
 			return v.finishValue(place)
 		case c == '\n' && (n.inString || isOutside && !v.inArray):
 			return v.finishValue(place)

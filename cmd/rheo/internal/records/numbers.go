@@ -14,7 +14,8 @@ var (
 
 // parseNumber returns a cell as a number of JSON, with all its digits. An empty cell is null.
 func parseNumber(cell, decimal string) (string, error) {
-	point, comma := formatNumber(withPoint, cell), formatNumber(withComma, cell)
+	point := formatNumber(withPoint, cell)
+	comma := formatNumber(withComma, cell)
 	switch {
 	case cell == "":
 		return "null", nil

@@ -157,7 +157,8 @@ func (r *Reader) findFormat(h *head) string {
 		return Lines
 	}
 	h.readLines(sampleRows)
-	valid, objects := 0, 0
+	valid := 0
+	objects := 0
 	for _, line := range h.lines {
 		if json.Valid(line) {
 			valid++
@@ -190,7 +191,8 @@ func findNamedFormat(extension string, firstLine []byte, areLinesJSON bool) stri
 // findArrayFormat decides about a file that begins with an array. On one line, the array is one record, unless only its elements have
 // the fields.
 func (r *Reader) findArrayFormat(h *head) string {
-	first, hasFields := h.lines[0], r.options.HasFields
+	first := h.lines[0]
+	hasFields := r.options.HasFields
 	var nesting nesting
 	for _, c := range first {
 		nesting.add(c)
@@ -234,7 +236,8 @@ func (h *head) readLines(n int) {
 			if c, h.err = h.rest.ReadByte(); h.err != nil {
 				break
 			}
-			if h.text = append(h.text, c); isLineEnd(c) {
+			h.text = append(h.text, c)
+			if isLineEnd(c) {
 				break
 			}
 		}

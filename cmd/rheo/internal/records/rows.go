@@ -38,7 +38,8 @@ func (r *rowReader) next() (row, error) {
 	for {
 		found := row{line: r.text.line}
 		r.left = r.limit
-		end, err := r.separator, error(nil)
+		end := r.separator
+		err := error(nil)
 		for end == r.separator && err == nil {
 			var cell string
 			cell, end, err = r.readCell()
@@ -81,7 +82,8 @@ func (r *rowReader) readQuoted() (cell string, end byte, err error) {
 			return "", 0, err
 		}
 		if c == '"' {
-			if c, err = r.readByte(); c != '"' {
+			c, err = r.readByte()
+			if c != '"' {
 				for c == ' ' {
 					c, err = r.readByte()
 				}
@@ -122,7 +124,8 @@ func findSeparator(sample []byte) (separator byte, rows int) {
 		for row, err := reader.next(); err == nil; row, err = reader.next() {
 			counts[len(row.cells)]++
 			if len(row.cells) > 1 && counts[len(row.cells)] > rows {
-				separator, rows = candidate, counts[len(row.cells)]
+				separator = candidate
+				rows = counts[len(row.cells)]
 			}
 		}
 	}

@@ -103,7 +103,8 @@ func (t *table) readAhead(n int) {
 			err = invalidTextError("this CSV")
 		}
 		if err != nil {
-			t.end, t.endLine = err, r.line
+			t.end = err
+			t.endLine = r.line
 		} else if r.line >= t.HeaderLine {
 			t.sample = append(t.sample, r)
 		}
@@ -132,7 +133,8 @@ func (t *table) readHeader() (line int, err error) {
 			return line, err
 		}
 	}
-	t.header, t.sample = t.sample[0], t.sample[1:]
+	t.header = t.sample[0]
+	t.sample = t.sample[1:]
 	if err := t.nameColumns(); err != nil {
 		return t.header.line, err
 	}
@@ -150,7 +152,8 @@ func (t *table) nameColumns() error {
 	t.isNumber = make([]bool, len(cells))
 	seen := make(map[string]int)
 	for i, name := range cells {
-		if name = strings.TrimSpace(name); name != "" {
+		name = strings.TrimSpace(name)
+		if name != "" {
 			t.needed = i + 1
 		} else {
 			name = fmt.Sprint("column_", i+1)

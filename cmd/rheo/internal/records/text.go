@@ -54,7 +54,8 @@ func openText(in *bufio.Reader, encoding string) (*bufio.Reader, error) {
 			return nil, errors.New("this is " + kind)
 		}
 	}
-	switch first, _ := in.Peek(2); {
+	first, _ := in.Peek(2)
+	switch {
 	case len(first) < 2 || hasPrefix(in, byteOrderMark):
 	case string(first) == "\xff\xfe" || first[0] != 0 && first[1] == 0:
 		in = decodeUTF16(in, binary.LittleEndian)
@@ -113,7 +114,8 @@ type runeReader struct {
 func (r *runeReader) Read(p []byte) (int, error) {
 	for r.err == nil && r.out.Len() < len(p) && (r.out.Len() == 0 || r.in.Buffered() > 0) {
 		var c rune
-		if c, r.err = r.next(); r.err == nil {
+		c, r.err = r.next()
+		if r.err == nil {
 			r.out.WriteRune(c)
 		}
 	}
