@@ -2,10 +2,74 @@ package pgstore
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo/store"
 )
+
+// probe finds out whether notifications arrive. LISTEN can succeed although none ever does, for example behind a pooler in transaction mode.
+// So a process sends a hint for the stream "", which cannot exist, unless it has heard one of any process lately.
+type probe struct {
+	mu      sync.Mutex
+	hints   <-chan struct{}
+	sentAt  time.Time
+	heardAt time.Time
+}
+
+const (
+	probeInterval = 5 * time.Second
+	probeTimeout  = 2 * probeInterval
+)
+
+// checkProbe reports whether notifications work, and whether the caller should send a hint.
+func (p *pgStore) checkProbe() (hasHints, mustSend bool) {
+	if p.options.WithoutNotify {
+		return false, false
+	}
+	probe := &p.notifier.probe
+	probe.mu.Lock()
+	defer probe.mu.Unlock()
+	if probe.hints == nil {
+		probe.hints, _ = p.Notify("") // for as long as the store lives
+	}
+	select {
+	case <-probe.hints:
+		probe.heardAt = time.Now()
+	default:
+	}
+	mustSend = time.Since(probe.heardAt) >= probeInterval && time.Since(probe.sentAt) >= probeInterval
+	if mustSend {
+		probe.sentAt = time.Now()
+	}
+	return time.Since(probe.heardAt) < probeTimeout, mustSend
+}
+
+// FindQuiet implements [store.QuietFinder].
+func (s *Store) FindQuiet(ctx context.Context, groups []store.GroupName) (quiet []store.GroupName, hasHints bool, err error) {
+	p := s.store
+	if err := p.begin(ctx); err != nil {
+		return nil, false, err
+	}
+	hasHints, mustSend := p.checkProbe()
+	if len(groups) == 0 && !mustSend {
+		return nil, hasHints, nil
+	}
+	streams, names := splitNames(groups)
+	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+		if mustSend {
+			batch.Queue(p.sql("notify"), p.names.notifyChannel(), eventsHint)
+		}
+		batch.Queue(p.sql("lookups_begin"))
+		batch.Queue(p.sql("quiet_groups"), streams, names).Query(func(rows pgx.Rows) (err error) {
+			quiet, err = pgx.CollectRows(rows, pgx.RowToStructByPos[store.GroupName])
+			return err
+		})
+	})
+	return quiet, hasHints, err
+}
 
 // findAllScheduled is NextScheduled for many streams. It finds the streams that have scheduled events, in place of looking at each. If there are
 // more of them than the caller has named, that is no gain, and ok is false.

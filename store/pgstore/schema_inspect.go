@@ -191,6 +191,8 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 	case "trigger":
 		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so AckTx can commit after another consumer has got the event.",
 			p.sql("repair_trigger"))
+	case "counts":
+		return repairable(warning, "A trigger on "+r.Object+" is missing or disabled, so the numbers of dead letters can be wrong.", p.sql("repair_counts"))
 	case "view":
 		return repairable(warning, "The view "+r.Object+" is missing, or reads a table that Rheo no longer uses.",
 			p.names.fillNames(viewStatements()[name]))

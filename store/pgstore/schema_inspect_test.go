@@ -104,6 +104,7 @@ func TestEnsureSchemaRepairs(t *testing.T) {
 		"ALTER TABLE rheo_acked ENABLE REPLICA TRIGGER rheo_check_acked": "trigger on rheo_acked",
 		"DROP TRIGGER rheo_check_acked ON rheo_acked":                    "trigger on rheo_acked",
 		"DROP TRIGGER rheo_take_with_note ON rheo_acked":                 "trigger on rheo_acked",
+		"DROP TRIGGER rheo_count_removed ON rheo_rejected":               "trigger on rheo_rejected",
 		"ALTER SEQUENCE rheo_pending_serial_seq CACHE 50":                "CACHE 50",
 		"ALTER SEQUENCE rheo_pending_serial_seq RESTART":                 "behind the serial 20",
 		"UPDATE pg_proc SET proacl = NULL WHERE proname = 'rheo_append'": "Every role may call rheo_append",

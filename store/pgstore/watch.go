@@ -130,6 +130,8 @@ type notifier struct {
 	// sent has the hints that will come back to this process, whose watchers have had them. If the same hint of another process comes first and
 	// is ignored, the own one takes its place.
 	sent sync.Map
+
+	probe probe
 }
 
 // notifyWatchers wakes the watchers of the stream in all processes.

@@ -8,7 +8,7 @@ SELECT g.stream_id, g.id, g.name, g.config, g.created_at, g.seen_at, l.partition
 FROM {groups} g
 JOIN {ledgers} l ON l.group_id = g.id
 JOIN {partitions} p ON p.stream_id = g.stream_id AND p.partition = l.partition
-CROSS JOIN LATERAL (SELECT count(*) AS letters FROM {rejected} d WHERE d.group_id = l.group_id AND d.partition = l.partition) c
+LEFT JOIN {rejected_counts} c ON c.group_id = l.group_id AND c.partition = l.partition
 CROSS JOIN LATERAL (SELECT greatest(l.frontier + 1, CASE WHEN l.frontier = l.cursor THEN p.first END) AS sequence) oldest
 LEFT JOIN LATERAL (
     SELECT e.ts FROM {events} e

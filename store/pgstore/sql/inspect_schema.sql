@@ -42,6 +42,14 @@ FROM (VALUES ('acked', 'check_acked'), ('acked', 'take_with_note'), ('ledgers', 
 JOIN relations r ON r.relname = $2::text || needed.relation
 WHERE NOT EXISTS (SELECT FROM pg_trigger t WHERE t.tgrelid = r.oid AND t.tgname = $2::text || needed.name AND t.tgenabled IN ('O', 'A'))
 
+UNION ALL
+SELECT 'counts', r.relname, ''
+FROM relations r
+WHERE r.relname = $2::text || 'rejected' AND 3 > (
+    SELECT count(*) FROM pg_trigger t
+    WHERE t.tgrelid = r.oid AND t.tgenabled IN ('O', 'A')
+      AND t.tgname IN ($2::text || 'count_added', $2::text || 'count_removed', $2::text || 'count_truncated'))
+
 -- If a table is renamed and replaced, a view stays with the old one.
 UNION ALL
 SELECT 'view', name, ''

@@ -1,0 +1,4 @@
+-- "+ 0" keeps PostgreSQL from reading all copies of the stream through the primary key.
+(SELECT k.partition, k.sequence FROM {kept} k WHERE k.id = ANY ($2::text[]) AND k.stream_id + 0 = $1::bigint LIMIT $4::bigint)
+UNION ALL
+(SELECT k.partition, k.sequence FROM {kept} k WHERE k.key = ANY ($3::text[]) AND k.stream_id + 0 = $1::bigint LIMIT $4::bigint)

@@ -1,0 +1,10 @@
+-- OFFSET 0 makes PostgreSQL look each group up, in place of reading all of them.
+SELECT n.stream, n.name
+FROM unnest($1::text[], $2::text[]) AS n(stream, name)
+CROSS JOIN LATERAL (
+    SELECT s.id AS stream_id, g.id FROM {streams} s JOIN {groups} g ON g.stream_id = s.id AND g.name = n.name WHERE s.name = n.stream OFFSET 0
+) g
+WHERE NOT EXISTS (SELECT FROM {ledgers} WHERE false FOR UPDATE) -- fails on a former primary, where all groups would stay quiet
+  AND NOT {has_pending}(g.stream_id)
+  AND NOT EXISTS (SELECT FROM {ledgers} l JOIN {partitions} p ON p.stream_id = g.stream_id AND p.partition = l.partition
+                  WHERE l.group_id = g.id AND (l.frontier < l.cursor OR l.cursor < p.high) OFFSET 0)
