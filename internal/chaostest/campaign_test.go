@@ -32,7 +32,7 @@ type campaign struct {
 // runCampaign returns what is wrong in the end.
 func runCampaign(t *testing.T, kind string, seed uint64, events int, bug string, limit time.Duration) error {
 	t.Helper()
-	processes := mostProcesses
+	processes := *processesFlag
 	if kind == fileStore {
 		processes = 1 // the store allows no more
 	}

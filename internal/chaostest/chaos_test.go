@@ -25,10 +25,12 @@ func TestMain(m *testing.M) {
 
 // The defaults are a small campaign that is always the same. Make chaos runs larger ones.
 var (
-	storeFlag    = flag.String("store", fileStore, "file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards")
-	failoverFlag = flag.Bool("failover", false, "also fail over to a replica that is behind, if the store has replicas")
-	eventsFlag   = flag.Int("events", 2000, "number of events")
-	seedFlag     = flag.Uint64("seed", 1, "makes the plan; 0 chooses one")
+	storeFlag     = flag.String("store", fileStore, "file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards")
+	failoverFlag  = flag.Bool("failover", false, "also fail over to a replica that is behind, if the store has replicas")
+	eventsFlag    = flag.Int("events", 2000, "number of events")
+	processesFlag = flag.Int("processes", mostProcesses, "number of processes")
+	delayFlag     = flag.Duration("delay", 0, "how long bytes take to a single server, and back")
+	seedFlag      = flag.Uint64("seed", 1, "makes the plan; 0 chooses one")
 )
 
 func TestChaos(t *testing.T) { //nolint:tparallel // each campaign needs the whole machine and its own servers

@@ -23,7 +23,7 @@ func newSite(t *testing.T, name string) site {
 	case "mongo-shards":
 		return newMongoShards(t)
 	}
-	return site{kind: name, place: newPlace(t, name)}
+	return site{kind: name, place: behindDelay(t, newPlace(t, name))}
 }
 
 func newRedisCluster(t *testing.T) site {

@@ -35,7 +35,7 @@ func playEffects(t *testing.T) {
 	seed := cmp.Or(*seedFlag, 1+rand.Uint64N(1_000_000))
 	at := newSite(t, *storeFlag)
 	c := &campaign{assignment: assignment{
-		Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: seed, Events: events, Processes: mostProcesses, HasEffects: true,
+		Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: seed, Events: events, Processes: *processesFlag, HasEffects: true,
 		Deadline: time.Now().Add(5*time.Minute + time.Duration(events)*50*time.Millisecond),
 	}}
 	if at.kind == fileStore {

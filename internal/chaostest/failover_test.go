@@ -33,6 +33,9 @@ func startReplicated(t *testing.T, kind string) replicated {
 			mongoSteps(t, second, command)()
 			mongoSteps(t, third, command)()
 		}
+		for _, member := range set {
+			delayDials(t, member.Address())
+		}
 		return replicated{
 			place: set.URL(), isSynchronous: true, fallBehind: func() { hold("alwaysOn") },
 			failOver: func() { set[0].Kill(); hold("off"); electMongo(t, second) },
@@ -40,6 +43,7 @@ func startReplicated(t *testing.T, kind string) replicated {
 	}
 	server := startPrimary(t, kind)
 	name, link := testservers.NewProxy(t, server.address), testservers.NewProxy(t, server.address)
+	name.SetDelay(*delayFlag)
 	next := server.startReplica(link.Address())
 	return replicated{
 		place: server.place(name.Address()), fallBehind: func() { next.catchUp(); link.Refuse(true); link.Cut() },
@@ -50,10 +54,11 @@ func startReplicated(t *testing.T, kind string) replicated {
 // history has what the services have seen during a failover.
 type history struct {
 	mu        sync.Mutex
-	clock     int            // counts the beginnings and ends of handlers
-	began     map[string]int // by ID: when the first handler began
-	finished  map[string]int // by ID: when the first handler returned
-	confirmed []string       // the IDs, in the order in which Append returned
+	clock     int             // counts the beginnings and ends of handlers
+	began     map[string]int  // by ID: when the first handler began
+	finished  map[string]int  // by ID: when the first handler returned
+	indexed   map[string]bool // by ID: whether the group without ordering has handled it
+	confirmed []string        // the IDs, in the order in which Append returned
 }
 
 func (h *history) note(times map[string]int, id string) {
@@ -69,6 +74,13 @@ func (h *history) handle(_ context.Context, d *rheo.Delivery) error {
 	h.note(h.began, d.ID)
 	<-time.After(rand.N(40 * time.Millisecond)) // the next event of the key arrives meanwhile
 	h.note(h.finished, d.ID)
+	return nil
+}
+
+func (h *history) index(_ context.Context, d *rheo.Delivery) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.indexed[d.ID] = true
 	return nil
 }
 
@@ -98,18 +110,22 @@ func (h *history) publish(ctx context.Context, stream *rheo.Stream, service int,
 	}
 }
 
-// playFailover lets two services publish and consume while the database fails over to a replica that is behind.
+// playFailover lets services consume, and two of them publish, while the database fails over to a replica that is behind.
 func playFailover(t *testing.T, kind string) {
 	t.Helper()
 	database := startReplicated(t, kind)
-	h := &history{began: make(map[string]int), finished: make(map[string]int)}
+	h := &history{began: make(map[string]int), finished: make(map[string]int), indexed: make(map[string]bool)}
 	var log lockedText
 	var isOver atomic.Bool
 	var publishers sync.WaitGroup
 	var stream *rheo.Stream
-	for service := range 2 {
-		own := startOrdered(t, openClient(t, kind, database.place, 0, &log), h.handle)
-		publishers.Go(func() { h.publish(t.Context(), own, service, &isOver) })
+	for service := range *processesFlag {
+		client := openClient(t, kind, database.place, 0, &log)
+		own := startGroup(t, client, billing, rheo.OrderingKey, h.handle)
+		startGroup(t, client, search, rheo.OrderingNone, h.index)
+		if service < 2 {
+			publishers.Go(func() { h.publish(t.Context(), own, service, &isOver) })
+		}
 		t.Cleanup(publishers.Wait)
 		stream = own
 	}
@@ -133,10 +149,12 @@ func playFailover(t *testing.T, kind string) {
 	waitForEvents(500)
 	isOver.Store(true)
 	publishers.Wait()
-	waitUntil(t, "all events are finished", func() bool {
-		info, err := stream.Group("billing").Info(t.Context())
-		return err == nil && info.Unfinished == 0
-	})
+	for _, group := range []string{billing, search} {
+		waitUntil(t, "all events are finished", func() bool {
+			info, err := stream.Group(group).Info(t.Context())
+			return err == nil && info.Unfinished == 0
+		})
+	}
 	if database.isSynchronous {
 		safe = doubtful
 	}
@@ -149,12 +167,12 @@ func playFailover(t *testing.T, kind string) {
 	}
 }
 
-// startOrdered runs a consumer with OrderingKey until the test ends.
-func startOrdered(t *testing.T, client *rheo.Client, handler rheo.Handler) *rheo.Stream {
+// startGroup runs a consumer until the test ends.
+func startGroup(t *testing.T, client *rheo.Client, name string, ordering rheo.Ordering, handler rheo.Handler) *rheo.Stream {
 	t.Helper()
 	stream, err := client.EnsureStream(t.Context(), streamName, &rheo.StreamConfig{Partitions: 2})
 	noError(t, err)
-	group, err := stream.EnsureGroup(t.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	group, err := stream.EnsureGroup(t.Context(), name, &rheo.GroupConfig{Ordering: ordering})
 	noError(t, err)
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -177,7 +195,7 @@ func (h *history) judge(events []rheo.Event, safe, doubtful int) (lost int, err 
 		switch {
 		case isStored[e.ID]:
 			faults = append(faults, errors.New(e.ID+" is stored twice"))
-		case h.finished[e.ID] == 0:
+		case h.finished[e.ID] == 0 || !h.indexed[e.ID]:
 			faults = append(faults, fmt.Errorf("%s, at %d of partition %d, was never handled", e.ID, e.Sequence, e.Partition))
 		case h.began[e.ID] < h.finished[before]:
 			faults = append(faults, fmt.Errorf("%s began before %s, which has the same key, was handled", e.ID, before))

@@ -33,7 +33,7 @@ type plan struct {
 	meet   bool // no handler returns before each process has an event
 }
 
-// mostProcesses is how many processes a campaign has. The file store allows only one.
+// mostProcesses is how many processes a campaign has by default, and how many its steps disturb. The file store allows only one.
 const mostProcesses = 5
 
 // step is something that happens after about so many events have been handled.

@@ -71,7 +71,7 @@ func openPolling(ctx context.Context, kind, place string, poll time.Duration) (s
 		files := filestore.New(place, &filestore.Options{OpenTimeout: 10 * time.Second})
 		return files, files.Close, nil
 	case mongoStore:
-		client, err := mongo.Connect(mongooptions.Client().ApplyURI(place))
+		client, err := mongo.Connect(mongooptions.Client().ApplyURI(place).SetDialer(delayingDialer{}))
 		if err != nil {
 			return nil, nil, err
 		}
