@@ -165,8 +165,19 @@ func (r *consumerRun) giveBackSurplus() {
 		return
 	}
 	waiting, handled := r.leases.listUndecided()
+	if len(waiting) == 0 {
+		return
+	}
+	waited := time.Since(waiting[len(waiting)-1].since)
+	limits := r.pace.choosePatience()
+	if waited < limits.forMany {
+		return
+	}
+	if waited < limits.forFew {
+		most = max(most, 2*r.demand.countNeeded())
+	}
 	surplus := min(len(waiting)+handled-most, len(waiting))
-	if surplus > 0 && time.Since(waiting[len(waiting)-1].since) >= r.pace.patience() {
+	if surplus > 0 {
 		r.settler.releaseUnstarted(waiting[:surplus])
 	}
 }

@@ -27,6 +27,10 @@ type callTime struct {
 	slowAt   time.Time // when a call has last needed more than half of its time
 	// queueTime is added to the limit, because calls wait for those of other processes.
 	queueTime time.Duration
+	// A deploy starts many processes at once, and none knows of the others yet. So if the first answer shows that the store is far away,
+	// calls may take twice as long until startEnds.
+	hasCalled bool
+	startEnds time.Time
 }
 
 func (c *callTime) setQueueTime(d time.Duration) {
@@ -45,17 +49,26 @@ func (c *callTime) limitTime(ctx context.Context, most time.Duration) (limited c
 		c.timeouts = 0
 	}
 	timeouts := c.timeouts
-	limit := min(minCallTime<<min(timeouts, 10)+c.queueTime, most)
+	queueTime := c.queueTime
+	if began.Before(c.startEnds) {
+		queueTime = max(queueTime, minCallTime)
+	}
+	limit := min(minCallTime<<min(timeouts, 10)+queueTime, most)
+	isFirst := !c.hasCalled
+	c.hasCalled = true
 	c.mu.Unlock()
 	limited, cancel := context.WithTimeout(ctx, limit)
 	return limited, func() {
 		cancel()
 		took := time.Since(began)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if isFirst && took > quickCall && took <= limit/2 {
+			c.startEnds = time.Now().Add(sharedTime)
+		}
 		if took <= limit/2 {
 			return
 		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
 		c.slowAt = time.Now()
 		if took >= limit-limit/10 { // a server that knows the deadline gives up just before it
 			c.timeouts = max(c.timeouts, timeouts+1) // calls that time out together count once

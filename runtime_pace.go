@@ -81,13 +81,23 @@ func (p *pace) aheadTime() time.Duration {
 	return min(max(aheadFetches*p.fetchTime.estimate, usualAhead), maxAhead)
 }
 
-// patience returns how long an event may wait for a handler before the consumer gives events back. While others compete, that would cost
-// two more calls in their queue, and they are probably busy, too.
-func (p *pace) patience() time.Duration {
+// patience says when a consumer gives back events that wait for its handlers, because these have become slower.
+type patience struct {
+	// forMany is how long events may wait if more than one waits for each handler.
+	forMany time.Duration
+	// forFew is how long they may wait otherwise.
+	forFew time.Duration
+}
+
+// choosePatience returns one second for a consumer that is alone. While others compete, giving back costs two more calls in their queue,
+// and their handlers are probably slow, too. So the consumer soon gives back what it has hoarded, but keeps the next event of each handler
+// for longer.
+func (p *pace) choosePatience() patience {
+	const alone, shortest = time.Second, 500 * time.Millisecond
 	if !p.isShared() {
-		return time.Second
+		return patience{forMany: alone, forFew: alone}
 	}
-	return maxAhead
+	return patience{forMany: min(max(2*p.aheadTime(), shortest), maxAhead), forFew: maxAhead}
 }
 
 func (p *pace) isShared() bool {

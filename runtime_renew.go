@@ -30,9 +30,8 @@ func newRenewer(r *run, duration time.Duration) *renewer {
 
 // renewRegularly renews until ctx ends.
 func (r *renewer) renewRegularly(ctx context.Context) {
-	first := r.duration/3 - rand.N(r.duration/6) // processes that start together should not renew together
-	next := time.Now().Add(first)
-	timer := time.NewTimer(min(first, slowRenewInterval))
+	next := time.Now().Add(r.duration / 3)
+	timer := time.NewTimer(min(r.duration/3, slowRenewInterval))
 	defer timer.Stop()
 	for {
 		select {
@@ -47,6 +46,9 @@ func (r *renewer) renewRegularly(ctx context.Context) {
 		}
 		began := time.Now() // a slow store must not delay the next renewal
 		next = began.Add(r.duration / 3)
+		if r.run.pace.isShared() { // processes that have started together should not renew together
+			next = next.Add(-rand.N(r.duration / 6))
+		}
 		if failures := r.renewAll(ctx); failures > 0 {
 			next = earlierOf(next, time.Now().Add(storeBackoff.delay(failures)))
 		}

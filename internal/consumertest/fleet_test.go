@@ -1,0 +1,146 @@
+package consumertest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// farStore is a store across a network, whose partition serves one call after the other. All processes share its queue.
+type farStore struct {
+	rheo.Store
+	queue    chan struct{} // has a value while a call holds the partition
+	holdTime time.Duration
+}
+
+func (s farStore) waitInQueue(ctx context.Context) error {
+	select {
+	case s.queue <- struct{}{}:
+		passTime(s.holdTime)
+		<-s.queue
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s farStore) Groups(ctx context.Context, stream string, names ...string) ([]rheo.GroupInfo, error) {
+	passTime(s.holdTime)
+	return s.Store.Groups(ctx, stream, names...)
+}
+
+func (s farStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	if err := s.waitInQueue(ctx); err != nil {
+		return nil, store.FetchReport{}, err
+	}
+	deliveries, report, err := s.Store.Fetch(ctx, r)
+	report.IsShared = len(deliveries) > 0
+	return deliveries, report, err
+}
+
+func (s farStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
+	if err := s.waitInQueue(ctx); err != nil {
+		return nil, err
+	}
+	return s.Store.Settle(ctx, r)
+}
+
+func (s farStore) Renew(ctx context.Context, r store.RenewRequest) ([]error, error) {
+	if err := s.waitInQueue(ctx); err != nil {
+		return nil, err
+	}
+	return s.Store.Renew(ctx, r)
+}
+
+// startFleet starts consumers in processes of their own. Each of their calls holds the partition for the given time.
+func (b *testbed) startFleet(processes int, holdTime time.Duration, handler rheo.Handler) (runs []*running, stop func()) {
+	far := farStore{Store: b.store, queue: make(chan struct{}, 1), holdTime: holdTime}
+	for range processes {
+		client := inOwnProcess(rheo.New(far, &rheo.Options{Logger: slog.New(b.logs)}))
+		runs = append(runs, b.run(rheo.NewConsumer(groupOf(client), handler, nil)))
+	}
+	return runs, func() {
+		var stopping sync.WaitGroup
+		for _, run := range runs {
+			stopping.Go(run.stop)
+		}
+		stopping.Wait()
+	}
+}
+
+// The partition serves 50 calls a second. With the events of 100 ms in each, twenty processes would handle 300 events a second.
+func TestCallsBecomeLargerUnderContention(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		for i := range 4 {
+			b.append(numbered(fmt.Sprint(i, "-"), 8000)...)
+		}
+		seen := newCalls()
+		_, stop := b.startFleet(20, 20*time.Millisecond, seen.of(newBlocked(100*time.Millisecond).handle))
+		passTime(7 * time.Second)
+		before := len(seen.list())
+		passTime(5 * time.Second)
+		handled := len(seen.list()) - before
+		stop()
+
+		const possible = 20 * 10 * 10 * 5
+		if handled < possible*9/10 {
+			b.t.Errorf("%d events were handled in 5 s, and the handlers could do %d", handled, possible)
+		}
+		expectEqual(b.t, "warnings", b.logs.at(slog.LevelWarn, "error"), nil)
+	})
+}
+
+// A deploy starts all processes at once, and their first calls are slow, because they prepare statements.
+func TestProcessesThatStartTogetherDoNotTimeOut(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.append(numbered("e", 2000)...)
+		_, stop := b.startFleet(20, 200*time.Millisecond, newBlocked(time.Minute).handle)
+		passTime(5 * time.Second)
+		expectEqual(b.t, "warnings", b.logs.at(slog.LevelWarn, "error"), nil)
+		passTime(time.Minute)
+		stop()
+	})
+}
+
+// Processes that have fetched ahead for fast events do not keep slow ones from the others.
+func TestHoardIsGivenBackUnderContention(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.append(numbered("fast", 3000)...)
+		b.append(numbered("slow", 100)...)
+		slowBegins := make(chan struct{})
+		noteSlow := sync.OnceFunc(func() { close(slowBegins) })
+		runs, stop := b.startFleet(5, 2*time.Millisecond, func(_ context.Context, d *rheo.Delivery) error {
+			if strings.HasPrefix(d.ID, "fast") {
+				passTime(10 * time.Millisecond)
+				return nil
+			}
+			noteSlow()
+			passTime(10 * time.Second)
+			return nil
+		})
+		checkHoards := func(when string, most int) {
+			for _, run := range runs {
+				if run.inFlight() > most {
+					b.t.Errorf("%s, a process holds %d events, want at most %d", when, run.inFlight(), most)
+				}
+			}
+		}
+		<-slowBegins
+		passTime(2900 * time.Millisecond)
+		checkHoards("within 3 s", 2*10+2)
+		passTime(5 * time.Second)
+		checkHoards("within 8 s", 10+2)
+		b.waitUntilFinished()
+		stop()
+	})
+}
