@@ -11,6 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A handler that writes to a database and then returns can crash in between, and its event comes again. AckTx closes
+// that gap: the acknowledgement is a part of the handler's own transaction, so both commit or neither does.
+//
+// If the store is in the same database, AckTx settles the lease in the transaction. Otherwise the transaction records
+// the event in an inbox table, and a second delivery finds that record. docs/design/transactions.md has the details.
+
 // AckTx acknowledges events in your transaction. If it commits, your changes are stored and the events are finished. If it rolls
 // back, neither happens, and the events are delivered again. So the effect of a handler happens exactly once.
 //
@@ -82,6 +88,7 @@ func ackTx(ctx context.Context, tx Tx, deliveries []*Delivery) error {
 	return nil
 }
 
+// init gives package storekit access to two things that a Delivery does not export.
 func init() {
 	storehook.CommitsAfter = func(delivery any) int64 { return delivery.(*Delivery).held.commitsAfter() }
 	storehook.StoreOf = func(delivery any) (any, error) {

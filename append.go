@@ -14,6 +14,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has the work of an append that is the same on every store. It gives each event an ID and a timestamp,
+// checks its limits, chooses its partition by a hash of the key, and then makes one call to the store.
+//
+// The IDs are set before that call, and the events are returned also with an error. So after a lost connection the
+// caller can append the same events again, and the store recognizes those that it already has.
+
 // Append adds events to the end of the stream and returns them as stored, with their ID and sequence. In each partition it
 // stores all of them or none, in their order and with nothing in between. For an event whose ID the partition has already, it returns the
 // event that was stored first.

@@ -10,6 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Two requests may read the same account, both see a balance of 100, and both withdraw 80. AppendExpecting lets only
+// one of them append. It takes three calls to the store:
+//
+//  1. Read where the partition of the key ends, say at sequence 500.
+//  2. Query whether the key has an event after the caller's last one, up to 500. If so, that is a conflict.
+//  3. Append, on the condition that the key has no event after 500. If the store refuses, begin again from there.
+
 // AppendExpecting adds events with the given key, but only if nobody else has added one to this key since you read it. Use it for an account or
 // an order whose state follows from its events: read them with [Stream.Query], decide, and append.
 //
@@ -86,7 +93,8 @@ func (s *Stream) readKey(ctx context.Context, partition int, key string, after, 
 	}}, QueryOptions{Limit: store.MaxBatch}))
 }
 
-// isRepetition reports whether the events of the key are those that an earlier call has appended without knowing it.
+// isRepetition reports whether the later events of the key are the caller's own. That happens if it repeats a call
+// whose answer was lost.
 func isRepetition(later, events []Event) bool {
 	return slices.EqualFunc(later, events, func(a, b Event) bool { return a.ID == b.ID })
 }

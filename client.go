@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
+// A Client is the root of everything that a program does with one store. It holds the options, and knows which
+// consumers and receivers run, so that they can share their background work (maintenance.go) and report an outage of
+// the store once.
+
 // Client gives access to the streams in one store. It is safe for concurrent use. Create one for each store with [New], and
 // keep it.
 type Client struct {

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Programs call EnsureStream and EnsureGroup at each start, so a deploy can change a setting without anybody noticing.
+// This file logs each change, such as "MaxAge from 30d to 7d". If the change can lose events, the line is a warning and
+// says how.
+
 // ConfigChange describes a call that has changed the configuration of a stream or a group.
 type ConfigChange struct {
 	// Time is the time of the call, by the clock of the process.

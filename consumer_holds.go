@@ -11,6 +11,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// If a service that the handler needs is down, thousands of events fail in a row. The consumer then holds back the
+// events that will probably fail, too: it gives them back with a delay, without calling the handler. It tries a few
+// from time to time, and wakes the others when one succeeds.
+//
+// Package internal/holds makes all these decisions, and has no I/O. This file feeds it with the results of handlers and
+// fetches, and carries out its answers. docs/design/consumers.md has a worked example.
+
 // holder does what package holds decides: it gives back events while others like them fail, passes tries to the handlers, and wakes
 // events after a success. A nil holder holds nothing back; receivers and consumers with IgnoreOutages have none.
 type holder struct {
@@ -23,8 +30,9 @@ type holder struct {
 	mu    sync.Mutex
 	rules *holds.Rules
 
-	// Only the fetch loop uses the other fields.
-	maxChains   int          // how many handlers may be busy with tries, besides the one for the newest event
+	// maxChains is how many handlers may be busy with tries, besides the one for the newest event. A chain is a list of
+	// tries that one handler gets one after the other.
+	maxChains   int
 	newestTry   *heldLease   // nil before the first
 	chainEnds   []*heldLease // the last try of each of these handlers
 	heldInFetch int          // how many events of the last fetch were held back
@@ -124,6 +132,7 @@ func (h *holder) chooseLimit(wanted int, pace holds.Pace) int {
 	return max(wanted, min(wanted+2*h.heldInFetch, h.run.leases.countFree(), store.MaxBatch))
 }
 
+// chooseRest returns how long the fetch loop waits before its next fetch, while nothing succeeds.
 func (h *holder) chooseRest() (rest time.Duration) {
 	h.change(func(time.Time) { rest = h.rules.ChooseRest() })
 	return rest

@@ -13,6 +13,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A panic in a handler must not end the process, and with it all other handlers. It becomes an ordinary failure of the
+// event. The stored reason has the first lines of the stack, so that a dead letter shows where it happened:
+//
+//	handler panicked: assignment to entry in nil map
+//	main.bill billing.go:42
+
 // panicError is the error of a handler that panicked.
 type panicError struct {
 	value any

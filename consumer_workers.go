@@ -12,6 +12,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A worker calls the handler, and the handler is your code: it may hang, or ignore its context. Go cannot end a
+// goroutine, so the consumer goes on without it.
+//
+//	HandlerTimeout   the context of the handler ends
+//	10s later        the event is retried, and a new worker takes the place
+//
+// When the consumer stops, the same happens with StopTimeout and 3 seconds, except that the attempt does not count.
+
 // returnTime is how long a handler may still work after HandlerTimeout has ended its context. Then another worker takes its place.
 const returnTime = 10 * time.Second
 

@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A Filter is what users write, with Go values of any type. Stores get a list of predicates with few types and no
+// mistakes. This file checks and converts one into the other. For example, Condition{"payload.customer.country", "=",
+// "DE"} becomes the field "payload", the path [customer country], and the values ["DE"].
+
 // Filter selects events. An event must meet every field that is set. The zero value selects all events.
 //
 // The same filter works for [Stream.Query], [Stream.Tail], [Stream.Erase], [Group.Replay] and [Group.DeadLetters], and in [GroupConfig].

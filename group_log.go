@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Creating or deleting a group by mistake is expensive: a new group handles the whole stream again, and may send a year
+// of emails. Neither can be refused, so both leave a line in the log with the numbers that show the mistake.
+
 // logCreation says how many events a new group will handle, and how many it has come too late for. After has the sequences after which it
 // begins. A group that was created by mistake, for example by a restart after it was deleted, handles all these events again.
 func (g *Group) logCreation(ctx context.Context, start Position, stream *StreamInfo, after []int64) {

@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// This file has the public view of holds: what a consumer holds back because it keeps failing, such as the key "acme"
+// since 09:00 with the error "connection refused". consumer_holds.go does the holding.
+
 // Hold describes events that a consumer holds back, because 20 like them have failed in a row. It tries a few from time to time, and goes
 // on with the others. The first success ends the hold.
 type Hold struct {

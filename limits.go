@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Each database has other limits: PostgreSQL refuses a NUL character, and MySQL limits the length of an index key. The
+// client checks the strictest of them for all stores. So an event that one store accepts can be copied to any other,
+// and a test in memory fails where production would.
+
 var (
 	minTimestamp = time.Date(1, 1, 1, 0, 0, 0, 0, time.UTC)
 	endTimestamp = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)

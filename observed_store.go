@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// If a client has an observer, it wraps its store in an observedStore. Each method reports its start and its end, such
+// as "store.fetch took 3 ms and returned 100 events", and passes the call on. So no store needs code for metrics or
+// traces.
+
 // observedStore reports each call of a store to an observer.
 type observedStore struct {
 	Store

@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// An event is pending if a group has begun it and not finished it: it is in flight, or waits for a retry. The store
+// knows only the sequences and states of these events. This file adds their contents from the log, and has the two
+// calls that end a wait by hand.
+
 // PendingEvent is an event that a group has begun and not finished.
 type PendingEvent struct {
 	Event

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/internal/excerpt"
 )
 
+// A position is a text in one of four forms: empty, "end", a time, or a sequence for each partition. This file resolves
+// each of them to the last form. "12.7" in a stream with two partitions means after event 12 of the first and after
+// event 7 of the second.
+
 // Position is a place in a stream. It is text, so that you can keep it in a file, a column or a cookie. [Stream.Tail] sets it to the
 // sequence of each partition and the ID of the stream: "12.7@3k9x0c1mz8w2p".
 // The part from the @ on is optional, and Tail does not add it to a position that has only sequences.

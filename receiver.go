@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A Receiver is a consumer without handlers: you pull events with Receive, and report their outcome with Settle. This
+// file has the public methods and their checks. receiver_run.go does the work.
+
 // Receiver gives you the events of a group when you ask for them, for code that cannot be written as a [Handler], such as a
 // pipeline. It keeps the lease of each event until you settle it. In all other cases a [Consumer] is easier. A receiver is safe
 // for concurrent use.

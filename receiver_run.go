@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A receiver uses the same fetch loop, renewer and settler as a consumer (runtime.go). Only the demand differs: each
+// call of Receive adds a request to a queue, and the loop fetches as many events as the waiting requests want. If two
+// callers wait for 100 and 50 events, it fetches up to 150.
+
 // receiverRun is the work of a [Receiver] between its first Receive and Close. It fetches only what a caller waits for.
 type receiverRun struct {
 	*run

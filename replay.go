@@ -6,6 +6,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// There are two ways to deliver events again. Replay opens the selected events, and leaves the rest of the group's
+// progress as it is. Seek forgets that progress, and continues from a position.
+
 // Replay delivers the selected events to this group again, whether they were finished, failed or dead letters. Other groups do
 // not notice. Use it after you have fixed a bug. To see first what it will deliver, pass the same filter to [Stream.Query].
 //

@@ -5,6 +5,10 @@ import (
 	"time"
 )
 
+// A store can stop offering new events of a partition, because too many earlier ones are unfinished. To the consumer
+// that looks like an empty partition. So it reads the description of the group once a minute, and logs when a partition
+// becomes blocked or free.
+
 // blockedPartitions are the partitions from which the group got no new events when the run looked last.
 type blockedPartitions struct {
 	lookedAt time.Time

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has the small rules about time that the fetch loop and the settler use. For example, a backoff from 1s to
+// 1h gives about 1s, 2s, 4s and so on.
+
 // backoff is a delay that doubles from min to max with each failure. It varies at random by up to a quarter, so that what failed
 // together does not come back together.
 type backoff struct {

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A line in the log for each failed event would flood it during an outage. So the first failure is logged at once, and
+// those of the next second are summed up by their reason: 800 events with "connection refused" become one line with
+// count=800.
+
 // eventLog logs what happens to single events. It logs the first one at once. If there are more within a second, it sums them up: one
 // line for each reason.
 type eventLog struct {

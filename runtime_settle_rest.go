@@ -7,6 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// The settler normally makes its next call as soon as it has something to settle. If twenty processes do that on one
+// partition, their calls only queue up in the database. So it may rest between two calls, and settle more events in
+// each. runtime_pace.go says for how long.
+
 // restAfter lets the next batch grow, if that helps. The rest ends early when the run needs the settlements.
 func (s *settler) restAfter(wasInTx bool) {
 	began := time.Now()

@@ -16,7 +16,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file does what package suspects decides: a process handles an event alone if it may have ended earlier processes.
+// An event that crashes its process, for example by using all memory, takes the other events in flight with it. After
+// two such crashes all of them are suspects. The process then isolates each: it finishes all other work, in all its
+// groups, and handles that event alone. If it crashes again, the event is the reason.
+//
+// Package internal/suspects makes the decisions, and has no I/O. This file carries them out. docs/design/consumers.md
+// has a worked example.
 
 // processRuns has all runs of a process, because one event that ends the process ends the leases of all of them. It has no channels:
 // those of testing/synctest belong to one test, and all tests of a process share it.

@@ -6,6 +6,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// The fetch loop waits in one select, which is in this file. The loop says what it waits for, and other goroutines say
+// what has happened. If all handlers are busy, it waits for room, and hints of the store do not wake it. If the last
+// fetch was empty, it waits for events, and a handler that returns does not.
+
 // wakeups has the reasons for which other goroutines wake the fetch loop. Each channel has room for one value, so a reason that comes
 // while the loop is busy is still there when it waits.
 type wakeups struct {

@@ -13,6 +13,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A scheduled event, such as a reminder in three days, waits beside the log and has no sequence until it is due. This
+// file stores, replaces, cancels and lists such events. schedule_due.go appends them when their time has come.
+//
+// A waiting event is found by its key and name, and not by its ID. The log accepts an ID only once, but the customer
+// "alice" may get the event with the name "reminder" again and again.
+
 // ScheduledEvent is an event that waits outside the log, and is appended when it is due. Until then, groups, queries and retention do
 // not see it. If its Timestamp is zero, it gets the time at which it is appended.
 type ScheduledEvent struct {
@@ -223,7 +229,7 @@ func checkSameContent(logged, given *Event) error {
 // If it returns true, the event is never appended. If it returns false, no such event waits: it has been appended, or was cancelled
 // before, or was never scheduled. After [ErrAmbiguous], call it again, and if that returns false, query the stream to see which.
 func (s *Stream) Cancel(ctx context.Context, key, name string) (cancelled bool, err error) {
-	cancelled, err = s.cancelIn(ctx, s.client.ownStore, "", key, name)
+	cancelled, err = s.cancelIn(ctx, s.client.ownStore, false, key, name)
 	return cancelled, s.wrapError("cancel an event of", err)
 }
 
@@ -232,12 +238,17 @@ func (s *Stream) Cancel(ctx context.Context, key, name string) (cancelled bool, 
 func (s *Stream) CancelTx(ctx context.Context, tx Tx, key, name string) (cancelled bool, err error) {
 	bound, err := s.client.bindOwnStore(ctx, tx)
 	if err == nil {
-		cancelled, err = s.cancelIn(ctx, bound, txSuffix, key, name)
+		cancelled, err = s.cancelIn(ctx, bound, true, key, name)
 	}
 	return cancelled, s.wrapError("cancel an event of", err)
 }
 
-func (s *Stream) cancelIn(ctx context.Context, in Store, suffix, key, name string) (bool, error) {
+// cancelIn cancels an event through the given store. InTx says that this store runs in a transaction of the caller.
+func (s *Stream) cancelIn(ctx context.Context, in Store, inTx bool, key, name string) (bool, error) {
+	suffix := ""
+	if inTx {
+		suffix = txSuffix
+	}
 	scheduler, err := s.findScheduler(ctx, in, suffix)
 	if err := cmp.Or(err, checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
 		return false, err
@@ -255,7 +266,7 @@ func (s *Stream) cancelIn(ctx context.Context, in Store, suffix, key, name strin
 	// An event waits and is in the log, too, if it was scheduled again at the moment when it was appended.
 	named[0].ID = ids[0]
 	logged, err := s.findLogged(ctx, scheduler, named)
-	if err != nil && suffix != txSuffix {
+	if err != nil && !inTx { // a transaction can still roll the removal back
 		err = fmt.Errorf("%w: the event no longer waits, but the log cannot be read: %w", ErrAmbiguous, err)
 	}
 	return err == nil && len(logged) == 0, err

@@ -10,6 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// No process is the leader for scheduled events. Each process with a consumer of the stream asks once a second when the
+// next one is due, reads the due ones, and passes them to the store with their versions.
+//
+// The store appends an event only if it still waits with that version. So if two processes read the same reminder at
+// 09:00, one appends it, and the other one finds it gone. The same check lets a Cancel at that moment either win or
+// report that it was too late.
+
 // AppendDue appends the scheduled events that are due, and returns how many. Consumers and receivers do this by themselves. Call it if
 // the stream has none, for example because you read it only with [Stream.Tail]. When it returns, all events that were due at its
 // start are in the log, except for those that an open transaction has cancelled or replaced.

@@ -5,6 +5,10 @@ import (
 	"time"
 )
 
+// This file computes the times for Stream.Repeat. All processes must arrive at exactly the same times, because the ID
+// of each event is made from its time. So Every(time.Hour) means each full hour, and not an hour after the process has
+// started.
+
 // Recurrence gives the times of a recurring event. [Every], [Daily], [Weekly] and [Monthly] return one, and the schedules of cron
 // libraries fit.
 type Recurrence interface {

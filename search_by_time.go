@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// The log is sorted by sequence, and timestamps only mostly follow it. To sort by time without reading everything, a
+// search uses the time mark of each block. Say that blocks begin at 09:00, 09:05 and 09:20, and the first two fill a
+// page that ends at 09:12. Then the third cannot have an event of the page, and is not read.
+
 // readByTime returns the next page of a query that sorts by time. It reads the candidates in the order of their earliest possible event, until
 // the page is full and all other candidates begin after it.
 func (s *search) readByTime(ctx context.Context, r store.QueryRequest) ([]Event, bool, error) {

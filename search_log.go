@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A search needs more of a store than Query: time marks, and a query that reads only some ranges of the log. This file
+// has the optional interface for that, and wraps it for the observer.
+
 // Searcher is a [Store] that keeps time marks, and can search parts of a log. Then a query by time reads about as much as it returns, and a
 // query without an index works in small steps. Other stores get each query as it is.
 type Searcher interface {

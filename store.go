@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file is the contract between the client and a store. A store implements Store, and gains further abilities
+// through small optional interfaces. docs/guides/own-store.md lists them all.
+
 // Tx is your own database transaction, in the form that [Stream.AppendTx] and [AckTx] need. The package of your store makes
 // one, for example pgstore.PgxTx or sqlitestore.SQLTx.
 type Tx interface {
@@ -19,9 +22,9 @@ type Tx interface {
 // Store keeps events and groups. Pass one to [New]: for example memstore, filestore or pgstore. You need the methods only to
 // write a store of your own.
 //
-// The client checks all arguments before it calls a store. Package store has the types of the requests, and the optional
-// interface [store.Notifier]. Package storekit has what several stores share, and package storetest checks a store against
-// every promise.
+// The client checks all arguments before it calls a store. Package store has the types of the requests. Abilities that
+// not every store has are optional interfaces, such as [Scheduler] and [store.Notifier]. Package storekit has what
+// several stores share, and package storetest checks a store against every promise.
 //
 // Rules for all methods:
 //   - They can be called at the same time.
@@ -33,7 +36,8 @@ type Tx interface {
 //   - Now means the time of the store's clock.
 //   - If the stream or the group does not exist, they return [ErrNotFound].
 type Store interface {
-	// Capabilities returns what the store can do. It is always the same.
+	// Capabilities returns what the store can do. It does not ask the database. The result may change while the store
+	// is open: on MongoDB, the poll interval is longer while a change stream works.
 	Capabilities() store.Capabilities
 
 	// EnsureStream creates a stream, or changes its configuration in one atomic step. Package settings says what the new one is, or that it

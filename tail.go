@@ -11,6 +11,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Tail follows a stream without a group, as `tail -f` follows a file. It keeps the last sequence of each partition in
+// memory, reads what follows, and waits for a hint or the next poll.
+//
+// After a failover, the database may have lost the events 98 to 100, and give these sequences to new events. A tail at
+// 100 would silently skip them. So each read begins one event early, and compares that event with the one that it has
+// seen.
+
 // Tail returns events as they arrive, until ctx ends. It needs no group, and it stores nothing. If the store is unreachable,
 // Tail waits until it comes back. Its last element is an error: that of ctx, or one that waiting cannot fix.
 //
@@ -194,7 +201,7 @@ func (t *tail) followEnds(ctx context.Context, info *StreamInfo) error {
 	return nil
 }
 
-// isToCheck reports whether it is the turn of a partition to be read without a reason.
+// isToCheck reports whether a partition must be read although it has nothing new; see checkInterval.
 func (t *tail) isToCheck(partition int) bool {
 	return partition == t.checked && t.after[partition] > 0 && time.Since(t.checkedAt) >= checkInterval
 }

@@ -12,6 +12,10 @@ import (
 	"slices"
 )
 
+// With plain events, a typo in "order.placed" or a wrong payload shows only when a handler fails. A Type lets the
+// compiler check both. It also reads older versions of its payload: it has a reader for its own name, and one for each
+// name that it upgrades.
+
 // Type ties the name of an event type to the Go type of its payload. So the code that appends an event and the code that handles it
 // cannot disagree. Declare each type once, in a package that both import:
 //

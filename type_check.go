@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/internal/jsonfields"
 )
 
+// Events stay in the log for years, and package json ignores fields that it does not know. If you rename the field
+// Total to Amount, old events silently decode with an amount of 0. Type.Check finds that before the deploy: it decodes
+// each stored event, encodes it again, and reports the fields that are gone.
+
 // TypeReport says whether a [Type] can read the events of a stream.
 type TypeReport struct {
 	// Events is the number of events that have one of the type's names.

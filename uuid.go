@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// An event without an ID gets a UUIDv7, which begins with the time. Random IDs would write to a random page of the
+// database's index for each event. Rising IDs all go to its last page.
+
 // idSource makes event IDs: UUIDv7s (RFC 9562, method 3: twelve bits of sub-millisecond
 // time) that rise from one to the next, so that an index over them grows at one end. The
 // zero value is ready; it may be used concurrently.

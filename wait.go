@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A request that appends an order may want to show it at once, from a table that a group keeps. Wait lets it read its
+// own write. The work has three parts: wait_waiter.go is one call, wait_watch.go polls for all calls of a group, and
+// wait_look.go is one such poll. docs/design/waits.md has an example.
+
 // ErrDeadLetter means that [Group.Wait] has ended because the group has given up on the event. [DeadLetterError] has the reason.
 var ErrDeadLetter = errors.New("dead letter")
 

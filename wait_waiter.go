@@ -8,6 +8,12 @@ import (
 	"time"
 )
 
+// A waiter is the state of one call of Wait or WaitFor. After each look at the group, it ends or remembers what is in
+// its way, so that a timeout can say "event o-17 waits for a retry, after attempt 3 has failed".
+//
+// It also notices a handler that waits for its own event, which would never end. For that, the context of each handler
+// carries its leases.
+
 // waiter is one call of [Group.Wait] or [Group.WaitFor].
 type waiter struct {
 	ids      []string     // of the events

@@ -1,5 +1,8 @@
 package store
 
+// A database can lose parts of Rheo's schema without any call failing: a restore leaves out a trigger, or somebody
+// drops an index. A store that finds such a difference describes it as a Defect, which `rheo doctor` prints.
+
 // Defect is a difference between the schema that a store has created and the one that it finds. For example, a restore has lost a trigger.
 type Defect struct {
 	Severity Severity

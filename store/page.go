@@ -2,6 +2,9 @@ package store
 
 import "context"
 
+// A limit of 500 events does not bound the memory of a page: with payloads of 1 MiB, it would be 500 MiB. So pages also
+// have a limit in bytes.
+
 // MaxPageBytes limits a page of Query: it ends with the event that makes the payloads, keys and metadata of all so large. It has at least
 // two events, if there are so many. See storekit.PageSize.
 const MaxPageBytes = 8 << 20

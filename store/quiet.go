@@ -2,6 +2,9 @@ package store
 
 import "context"
 
+// A process may run thousands of groups, of which most have nothing to do. If the store sends a hint for each new
+// event, a group that has finished everything needs no polling until then.
+
 // QuietFinder is a [Notifier] and a [DueFinder] that can tell which groups need no polling. Without it, a process polls all its groups that
 // wait, which costs much if they are thousands.
 type QuietFinder interface {

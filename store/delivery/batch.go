@@ -13,6 +13,19 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// A claim leases sequences, and knows nothing of the events. This file is the second half of a fetch: it reads the
+// leased events, and decides what becomes of each.
+//
+//	the event                               becomes
+//	is there                                a delivery
+//	was erased                              acknowledged, without a handler
+//	exceeds the fetch's limit in bytes      released, with the later ones of its partition
+//	turns out to wait behind its key        released
+//	is not returned, also by a second read  finished, and counted as missed
+//	lies beyond the end of the log          new again: the cursor goes back
+//
+// The second read is the proof. One empty answer may come from a replica that lags, and must not finish an event.
+
 // batch has the events that one step of a fetch leases. A delivery has no sequence until its event is read.
 type batch struct {
 	plan   *storekit.Fetch
@@ -38,6 +51,8 @@ func (b *batch) newRequest() ReadRequest {
 	return ReadRequest{Ranges: ranges, Receive: b.receiveEvent}
 }
 
+// deliveriesOf returns a delivery for each event that the claim has leased. Their events are empty until receiveEvent
+// fills them in.
 func (b *batch) deliveriesOf(c *claim) []*rheo.Delivery {
 	if c.deliveries == nil {
 		c.deliveries = b.plan.Deliveries(make([]*rheo.Delivery, 0, c.countLeased()), c.Partition, c.Spans, func(int64, *rheo.Event) {})
@@ -125,7 +140,7 @@ func (f *fetch) finishBatch(ctx context.Context) ([]*rheo.Delivery, error) {
 func (f *fetch) chooseDeliveries() (deliveries []*rheo.Delivery, others []store.Settlement) {
 	b := f.batch
 	bytes := 0
-	deliveries = b.deliveriesOf(b.claims[0])[:0] // it never overtakes the loop
+	deliveries = b.deliveriesOf(b.claims[0])[:0] // reuses the array: the loop writes no further than it has read
 	for _, c := range b.claims {
 		isCut := !f.confirmKeys(c) // once an event goes back, the later ones of the partition do, too
 		for _, d := range b.deliveriesOf(c) {

@@ -10,6 +10,14 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// Most of the time, the process that changes a ledger is the one that has changed it last. So it keeps the ledger, and
+// its next call needs one round trip: "write this, if the row still has version 4711". If another process was faster,
+// the write is refused, and the call reads the ledger.
+//
+// Calls of one process overlap, so a slow read can return after a later write. To tell which is newer, the process
+// counts ticks: a number that rises with each read that begins and each write that ends. A ledger written at tick 8 is
+// newer than the answer to a read that began at tick 7.
+
 // partition has what a process remembers of a group in one partition.
 type partition struct {
 	// turn keeps the calls of this process from failing each other's swaps. If you need several, lock them by ascending partition.

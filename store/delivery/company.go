@@ -7,6 +7,12 @@ import (
 	"time"
 )
 
+// What is fastest for one process is slow for twenty. A process that is alone should write from its cache. Among many,
+// its cache is always out of date, and they make each other's swaps fail. This file notices which case it is.
+//
+// For example, this process left the cursor at 500, and its next claim finds it at 800. So another process fetches from
+// the partition, too.
+
 // noteCompany notes whether another process has leased events in the partition of a claim since this one has. Then a cached ledger is seldom up to
 // date, and the consumer should make fewer and larger calls. Names do not tell that: two clients may have the same.
 func (f *fetch) noteCompany(c *claim) {
@@ -28,7 +34,8 @@ func (m *memory) noteLockWait(waited time.Duration) {
 	m.hasQueue.Store(waited > longQueue && m.isShared.Load())
 }
 
-// race has the tries of a call whose swaps other processes make fail. The zero value is ready.
+// race counts the tries of a call whose swaps fail because other processes are faster, and spaces them out. The zero
+// value is ready.
 type race struct {
 	tries int
 	began time.Time // the last try
@@ -37,15 +44,15 @@ type race struct {
 // beginTry waits for a random time from the third try on, so that the same processes do not meet again. That time grows with the number of tries,
 // and with the time that one takes.
 func (r *race) beginTry(ctx context.Context) error {
-	const longestPause = 250 * time.Millisecond
+	const longestDelay = 250 * time.Millisecond
 	lost := r.tries
 	r.tries++
 	defer func() { r.began = time.Now() }()
 	if lost < 2 {
 		return nil
 	}
-	pause := max(time.Millisecond<<min(lost-2, 6), time.Since(r.began)*time.Duration(lost)/2)
-	timer := time.NewTimer(rand.N(min(pause, longestPause)))
+	delay := max(time.Millisecond<<min(lost-2, 6), time.Since(r.began)*time.Duration(lost)/2)
+	timer := time.NewTimer(rand.N(min(delay, longestDelay)))
 	defer timer.Stop()
 	select {
 	case <-timer.C:

@@ -10,6 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// With OrderingKey or MaxPerKey, a claim needs the key of each open event, but the ledger has only sequences. To read
+// 5,000 keys from the log for each fetch would be slow, so the process remembers them, and reads only those that it
+// lacks.
+//
+// A remembered key can be wrong: after a failover, sequence 900 may belong to another event. keyMemory says how that is
+// noticed.
+
 // keyMemory has the keys of the open events in one partition. Never wait for the store while you hold the mutex.
 //
 // If the database has gone back in time, the sequences belong to other events. That is ruled out while only this process has changed

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file reads and searches lists of ranges that span partitions, such as "partition 0: 5..9, partition 2: 1..100".
+// They are always sorted by partition and sequence.
+
 // readAll reads until it has all events of the ranges, or until a read finds no more: a server may cut its replies short. Receive also gets the index
 // of the event's range.
 func readAll(ctx context.Context, reader Reader, ranges []Range, keysOnly bool, receive func(int, *rheo.Event) bool) error {

@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file has the calls of operators: Repair (replay, redrive, discard, retry now, give up), Seek, and the list of
+// pending events. They are rare, so they use no cached ledger: they read the ledgers from the store, under a lock if it
+// has one.
+
 // Repair implements [rheo.Store]. If it is refused in one partition, it changes none. But many waiting rows take several steps, and each of them counts.
 func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
 	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) (total int64, err error) {

@@ -9,6 +9,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file has the calls that end or extend leases. Each parses its request into a plan of package storekit, and
+// applies that to the ledgers of its partitions. If a write loses against another process, the same plan is applied to
+// the newer ledger.
+//
+// A note is the way in which your transaction acknowledges an event without locking the ledger: it inserts a row that
+// says "event 7, claim 5". FinishTx and FinishNotes later move the committed notes into the ledger.
+
 // Settle implements [rheo.Store].
 func (e *Engine) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) ([]error, error) { return g.settleLeases(ctx, r, false) })

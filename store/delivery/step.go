@@ -14,6 +14,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Every call changes ledgers in steps: get the ledgers, change them in memory, write them. A store makes a step safe in
+// one of two ways. A Locker locks the ledgers first. A Swapper writes each ledger only if it still has the version that
+// was read.
+//
+// A swap can succeed in part. If a step on the partitions 0, 1 and 2 loses partition 1 to another process,
+// updateLedgers runs another step for partition 1 alone.
+
 // step is one try to change ledgers: read, change, write.
 type step struct {
 	now     time.Time
@@ -175,7 +182,8 @@ func (g *Group) updateLedgers(ctx context.Context, q Query, apply change) error 
 	return nil
 }
 
-// addDoubt returns the error of a call that may have written something before it failed.
+// addDoubt wraps err in rheo.ErrAmbiguous if the call has written something before it failed. Each other kind of error
+// promises that nothing has changed.
 func addDoubt(err error, hasWritten bool) error {
 	if err == nil || !hasWritten || errors.Is(err, rheo.ErrAmbiguous) {
 		return err

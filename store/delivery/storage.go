@@ -13,6 +13,15 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file is the contract between the engine and a store. The engine sends a Query, the store answers with a Snapshot
+// of ledgers, and the engine returns a Write with the changed ones. For an acknowledgement in partition 2:
+//
+//	Query     Partitions: 2
+//	Snapshot  partition 2, version 4711, cursor 30, events 21..30 leased
+//	Write     partition 2, if version 4711: version 9034, cursor 30, nothing open
+//
+// Package memstore has the shortest implementation.
+
 // Storage reads the ledgers of one group, and the log of its stream. It must also be a [Locker], a [Swapper], or both. The rules of
 // [rheo.Store] hold for all methods. If the group no longer exists, Load and Lock return [rheo.ErrNotFound].
 type Storage interface {

@@ -8,7 +8,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// maxSwaps is how often a settlement or renewal races with those of other processes. Then it waits for the lock, where each gets its turn.
+// A lock on a ledger lasts for a round trip, and all other processes wait for it. So settlements and renewals first try
+// to swap: they change the cached ledger, and write it on the condition that its version is the same. If it is not, the
+// store sends the current ledger with its refusal, and the next try needs no read. Only a call that keeps losing takes
+// the lock.
+
+// maxSwaps is how often a settlement or renewal races with those of other processes. Then it waits for the lock, which
+// serves the processes in the order of their arrival.
 const maxSwaps = 12
 
 // leaseChange is a settlement or a renewal. It changes only events that are leased.

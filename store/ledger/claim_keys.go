@@ -1,5 +1,18 @@
 package ledger
 
+// With OrderingKey or MaxPerKey, a claim may lease an event only if its key is free. The ledger does not store keys, so
+// the caller supplies them, and each claim counts again which keys are busy.
+//
+// For example, with OrderingKey:
+//
+//	sequence  key    before the claim     the claim
+//	1         alice  leased to another    counts alice as busy
+//	2         bob    new                  leases it
+//	3         alice  new                  leaves it open, behind 1
+//	4         bob    new                  leases it, too: one consumer handles 2 and then 4
+//
+// The cursor moves past event 3, so a busy key does not stop the others.
+
 // MaxBehind is how many events of a partition may wait behind others with the same key, or for their next attempt, before the group gets no
 // new events from it.
 const MaxBehind = 10_000
@@ -43,7 +56,9 @@ func (k *LateKeys) MayKeep(sequence int64, key uint64) bool {
 // keyCount counts, for one claim, how many events of each key hold back others.
 type keyCount struct {
 	*Keys
-	limit   int
+	limit int
+	// places counts the events of each key that keep later ones from being leased. A key is free while it has fewer
+	// than limit.
 	places  map[uint64]int
 	taken   map[uint64]bool // keys of which this claim has leased or hidden an event, if the events of a key are in order
 	waiting int64           // how many events wait behind others, or for their next attempt
@@ -63,10 +78,12 @@ func (c *keyCount) find(sequence int64) (key uint64, ok bool) {
 	return key, ok
 }
 
+// isFree reports whether an event with this key may be leased. Key 0 stands for events without a key, which never wait.
 func (c *keyCount) isFree(sequence int64, key uint64) bool {
 	return key == 0 || c.places[key] < c.limit && (c.Waits == nil || !c.Waits(sequence, key))
 }
 
+// canLookFurther is false once a key was unknown, or MaxBehind events wait. Both end the claim.
 func (c *keyCount) canLookFurther() bool { return !c.blind && c.waiting < MaxBehind }
 
 // addInFlight counts the events that have a lease. It returns false if a key is not known.
@@ -156,7 +173,9 @@ func (f *fetch) takeByKey(e *editor) bool {
 	return true
 }
 
-// endOldLeases goes to the end of the open runs.
+// endOldLeases runs when a claim stops before the last open run. It goes through the remaining runs, and ends the
+// expired leases of keys that the claim has taken; see passBlocked. If it does not know a key, it ends the lease to be
+// safe.
 func (f *fetch) endOldLeases(e *editor) {
 	for len(f.keys.taken) > 0 && e.next() {
 		if e.cur.State == Available || e.cur.inFlight(f.Now) {

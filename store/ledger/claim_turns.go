@@ -5,10 +5,20 @@ import (
 	"slices"
 )
 
+// Normally a claim takes due events by sequence, and new events after them. That is unfair if very many events fail:
+// the lowest sequences are due again before the claim gets to the higher ones, and new events never get a place.
+//
+// So if more than 64 events wait for a time, they take turns. With 500 due retries and a claim of 100, new events get
+// 50 places, and the 50 retries that have been due longest get the others.
+//
+// Package waiting does the same for a store that has waiting rows. This file is for stores that keep all events in the
+// ledger.
+
 // FewDelayed is how many events of a partition may wait for a time before a claim with [Claim.TakesTurns] changes its order.
 const FewDelayed = 64
 
-// turns keeps many delayed events from starving each other, and new events. A delayed event was retried or released with a delay.
+// turns is the plan of a claim for which delayed events take turns. A delayed event was retried or released with a
+// delay.
 type turns struct {
 	chosen   []Range // the delayed events that the claim may lease, ascending
 	reserved int64   // places for new events

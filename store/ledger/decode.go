@@ -8,6 +8,11 @@ import (
 	"math"
 )
 
+// This file reads the format that encode.go describes. A ledger comes from a database, where it may have been damaged
+// or edited, so the decoder trusts nothing: it checks each number against its limit before it allocates. It also
+// refuses a value "in long form", which the encoder would have written shorter, so that one state has only one
+// encoding.
+
 var (
 	// ErrCorrupt is returned for data that is not the encoding of a ledger, and
 	// for spans that no claim can have returned.
@@ -60,8 +65,9 @@ func open(data []byte) ([]byte, error) {
 // A decoder reads a ledger from b. It keeps the first error. After an error,
 // numbers read as 0 and strings as empty.
 type decoder struct {
-	b       []byte
-	shift   int // of the attempt in a head
+	b     []byte
+	shift int // of the attempt in a head
+	// wrong describes the first fault that was found. It is empty while the data is valid.
 	wrong   string
 	cursor  int64
 	to      int64 // where the last run ended
@@ -107,6 +113,7 @@ func (d *decoder) readLedger(version byte) Ledger {
 	return l
 }
 
+// readRun reads the next run into run. Its head says which of the optional fields follow.
 func (d *decoder) readRun(run *Run) {
 	head := d.readUint(maxAttempt<<d.shift | 1<<d.shift - 1)
 	*run = Run{State: Available, Attempt: int(head >> d.shift)}
@@ -174,6 +181,7 @@ func (d *decoder) readLeasedRun(run *Run, same bool) {
 	run.Consumer = l.consumer
 }
 
+// readLease reads the lease of a run: that of the run before, one of the last 16, or a new one.
 func (d *decoder) readLease(same bool) lease {
 	r := &d.leases
 	if same {
@@ -207,6 +215,7 @@ func (d *decoder) newLease() lease {
 	return l
 }
 
+// readString reads a string: its number if it has occurred before, else also its bytes.
 func (d *decoder) readString() string {
 	known := len(d.strings.list)
 	place := int(d.readUint(uint64(known) + 1))
@@ -235,6 +244,7 @@ func (d *decoder) readBytes(n uint64) []byte {
 	return b
 }
 
+// readDelta reads a signed difference, and adds it to from.
 func (d *decoder) readDelta(from int64) int64 {
 	v := d.readUint(math.MaxUint64)
 	return from + (int64(v>>1) ^ -int64(v&1))

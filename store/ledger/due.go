@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// A fetch should not load and decode every ledger only to find that nothing can be leased. The methods of this file sum
+// up a ledger in a time, which a store keeps in a column beside it. For example, if the only open event is a retry at
+// 09:05, Due returns 09:05, and until then the store skips the partition unless it has new events.
+
 // Due returns the earliest time at which a [Claim] may find an open event to lease again, or [math.MaxInt64] if none is open.
 // If a store keeps it beside the ledger, it can skip a partition without decoding the ledger.
 func (l *Ledger) Due() int64 {
@@ -18,8 +22,8 @@ func (l *Ledger) Due() int64 {
 	return due
 }
 
-// Held returns the time up to which an ordered [Claim] leases nothing: until
-// then a lease is unexpired, or the lowest open delivery is not due.
+// Held returns the time up to which an ordered [Claim] leases nothing: until then a lease is unexpired, or the lowest
+// open delivery is not due. It has nothing to do with the events that a consumer holds back.
 func (l *Ledger) Held() int64 {
 	first := l.runs.firstRun()
 	if first == nil {

@@ -2,17 +2,27 @@ package ledger
 
 import "math"
 
+// Every change of a ledger splits and joins runs. To acknowledge event 5 of the run 1..9 leaves 1..4 and 6..9, and to
+// release all of them makes one run again. The editor does this work for all callers. That acknowledgement is:
+//
+//	e := l.runs.newEditor()
+//	e.seek(5)        // keeps 1..4; e.cur is now 5..9
+//	e.dropThrough(5) // e.cur is now 6..9
+//	e.close()        // keeps the rest, and writes the chunk
+
 // An editor changes a run list in one pass, from low sequences to high. It writes the runs that it keeps or changes to out. When
 // it leaves a chunk, out replaces the runs that it has read. Neighbours in the same state merge as they are written, so callers
 // can split runs freely.
 //
 // Only close makes the last changes effective.
 type editor struct {
-	runs    *runList
-	chunk   int   // the chunk under edit; -1 if none
-	end     int64 // the last sequence in that chunk, or in the one before it was left
-	first   int   // out replaces the chunk's runs from first,
-	pos     int   // up to and including pos, where cur is what remains of it
+	runs  *runList
+	chunk int   // the chunk under edit; -1 if none
+	end   int64 // the last sequence in that chunk, or in the one before it was left
+	// first and pos are indexes in the chunk: out replaces its runs from first up to and including pos.
+	first int
+	pos   int
+	// cur is the part of the run at pos that the editor has not passed yet.
 	cur     Run
 	open    bool // cur is valid; else all of the chunk has been read
 	changed bool // out differs from what it replaces
@@ -153,6 +163,7 @@ func (e *editor) load(i int, sequence int64) {
 	e.keepBefore(sequence)
 }
 
+// read makes the run at pos the current one, if the chunk has one there.
 func (e *editor) read() {
 	runs := e.runs.chunks[e.chunk].runs
 	e.open = e.pos < len(runs)
@@ -173,6 +184,7 @@ func (e *editor) keepBefore(sequence int64) {
 	e.cur.From = sequence
 }
 
+// writeRun adds a run to out, and merges it with the one before if it continues that.
 func (e *editor) writeRun(run *Run) {
 	if n := len(e.out); n > 0 && e.out[n-1].canMergeWith(run) {
 		e.out[n-1].To = run.To

@@ -5,6 +5,9 @@ import (
 	"hash/crc32"
 )
 
+// A store writes the whole ledger with each fetch and each settlement, so the encoding is small: a run usually takes a
+// few bytes. It stores differences in place of sequences and times, and each lease and each string only once.
+
 // The encoding of a ledger. Numbers are uvarints in their shortest form unless
 // said otherwise; a delta is a difference, zigzag coded, that wraps around.
 //

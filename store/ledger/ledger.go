@@ -5,6 +5,13 @@ import (
 	"strconv"
 )
 
+// This file has the type Ledger and the methods that only read it. A ledger with the cursor 4500 might have these runs:
+//
+//	4001..4100  leased     until 09:00:15
+//	4351..4351  available  from 09:01:00, after one failed attempt
+//
+// Then 101 events are open, the frontier is 4000, and the next new event is 4501.
+
 // DefaultMaxRuns is the default limit for the runs of a ledger; see [Claim].
 const DefaultMaxRuns = 10_000
 

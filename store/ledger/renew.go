@@ -1,5 +1,9 @@
 package ledger
 
+// A renewal moves the end of leases, so that other consumers do not take events whose handler still works. A consumer
+// renews all its leases in one call. Those of one fetch are neighbours, so renewing 100 of them usually changes one
+// run.
+
 // Renew sets the expiry of leases, and reports for each ref whether its lease was held. A lease is held until its event is settled
 // or another claim takes it, even after it has expired. Refs may repeat and be in any order. Ascending is fastest.
 //

@@ -2,6 +2,9 @@ package ledger
 
 import "cmp"
 
+// These methods change open events without a lease. Operators use them, as in `rheo retry-now` and `rheo give-up`, and
+// so do an erasure and a fetch that finds events missing from the log.
+
 // ReasonGivenUp is the reason of an event that was given up by hand before it had failed.
 const ReasonGivenUp = "given up by hand"
 

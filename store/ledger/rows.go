@@ -2,15 +2,24 @@ package ledger
 
 import "math"
 
+// If thousands of events wait, package waiting moves them out of the ledger into rows. The ledger keeps only a summary
+// of these rows. That is enough to tell its frontier, its lag and when something is due, without reading a row.
+
 // Rows sums up the open events that wait in rows beside a ledger; see package waiting. It is zero if there are none.
 type Rows struct {
-	Set   int64 // names the rows
-	Stamp int64 // changes with each change of the rows
+	// Set is a random number that all rows of this ledger carry. A new ledger, as after a seek, has another one, and so
+	// forgets all old rows at once.
+	Set int64
+	// Stamp is a random number that changes with each change of the rows. What a process has read of them is valid
+	// while the stamp is the same.
+	Stamp int64
 	// Count is the number of events. Failed of them have had a failed attempt, and PutOff others were released with a delay. The rest waits
 	// behind its key, or for its turn.
 	Count, Failed, PutOff int64
-	Floor                 int64 // the lowest sequence
-	Due                   int64 // no lane has its turn before
+	// Floor is the lowest sequence in any row.
+	Floor int64
+	// Due is a time before which no row can be leased.
+	Due int64
 	// InOrder says that the rows of a key are ranked by sequence, and not by time. If Unranked is not 0, the rows from this sequence on may
 	// still be ranked the other way.
 	InOrder  bool

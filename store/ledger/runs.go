@@ -7,6 +7,10 @@ import (
 	"sort"
 )
 
+// A ledger may have 10,000 runs. In one slice, each change would move half of them, and each fetch would look at all to
+// find the due ones. So the list is cut into chunks of at most 64 runs, and each chunk knows its earliest due time. A
+// change rewrites one chunk, and a search skips the chunks in which nothing is due.
+
 // chunkRuns bounds the runs in a chunk: few enough that rewriting one costs
 // less than a microsecond, and enough that a long list has few chunks to skip.
 const chunkRuns = 64
@@ -202,8 +206,7 @@ func (r *runList) joinChunks(i int) {
 }
 
 // remove takes chunk i, whose runs are gone or have been moved, off the list.
-// A short buffer is kept, so that a ledger that fills and empties by turns, as
-// most do, allocates nothing.
+// A short buffer is kept, so that a ledger that fills and empties again and again, as most do, allocates nothing.
 func (r *runList) remove(i int) {
 	if runs := r.chunks[i].runs; cap(runs) <= shortBuffer {
 		clear(runs)

@@ -2,6 +2,13 @@ package ledger
 
 import "strconv"
 
+// To settle an event is to end its lease with an outcome. The settlement counts only if the event still has the claim
+// that it names. That keeps out a consumer that has lost its lease:
+//
+//	A leases event 7 with claim 5, and hangs
+//	the lease expires, and B leases event 7 with claim 9
+//	A acknowledges 7 with claim 5: not held, and nothing changes
+
 // A Ref names a delivery and the claim under which it is held.
 type Ref struct {
 	Sequence int64

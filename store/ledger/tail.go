@@ -1,5 +1,9 @@
 package ledger
 
+// Normally a process reads a ledger, adds a lease and writes it back. PostgreSQL can save that round trip by adding the
+// lease itself, but decoding a whole ledger in SQL is slow. The tail is the little that it needs to append to the
+// bytes.
+
 // Tail says how an encoded ledger ends. With it, a database can lease new events without decoding the ledger: it adds one run, and writes
 // the numbers before the runs and the checksum again. For example, a ledger with the cursor 20 whose last run is 11..15 has End 15. So a lease
 // of 21..30 begins with a gap of 5.

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/internal/changes"
 )
 
+// The settings record who has changed them last, so that `rheo group info` can say which process has lowered
+// MaxAttempts. The methods of a store have no parameter for that, so the author travels in the context.
+
 // Author says which process makes a call, and when. The client adds it to the context, and [rheo.ConfigChange] gets it from there. A store
 // needs it only if it sends the call to another process.
 type Author struct {

@@ -10,6 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file has the document of a stream. It works like that of a group, but only EnsureStream changes it.
+
 // Stream is the document of a stream, and the fields of it that this release knows.
 type Stream struct {
 	rheo.StreamConfig

@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// Leases and retries are compared with the time, and the clocks of twenty machines differ. So all processes use the
+// clock of the database. To ask it before each call would cost a round trip, so DatabaseClock asks every 10 seconds,
+// and counts on from there.
+
 // Clock tells the time. The options of each store have one, so that the conformance suite can let time pass.
 type Clock interface {
 	Now() time.Time

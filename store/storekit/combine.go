@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A database needs about as long to commit 100 events as to commit one. If 100 goroutines each append one event, the
+// first goes at once, and the other 99 share the next commit. Nobody waits for a timer, so a single caller loses
+// nothing.
+
 // Combiner runs appends that arrive together as one, so that they share a round trip and a flush to disk. An append that arrives
 // while nothing is under way runs at once, on its caller's goroutine. Those that arrive meanwhile run together afterwards.
 //

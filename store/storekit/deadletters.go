@@ -6,6 +6,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// GroupInfo says when a group last made a dead letter, but no store has an index of dead letters by time. A group
+// mostly gives up on its latest events, so stores look at the last few of each partition.
+
 // LastDeadLetters is the number of dead letters at the end of each partition that count for [rheo.GroupInfo].LastFailedAt.
 const LastDeadLetters = 20
 

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// All stores return the same errors for the same cases. This file has those of missing streams and groups, and of
+// appends.
+
 // ErrNoStream is the error of a call on a stream that does not exist.
 var ErrNoStream = fmt.Errorf("%w: the stream does not exist; create it with EnsureStream", rheo.ErrNotFound)
 

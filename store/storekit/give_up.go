@@ -13,6 +13,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file gives up events in any state, also while a handler works on them. store/ledger/give_up.go explains how the
+// handler is stopped.
+
 // ErrGivenUp is the result of a renewal or an acknowledgement for an event that was given up in flight; see [store.GiveUpInFlight].
 var ErrGivenUp = fmt.Errorf("%w: %w", rheo.ErrStaleLease, store.ErrGivenUp)
 

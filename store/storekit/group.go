@@ -7,6 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// This file has the settings of a group in the form that fetches need, and computes the figures of GroupInfo from a
+// ledger. For example, a partition ends at 5000, the frontier is 4000 and the cursor 4500, and 101 events are open.
+// Then Lag is 1000, and Unfinished is 601: the 500 new events and the 101 open ones.
+
 // Group has the settings of a group that the plans of this package use.
 type Group struct {
 	Name        string

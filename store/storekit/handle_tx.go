@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
+// The SQL stores offer handlers that do their work and acknowledge the event in one transaction, so that the work
+// happens exactly once. This file has the part that is the same for every database/sql driver.
+
 // ErrRolledBack means that the database has ended a transaction that its owner still uses.
 var ErrRolledBack = fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk; "+
 	"roll back and begin again", rheo.ErrUnavailable)

@@ -2,6 +2,10 @@ package storekit
 
 import "sync"
 
+// A hint tells the consumers of this process that a stream may have new events, so that they need not wait for their
+// next poll. An append calls Wake, and each consumer waits on the channel of Watch. A hint carries no data and may be
+// lost: the consumer always asks the store.
+
 // Hubs has a [Hub] for each stream. The zero value is ready. It is safe for concurrent use.
 type Hubs struct{ byStream sync.Map }
 

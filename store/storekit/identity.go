@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A name does not identify a stream or a group. Somebody may delete "orders" and create it again, and then sequence 7
+// is another event. So each has an ID, and requests that rely on what they have read earlier carry it.
+
 // Identity returns the ID for [rheo.StreamInfo] or [rheo.GroupInfo]. Own is what the store calls the stream or the group, such as the key
 // of its row. Either argument may come again: a key after a restore, and a time if a test has stopped the clock.
 //

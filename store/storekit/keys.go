@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// To keep the events of a key in order, a claim needs the key of each open event, and the ledger has only sequences.
+// KeyMemory remembers them between fetches. Before a claim, the store asks Missing which keys it lacks, reads those
+// from the log, and passes them to Learn.
+
 // KeyMemory has the keys of events that a group has begun and not finished in one partition. A group that keeps the events of each key in order
 // needs them for each fetch, and so reads each key only once. The zero value is empty. It is not safe for
 // concurrent use.

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// A fetch from cached ledgers saves a read, but does not see what other processes have appended to other partitions.
+// LastLook bounds that: after 8 such fetches or 50 ms, the next one asks the database.
+
 // LastLook says when a group last asked the database what is due. Other processes append too, so a group must not fetch from cached ledgers
 // for long. The zero value is ready. It is safe for concurrent use.
 type LastLook struct {

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// A lease travels to the consumer and back as a text. For event 4351 of partition 2, its ID is
+// "9f3c0a17d2e45b68-2-4351". The first part is the claim, which the ledger compares when the lease is renewed or
+// settled.
+
 // The ID of a lease is the claim in 16 hexadecimal digits, the partition and the sequence, joined by dashes. The receipt is the
 // part after the claim.
 const claimDigits = 16

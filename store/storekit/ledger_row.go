@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// This file is for stores that keep a ledger in a row or document: it decodes the value, and makes the version by which
+// a writer notices that another one was faster.
+
 // DecodeLedger returns the ledger that a row of a database has. An empty value stands for a ledger on which everything up to the cursor is
 // finished.
 func DecodeLedger(encoded []byte, cursor int64, partition int) (*ledger.Ledger, error) {

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A store has goroutines that outlive a call, such as the one that listens for notifications. Close must end them and
+// wait for them, and later calls must fail with ErrClosed. Lifetime does that in the same way for all stores.
+
 // Lifetime is the time between New and Close of a store. It refuses calls after Close, and waits for the goroutines that run
 // between calls. The zero value is ready. It is safe for concurrent use.
 type Lifetime struct {

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A time mark has the earliest and the latest timestamp of a block of events; see store.TimeMarks. This file computes
+// marks for stores that cannot let their database do it.
+
 // MeasureMarks implements [store.TimeMarks.MeasureMarks] by walking through the source.
 func MeasureMarks(ctx context.Context, source Source, blocks []store.Block) (marks []store.TimeMark, err error) {
 	for _, b := range blocks {

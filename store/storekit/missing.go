@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A fetch leases sequences first, and reads the events afterwards. An event may have been erased or removed in between.
+// No handler can do anything with it, and without an acknowledgement it would come again forever.
+
 // SkipMissing returns the deliveries whose event has a payload. The log no longer has the others, or they were erased: it acknowledges them. Call
 // it at the end of Fetch, with the method Settle of the store.
 func SkipMissing(

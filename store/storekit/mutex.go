@@ -5,8 +5,11 @@ import (
 	"fmt"
 )
 
-// Mutex lets the calls of one process take turns on a partition. You may hold it while the database works, because Lock returns when
-// its context ends.
+// A call that waits for a sync.Mutex cannot be cancelled. If the holder waits for a database that hangs, all callers
+// would miss their deadlines. This mutex is a channel, so that waiting can end with the context.
+
+// Mutex lets one call of a process at a time work on a partition. You may hold it while the database works, because
+// Lock returns when its context ends.
 type Mutex chan struct{}
 
 // NewMutex returns a mutex that is not locked.

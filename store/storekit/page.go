@@ -7,6 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A page of a query ends at a number of events or at 8 MiB. For a query by time, a store may have to look at events in
+// another order than that of the result. Page then keeps the best ones so far: for the first 100 of a million events,
+// it never holds more than about 200.
+
 // PageSize counts the events of a page, to tell when it has reached [store.MaxPageBytes]. The zero value is an empty page.
 type PageSize struct{ events, bytes int }
 

@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// An operator can pause a group, with a reason and perhaps an end. While the pause is active, each fetch of the group
+// returns nothing, so consumers need not know of it.
+
 // Pause is the pause of a group, as a store keeps it. The zero value means that there is none. Keep it in a place that each fetch reads
 // anyway. Nobody has to remove a pause that has ended.
 type Pause struct {

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file answers a query for a store that has no query language: it walks through the partitions, and compares each
+// event with the conditions in Go. The store only provides a Source. Bounds on the sequence and lookups by ID keep it
+// from reading more than it must.
+
 // Source is the log of one stream, as [Query] reads it.
 type Source interface {
 	// Last returns the sequence of the partition's last event.

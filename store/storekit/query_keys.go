@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A stream with IndexKeys has an index from key to sequences. This file uses it for a query such as key = "order-7": it
+// wraps the store's Source, so that walking through a partition yields only the events of that key. The rest of the
+// query works as usual.
+
 // Keys returns keys to look up in the index of a stream with IndexKeys: each event of the result has one of them. It returns nil if the index
 // does not help, because the query asks for no key, for more than 100, or for events without a key.
 func (q *QueryPlan) Keys() []string {

@@ -13,6 +13,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A query arrives as a flat list of conditions. PlanQuery takes out those that tell a store where to read. For example,
+//
+//	partition = 2, sequence > 100, sequence <= 500, type = "placed"
+//
+// becomes Partitions [2], After 100 and Until 500, and only the type is left in Where.
+
 // QueryPlan is a query whose bounds stand apart from its other conditions, because most stores can use them to read less.
 type QueryPlan struct {
 	Request store.QueryRequest

@@ -9,12 +9,15 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A store listens for notifications on a connection of its own, which breaks with each restart of the database. The
+// delays before it connects again are random, so that twenty processes do not all come back at the same moment.
+
 // Reconnect calls listen again and again until ctx ends. Listen connects, and returns when the connection is lost. After an
 // error Reconnect waits: 50ms at first, then longer each time, up to 5s. A connection that lasted longer than 5s counts as a
 // success. If listen returns [rheo.ErrUnsupported], Reconnect returns.
 func Reconnect(ctx context.Context, listen func(ctx context.Context) error) {
 	const shortest, longest = 50 * time.Millisecond, 5 * time.Second
-	pause := shortest
+	delay := shortest
 	for ctx.Err() == nil {
 		start := time.Now()
 		err := listen(ctx)
@@ -22,17 +25,17 @@ func Reconnect(ctx context.Context, listen func(ctx context.Context) error) {
 			return
 		}
 		if err == nil || time.Since(start) > longest {
-			pause = shortest
+			delay = shortest
 		}
 		if err == nil {
 			continue
 		}
-		timer := time.NewTimer(pause/2 + rand.N(pause))
+		timer := time.NewTimer(delay/2 + rand.N(delay))
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
 		}
 		timer.Stop()
-		pause = min(2*pause, longest)
+		delay = min(2*delay, longest)
 	}
 }

@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// A renewal has leases of any partitions, and each partition has its own ledger. The plan sorts the leases by
+// partition, and collects the results in the order of the request. It can be applied again if a write has lost against
+// another process.
+
 // Renew is the plan of a renewal. Apply it to each of its Partitions.
 type Renew struct {
 	expires time.Time

@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file applies the repairs of operators to a ledger, and says what the store must do to its dead letters. For
+// example, a redrive of 7..9 makes these events open again, and returns 7..9 in Removed, so that the store deletes
+// their dead letters in the same step. It also has helpers for lists of ranges.
+
 // Repaired says what a repair changes in one partition, besides the ledger.
 type Repaired struct {
 	Count   int64         // of the events that it has changed

@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Scheduled events wait beside the log, sorted by their time and version. This file has what the stores share to sort
+// them and to read them in pages. For a database that sorts only texts, a place is both in one string: 18 digits of
+// microseconds, and then the version.
+
 // CompareScheduled orders scheduled events as [rheo.Scheduler] returns them.
 func CompareScheduled(a, b *rheo.ScheduledEvent) int {
 	return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Version, b.Version))

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Some settings of a database break Rheo's promises without any error, for example a Redis that evicts keys when its
+// memory is full. A new installation is refused, because the setting is easy to change then. One that has streams only
+// gets a warning, because an upgrade of Rheo must not stop a service.
+
 // BadSetting is a setting of the database that can break a promise of Rheo.
 type BadSetting struct {
 	// Text names the setting, what it does, and the remedy.

@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// A request to settle has leases of any partitions, and each partition has its own ledger. The plan sorts the
+// settlements by partition, and collects the results in the order of the request. It can be applied again if a write
+// has lost against another process.
+
 // Settle is the plan of a settle. Apply it to each of its Partitions.
 type Settle struct {
 	results []error

@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A fetch has a limit in bytes, but leases events before it has read them. So it guesses their size from the last
+// fetch: with a limit of 8 MiB and events of 1 MiB, it leases 8, even if it may take 500. If the guess was too low, it
+// gives the rest back.
+
 // EventBytes returns the size of an event as [store.FetchRequest].MaxBytes counts it.
 func EventBytes(e *rheo.Event) int {
 	n := len(e.Payload) + len(e.Key)

@@ -2,6 +2,9 @@ package storekit
 
 import "github.com/rheo-go/rheo/store"
 
+// Retention removes events in small steps, so that no transaction is long. With a limit of 1,000, and 700 old events in
+// each of two partitions, a step removes 700 of the first and 300 of the second.
+
 // PlanTrim returns up to which sequence a trim removes the events of each partition now, and how many that are. First has the first event of each
 // partition. If there is more to remove than the request allows, the next trim continues.
 func PlanTrim(r store.TrimRequest, first, last []int64) (through []int64, count int64) {

@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Callers act on the kind of an error: they give up after ErrRefused, try again after ErrUnavailable, and repeat the
+// same call after ErrAmbiguous. This file has the rule by which stores sort the errors of their databases into these
+// kinds, and helps them get rid of connections to a former primary.
+
 // UnknownError returns the error for a code of the server that the store does not know.
 //
 // All stores follow one rule. They list the codes that blame the call, the schema or the account, and only these are [rheo.ErrRefused].

@@ -7,6 +7,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// During a deploy, old processes run on a schema that a new one has migrated. That is safe if the migration has only
+// added things. For example, with the rows 1, 2, 3 and -3, Latest is 3 and Required is 2: a program that knows two
+// migrations may go on, and one that knows only the first is refused.
+
 // SchemaVersion is what the table of migrations says about a database.
 //
 // Each migration N inserts the row N. If older programs can go on working after it, because it only adds things, it also inserts

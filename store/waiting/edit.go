@@ -8,6 +8,12 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// The methods of a ledger know only its runs. The functions of this file do the same for a ledger that also has rows:
+// they load the rows of the events in question, call the ledger, and park what still waits.
+//
+// For example, an operator retries the events 1..5000 now, and each of them has a row. Edit loads the first 1,000 rows,
+// lets the ledger end their wait, and returns 1001..5000 as the rest for the next call.
+
 // Edit applies a change of the ledger to its rows, too. If the ranges have many rows, edit gets only their first part: store the result, and go on
 // with the rest. The ranges are ascending and do not overlap. After an error, the ledger is of no use.
 func Edit(
@@ -46,17 +52,21 @@ func (c *change) loadPage(ctx context.Context, ranges []ledger.Range) (part, res
 	return c.loadPageOf(ctx, ranges, func(*Row) bool { return true })
 }
 
-// loadPageOf loads the selected rows of the first part of the ranges.
+// loadPageOf reads one page of rows from the beginning of the ranges, and loads the selected ones. Part has the
+// sequences that the page covers, and rest the others.
 func (c *change) loadPageOf(ctx context.Context, ranges []ledger.Range, isSelected func(*Row) bool) (part, rest []ledger.Range, err error) {
 	ahead := rangesFrom(ranges, c.sum.Floor)
 	if c.sum.Count == 0 || len(ahead) == 0 {
 		return ranges, nil, nil
 	}
+	// One range of n events has at most n rows, so a small repair needs no full page.
 	limit := int64(0)
 	for _, r := range ahead {
 		limit = min(limit+min(r.To-r.From, pageRows)+1, pageRows)
 	}
-	if len(ahead) > 1 { // other rows may lie between them
+	// The read also returns the rows between the ranges. Their number is unknown, and 16 for each event is a guess. If
+	// it is too low, the caller needs another step.
+	if len(ahead) > 1 {
 		limit = min(16*limit, pageRows)
 	}
 	rows, err := c.source.Rows(ctx, c.sum.Set, max(ahead[0].From, c.sum.Floor), int(limit))

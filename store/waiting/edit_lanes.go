@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// When one customer has recovered, a consumer wakes the events of that key. With Edit, that would rewrite the rows of
+// all other keys in the range, too. EditLanes touches only the lanes that it is given.
+
 // EditLanes is [Edit] for the rows of some lanes, which are ascending. Edit also sees all events that are in the ledger itself, because
 // the ledger does not know their keys.
 //

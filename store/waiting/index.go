@@ -9,6 +9,9 @@ import (
 	"sync"
 )
 
+// A store in memory has no database to sort its waiting rows. Index keeps them in the three orders that a Source must
+// answer: by sequence, by turn, and by lane.
+
 // Index is a [Source] in memory, for the rows of one ledger. The zero value is empty. It is safe for concurrent use.
 type Index struct {
 	mu                 sync.RWMutex
@@ -83,7 +86,7 @@ type sortedRows [][]*Row
 
 type rowOrder func(a, b *Row) int
 
-// findPlace returns the place of a row, or where it belongs. There is a chunk.
+// findPlace returns the place of a row, or where it belongs. The list must not be empty.
 func (s sortedRows) findPlace(r *Row, order rowOrder) (chunk, i int, found bool) {
 	chunk = sort.Search(len(s)-1, func(i int) bool { return order(s[i][len(s[i])-1], r) >= 0 })
 	i, found = slices.BinarySearchFunc(s[chunk], r, order)

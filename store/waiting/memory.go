@@ -7,13 +7,18 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// While events wait in rows, each fetch needs the heads that are next in turn. They seldom change between two fetches,
+// so a process remembers them. The stamp in the ledger tells whether they are still valid, without a read.
+
 // Memory has what a process remembers of the rows of one ledger. The zero value is empty. It is safe for concurrent use.
 type Memory struct {
 	heads atomic.Pointer[heads]
-	skim  atomic.Int64
+	// skim is the result of [Memory.Skim].
+	skim atomic.Int64
 }
 
-// heads has the first heads by their turn, as long as the rows have the stamp. It never changes.
+// heads has the first heads of all lanes, sorted by their turn. It is valid as long as the ledger has the stamp. Nobody
+// changes it, so fetches can share it.
 type heads struct {
 	stamp  int64
 	limit  int
@@ -21,6 +26,8 @@ type heads struct {
 	byLane map[int64]Row
 }
 
+// areAll reports whether the read has returned fewer heads than it asked for. Then a lane that is not among them has no
+// rows.
 func (h *heads) areAll() bool { return len(h.rows) < h.limit }
 
 // Skim returns how many more keys of new events a fetch should know than it wants events, because the last fetch has parked many.

@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// A seek or the deletion of a group must not wait until a million waiting rows are removed. It only replaces or removes
+// the ledger, which leaves the rows as orphans. This file finds them later: it goes through the sets of the table, and
+// removes each set whose ledger no longer names it, 1,000 rows at a time.
+
 // Sets is a table with the rows of many ledgers.
 type Sets interface {
 	// NextSet returns the lowest set above after that has rows, or 0. It also returns the ledger for which they were written, or nothing if

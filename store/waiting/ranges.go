@@ -8,6 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// This file converts between the rows of this package and the runs and ranges of a ledger.
+
 // Run returns the events of the row as a ledger would have them.
 func (r *Row) Run() ledger.Run {
 	return ledger.Run{From: r.From, To: r.To, State: ledger.Available, Attempt: r.Attempt, At: r.Due, Reason: r.Reason}
@@ -29,10 +31,11 @@ func rangesFrom(ranges []ledger.Range, sequence int64) []ledger.Range {
 	return ranges[i:]
 }
 
-// mayPark reports whether a row can have the events of a run.
+// mayPark reports whether the events of a run may move into a row. A row has no field for a lease or for strikes.
 func mayPark(run *ledger.Run) bool { return run.State == ledger.Available && run.Strikes == 0 }
 
-// waitingIn yields the events of the ranges that a row can have, with the index of their range.
+// waitingIn yields the parts of the ledger's runs that lie in the ranges and may be parked, each with the index of its
+// range.
 func waitingIn(l *ledger.Ledger, ranges []ledger.Range) iter.Seq2[int, ledger.Run] {
 	return func(yield func(int, ledger.Run) bool) {
 		for run := range l.All() {

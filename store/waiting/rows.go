@@ -1,15 +1,37 @@
-// Package waiting keeps the events that wait for a time, or behind their key, in rows beside the ledger. So their number costs other events
-// nothing. This package has the rules. A store has only the rows: it implements [Source], and stores each [Write] together with its ledger.
+// Package waiting keeps the events that wait for a time, or behind their key, in rows beside the ledger.
 //
-// The rows of one key are a lane, and lanes take turns. A fetch loads rows into the ledger, claims there, and parks what waits.
+// Each fetch and each settlement writes the whole ledger. If one customer is down and 200,000 of its events wait for a
+// retry, the ledger would have a run for each, and every healthy event would pay for them. In rows they cost nothing
+// until they are due.
+//
+// This package has the rules. A store has only the rows: it implements [Source], and stores each [Write] together with
+// its ledger.
+//
+// # Words and an example
+//
+// To park events is to move them from the ledger into rows, and to load them is to move them back. The rows of one key
+// are a lane, and the first row of a lane is its head. Lanes take turns: a head has the time of the lane's next turn,
+// and a lane that was served goes to the end of the queue.
+//
+//	lane   events    due    turn
+//	acme   101..900  09:00  09:00  the head of acme
+//	acme   950       09:02
+//	beta   920..925  09:01  09:01  the head of beta
+//
+// At 09:05 a fetch has 10 places for waiting events. Both lanes have their turn, so each gets 5 places, although acme
+// has far more events. The fetch loads 101..105 and 920..924 into the ledger, and leases them there. Then it parks
+// again what it could not lease.
+//
+// # Rules
 //
 //   - An open event is in the ledger or in one row, never in both. Only the ledger has leases and strikes.
-//   - Rows change only together with their ledger. So rows may be read without a lock: if the ledger still has its version when it
-//     is written, they were current.
-//   - The ledger sums up its rows in [ledger.Rows], so its frontier, count and due time include them.
+//   - Rows change only together with their ledger. So rows may be read without a lock: if the ledger still has its
+//     version when it is written, they were current.
+//   - The ledger has a summary of its rows, [ledger.Rows], so its frontier, count and due time include them.
 //
-// A ledger names its rows by a random number, the set. Rows of a set that no ledger names are orphans, for example after a seek or the deletion
-// of a group. Nobody reads them, and no ledger will name them again. The store removes them, many in small steps.
+// A ledger names its rows by a random number, the set. Rows of a set that no ledger names are orphans, for example
+// after a seek or the deletion of a group. Nobody reads them, and no ledger will name them again. The store removes
+// them, many in small steps.
 package waiting
 
 import (
@@ -24,11 +46,13 @@ type Row struct {
 	ID       int64
 	From, To int64 // both included
 	Lane     int64 // a hash of the key, or 0 if the events have none
-	Rank     int64 // the rows of a lane are sorted by Rank and To
-	Turn     int64 // when the lane may be served; 0 unless this is its first row, the head
-	Due      int64 // in microseconds; 0 is at once
-	Attempt  int   // how many attempts have failed
-	Reason   string
+	// Rank sorts the rows of a lane, together with To. It is a due time, or 0 if the key must stay in the order of its
+	// sequences.
+	Rank    int64
+	Turn    int64 // when the lane may be served; 0 unless this is its first row, the head
+	Due     int64 // in microseconds; 0 is at once
+	Attempt int   // how many attempts have failed
+	Reason  string
 }
 
 func (r *Row) len() int64 { return r.To - r.From + 1 }

@@ -2,6 +2,12 @@ package waiting
 
 import "slices"
 
+// Source.Lanes wants the first rows of each of many lanes. Some databases can do that only with a subquery for each
+// lane, which is slow. ScanLanes first tries one plain query for 150 lanes together.
+//
+// For example, it wants 2 rows of each of the lanes 3, 5 and 8, and so asks for 6 rows. If it gets the lanes 3, 5, 5,
+// 5, 5, 5, then lane 5 has used up the limit and hidden lane 8. Only that lane needs the slow query.
+
 // ScanLanes implements [Source.Lanes] for a database in which a limit for each lane is expensive. It gives some lanes at a time to scan,
 // which returns their first rows by Lane, Rank and To, up to a limit for all together. Most lanes are short or empty, so this is usually
 // enough. The lanes that a long one has hidden go to each, which works like Lanes.
