@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/rheo-go/rheo"
@@ -71,6 +72,28 @@ func TestKitOnPostgres(t *testing.T) {
 	t.Run("pgx", func(t *testing.T) {
 		t.Parallel()
 		client, pool := pgstoretest.New(t, url, "sales")
+		db := stdlib.OpenDBFromPool(pool)
+		defer db.Close()
+		useKit(t, kitStore{client, db, bind, pgstore.HandlePgxTx(pool, bookSaleWithPgx)})
+	})
+	t.Run("from a pool", func(t *testing.T) {
+		t.Parallel()
+		config, err := pgxpool.ParseConfig(url)
+		must(t, err)
+		user := config.ConnConfig.User
+		config.ConnConfig.User = "nobody"
+		config.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error {
+			c.User = user
+			return nil
+		}
+		config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+			_, err := conn.Exec(ctx, "SET search_path = public")
+			return err
+		}
+		shared, err := pgxpool.NewWithConfig(t.Context(), config)
+		must(t, err)
+		defer shared.Close()
+		client, pool := pgstoretest.NewFromPool(t, shared, "sales")
 		db := stdlib.OpenDBFromPool(pool)
 		defer db.Close()
 		useKit(t, kitStore{client, db, bind, pgstore.HandlePgxTx(pool, bookSaleWithPgx)})

@@ -31,11 +31,27 @@ import (
 
 // New returns a client that has the given streams, each with one partition, and a pool for your own statements. There is nothing to close.
 //
-// The URL is any connection string of pgx. If you have a pool, pass pool.Config().ConnString(). The role must be allowed to create schemas in
-// the database. Connect directly, because a pooler does not pass on the search_path.
+// The URL is any connection string of pgx. The role must be allowed to create schemas in the database. Connect directly, because a pooler
+// does not pass on the search_path.
 func New(tb testing.TB, url string, streams ...string) (*rheo.Client, *pgxpool.Pool) {
 	tb.Helper()
-	pool, err := pgxpool.NewWithConfig(tb.Context(), createSchema(tb, url))
+	return newWithConfig(tb, parseURL(tb, url), streams)
+}
+
+// NewFromPool is like [New], for a pool that you have. The test gets a pool of its own with the same configuration, including hooks such
+// as BeforeConnect and AfterConnect. Your pool stays as it is.
+func NewFromPool(tb testing.TB, pool *pgxpool.Pool, streams ...string) (*rheo.Client, *pgxpool.Pool) {
+	tb.Helper()
+	if pool == nil {
+		tb.Fatalf("pgstoretest: the pool is nil; pass one for a database for tests")
+	}
+	return newWithConfig(tb, pool.Config(), streams)
+}
+
+func newWithConfig(tb testing.TB, config *pgxpool.Config, streams []string) (*rheo.Client, *pgxpool.Pool) {
+	tb.Helper()
+	useOwnSchema(tb, config)
+	pool, err := pgxpool.NewWithConfig(tb.Context(), config)
 	requireNoError(tb, "open a pool", err)
 	tb.Cleanup(func() { closePool(tb, pool) })
 	return newClient(tb, pgstore.New(pool, nil), streams), pool
@@ -44,7 +60,9 @@ func New(tb testing.TB, url string, streams ...string) (*rheo.Client, *pgxpool.P
 // NewSQL is like [New], for code that uses database/sql, GORM or sqlx.
 func NewSQL(tb testing.TB, url string, streams ...string) (*rheo.Client, *sql.DB) {
 	tb.Helper()
-	db := stdlib.OpenDB(*createSchema(tb, url).ConnConfig)
+	config := parseURL(tb, url)
+	useOwnSchema(tb, config)
+	db := stdlib.OpenDB(*config.ConnConfig)
 	db.SetMaxIdleConns(4)
 	tb.Cleanup(func() { _ = db.Close() })
 	return newClient(tb, pgstore.NewSQL(db, nil), streams), db
@@ -57,16 +75,21 @@ func newClient(tb testing.TB, store *pgstore.Store, streams []string) *rheo.Clie
 	return rheotest.NewClient(tb, store, streams...)
 }
 
-// createSchema creates a schema for the test, and returns the configuration of a pool that uses it.
-func createSchema(tb testing.TB, url string) *pgxpool.Config {
+func parseURL(tb testing.TB, url string) *pgxpool.Config {
 	tb.Helper()
 	if strings.TrimSpace(url) == "" { // pgx would connect to its default database
 		tb.Fatalf("pgstoretest: the URL is empty; pass that of a database for tests, such as postgres://localhost/shop_test")
 	}
 	config, err := pgxpool.ParseConfig(url)
 	requireNoError(tb, "read the URL", err)
+	return config
+}
+
+// useOwnSchema creates a schema for the test, and changes the configuration so that its connections use it.
+func useOwnSchema(tb testing.TB, config *pgxpool.Config) {
+	tb.Helper()
 	schema := "rheo_test_" + strings.ToLower(rand.Text())
-	admin := config.ConnConfig.Copy()
+	admin := config.Copy()
 	requireNoError(tb, "create a schema", runStatements(tb.Context(), admin, "CREATE SCHEMA "+schema))
 	tb.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(tb.Context()), time.Minute)
@@ -79,11 +102,28 @@ func createSchema(tb testing.TB, url string) *pgxpool.Config {
 	})
 	config.ConnConfig.RuntimeParams["search_path"] = schema
 	config.ConnConfig.RuntimeParams["application_name"] = schema
-	return config
+	afterConnect := config.AfterConnect
+	if afterConnect == nil {
+		return
+	}
+	config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		if err := afterConnect(ctx, conn); err != nil {
+			return err
+		}
+		_, err := conn.Exec(ctx, "SET search_path = "+schema) // the hook may have set another, whose tables are not the test's
+		return err
+	}
 }
 
-func runStatements(ctx context.Context, config *pgx.ConnConfig, statements ...string) error {
-	conn, err := pgx.ConnectConfig(ctx, config)
+// runStatements uses a connection of its own.
+func runStatements(ctx context.Context, config *pgxpool.Config, statements ...string) error {
+	connConfig := config.ConnConfig.Copy()
+	if config.BeforeConnect != nil { // it may get the password
+		if err := config.BeforeConnect(ctx, connConfig); err != nil {
+			return err
+		}
+	}
+	conn, err := pgx.ConnectConfig(ctx, connConfig)
 	if err != nil {
 		return err
 	}
