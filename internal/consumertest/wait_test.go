@@ -7,13 +7,16 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/faultstore"
+	"github.com/rheo-go/rheo/rheotest"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/memstore"
 )
 
 // waitBriefly waits for the events for at most a second.
@@ -61,36 +64,66 @@ func TestANewWaiterIsNotSlowedByAnOldOne(t *testing.T) {
 	})
 }
 
+// findingStore finds IDs in one call, as all seven stores do, and counts these calls.
+type findingStore struct {
+	*faultstore.Store
+	rheo.Scheduler
+	finds *atomic.Int64
+}
+
+func (s findingStore) FindIDs(ctx context.Context, stream string, ids map[int][]string) ([]rheo.Event, error) {
+	s.finds.Add(1)
+	return s.Scheduler.FindIDs(ctx, stream, ids)
+}
+
 func TestWaitersShareTheirReads(t *testing.T) {
 	countReads := func(waiters int) (reads int) {
-		withConfig(t, 4, rheo.GroupConfig{}, func(b *testbed) {
+		synctest.Test(t, func(t *testing.T) {
+			memory := memstore.New(nil)
+			client := rheotest.NewClient(t, memory)
+			stream := client.Stream("stream")
+			must := func(_ any, err error) {
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			must(client.EnsureStream(t.Context(), "stream", &rheo.StreamConfig{Partitions: 4}))
+			must(stream.EnsureGroup(t.Context(), "group", nil))
 			events := make([]rheo.Event, waiters)
 			for i := range events {
 				events[i] = rheo.Event{ID: fmt.Sprint("e", i), Key: fmt.Sprint("key ", i)}
 			}
-			_, err := b.direct.Stream().Append(b.t.Context(), events...)
-			b.must(err)
-			var deliveries []*rheo.Delivery
-			for len(deliveries) < waiters {
-				deliveries = append(deliveries, b.fetch(waiters)...)
-			}
+			must(stream.Append(t.Context(), events...))
+			finish := make(chan struct{})
+			ctx, stop := context.WithCancel(t.Context())
+			var consumer sync.WaitGroup
+			consumer.Go(func() {
+				_ = rheo.NewConsumer(stream.Group("group"), func(context.Context, *rheo.Delivery) error {
+					<-finish
+					return nil
+				}, &rheo.ConsumerOptions{Concurrency: waiters}).Run(ctx)
+			})
+			defer consumer.Wait()
+			defer stop()
+			synctest.Wait()
+
+			counted := findingStore{Store: faultstore.New(memory), Scheduler: memory, finds: new(atomic.Int64)}
+			group := groupOf(rheo.New(counted, nil))
 			var all sync.WaitGroup
 			for _, e := range events {
 				all.Go(func() {
-					if err := groupOf(b.client).Wait(b.t.Context(), e); err != nil {
-						b.t.Error(err)
+					if err := group.Wait(t.Context(), e); err != nil {
+						t.Error(err)
 					}
 				})
 				synctest.Wait() // so that the first look is for one waiter in both runs
 			}
-			b.pass(time.Second + time.Millisecond)
-			b.settle(store.Acknowledge, deliveries...)
+			time.Sleep(time.Second + time.Millisecond)
+			close(finish)
 			all.Wait()
-			for _, op := range []faultstore.Op{faultstore.Groups, faultstore.Pending, faultstore.DeadLetters, faultstore.Streams, faultstore.Read} {
-				reads += len(b.store.Calls(op))
-			}
-			if queries := len(b.store.Calls(faultstore.Query)); queries > 3 { // this store has no FindIDs, and a query has pages of 500 events
-				b.t.Errorf("%d waiters have made %d queries", waiters, queries)
+			reads = int(counted.finds.Load())
+			for _, op := range []faultstore.Op{faultstore.Groups, faultstore.Pending, faultstore.DeadLetters, faultstore.Streams, faultstore.Read, faultstore.Query} {
+				reads += counted.Count(op)
 			}
 		})
 		return reads
