@@ -31,6 +31,7 @@ func (g *Group) RecentDeadLetters(ctx context.Context, since time.Time) (letters
 	}
 	for i := range letters {
 		letters[i].Event = Event{Stream: g.stream.name, Partition: letters[i].Partition, Sequence: letters[i].Sequence}
+		letters[i].Reason = reasonOfDeadLetter(letters[i].Reason)
 	}
 	slices.SortStableFunc(letters, func(a, b DeadLetter) int { return b.FailedAt.Compare(a.FailedAt) })
 	return letters, isCut, nil

@@ -203,17 +203,20 @@ func (o *waitObstacle) describeEvent() string {
 	}
 	partition := &o.progress.info.Partitions[o.event.partition]
 	pending, isPending := o.progress.pending[o.event.place]
+	lastError, _ := splitProgress(pending.LastError)
 	switch {
 	case !isPending && partition.Blocked != "":
 		return "has not been delivered yet: " + partition.Blocked
 	case !isPending:
 		return fmt.Sprintf("has not been delivered yet; unfinished events in its partition: %d", partition.Unfinished)
+	case pending.GivenUp:
+		return "was given up, and becomes a dead letter when its handler has stopped"
 	case pending.Consumer != "" && pending.Attempts > 0:
-		return fmt.Sprintf("is in flight in %s, after attempt %d has failed: %s", pending.Consumer, pending.Attempts, pending.LastError)
+		return fmt.Sprintf("is in flight in %s, after attempt %d has failed: %s", pending.Consumer, pending.Attempts, lastError)
 	case pending.Consumer != "":
 		return "is in flight in " + pending.Consumer
 	case pending.Attempts > 0:
-		return fmt.Sprintf("waits for a retry, after attempt %d has failed: %s", pending.Attempts, pending.LastError)
+		return fmt.Sprintf("waits for a retry, after attempt %d has failed: %s", pending.Attempts, lastError)
 	case !pending.Until.IsZero():
 		return "is put off until " + pending.Until.Format(time.RFC3339)
 	}

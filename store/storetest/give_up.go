@@ -19,6 +19,8 @@ func giveUpCases() []testCase {
 		{name: "events that wait are given up, too", run: giveUpWaitingAndLeased},
 		{name: "an event whose lease has expired is a dead letter at once", run: giveUpExpired},
 		{name: "an event that is given up need not wait for the one before it", run: giveUpIgnoresAfter},
+		{name: "it stays given up while other processes take and finish events", run: giveUpAmongProcesses},
+		{name: "Wait reports an event that is given up", run: waitForGivenUp},
 		{name: "a redrive delivers it like any other", run: redriveGivenUp},
 		{name: "it stays given up over a restart", needs: []ability{durable}, run: givenUpOutlastsRestart},
 	}
@@ -160,6 +162,52 @@ func nextWaitsForGivenUp(s *subject, ordering rheo.Ordering) {
 	equal(s, "reason in the report", report.Dead[0].Reason, ledger.ReasonGivenUp)
 	equal(s, "reason", s.checkDeadLetters("g", 1)[0].Reason, ledger.ReasonGivenUp)
 	equalList(s, "events after the lease", sequencesOf(append(next, s.fetchEvents("g", 10)...)), []int64{2})
+}
+
+// The consumer may have a copy of the group's state from before, and a store may merge its change with the leases that others have got since.
+func giveUpAmongProcesses(s *subject) {
+	s.createStream(1, "g")
+	other := s.store
+	if s.config.Join != nil {
+		other = s.joinStore()
+	}
+	fetchOther := func() []*rheo.Delivery {
+		deliveries, _, err := s.tryFetchReport(other, "g", store.FetchRequest{Consumer: "other"})
+		s.noError(err)
+		equal(s, "events of the other process", len(deliveries), 1)
+		return deliveries
+	}
+	operator := rheo.New(other, nil).Stream(s.stream.Name()).Group("g")
+	var dead []int64
+	for round := range 4 {
+		s.fillPartition(0, 3)
+		own := s.fetchOnce("g", store.FetchRequest{})
+		before := fetchOther()
+		_, err := operator.GiveUpInFlight(s.Context(), rheo.PendingEvent{Event: own[0].Event})
+		s.noError(err)
+		after := fetchOther()
+		if round%2 == 0 {
+			s.checkGivenUp("a renewal", s.renew("g", leaseDuration, own...)[0])
+		} else {
+			s.checkGivenUp("an acknowledgement", s.tryAck(s.store, own...))
+		}
+		s.noError(s.tryAck(other, before...))
+		s.release(own...)
+		s.noError(s.tryAck(other, after...))
+		dead = append(dead, own[0].Sequence)
+	}
+	s.checkDeadLetters("g", dead...)
+	equal(s, "lag", s.groupLag("g"), 0)
+}
+
+func waitForGivenUp(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	d := s.fetchNext("g", 1)
+	s.giveUpInFlight(d...)
+	s.checkWaits(forEvents(d[0].Event), "was given up, and becomes a dead letter when its handler has stopped")
+	s.release(d...)
+	s.checkError("a wait for it", s.tryWait(d[0].Event), rheo.ErrDeadLetter)
 }
 
 func redriveGivenUp(s *subject) {

@@ -91,6 +91,9 @@ func replayForgetsProgress(s *subject) {
 
 	s.handleNext(errors.New("down"))
 	equal(s, "reason after the last attempt", s.checkDeadLetters("g", 1)[0].Reason, "down")
+	recent, _, err := s.stream.Group("g").RecentDeadLetters(s.Context(), time.Time{})
+	s.noError(err)
+	equal(s, "reason of the recent dead letter", recent[0].Reason, "down")
 	s.repair("g", store.Redrive, nil)
 	equal(s, "progress after a redrive", s.handleNext(rheo.Continue("page 1")).Progress, "")
 
@@ -120,6 +123,7 @@ func keyWaitsForLastStep(s *subject) {
 	s.appendEvents(rheo.Event{ID: "export", Key: "acme"}, rheo.Event{ID: "mail", Key: "acme"})
 	s.handleNext(rheo.Continue("page 1"))
 	s.handleNext(rheo.RetryAfter(time.Minute, errors.New("down")))
+	s.checkWaits(forEvents(rheo.Event{ID: "export", Key: "acme"}), "has failed: down;")
 	s.appendEvents(newEvent("free"))
 	equal(s, "event while the export waits", s.handleNext(nil).ID, "free")
 	s.clock.Advance(2 * time.Minute)

@@ -39,6 +39,7 @@ func TestGiveUpInFlight(t *testing.T) {
 	s.refused(1, `"runs" is in flight already`, "retry-now", "exports", "worker", "--id", "runs")
 	s.refused(1, `"in-line" has no delay`, "retry-now", "exports", "worker", "--id", "in-line")
 	contains(t, s.ok("give-up", "exports", "worker", "--id", "put-off", "--confirm"), "gave up 1 event")
+	s.refused(1, `"put-off" is finished, is a dead letter`, "give-up", "exports", "worker", "--id", "put-off", "--confirm")
 
 	s.refused(exitUsage, "1 event of group worker, and stops their handlers", "give-up", "exports", "worker", "--in-flight")
 	contains(t, s.ok("give-up", "exports", "worker", "--in-flight", "--confirm"), "gave up 1 event", "when its handler has stopped")

@@ -95,10 +95,22 @@ func (a *app) findEvents(ctx context.Context, group *rheo.Group, r *repair) ([]r
 	}
 	for _, id := range *r.ids {
 		if !slices.ContainsFunc(events, func(e rheo.Event) bool { return e.ID == id }) {
-			return nil, fmt.Errorf("there is no such %s with the ID %q; nothing has changed", r.thing, id)
+			return nil, r.explainMissing(ctx, group, id)
 		}
 	}
 	return events, nil
+}
+
+// explainMissing says why the command has not found an ID. The stream may have the event all the same.
+func (r *repair) explainMissing(ctx context.Context, group *rheo.Group, id string) error {
+	if r.thing == "event" {
+		stored, err := rheo.Collect(group.Stream().Query(ctx, rheo.Filter{IDs: []string{id}}, &rheo.QueryOptions{Limit: 1}))
+		if err == nil && len(stored) > 0 {
+			return fmt.Errorf("nothing has changed, because the event %q is finished, is a dead letter, has not been delivered yet, "+
+				"or does not fit the other flags", id)
+		}
+	}
+	return fmt.Errorf("there is no such %s with the ID %q; nothing has changed", r.thing, id)
 }
 
 const redriveHelp = `Delivers dead letters to the group again, starting with attempt 1. Without
