@@ -167,7 +167,7 @@ func TestConflictWithPendingAppend(t *testing.T) {
 	s.has(0, 1)
 }
 
-// If the commit of a settle fails, the settle is undone, but not what fetches and renewals have done meanwhile.
+// If the commit of a settle fails, nothing of it remains, and its leases are still valid.
 func TestFailedSettle(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{MaxAttempts: 2})
@@ -183,39 +183,35 @@ func TestFailedSettle(t *testing.T) {
 		return err
 	})
 	s.frontier(0, 0) // nothing of it is visible yet
-	e := s.takes(2, "2/2", "5/1")
-	s.must(s.renew(time.Hour, d[3]))
 	g.decide <- errDisk
 	s.fails(<-ended, rheo.ErrRefused)
 	s.allowCommits()
 
 	s.frontier(0, 0)
-	s.must(s.renew(time.Hour, e...))
+	s.takes(1, "5/1")
+	s.must(s.renew(time.Hour, d[1], d[3]))
 	s.clock.Advance(2 * time.Minute)
-	s.takes(9, "1/1", "3/1", "6/1")
-	s.fails(s.ack(d[1]), rheo.ErrStaleLease)
-	s.must(s.ack(e[0], e[1], d[3])) // 2, 5 and 4
+	s.takes(9, "1/1", "3/1", "5/1", "6/1")
+	s.must(s.ack(d[1], d[3]))
 	s.frontier(0, 0)
 }
 
+// A failed commit does not end the lease log.
 func TestFailedSettleThenCrash(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{})
 	s.fill(0, 3)
 	d := s.takes(1, "1/1")
-	g := s.stopCommits()
-	ended := g.during(func() error { return settle(s.Context(), s, "g", store.Settlement{Outcome: store.Retry}, d...) })
-	s.takes(2, "1/2", "2/1")
-	g.decide <- errDisk
-	s.fails(<-ended, rheo.ErrRefused)
-	s.allowCommits()
+	s.failCommits(errDisk)
+	s.fails(settle(t.Context(), s, "g", store.Settlement{Outcome: store.Retry}, d...), rheo.ErrRefused)
+	d = append(d, s.takes(1, "2/1")...)
 	s = s.crash()
-	d = s.takes(9, "1/2", "2/1", "3/1")
 	s.must(s.ack(d...))
+	s.must(s.ack(s.takes(9, "3/1")...))
 	s.crash().frontier(3, 0)
 }
 
-// The dead letters that a fetch finds are on disk before it returns. If they cannot be written, the next fetch writes them.
+// The dead letters that a fetch finds are on disk before it returns. If they cannot be written, the next fetch finds them again.
 func TestFailedDeadLetterOfFetch(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{})
@@ -229,17 +225,18 @@ func TestFailedDeadLetterOfFetch(t *testing.T) {
 	s.failCommits(errDisk)
 	_, report, err := s.Fetch(t.Context(), newFetch(1))
 	s.fails(err, errDisk)
+	if len(report.Dead) > 0 {
+		t.Errorf("a failed fetch reports the dead letters %+v", report.Dead)
+	}
+	s.frontier(0, 0)
+	s.allowCommits()
+	s.fill(0, 1)
+	d, report, err := s.Fetch(t.Context(), newFetch(9))
+	s.must(err)
+	s.came(d, "2/1")
 	if len(report.Dead) != 1 || report.Dead[0].Range != (store.Range{From: 1, To: 1}) {
 		t.Errorf("the dead letters are %+v, want event 1", report.Dead)
 	}
-	s.allowCommits()
-	s.fill(0, 1)
-	s.failCommits(errDisk)
-	d := s.takes(9, "2/1") // the other events are delivered nevertheless
-	_, err = s.tryFetch(1)
-	s.fails(err, errDisk)
-	s.allowCommits()
-	s.takes(9)
 	s.frontier(1, 1)
 	s.must(s.ack(d...))
 	s.crash().frontier(2, 1)

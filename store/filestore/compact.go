@@ -48,7 +48,7 @@ func (m *metaPage) countFreePages(f *os.File) (int64, error) {
 	return int64(binary.NativeEndian.Uint64(b[pageHead:])), nil
 }
 
-// compactDatabase writes the database again without its free pages, if that is worth it or if always is true. The claims log must be empty,
+// compactDatabase writes the database again without its free pages, if that is worth it or if always is true. The lease log must be empty,
 // because it names commits of the old file. If there is no space for the copy, everything stays as it is.
 func (d *directory) compactDatabase(always bool) error {
 	path := d.db.path
@@ -76,10 +76,9 @@ func (d *directory) compactDatabase(always bool) error {
 
 func (d *directory) copyDatabase(to string) error {
 	const commitSize = 16 << 20
-	for _, path := range claimsPaths(d.path) {
-		if err := syncFile(path); err != nil { // so that a power loss does not bring back old claims
-			return err
-		}
+	// A power loss must not bring back the old logs.
+	if err := errors.Join(d.leases.file.Sync(), syncDir(d.path)); err != nil {
+		return err
 	}
 	target, err := openBolt(to, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 	if err != nil {
@@ -87,12 +86,4 @@ func (d *directory) copyDatabase(to string) error {
 	}
 	err = d.db.view(func(*bbolt.Tx) error { return bbolt.Compact(target.bolt, d.db.bolt, commitSize) })
 	return errors.Join(err, target.close())
-}
-
-func syncFile(path string) error {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

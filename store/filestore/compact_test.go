@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store/filestore"
 )
 
-// If most of the file is free, it becomes small when it is opened. Everything else is as before, also what only the claims log has.
+// If most of the file is free, it becomes small when it is opened. Everything else is as before, also what only the lease log has.
 func TestFileBecomesSmall(t *testing.T) {
 	t.Parallel()
 	const batch, batches = 1000, 30
@@ -46,7 +46,7 @@ func TestFileBecomesSmall(t *testing.T) {
 		if size() > before/2 {
 			t.Errorf("the file had %d bytes, and has %d", before, size())
 		}
-		s.must(s.ack(d...)) // only the claims log has the lease
+		s.must(s.ack(d...)) // only the lease log has the lease
 		s.frontier(batch*batches-10+i+1, 1)
 		letters, err := s.DeadLetters(t.Context(), "s", "g", nil, 10)
 		s.must(err)

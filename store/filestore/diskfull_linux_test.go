@@ -89,7 +89,7 @@ func (s *testStore) appendUntilFull() int64 {
 	return s.last(0)
 }
 
-// fetchIfPossible fetches on a full disk. That works if the last page of the claims log has room.
+// fetchIfPossible fetches on a full disk. That works if the last page of the lease log has room.
 func (s *testStore) fetchIfPossible() []*rheo.Delivery {
 	s.Helper()
 	deliveries, err := s.tryFetch(5)

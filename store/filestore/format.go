@@ -26,7 +26,7 @@ const (
 	formatVersion = 3
 )
 
-// storeID belongs to one database and its claims log, so that files of two stores are not mixed.
+// storeID belongs to one database and its logs, so that files of two stores are not mixed.
 type storeID [16]byte
 
 var storeKey = []byte("store")
@@ -79,7 +79,7 @@ func createMissingDatabase(path string) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%w: cannot open the store: %w", rheo.ErrUnavailable, err)
 	}
-	for _, log := range claimsPaths(dir) {
+	for _, log := range append(claimsPaths(dir), filepath.Join(dir, leaseLogFile)) {
 		if _, err := os.Stat(log); err == nil {
 			return fileError(path, "is missing, but %s exists", filepath.Base(log))
 		}

@@ -82,7 +82,7 @@ func TestOtherNamesMayGo(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newStoreIn(t, link)
-	for _, file := range []string{"claims-0.log", "claims-1.log", "FORMAT", "LOCK"} {
+	for _, file := range []string{"leases.log", "FORMAT", "LOCK"} {
 		s.must(os.Remove(filepath.Join(dir, file)))
 	}
 	s.must(os.Remove(link))

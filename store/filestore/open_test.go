@@ -185,7 +185,7 @@ func TestMissingFiles(t *testing.T) {
 		parts  []string
 	}{
 		"database":            {func(dir string) error { return os.Remove(db(dir)) }, []string{"rheo.db is missing"}},
-		"database and format": {func(dir string) error { return errors.Join(os.Remove(db(dir)), os.Remove(format(dir))) }, []string{"rheo.db is missing", "claims-0.log"}},
+		"database and format": {func(dir string) error { return errors.Join(os.Remove(db(dir)), os.Remove(format(dir))) }, []string{"rheo.db is missing", "leases.log"}},
 		"empty database":      {func(dir string) error { return os.Truncate(db(dir), 0) }, []string{"rheo.db is empty"}},
 		"short database":      {func(dir string) error { return os.Truncate(db(dir), 4096) }, []string{"rheo.db is damaged"}},
 		"cut database":        {func(dir string) error { return os.Truncate(db(dir), 4*4096) }, []string{"rheo.db was cut", "16384 bytes"}},
@@ -253,8 +253,8 @@ func TestImpossibleDirectory(t *testing.T) {
 	refused(t, "", rheo.ErrInvalid)
 }
 
-// A database from a backup does not belong to a later claims log.
-func TestDatabaseOlderThanClaims(t *testing.T) {
+// A later lease log does not count for a database from a backup.
+func TestDatabaseOlderThanLeaseLog(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{})
 	path := filepath.Join(s.Dir(), "rheo.db")
@@ -263,8 +263,11 @@ func TestDatabaseOlderThanClaims(t *testing.T) {
 	s.must(err)
 	s = openStore(t, s.Dir(), s.clock)
 	s.fill(0, 2)
-	s.takes(1, "1/1")
+	s.must(s.ack(s.takes(1, "1/1")...))
+	s.takes(1, "2/1")
 	s.Abandon()
 	s.must(os.WriteFile(path, backup, 0o600))
-	refused(t, s.Dir(), rheo.ErrRefused, "claims-0.log does not belong to", "rheo.db", "backup")
+	s = openStore(t, s.Dir(), s.clock)
+	s.fill(0, 2)
+	s.takes(9, "1/1", "2/1")
 }

@@ -21,8 +21,7 @@ func returnFiles(dir string) {
 			return
 		}
 	}
-	claims := claimsPaths("")
-	for _, name := range []string{lockFile, formatFile, dbFile, dbFile + ".tmp", socketFile, claims[0], claims[1]} {
+	for _, name := range []string{lockFile, formatFile, dbFile, dbFile + ".tmp", socketFile, leaseLogFile} {
 		path := filepath.Join(dir, name)
 		var file unix.Stat_t
 		if unix.Lstat(path, &file) == nil && file.Uid == 0 && file.Nlink == 1 { // a link may lead to a file of root's own

@@ -28,18 +28,20 @@ func (s *testStore) fillKeyed(n int) {
 	s.must(err)
 }
 
-// failNew lets n new events wait for an hour. The next fetch parks them.
+// failNew lets n new events wait for an hour. The next fetch that finds an event parks them.
 func (s *testStore) failNew(n int) {
 	s.Helper()
 	s.fillKeyed(n)
 	s.must(settle(s.Context(), s, "g", store.Settlement{Outcome: store.Retry, Delay: time.Hour, Reason: "down"}, s.fetch(n)...))
 }
 
+// newParked returns a store whose first n events wait in rows. One more event is finished.
 func newParked(t *testing.T, n int, config rheo.GroupConfig) *testStore {
 	t.Helper()
 	s := newStore(t, 1, config)
 	s.failNew(n)
-	s.takes(1)
+	s.fillKeyed(1)
+	s.must(s.ack(s.takes(1, fmt.Sprint(n+1, "/1"))...))
 	s.hasRows(n)
 	return s
 }
@@ -80,7 +82,7 @@ func TestRowsChangeWithTheirLedger(t *testing.T) {
 	t.Parallel()
 	for _, crashes := range []bool{false, true} {
 		s := newStore(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey})
-		step := func(rowsBefore, rowsAfter int, want ...string) {
+		step := func(rowsBefore, rowsAfter int, want ...string) []*rheo.Delivery {
 			s.failCommits(errDisk)
 			_, err := s.tryFetch(2)
 			s.fails(err, errDisk)
@@ -89,15 +91,18 @@ func TestRowsChangeWithTheirLedger(t *testing.T) {
 				s = s.crash()
 			}
 			s.hasRows(rowsBefore)
-			s.takes(2, want...)
+			deliveries := s.takes(2, want...)
 			if crashes {
 				s = s.crash()
 			}
 			s.hasRows(rowsAfter)
 			s.frontier(0, 0)
+			return deliveries
 		}
 		s.failNew(100)
-		step(0, 100)
+		s.fillKeyed(1)
+		healthy := step(0, 100, "101/1")
+		s.must(s.ack(healthy...))
 		s.clock.Advance(time.Hour)
 		step(100, 98, "1/2", "2/2")
 		s.clock.Advance(time.Minute)
@@ -105,14 +110,14 @@ func TestRowsChangeWithTheirLedger(t *testing.T) {
 	}
 }
 
-// The claims log has a lease from before the events were parked, and one from afterwards.
-func TestClaimsLogBesideRows(t *testing.T) {
+// The lease log has a ledger that names rows.
+func TestLeaseLogBesideRows(t *testing.T) {
 	t.Parallel()
 	s := newParked(t, 100, rheo.GroupConfig{})
 	s.fillKeyed(1)
-	s.takes(10, "101/1")
+	s.takes(10, "102/1")
 	s = s.crash()
-	s.must(s.ack(s.takes(10, "101/1")...))
+	s.must(s.ack(s.takes(10, "102/1")...))
 	s.clock.Advance(time.Hour)
 	s.drains(1, 100)
 }
@@ -124,7 +129,7 @@ func TestHealthyEventWritesNoRows(t *testing.T) {
 		s := newParked(t, n, rheo.GroupConfig{Ordering: rheo.OrderingKey})
 		s.fillKeyed(1)
 		s.failCommits(errDisk) // the fetch needs none
-		healthy := s.takes(10, fmt.Sprint(n+1, "/1"))
+		healthy := s.takes(10, fmt.Sprint(n+2, "/1"))
 		s.OnCommit(func(tx *bbolt.Tx) error {
 			err := tx.Commit()
 			stats := tx.Stats()

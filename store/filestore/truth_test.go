@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// faults are what can go wrong in a commit. If the claims log fails, only a fetch notices: see TestClaimsLogWithoutSpace.
+// faults are what can go wrong in a commit. If the lease log fails, the database takes its place: see TestLeaseLogWithoutSpace.
 var faults = map[string]func(s *testStore, cancel func()){
 	"no commit": func(s *testStore, _ func()) {
 		s.failCommits(errDisk)
@@ -50,6 +49,7 @@ func TestErrorsTellTheTruth(t *testing.T) {
 				defer cancel()
 				fault(s, cancel)
 				err := change(ctx, s, leased)
+				_ = s.AwaitCommits(t.Context()) // it fails at once if the store has stopped
 				if after := s.describe(); !errors.Is(err, rheo.ErrAmbiguous) && (after != before) != (err == nil) {
 					t.Fatalf("the error is %v, and the store had\n%s\nand has\n%s", err, before, after)
 				}
@@ -58,14 +58,13 @@ func TestErrorsTellTheTruth(t *testing.T) {
 	}
 }
 
-// If the context of a renewal ends while one partition is blocked by a replay, the leases of the others may be renewed.
+// If the context of a renewal ends while it waits for the commit of a replay, it renews no lease, and says so.
 func TestCanceledRenewal(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, 2, rheo.GroupConfig{})
 	s.fill(0, 1)
 	s.fill(1, 1)
 	d := s.fetch(2)
-	slices.SortFunc(d, func(a, b *rheo.Delivery) int { return a.Partition - b.Partition })
 	g := s.stopCommits()
 	ended := g.during(func() error {
 		_, err := s.Repair(s.Context(), store.RepairRequest{
@@ -73,21 +72,18 @@ func TestCanceledRenewal(t *testing.T) {
 		})
 		return err
 	})
-	for _, tt := range []struct {
-		leases []*rheo.Delivery
-		unsure bool
-	}{{d, true}, {d[1:], false}} {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		err := s.renewIn(ctx, time.Hour, tt.leases...)
-		cancel()
-		s.fails(err, context.DeadlineExceeded)
-		if errors.Is(err, rheo.ErrAmbiguous) != tt.unsure {
-			t.Errorf("the renewal of %d leases: %v", len(tt.leases), err)
-		}
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	err := s.renewIn(ctx, time.Hour, d...)
+	s.fails(err, context.DeadlineExceeded)
+	if errors.Is(err, rheo.ErrAmbiguous) {
+		t.Errorf("the outcome of a renewal that never began is unknown: %v", err)
 	}
 	g.decide <- nil
 	s.must(<-ended)
 	s.allowCommits()
+	s.clock.Advance(2 * time.Minute)
+	s.takes(9, "1/1", "1/1")
 }
 
 // describe returns everything that a store shows.

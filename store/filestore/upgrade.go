@@ -105,7 +105,7 @@ func addLedgers(tx *bbolt.Tx, stream, group uint32, reads []bool) error {
 		}
 		key := ledgerKey(group, partition)
 		l := ledger.New(int64(events.Sequence()))
-		if err := tx.Bucket(ledgersBucket).Put(key, encodeLedger(key, 0, l)); err != nil {
+		if err := tx.Bucket(ledgersBucket).Put(key, encodeLedger(key, &ledgerState{ledger: l})); err != nil {
 			return err
 		}
 	}

@@ -1,10 +1,8 @@
 package filestore_test
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -14,6 +12,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/filestore"
+	"go.etcd.io/bbolt"
 )
 
 // After the end of the process, its leases end at once. They cost no attempt, but their events are suspects after the second time.
@@ -61,18 +60,16 @@ func TestLeasesAfterClose(t *testing.T) {
 	s.fill(0, 3)
 	d := s.takes(2, "1/1", "2/1")
 	s.must(s.Close())
-	for _, file := range []string{"claims-0.log", "claims-1.log"} {
-		if info, err := os.Stat(filepath.Join(s.Dir(), file)); err != nil || info.Size() > 0 {
-			t.Fatalf("%s has %v bytes after Close (%v)", file, info.Size(), err)
-		}
+	if size := s.leaseLogSize(); size > 0 {
+		t.Fatalf("the lease log has %d bytes after Close", size)
 	}
 	s = openStore(t, s.Dir(), s.clock)
 	s.must(s.ack(d[1]))
 	s.takes(9, "1/1", "3/1")
 }
 
-// If the claims log is damaged somewhere, only the claims after that place are lost.
-func TestTornClaimsLog(t *testing.T) {
+// If the lease log is damaged somewhere, only the leases after that place are lost.
+func TestTornLeaseLog(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{})
 	s.fill(0, 4)
@@ -80,7 +77,7 @@ func TestTornClaimsLog(t *testing.T) {
 		s.takes(1, fmt.Sprintf("%d/1", i+1))
 	}
 	s.Abandon()
-	path := filepath.Join(s.Dir(), "claims-0.log")
+	path := filepath.Join(s.Dir(), "leases.log")
 	intact, err := os.ReadFile(path)
 	s.must(err)
 	for _, damage := range []func(b []byte, at int) []byte{
@@ -90,27 +87,27 @@ func TestTornClaimsLog(t *testing.T) {
 		before := -1
 		for at := 0; at < len(intact); at += 9 {
 			s.must(os.WriteFile(path, damage(append([]byte(nil), intact...), at), 0o600))
-			kept := s.countKeptClaims()
+			kept := s.countKeptLeases(s.Dir())
 			if kept > 3 || kept < before {
-				t.Fatalf("%d claims were kept of a log torn at %d of %d, %d of one torn before", kept, at, len(intact), before)
+				t.Fatalf("%d leases were kept of a log torn at %d of %d, %d of one torn before", kept, at, len(intact), before)
 			}
 			before = kept
 		}
 		if before != 2 {
-			t.Fatalf("%d claims were kept of a log torn at its end", before)
+			t.Fatalf("%d leases were kept of a log torn at its end", before)
 		}
 	}
 	s.must(os.WriteFile(path, intact, 0o600))
-	if kept := s.countKeptClaims(); kept != 3 {
-		t.Fatalf("%d claims were kept of an intact log", kept)
+	if kept := s.countKeptLeases(s.Dir()); kept != 3 {
+		t.Fatalf("%d leases were kept of an intact log", kept)
 	}
 }
 
-// countKeptClaims opens a copy of the directory, and counts the events that were fetched before.
-func (s *testStore) countKeptClaims() int {
+// countKeptLeases opens a copy of the directory, and counts the events that were fetched before.
+func (s *testStore) countKeptLeases(original string) int {
 	s.Helper()
 	dir := filepath.Join(s.TempDir(), "copy")
-	s.must(os.CopyFS(dir, os.DirFS(s.Dir())))
+	s.must(os.CopyFS(dir, os.DirFS(original)))
 	c := openStore(s.T, dir, s.clock)
 	defer c.Close()
 	c.has(0, 4)
@@ -119,80 +116,89 @@ func (s *testStore) countKeptClaims() int {
 	return len(pending)
 }
 
-func TestNewerClaimsLog(t *testing.T) {
-	t.Parallel()
-	s := newStore(t, 1, rheo.GroupConfig{})
-	s.fill(0, 1)
-	s.takes(1, "1/1")
-	s.Abandon()
-	path := filepath.Join(s.Dir(), "claims-0.log")
-	b, err := os.ReadFile(path)
+func (s *testStore) leaseLogSize() int64 {
+	s.Helper()
+	info, err := os.Stat(filepath.Join(s.Dir(), "leases.log"))
 	s.must(err)
-	const header = 44
-	binary.LittleEndian.PutUint32(b[8:], 9)
-	binary.LittleEndian.PutUint32(b[header:], crc32.Checksum(b[:header], crc32.MakeTable(crc32.Castagnoli)))
-	s.must(os.WriteFile(path, b, 0o600))
-	refused(t, s.Dir(), rheo.ErrRefused, path, "format 9", newerVersion)
+	return info.Size()
 }
 
-// The log changes between its files without losing a claim, and stays small.
-func TestClaimsLogTakesTurns(t *testing.T) {
+// A commit begins the log again, so it must take along the leases of all groups. What is left of the old records no longer counts.
+func TestCommitEndsLeaseLog(t *testing.T) {
 	t.Parallel()
-	const events = 200
+	s := newStore(t, 2, rheo.GroupConfig{})
+	s.fill(0, 3)
+	first := s.takes(1, "1/1")
+	second := s.takes(1, "2/1")
+	s.must(s.ack(second...))
+	s = s.crash()
+	s.must(s.ack(first...))
+	third := s.takes(9, "3/1")
+	s.must(s.EnsureStream(t.Context(), "t", rheo.StreamConfig{}))
+	s = s.crash()
+	s.must(s.ack(third...))
+}
+
+// Fetches and renewals need no commit until the log is full. It stays small, and loses no lease.
+func TestFullLeaseLog(t *testing.T) {
+	t.Parallel()
+	const events = 600
 	s := newStore(t, 1, rheo.GroupConfig{})
 	s.fill(0, events)
-	s.LimitClaims(500)
+	commits := 0
+	s.OnCommit(func(tx *bbolt.Tx) error {
+		commits++
+		return tx.Commit()
+	})
 	var all []*rheo.Delivery
 	for i := range events {
 		all = append(all, s.takes(1, fmt.Sprintf("%d/1", i+1))...)
-		if i%50 == 49 {
-			s = s.crash()
-			s.LimitClaims(500)
-			s.must(s.renew(time.Hour, all...)) // it works only if the store knows all claims
-		}
+		s.must(s.renew(time.Hour, all[i]))
 	}
-	s.must(s.EnsureStream(t.Context(), "t", rheo.StreamConfig{})) // its commit comes after the last checkpoint
-	for _, file := range []string{"claims-0.log", "claims-1.log"} {
-		info, err := os.Stat(filepath.Join(s.Dir(), file))
-		s.must(err)
-		if info.Size() > 10_000 {
-			t.Fatalf("%s has %d bytes", file, info.Size())
-		}
+	if commits == 0 || commits > events/10 {
+		t.Errorf("%d fetches and renewals have made %d commits, want a few", events, commits)
 	}
+	if size := s.leaseLogSize(); size > filestore.MaxLeaseLog*11/10 {
+		t.Errorf("the lease log has %d bytes", size)
+	}
+	s = s.crash()
+	s.must(s.ack(all...)) // it works only if the store knows all leases
 }
 
 // shortFile writes only half of the bytes if the disk is full.
 type shortFile struct {
-	filestore.ClaimsFile
+	filestore.LogFile
 	full *bool
 }
 
 func (f shortFile) WriteAt(b []byte, offset int64) (int, error) {
 	if !*f.full {
-		return f.ClaimsFile.WriteAt(b, offset)
+		return f.LogFile.WriteAt(b, offset)
 	}
-	n, err := f.ClaimsFile.WriteAt(b[:len(b)/2], offset)
+	n, err := f.LogFile.WriteAt(b[:len(b)/2], offset)
 	return n, errors.Join(err, syscall.ENOSPC)
 }
 
-// If the claims log cannot be written, a fetch delivers nothing and does not count. When there is space again, fetches find
-// everything as before.
-func TestClaimsLogWithoutSpace(t *testing.T) {
+// If the lease log cannot be written, the database takes the leases. If that fails, too, a fetch delivers nothing and does not count.
+func TestLeaseLogWithoutSpace(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{})
 	s.fill(0, 3)
 	full := false
-	s.OnClaims(func(f filestore.ClaimsFile) filestore.ClaimsFile { return shortFile{f, &full} })
-	s.takes(1, "1/1")
+	s.OnLeaseLog(func(f filestore.LogFile) filestore.LogFile { return shortFile{f, &full} })
+	d := s.takes(1, "1/1")
 	full = true
+	d = append(d, s.takes(1, "2/1")...)
+	s.failCommits(syscall.ENOSPC)
 	for range 10 {
 		_, err := s.tryFetch(9)
 		s.fails(err, rheo.ErrUnavailable)
 		s.fails(err, syscall.ENOSPC)
 	}
 	full = false
-	s.takes(1, "2/1")
-	s.takes(1, "3/1")
+	d = append(d, s.takes(1, "3/1")...)
+	s = s.crash()
+	s.must(s.renew(time.Minute, d...))
 	s = s.crash()
 	s.takes(9, "1/1", "2/1", "3/1") // none is a suspect
 }
