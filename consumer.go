@@ -36,8 +36,8 @@ type ConsumerOptions struct {
 	// LeaseDuration is the time after which other processes get the events of this one, if it is killed or cut off. It does not limit
 	// handlers, because the consumer renews its leases. Keep it well above the time of a commit. Default: 15s.
 	LeaseDuration time.Duration
-	// RateLimit is the largest number of events that this process handles in a second, retries included. Set it if the handler calls a
-	// service with a quota. It can be less than 1. The events of a tenth of a second may come together. Default: no limit.
+	// RateLimit is the largest number of events that this process handles in a second, retries included. It can be less than 1. The events
+	// of a tenth of a second may come together. For a quota of all processes, set [GroupConfig].Rate instead. Default: no limit.
 	RateLimit float64
 	// IgnoreOutages keeps the consumer calling the handler when many events fail in a row. Set it if that is normal for your handler.
 	// Otherwise, after 20 failed events in a row, the consumer holds back what they have in common: a key, a type or everything. It goes

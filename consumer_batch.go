@@ -125,7 +125,7 @@ func (r *consumerRun) beginBatch(leases []*heldLease, cancel context.CancelCause
 	}
 	for i, l := range leases {
 		switch {
-		case l.isBlocked(), r.holds.mustWait(l):
+		case l.isBlocked(), r.holds.mustWait(l), r.limits.mustWait(l):
 			r.settler.releaseUnstarted(leases[i : i+1])
 			loseOne(errBlocked)
 		case l.beginWork(loseOne):

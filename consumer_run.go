@@ -33,6 +33,8 @@ func newConsumerRun(r *run, c *Consumer, o *ConsumerOptions) *consumerRun {
 		overtime: &overtimeError{limit: o.HandlerTimeout}, gaveUp: make(chan struct{}),
 		queue: make(chan []*heldLease, o.MaxInFlight), demand: newDemand(o, r.wakeups.room, &r.pace),
 	}
+	r.limits.demand = cr.demand
+	r.limits.batchWait = o.BatchWait
 	if o.RateLimit > 0 {
 		r.rate.perSecond = o.RateLimit
 		// If events piled up while the handlers are stuck, they would all be handled at once afterwards.
@@ -122,7 +124,7 @@ func (r *consumerRun) dispatch(batches [][]*heldLease) {
 // it.
 func (r *consumerRun) handleInOrder(w *worker, leases []*heldLease) {
 	for i, l := range leases {
-		if r.isStopping() || l.isBlocked() || r.holds.mustWait(l) {
+		if r.isStopping() || l.isBlocked() || r.holds.mustWait(l) || r.limits.mustWait(l) {
 			r.settler.releaseUnstarted(leases[i:])
 			return
 		}

@@ -31,6 +31,13 @@ type GroupConfig struct {
 	// MaxPerKey limits how many events with the same key are handled at the same time, in all processes together. So one customer cannot
 	// keep all handlers busy. It needs [OrderingNone]. If it is -1, there is no limit. Default: no limit.
 	MaxPerKey int `json:"max_per_key,omitempty"`
+	// Rate limits how many events the handlers of all processes get together, retries included. Set it if the handler calls a service with a
+	// quota. Keys then take turns, so a small customer does not wait for the backlog of a large one. An event that waits occupies no handler and
+	// loses no attempt. Default: no limit.
+	Rate Rate `json:"rate,omitzero"`
+	// RatePerKey is the same for each key. Events without a key are free. With [OrderingPartition], a key that waits stops its partition.
+	// Default: no limit.
+	RatePerKey Rate `json:"rate_per_key,omitzero"`
 	// MaxAttempts makes an event a dead letter after this many attempts that have failed. If the process ends before the handler does,
 	// that is no attempt. But if it ends each time, the event becomes a dead letter, too. If it is -1, there is no limit. Default: 25, which
 	// takes 10 to 13 hours.
@@ -105,6 +112,8 @@ type GroupInfo struct {
 	// Holds says what the consumers of all processes hold back because it fails. It is a few seconds old, and empty if the store is no
 	// [HoldKeeper].
 	Holds []Hold `json:"holds,omitempty"`
+	// HasLimits is true if the group has a rate, or if a key may be paused or throttled. [Group.Limits] says what waits.
+	HasLimits bool `json:"has_limits,omitempty"`
 	// Idle is the time since a consumer of the group last reported that it runs. While one runs, it is at most a few minutes.
 	Idle time.Duration `json:"idle"`
 	// HasConsumers is true if a consumer has reported in the last two minutes. A store that is not part of Rheo may leave it false.
@@ -152,7 +161,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err := g.checkCall(ctx); err != nil {
 		return err
 	}
-	if err := c.checkLimits(); err != nil {
+	if err := cmp.Or(c.checkLimits(), g.checkRates(&c)); err != nil {
 		return err
 	}
 	start := c.Start
@@ -182,7 +191,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		g.logCreation(ctx, start, &stream, after)
 	}
 	logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c))
-	return nil
+	return g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey)
 }
 
 // changeConfig makes a call that may change the configuration, and logs what it changes.

@@ -19,6 +19,7 @@ import (
 //   - [Reject]: the event becomes a dead letter at once.
 //   - [RetryAfter]: the event is delivered again after the time that you choose.
 //   - [Release]: the same, but this attempt does not count.
+//   - [Throttle]: the same, and all events with its key wait, too.
 //   - [Continue]: a part of the work is done. The event is delivered again, with the progress that you have stored.
 //
 // If a handler panics or calls runtime.Goexit, the event is retried. An event may be delivered more than once, for example after a crash, so a handler
@@ -149,10 +150,11 @@ func retryForNewerVersion(d *Delivery, err error) error {
 
 // outcomeError is the error of a handler that asks for an outcome.
 type outcomeError struct {
-	outcome  store.Outcome
-	delay    time.Duration
-	cause    error   // nil only for Release
-	progress *string // nil except for Continue
+	outcome    store.Outcome
+	delay      time.Duration
+	cause      error   // nil only for Release
+	progress   *string // nil except for Continue
+	isThrottle bool    // the whole key must wait for the delay
 }
 
 func (e *outcomeError) Error() string {
@@ -204,6 +206,7 @@ type decision struct {
 	isQuiet    bool // the log has said before that everything fails
 	continues  bool // the handler has returned [Continue], with this progress
 	progress   string
+	isThrottle bool // the whole key must wait for the delay, and the store does not know that yet
 }
 
 // comesAgain reports whether the event will be delivered again.
@@ -229,6 +232,7 @@ func decisionFor(err error, l *heldLease, retry backoff) decision {
 			return decisionToContinue(l, *asked.progress)
 		}
 		d.outcome, d.delay = asked.outcome, asked.delay
+		d.isThrottle = asked.isThrottle
 		return d
 	}
 	d.delay, d.isOwnDelay = retry.delay(l.event.Attempt), true

@@ -20,9 +20,14 @@ func (g *Group) Pause(ctx context.Context, reason string, until time.Time) error
 	return g.wrapError("pause", err)
 }
 
-// Resume ends a pause. If the group is not paused, it does nothing.
+// Resume ends a pause, and a wait of the whole group that a handler has asked for with [Throttle]. If there is neither, it does nothing. Paused
+// keys stay paused.
 func (g *Group) Resume(ctx context.Context) error {
-	return g.wrapError("resume", g.storePause(ctx, "", time.Time{}))
+	err := g.storePause(ctx, "", time.Time{})
+	if err == nil {
+		err = g.endThrottle(ctx)
+	}
+	return g.wrapError("resume", err)
 }
 
 func (g *Group) storePause(ctx context.Context, reason string, until time.Time) error {

@@ -1,6 +1,7 @@
 package rheo
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -14,6 +15,8 @@ import (
 //
 // The events are spread evenly, so 100 a minute is one every 0.6 seconds, and idle time earns no credit. A period can have more events than the rate
 // says: at most those of a quarter of a second, rounded up.
+//
+// In [GroupConfig], the zero value keeps the rate that the group has. To remove a rate, set Events to -1.
 type Rate struct {
 	// Events is 1 to 1,000,000,000.
 	Events int `json:"events"`
@@ -78,5 +81,36 @@ func (r Rate) check(field string) error {
 	return nil
 }
 
-// Throttle delivers the event again after delay, without counting the attempt. Return it from a handler if a service says that it gets too many requests.
-func Throttle(delay time.Duration) error { return Release(delay) }
+// checkRates returns what is wrong with the rates of a configuration for this group.
+func (g *Group) checkRates(c *GroupConfig) error {
+	if err := c.Rate.check("GroupConfig.Rate"); err != nil {
+		return err
+	}
+	if err := c.RatePerKey.check("GroupConfig.RatePerKey"); err != nil {
+		return err
+	}
+	if c.Rate.Events <= 0 && c.RatePerKey.Events <= 0 {
+		return nil
+	}
+	return g.newLimitRecords("").checkStore()
+}
+
+// followRateChange lets the keys go on that wait for their time under an earlier RatePerKey.
+func (g *Group) followRateChange(ctx context.Context, before, after Rate) error {
+	if before == (Rate{}) || before == after {
+		return nil
+	}
+	if err := g.openKeys(ctx, nil); err != nil {
+		return fmt.Errorf("%w: RatePerKey is changed, but keys that wait may follow it only after %v: %w", ErrAmbiguous, maxClosedTime, err)
+	}
+	return nil
+}
+
+// Throttle tells all processes to deliver no event with the key of this one until delay is over. If the event has no key, the whole group waits. Return it
+// from a handler if a service says that it gets too many requests. The event comes again afterwards, and the attempt does not count.
+//
+// Handlers that work already go on, and other processes may still begin events that they have fetched before. A shorter delay does not replace a longer
+// one. To end the wait early, call [Group.ResumeKey], or [Group.Resume] for the group. If the store is no [store.LimitKeeper], Throttle is like [Release].
+func Throttle(delay time.Duration) error {
+	return &outcomeError{outcome: store.Release, delay: min(max(delay, 0), store.MaxDelay), isThrottle: true}
+}

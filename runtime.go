@@ -46,6 +46,7 @@ type run struct {
 	settler   *settler
 	renewer   *renewer
 	holds     *holder // nil if the run holds nothing back
+	limits    *limiter
 	wakeups   wakeups
 	pace      pace
 	isWaiting atomic.Bool // for events
@@ -80,6 +81,7 @@ func newRun(ctx context.Context, g *Group, h *health, maxInFlight int, leaseDura
 	r.looks = storeCalls{run: r, operation: "store.find_due"}
 	r.outage.run = r
 	r.settler = newSettler(r)
+	r.limits = newLimiter(r)
 	r.renewer = newRenewer(r, cmp.Or(leaseDuration, r.client.store.Capabilities().Timing.LeaseDuration, 15*time.Second))
 	return ctx, r
 }

@@ -66,8 +66,11 @@ func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*De
 	deliveries, report, err := r.client.store.Fetch(ctx, store.FetchRequest{
 		Stream: r.group.stream.name, Group: r.group.name, GroupID: r.groupID, Consumer: r.client.process,
 		Partitions: r.partitions, Max: limit, LeaseDuration: r.renewer.duration, Alone: alone, Where: where, StoredFilter: true,
-		MaxBytes: maxBytes,
+		MaxBytes: maxBytes, Turns: r.limits.describeTurns(limit, alone),
 	})
+	if err == nil {
+		r.limits.noteFetch(limit, len(deliveries), &report)
+	}
 	r.keyWaits.Store(report.KeyWaits)
 	if report.KeyWaits && r.leases.len() < held { // the key may have become free while the reply was under way
 		trySend(r.wakeups.events)

@@ -29,6 +29,7 @@ type heldLease struct {
 	// storedText has the last error and the progress, as the store has returned them; see joinProgress.
 	storedText string
 	marked     leaseContext // see markContext
+	permit     permit       // while the group has limits
 
 	// isTry is true if the event is held back. If a handler gets it all the same, that is to see whether it works again.
 	isTry atomic.Bool

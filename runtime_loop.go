@@ -21,8 +21,8 @@ type dispatcher interface {
 }
 
 // fetchLoop decides when a run fetches. It asks what to do next, does it, and waits, and only [run.wait] waits. So no rule can
-// suspend another one by accident. The rules for failing events are in package holds, and those for crashes in package suspects.
-// docs/design/consumers.md has a picture.
+// suspend another one by accident. The rules for failing events are in package holds, those for crashes in package suspects, and those for
+// rates in package rates. docs/design/consumers.md has a picture.
 type fetchLoop struct {
 	*run
 	to   dispatcher
@@ -42,7 +42,8 @@ func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
 	defer stopHints()
 	defer r.isolation.stop()
 	defer r.holds.stop(ctx)
-	l := &fetchLoop{run: r, to: to, poll: pollInterval(r.client.store)}
+	defer r.limits.stop()
+	l := &fetchLoop{run: r, to: r.limits.start(to), poll: pollInterval(r.client.store)}
 	if _, ok := r.client.ownStore.(store.DueFinder); ok {
 		l.poll = 24 * time.Hour // the client looks for all groups together
 	}
@@ -63,8 +64,11 @@ func (l *fetchLoop) takeStep(ctx context.Context) (*waitFor, error) {
 	l.lookAtGroup(ctx)
 	isolation, mayFetch := l.isolation.next(l.to)
 	held := l.holds.takeStep(ctx, l.to, mayFetch && isolation.Action == suspects.Work)
+	err := l.limits.takeStep(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var next *waitFor
-	var err error
 	switch {
 	case isolation.Action == suspects.Wait:
 		next = &waitFor{room: true}
@@ -79,6 +83,7 @@ func (l *fetchLoop) takeStep(ctx context.Context) (*waitFor, error) {
 	if next != nil {
 		next.endBy(isolation.Until)
 		next.endBy(held.until)
+		next.endBy(l.limits.nextStep())
 		next.room = next.room || held.inTrouble // a try or a woken event may have ended
 	}
 	return next, err
@@ -98,7 +103,10 @@ func (l *fetchLoop) fetchIfDue(ctx context.Context, pace holds.Pace) (*waitFor, 
 		}
 		l.emptyAt = time.Time{}
 	}
-	wanted := min(l.to.countWanted(), l.rate.maxFetch())
+	wanted, err := l.limits.limitFetch(ctx, min(l.to.countWanted(), l.rate.maxFetch()))
+	if err != nil {
+		return nil, err
+	}
 	if wanted == 0 || l.renewer.isBehind() {
 		return &waitFor{room: true}, nil
 	}

@@ -42,6 +42,7 @@ const (
 	settlingCall
 	renewCall
 	lookCall
+	limitCall
 	callKinds
 )
 

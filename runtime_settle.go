@@ -104,6 +104,7 @@ func (s *settler) submitBatch(batch ...pendingSettle) {
 		return
 	}
 	s.run.holds.recordResults(batch)
+	s.run.limits.throttles.noteAsked(batch)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range batch {
@@ -176,6 +177,7 @@ func (s *settler) settleBatch(ctx context.Context, batch []pendingSettle) {
 	if len(batch) == 0 {
 		return
 	}
+	s.run.limits.saveThrottles(ctx, batch)
 	keepOrder(batch)
 	s.callStore(ctx, batch)
 	var failed, refused []pendingSettle

@@ -158,6 +158,8 @@ type FetchRequest struct {
 	// OpenFirst gives new events only the places that other due events leave, even while many events wait. Package rheocopy needs it to get the
 	// events that it has replayed. Consumers leave it false, so that waiting events cannot starve new ones.
 	OpenFirst bool `json:",omitzero"`
+	// Turns makes keys take turns. Consumers set it while the group has limits, and only if the store is a [LimitKeeper].
+	Turns *Turns `json:",omitzero"`
 }
 
 // FetchReport says what a fetch has found besides the events that it returns.
@@ -190,6 +192,8 @@ type FetchReport struct {
 	IsShared bool
 	// IsNearEnd is true if the fetch has got events that were delivered before, and no new ones are left. The consumer then takes no supply.
 	IsNearEnd bool
+	// Limits has the limits of the group. A [LimitKeeper] sets it, also if the fetch finds nothing.
+	Limits Limits `json:",omitzero"`
 }
 
 // DeadRange has events in a row that have become dead letters for the same reason.
@@ -252,7 +256,7 @@ type RepairRequest struct {
 	// Ranges selects events by their partition. The ranges of a partition are sorted and do not touch each other. If the map is
 	// nil, all events are selected.
 	Ranges map[int][]Range
-	// Keys is only for [Wake]. If it is not empty, only the events with these keys need to be woken. The store may wake a few others, too.
+	// Keys is only for [Wake] and [OpenKeys]. If it is not empty, only the events with these keys need to be woken. The store may wake a few others, too.
 	Keys []string `json:",omitzero"`
 }
 

@@ -52,6 +52,8 @@ func formatValue(value reflect.Value) string {
 		return formatDuration(time.Duration(value.Int()))
 	case value.Kind() == reflect.String:
 		return value.String()
+	case value.Type().Implements(reflect.TypeFor[fmt.Stringer]()):
+		return fmt.Sprint(value)
 	}
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)

@@ -138,7 +138,7 @@ func (f *fetch) selectEvents(ctx context.Context, config *config, rows []Row) er
 		return nil
 	}
 	sortRanges(ranges)
-	selections, err := f.storage.Select(ctx, storekit.FilterOf(f.request, config.where), ranges, f.request.Max)
+	selections, err := f.storage.Select(ctx, storekit.FilterOf(f.request, config.where), ranges, f.request.CountWantedNew())
 	if err != nil {
 		return err
 	}

@@ -112,6 +112,7 @@ type config struct {
 	ordering rheo.Ordering
 	settings storekit.Group
 	where    []store.Predicate
+	limits   store.Limits
 }
 
 // EncodeConfig returns the configuration of a group for a [Snapshot].
@@ -137,7 +138,7 @@ func (m *memory) useConfig(encoded string) (*config, error) {
 		return nil, fmt.Errorf("%w: cannot decode the configuration of the group: %v", rheo.ErrRefused, err) //nolint:errorlint // an error has one kind
 	}
 	c := &config{
-		encoded: encoded, pause: stored.Pause, ordering: stored.Ordering, where: where,
+		encoded: encoded, pause: stored.Pause, ordering: stored.Ordering, where: where, limits: stored.Limits(),
 		settings: storekit.NewGroup(m.options.Name, m.options.Partitions, stored.GroupConfig),
 	}
 	m.config.Store(c)

@@ -19,7 +19,9 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 			return nil, err
 		}
 		f := &fetch{Group: g, request: r, report: &report}
-		if err := f.leaseEvents(ctx); err != nil || f.batch == nil {
+		err := f.leaseEvents(ctx)
+		report.Limits = g.config.Load().limits
+		if err != nil || f.batch == nil {
 			return nil, err
 		}
 		deliveries, err := f.finishBatch(ctx)

@@ -71,8 +71,11 @@ func (g *Group) leasesNew() bool {
 	return g.leaser != nil && c.encoded != "" && c.takesAllInOrder() && g.leaser.LeasesNew()
 }
 
-// mayLeaseNew reports whether the fetch may leave the decision to the database.
+// mayLeaseNew reports whether the fetch may leave the decision to the database, which knows nothing of the turns of keys.
 func (f *fetch) mayLeaseNew(partitions []int) bool {
+	if f.request.Turns != nil {
+		return false
+	}
 	return f.leasesNew() && !f.request.Alone && len(partitions) <= MaxDue && !f.hasFilter(f.config.Load())
 }
 

@@ -77,6 +77,9 @@ func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.
 		return storekit.Repaired{}, err
 	}
 	c.Ledger = c.Ledger.Clone()
+	if r.Action == store.OpenKeys {
+		return storekit.OpenKeys(ctx, c.Ledger, rows, r.Keys, ranges, s.now)
+	}
 	if r.Action == store.Wake && len(r.Keys) > 0 {
 		return storekit.WakeKeys(ctx, c.Ledger, rows, r.Keys, ranges)
 	}

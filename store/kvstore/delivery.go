@@ -58,7 +58,7 @@ func (s *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Sn
 }
 
 func (g *group) readSnapshot(q *delivery.Query) delivery.Snapshot {
-	s := delivery.Snapshot{Now: g.tx.now, Config: delivery.EncodeConfig(g.Config.GroupConfig, g.Pause)}
+	s := delivery.Snapshot{Now: g.tx.now, Config: g.Config.AddAnnounced(delivery.EncodeConfig(g.Config.GroupConfig, g.Pause))}
 	for p := range q.InTurn() {
 		row := delivery.Row{Partition: p, Ledger: ledger.New(0)}
 		if !q.Resets {

@@ -22,6 +22,8 @@ import (
 //	GROUP/ledgers/P              a ledger
 //	GROUP/dead/P/N               a dead letter, without its event
 //	GROUP/waiting/P/SET/...      the rows of waiting events, sorted in three ways
+//	GROUP/limits/ID              a record of store.LimitKeeper
+//	GROUP/expiries/...           the IDs of these records, by their expiry
 //	deleted/PREFIX               a prefix whose keys are still to be removed
 //
 // Prefixes are random, so that a new stream or group never sees the keys of a deleted one with the same name.

@@ -68,6 +68,7 @@ type backend interface {
 	rheo.Store
 	rheo.Reorderer
 	rheo.HoldKeeper
+	store.LimitKeeper
 	store.Notifier
 }
 

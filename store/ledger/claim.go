@@ -182,6 +182,8 @@ type fetch struct {
 	floor    int64 // an ordered claim stops here, because the event is in a row
 	turns    *turns
 	keys     *keyCount
+	// onlyOpens makes new events available, in place of leasing them.
+	onlyOpens bool
 	Claimed
 }
 
@@ -339,6 +341,10 @@ func (l *Ledger) passTo(to int64) int64 {
 
 // offerRange leases as many events of the range as the fetch may still have.
 func (f *fetch) offerRange(l *Ledger, r Range) {
+	if f.onlyOpens {
+		f.openRange(l, r)
+		return
+	}
 	if f.keys != nil && !f.keys.Late {
 		f.offerByKey(l, r)
 		return

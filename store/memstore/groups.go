@@ -27,6 +27,7 @@ type group struct {
 	mu     sync.Mutex
 	config settings.Group
 	seenAt time.Time // when a consumer was last heard of
+	limits map[int64]store.LimitRecord
 }
 
 func (g *group) encodedConfig() string {

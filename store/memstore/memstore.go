@@ -28,6 +28,7 @@ type backend interface {
 	rheo.Reorderer
 	rheo.HoldKeeper
 	rheo.LastDeadLetterReader
+	store.LimitKeeper
 	rheo.Scheduler
 	store.Notifier
 }

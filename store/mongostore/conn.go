@@ -29,6 +29,7 @@ type collections struct {
 	log         *mongo.Collection // commits
 	scheduled   *mongo.Collection
 	waiting     *mongo.Collection // rows of events that wait
+	limits      *mongo.Collection // records of store.LimitKeeper
 	deletions   *mongo.Collection // streams and groups that are deleted, until all of their documents are
 }
 
@@ -50,6 +51,7 @@ func collectionsOf(database *mongo.Database, prefix string) collections {
 		log:         named("log"),
 		scheduled:   named("scheduled"),
 		waiting:     named("waiting"),
+		limits:      named("limits"),
 		deletions:   named("deletions"),
 	}
 }

@@ -156,6 +156,9 @@ func (m *mongoStore) removeGroup(ctx context.Context, d *deletion) error {
 	if _, err := m.collections.deadLetters.DeleteMany(ctx, bson.D{{Key: "ledger", Value: ofGroup}}); err != nil { // also pages that no ledger names
 		return m.writeError(ctx, err)
 	}
+	if _, err := m.collections.limits.DeleteMany(ctx, bson.D{{Key: "_id", Value: ofGroup}}); err != nil {
+		return m.writeError(ctx, err)
+	}
 	return m.endDeletion(ctx, d)
 }
 

@@ -32,7 +32,7 @@ func (m *mongoStore) newStorage(g *group) *groupStorage {
 func (g *group) encodeConfig() string {
 	config := g.config.GroupConfig
 	config.Revision = 0
-	return delivery.EncodeConfig(config, storekit.Pause{})
+	return g.config.AddAnnounced(delivery.EncodeConfig(config, storekit.Pause{}))
 }
 
 // hashConfig returns the value for ledgerDocument.Config.

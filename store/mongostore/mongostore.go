@@ -97,6 +97,7 @@ type backend interface {
 	rheo.HoldKeeper
 	rheo.LastDeadLetterReader
 	rheo.Surveyor
+	store.LimitKeeper
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder

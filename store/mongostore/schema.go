@@ -78,6 +78,7 @@ func indexesFor(o Options) []Index {
 		index("waiting", "sequences", "set", "to"),
 		index("waiting", "lanes", "lane", "set", "rank", "to"),
 		index("waiting", "turns", "head_of", "turn", "to"),
+		index("limits", "expires", "group", "expires"),
 	}
 	if o.PayloadIndex {
 		all = append(all, index("log", payloadIndex, "stream", "partition", "terms", "first"))

@@ -142,6 +142,7 @@ func (q *session) removeSomeRows(ctx context.Context, id int64) (isDone bool, er
 	for _, statement := range []string{
 		"remove-deleted-events", "remove-deleted-keys", "remove-deleted-kept", "remove-deleted-letters", "remove-deleted-scheduled",
 		"remove-deleted-time-marks",
+		"remove-deleted-limits",
 	} {
 		if n, err := q.exec(ctx, statement, id, limit); err != nil || n == limit {
 			return false, err

@@ -19,6 +19,7 @@ import (
 // group has what the calls of this process share of a group.
 type group struct {
 	id       int64
+	identity string
 	stream   *stream
 	name     string
 	delivery *delivery.Group
@@ -67,7 +68,7 @@ func (q *session) editGroupRow(ctx context.Context, row *groupRow, edit settings
 }
 
 func (m *mysqlStore) newGroup(s *stream, name string, row *groupRow) *group {
-	g := &group{id: row.id, stream: s, name: name}
+	g := &group{id: row.id, identity: row.identity(), stream: s, name: name}
 	g.delivery = m.NewGroup(&groupStorage{eventSource{s, m.pool}, g}, delivery.Options{
 		Name: name, ID: row.identity(), Partitions: s.partitions, Config: string(row.encoded), LateKeys: true, Appended: s.appended,
 		Clock: m.options.Clock,

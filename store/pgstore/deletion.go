@@ -105,6 +105,10 @@ func (p *pgStore) removeDeleted(ctx context.Context, stream *int64, steps int) e
 		return err
 	}
 	for _, id := range groups {
+		steps, err = p.removeDeletedLimits(ctx, id, steps)
+		if err != nil || steps == 0 {
+			return err
+		}
 		steps, err = p.removeRest(ctx, id, steps, p.sql("deleted_group"), p.sql("deleted_acked"), p.sql("deleted_dead_letters"))
 		if err != nil || steps == 0 {
 			return err

@@ -18,6 +18,7 @@ import (
 // group has what never changes of a group, and what this process knows about its progress.
 type group struct {
 	id       int64
+	identity string
 	stream   *stream
 	name     string
 	delivery *delivery.Group
@@ -101,8 +102,9 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 	if !found {
 		return nil, p.explainMissing(ctx, s, storekit.ErrNoGroup)
 	}
+	g.identity = storekit.Identity(createdAt, g.id)
 	g.delivery = p.NewGroup(&groupStorage{p, g}, delivery.Options{
-		Name: name, ID: storekit.Identity(createdAt, g.id), Partitions: s.partitions, Config: string(encoded), LateKeys: true, Appended: s.appended,
+		Name: name, ID: g.identity, Partitions: s.partitions, Config: string(encoded), LateKeys: true, Appended: s.appended,
 		Clock: p.options.Clock,
 	})
 	if cached, loaded := p.groups.LoadOrStore(key, g); loaded && cached.(*group).stream == s {

@@ -65,6 +65,7 @@ type backend interface {
 	rheo.Store
 	rheo.Reorderer
 	rheo.HoldKeeper
+	store.LimitKeeper
 	rheo.Scheduler
 	store.Notifier
 	store.GroupNotifier

@@ -100,7 +100,7 @@ func (rs *redisStore) completeDeletion(ctx context.Context, s *stream) error {
 			keys := []string{k.base + "deleted:" + s.deletion + ":" + strconv.Itoa(n), k.log}
 			for _, name := range some {
 				group := k.forGroup(name)
-				keys = append(keys, group.own()...)
+				keys = slices.Concat(keys, group.own(), k.limitKeys(name))
 			}
 			calls[p] = newCall(deleteKeysScript, keys, "")
 		}
@@ -168,7 +168,7 @@ func (rs *redisStore) completeGroupDeletion(ctx context.Context, s *stream, name
 	calls := make([]*call, len(s.partitions))
 	for p := range s.partitions {
 		k := s.partitions[p].forGroup(name)
-		calls[p] = newCall(deleteKeysScript, append([]string{k.base + "deleted:" + record.Deletion, k.log}, k.own()...), name)
+		calls[p] = newCall(deleteKeysScript, slices.Concat([]string{k.base + "deleted:" + record.Deletion, k.log}, k.own(), k.limitKeys(name)), name)
 	}
 	if _, err := rs.runSteps(ctx, calls); err != nil {
 		return err

@@ -103,6 +103,7 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 	args := []any{
 		r.Group, r.Consumer, f.token, r.Max - len(f.deliveries), ceilMillis(r.LeaseDuration), f.testTime(), formatBool(r.Alone),
 		formatBool(len(storekit.FilterOf(*r, f.group.where)) > 0), f.group.identity, f.group.filter, f.bytesLeft(), formatBool(r.OpenFirst),
+		formatTurns(r),
 	}
 	if selected != nil {
 		args = selected.appendTo(args)
@@ -174,8 +175,8 @@ func (f *fetch) readReply(partition int, reply any, selected *selection) (*fetch
 	if len(list) < parts {
 		return nil, fetchScript.unexpectedReply()
 	}
-	if ordered, ok := list[len(list)-1].(string); ok {
-		f.report.Ordering = stricterOrdering(f.report.Ordering, ordered)
+	if err := f.addSettings(list[parts:]); err != nil {
+		return nil, err
 	}
 	expires, _ := list[0].(int64)
 	again, _ := list[1].([]any)

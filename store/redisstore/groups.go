@@ -175,6 +175,7 @@ func (rs *redisStore) completeGroup(ctx context.Context, g *group, encoded strin
 	for p := range calls {
 		k := &g.keys[p]
 		args := append(rs.groupArgs(g, g.record.Starts[p]), g.identity, g.filter, formatInt(time.UnixMicro(g.record.CreatedAt).UnixMilli()))
+		args = append(args, formatLimits(&g.record.Config))
 		calls[p] = newCall(createGroupScript, []string{k.meta, k.log, k.state}, args...)
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
@@ -312,6 +313,11 @@ func (rs *redisStore) changeGroup(ctx context.Context, g *group, wanted rheo.Gro
 
 // SetOrdering implements [rheo.Reorderer].
 func (rs *redisStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
+	return rs.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering))
+}
+
+// editGroup changes the document of a group. It always writes the partitions, because an earlier call may have been cut off.
+func (rs *redisStore) editGroup(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
 	s, err := rs.loadStream(ctx, stream, "")
 	if err != nil {
 		return err
@@ -325,7 +331,7 @@ func (rs *redisStore) SetOrdering(ctx context.Context, stream, name string, orde
 		if err != nil {
 			return err
 		}
-		config, err := settings.SetOrdering(ctx, ordering)(record.Config)
+		config, err := edit(record.Config)
 		if err != nil {
 			return err
 		}
@@ -341,7 +347,7 @@ func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config settin
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
 		k := &g.keys[p]
-		calls[p] = newCall(configureScript, []string{k.state, k.log, k.keys}, formatAttempts(c), formatOrder(c), digestFilter(&c.Filter), g.name)
+		calls[p] = newCall(configureScript, []string{k.state, k.log, k.keys}, formatAttempts(c), formatOrder(c), digestFilter(&c.Filter), g.name, formatLimits(&config))
 	}
 	if n, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		return false, errorAfter(n, rs.explainLoss(ctx, g.stream, g.name, err))

@@ -70,6 +70,7 @@ type backend interface {
 	rheo.HoldKeeper
 	rheo.LastDeadLetterReader
 	rheo.Surveyor
+	store.LimitKeeper
 	rheo.Scheduler
 	store.Notifier
 	store.DueFinder

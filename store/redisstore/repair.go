@@ -27,6 +27,9 @@ func (rs *redisStore) Repair(ctx context.Context, r store.RepairRequest) (int64,
 	if err != nil {
 		return 0, err
 	}
+	if r.Action == store.OpenKeys {
+		return rs.openKeys(ctx, g, r.Keys)
+	}
 	if r.Action == store.Wake && len(r.Keys) > 0 && r.Ranges == nil {
 		return rs.wakeKeys(ctx, g, r.Keys)
 	}

@@ -70,7 +70,7 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 		f.group = g
 	}
 	const beginningBytes = 64 // enough for the timestamp and a UUID
-	where, wanted, room := storekit.FilterOf(f.request, f.group.where), f.request.Max-len(f.deliveries), f.bytesLeft()
+	where, wanted, room := storekit.FilterOf(f.request, f.group.where), f.request.CountWantedNew()-len(f.deliveries), f.bytesLeft()
 	s := &selection{after: next.after, through: min(next.last, next.after+storekit.MaxSelected)}
 	p := part{f.group.stream, partition}
 	size := newPageSize()

@@ -48,12 +48,17 @@ func (rs *redisStore) wakeKeys(ctx context.Context, g *group, keys []string) (co
 	return count, nil
 }
 
-// digestKeys returns what key_digest.lua makes of the keys, in order, as arguments of a script.
+// digestKey returns what key_digest.lua makes of a key.
+func digestKey(key string) string {
+	sum := sha1.Sum([]byte(key)) //nolint:gosec // it only finds a lane
+	return hex.EncodeToString(sum[:8])
+}
+
+// digestKeys returns the digests of the keys, in order, as arguments of a script.
 func digestKeys(keys []string) (digests []any) {
 	unique := make(map[string]bool)
 	for _, key := range keys {
-		sum := sha1.Sum([]byte(key)) //nolint:gosec // it only finds a lane
-		unique[hex.EncodeToString(sum[:8])] = true
+		unique[digestKey(key)] = true
 	}
 	for _, digest := range slices.Sorted(maps.Keys(unique)) {
 		digests = append(digests, digest)

@@ -18,6 +18,7 @@ type Group struct {
 	storekit.Pause
 	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
 	Holds      []ProcessHolds     `json:"holds,omitempty"`
+	Announced  Announced          `json:"announced,omitzero"`
 
 	document string
 }
@@ -110,6 +111,7 @@ func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
 	const longestSilence = 2 * time.Minute // consumers report each minute
 	info.Config = g.GroupConfig
 	info.LastChange = cloneChange(g.LastChange)
+	info.HasLimits = g.hasLimits(now)
 	g.AddTo(info, now)
 	for i := range g.Holds {
 		g.Holds[i].addTo(info, now)

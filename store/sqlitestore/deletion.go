@@ -94,7 +94,7 @@ func (c *removal) removeDeleted(ctx context.Context, maxSteps int) error {
 }
 
 func removeDeleted(ctx context.Context, tx *transaction) error {
-	for _, name := range []string{"remove-deleted-events", "remove-deleted-letters", "remove-deleted-scheduled"} {
+	for _, name := range []string{"remove-deleted-events", "remove-deleted-letters", "remove-deleted-scheduled", "remove-deleted-limits"} {
 		if n, err := tx.write(ctx, name, stepSize); err != nil || n == stepSize {
 			return err
 		}

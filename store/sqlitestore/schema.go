@@ -35,6 +35,9 @@ var migration7 string
 //go:embed migrations/0008_time_marks.sql
 var migration8 string
 
+//go:embed migrations/0009_limits.sql
+var migration9 string
+
 // migrations has all steps from an empty database to the schema of this version of Rheo. The first step makes version 1 of the
 // schema, and so on. Each step also records its version.
 var migrations = []struct{ name, text string }{
@@ -46,6 +49,7 @@ var migrations = []struct{ name, text string }{
 	{"0006_waiting", migration6},
 	{"0007_dead_letter_counts", migration7},
 	{"0008_time_marks", migration8},
+	{"0009_limits", migration9},
 }
 
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Of the options, only the

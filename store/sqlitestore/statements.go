@@ -9,6 +9,9 @@ import (
 //go:embed queries/groups.sql
 var groupQueries string
 
+//go:embed queries/limits.sql
+var limitQueries string
+
 //go:embed queries/log.sql
 var logQueries string
 
@@ -35,7 +38,10 @@ type statements map[string]string
 
 func newStatements(prefix string) statements {
 	s := make(statements)
-	for _, file := range []string{groupQueries, logQueries, retentionQueries, scheduleQueries, schemaQueries, timeMarkQueries, transactionQueries, waitingQueries} {
+	files := []string{
+		groupQueries, limitQueries, logQueries, retentionQueries, scheduleQueries, schemaQueries, timeMarkQueries, transactionQueries, waitingQueries,
+	}
+	for _, file := range files {
 		for _, section := range strings.Split(file, "-- name: ")[1:] {
 			name, text, _ := strings.Cut(section, "\n")
 			s[name] = addPrefix(prefix, strings.TrimSuffix(strings.TrimSpace(text), ";"))

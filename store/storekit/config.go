@@ -47,6 +47,17 @@ func mergeLimit[T ~int | ~int64](existing, wanted T) T {
 	return max(0, wanted)
 }
 
+// mergeRate is mergeLimit for a rate.
+func mergeRate(existing, wanted rheo.Rate) rheo.Rate {
+	switch {
+	case wanted.Events == 0:
+		return existing
+	case wanted.Events < 0:
+		return rheo.Rate{}
+	}
+	return wanted
+}
+
 // MergeGroupConfig returns the configuration of a group after EnsureGroup. Existing is nil if the group is new. Fields of wanted that are zero
 // keep their value, and all do if its Revision is not higher than the existing one. The start position of an existing group does not matter.
 // It returns [rheo.ErrConflict] if wanted would change the ordering.
@@ -70,6 +81,8 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 	if merged.MaxPerKey > 0 && merged.Ordering != rheo.OrderingNone {
 		return merged, fmt.Errorf("%w: the group exists with Ordering %v, which does not allow MaxPerKey; leave it out, or call Group.SetOrdering", rheo.ErrConflict, merged.Ordering)
 	}
+	merged.Rate = mergeRate(merged.Rate, wanted.Rate)
+	merged.RatePerKey = mergeRate(merged.RatePerKey, wanted.RatePerKey)
 	merged.MaxAttempts = cmp.Or(wanted.MaxAttempts, merged.MaxAttempts)
 	merged.MinRetryDelay = cmp.Or(wanted.MinRetryDelay, merged.MinRetryDelay)
 	merged.MaxRetryDelay = max(cmp.Or(wanted.MaxRetryDelay, merged.MaxRetryDelay), merged.MinRetryDelay)

@@ -104,7 +104,7 @@ func (f *Fetch) newClaim(log PartitionLog) ledger.Claim {
 		Consumer:    f.request.Consumer,
 		Now:         f.now.UnixMicro(),
 		Expires:     f.Expires().UnixMicro(),
-		Max:         f.missing,
+		Max:         f.countLeasable(),
 		First:       log.First,
 		High:        log.Last,
 		Selection:   log.Selection,

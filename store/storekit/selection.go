@@ -39,7 +39,7 @@ func (f *Fetch) SelectEvents(
 		return nil, nil
 	}
 	through := min(last, cursor+MaxSelected)
-	return Select(f.request.Where, cursor, through, f.missing, walk(cursor+1, through))
+	return Select(f.request.Where, cursor, through, f.countWantedNew(), walk(cursor+1, through))
 }
 
 // Select compares the events with after < sequence <= through with a filter, until it has as many as wanted.

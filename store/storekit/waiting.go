@@ -13,12 +13,13 @@ import (
 
 // NeedsRows reports whether a store with waiting rows must call [Fetch.ApplyWithRows] in place of [Fetch.Apply].
 func (f *Fetch) NeedsRows(l *ledger.Ledger) bool {
-	return waiting.IsNeeded(l, f.group.Ordered, f.group.NeedsKeys())
+	return f.takesTurns() || waiting.IsNeeded(l, f.group.Ordered, f.group.NeedsKeys())
 }
 
 // ApplyWithRows is [Fetch.Apply] for a ledger that may have rows. Store the write, unless it is nil, together with the ledger. After an error, the
 // ledger is of no use.
 func (f *Fetch) ApplyWithRows(ctx context.Context, l *ledger.Ledger, log PartitionLog, s waiting.Storage) (ledger.Claimed, *waiting.Write, error) {
+	s.Turns = f.describeTurns()
 	claimed, w, err := waiting.Claim(ctx, l, f.newClaim(log), s)
 	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits
 	return claimed, w, err

@@ -2,7 +2,6 @@ package storekit
 
 import (
 	"context"
-	"slices"
 
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -11,13 +10,8 @@ import (
 
 // WakeKeys is [RepairWithRows] for a [store.Wake] that names keys. After an error, the ledger is of no use.
 func WakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range) (Repaired, error) {
-	lanes := make([]int64, len(keys))
-	for i, key := range keys {
-		lanes[i] = int64(HashKey(key))
-	}
-	slices.Sort(lanes)
 	var woken int64
-	w, rest, err := waiting.EditLanes(ctx, l, source, slices.Compact(lanes), LedgerRanges(ranges), func(part []ledger.Range) {
+	w, rest, err := waiting.EditLanes(ctx, l, source, listLanes(keys), LedgerRanges(ranges), func(part []ledger.Range) {
 		woken = l.Wake(part)
 	})
 	return Repaired{Count: woken, Waiting: w, Rest: storeRanges(rest)}, err

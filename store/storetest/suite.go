@@ -177,6 +177,7 @@ func allGroups() []group {
 		{"fairness", fairnessCases()},
 		{"waiting", waitingCases()},
 		{"held", heldCases()},
+		{"limits", limitCases()},
 		{"replay", replayCases()},
 		{"pause", pauseCases()},
 		{"seek", seekCases()},

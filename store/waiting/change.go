@@ -19,6 +19,8 @@ type change struct {
 	lanes  map[int64]*lane
 	heads  *heads // or nil
 	loaded []Row  // what is in the ledger now
+	// parksInFront puts events that are due at once before the others of their lane.
+	parksInFront bool
 }
 
 // lane has what a change knows of a lane.
@@ -30,6 +32,7 @@ type lane struct {
 	isWhole  bool
 
 	isChanged, isServed bool
+	closedUntil         int64 // see Turns.Closed
 }
 
 func newChange(l *ledger.Ledger, source Source, now int64) *change {
@@ -47,6 +50,8 @@ func (l *lane) knowsHead() bool {
 func (l *lane) findTurn(now int64) int64 {
 	due, old := l.rows[0].Due, &l.oldHead
 	switch {
+	case l.closedUntil > 0:
+		return max(due, l.closedUntil)
 	case l.isServed:
 		return max(due, now, 1)
 	case old.Turn != 0 && (old.Turn <= now || old.Turn > old.Due):
@@ -146,6 +151,8 @@ func (c *change) findRank(r *Row) int64 {
 		return 0
 	case r.Due > 0:
 		return r.Due
+	case c.parksInFront:
+		return 0
 	}
 	return c.now
 }

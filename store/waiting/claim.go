@@ -23,6 +23,8 @@ type Storage struct {
 	Memory *Memory
 	// ReadKeys passes on the keys of the events in the ranges, as [ledger.Keys] has them. It leaves out events that the log does not have.
 	ReadKeys func(ctx context.Context, ranges []ledger.Range, receive func(sequence int64, key uint64)) error
+	// Turns is nil unless all keys must take turns.
+	Turns *Turns
 }
 
 // IsNeeded reports whether [Claim] may do more than [ledger.Ledger.Claim].
@@ -57,6 +59,8 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 		w, err = f.claimInOrder(ctx)
 	case f.sum.Unranked != 0:
 		w, err = f.rankPage(ctx)
+	case s.Turns != nil:
+		w, err = f.claimFromLanes(ctx)
 	default:
 		w, err = f.claimInTurns(ctx)
 	}
@@ -101,6 +105,7 @@ type fetch struct {
 	moved   int64 // how many events it has parked
 	// keyWaits says that a lane waits for an event in the ledger, and isBehindRow that an event in the ledger waits for a lane.
 	keyWaits, isBehindRow bool
+	hasClosed             bool // it has put off the turn of a lane
 }
 
 // claimInOrder is for a group that has had another ordering before. It loads the rows by sequence, and parks nothing.

@@ -29,7 +29,7 @@ func (f *fetch) loadDue(ctx context.Context) (err error) {
 		busy = f.findBusyKeys()
 	}
 	if isDue || f.sum.Count > 0 && f.sum.InOrder { // if these are all heads, the order needs no other read
-		if f.heads, err = f.storage.Memory.readHeads(ctx, f.source, f.sum, int(places)+len(busy)+len(f.lanes)+1); err != nil {
+		if f.heads, err = f.storage.Memory.readHeads(ctx, f.source, f.sum, int(places)+len(busy)+len(f.lanes)+f.countClosable()+1); err != nil {
 			return err
 		}
 	}
@@ -38,10 +38,13 @@ func (f *fetch) loadDue(ctx context.Context) (err error) {
 	}
 	var shares []share
 	for _, head := range f.dueHeads() {
+		if f.closeLane(head.Lane) {
+			continue
+		}
 		if room := f.findRoom(&head, busy[head.Lane]); room == 0 {
 			f.keyWaits = true
 		} else if int64(len(shares)) < places {
-			shares = append(shares, share{head.Lane, room, f.findLane(head.Lane)})
+			shares = append(shares, share{head.Lane, f.limitRoom(head.Lane, room), f.findLane(head.Lane)})
 		}
 	}
 	return f.loadShares(ctx, shares, places)
@@ -107,12 +110,14 @@ func (f *fetch) loadShares(ctx context.Context, shares []share, places int64) er
 		each := max(places/int64(len(shares)), 1)
 		shares = shares[:min(int64(len(shares)), places)]
 		var short []int64
+		var most int64
 		for _, s := range shares {
-			if !s.isWhole && (!s.knowsHead() || s.rows[0].len() <= min(each, s.room)) {
+			if wanted := min(each, s.room); !s.isWhole && (!s.knowsHead() || s.rows[0].len() <= wanted) {
 				short = append(short, s.id)
+				most = max(most, wanted)
 			}
 		}
-		if err := f.readLanes(ctx, short, int(each)+1); err != nil {
+		if err := f.readLanes(ctx, short, int(most)+1); err != nil {
 			return err
 		}
 		for i := range shares {

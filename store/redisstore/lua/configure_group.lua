@@ -1,6 +1,6 @@
 -- Changes the configuration of a group in one partition.
 -- KEYS: group, log, keys
--- ARGV: maximum of attempts, order, digest of the filter, group
+-- ARGV: maximum of attempts, order, digest of the filter, group, limits
 local state, log, keys = unpack(KEYS)
 local order, group = ARGV[2], ARGV[4]
 local saved = call('HMGET', state, 'position', 'ordered', 'lapses')
@@ -50,7 +50,7 @@ local function note_keys(sequences)
   end
 end
 
-call('HSET', state, 'attempts', ARGV[1], 'ordered', order, 'filter', ARGV[3])
+call('HSET', state, 'attempts', ARGV[1], 'ordered', order, 'filter', ARGV[3], 'limits', ARGV[5])
 if order ~= saved[2] then
   local sequences = list_unparked()
   note_keys(order ~= '0' and order ~= '1' and sequences or {})

@@ -1,6 +1,6 @@
 -- Creates a group in one partition if it does not exist there.
 -- KEYS: metadata, log, group
--- ARGV: group, position, maximum of attempts, order, time in tests, ID of the group, digest of the filter, time of its creation
+-- ARGV: group, position, maximum of attempts, order, time in tests, ID of the group, digest of the filter, time of its creation, limits
 local meta, log, state = unpack(KEYS)
 local group, position = ARGV[1], start_of(meta, ARGV[2])
 if not position then
@@ -20,5 +20,5 @@ end
 set_position(log, group, position)
 call('HSET', state, 'position', position, 'cursor', position, 'floor', position,
   'waits', NEVER, 'lapses', NEVER, 'suspects', NEVER, 'sweep', 0, 'attempts', ARGV[3], 'ordered', ARGV[4],
-  'id', ARGV[6], 'filter', ARGV[7], 'seen', ARGV[8])
+  'id', ARGV[6], 'filter', ARGV[7], 'seen', ARGV[8], 'limits', ARGV[9])
 return 1

@@ -223,6 +223,13 @@ local function is_compared()
     and (last == 0 or string.sub(event_at(last) or '', 1, #beginning) == beginning)
 end
 
+-- count_selected_gaps counts the events up to a sequence that Rheo has not found in the log.
+local function count_selected_gaps(through)
+  for first, last in string.gmatch(ARGV[SELECTION + 4], '(%d+):(%d+)') do
+    count_gap(max(tonumber(first), position + 1), min(tonumber(last), through))
+  end
+end
+
 -- lease_selected leases the new events that the filter selects, passes the others, and returns the sequences.
 local function lease_selected()
   local sequences, through, last = {}, tonumber(ARGV[SELECTION + 1]), position
@@ -255,9 +262,7 @@ local function lease_selected()
       count_gap(sequence, sequence)
     end
   end)
-  for first, last in string.gmatch(ARGV[SELECTION + 4], '(%d+):(%d+)') do
-    count_gap(max(tonumber(first), position + 1), min(tonumber(last), through))
-  end
+  count_selected_gaps(through)
   skipped = skipped + through - position - #leased
   position = through
   return leased
@@ -278,7 +283,50 @@ local function remove_gone_consumers()
   end
 end
 
+-- park_new parks new events without a lease, so that their keys take turns. It returns false if Rheo must first compare them with the filter.
+local function park_new()
+  local MOST_BYTES, STEP = 8 * 1024 * 1024, 25 -- it reads whole events, and other clients wait meanwhile
+  local events, bytes = {}, 0
+  local function add(sequence, event)
+    events[#events + 1], bytes = {sequence = sequence, lane = key_of(event) or NO_KEY, attempts = 0, due = now}, bytes + #event
+  end
+  skip_removed()
+  local first = position
+  if is_compared() then
+    for i = SELECTION + 5, #ARGV do
+      local sequence = tonumber(ARGV[i])
+      if sequence > position then
+        add(sequence, event_at(sequence) or '')
+      end
+    end
+    count_selected_gaps(tonumber(ARGV[SELECTION + 1]))
+    position = tonumber(ARGV[SELECTION + 1])
+  elseif has_filter or #ARGV >= SELECTION then
+    return position >= high
+  end
+  for _ = 1, (has_filter or #ARGV >= SELECTION) and 0 or math.ceil(min(in_turn.new, PAGE) / STEP) do
+    if position >= high or bytes > MOST_BYTES then
+      break
+    end
+    local entries = call('XRANGE', log, position + 1, format_integer(high) .. '-0', 'COUNT', STEP)
+    for _, entry in ipairs(entries) do
+      if move_before(entry[1]) then
+        position = position + 1
+        add(position, event_of(entry))
+      end
+    end
+    if #entries < STEP then
+      count_gap(position + 1, high)
+      position = high
+    end
+  end
+  park_events(events)
+  skipped = skipped + position - first - (position < high and 0 or #events)
+  return true
+end
+
 local took_all, scanned = true, nil
+local before, comparison = position, {}
 if ordered then
   if is_leased() then
     return leased_nothing(0)
@@ -287,6 +335,9 @@ if ordered then
   took_all = take_in_order()
 else
   prepare_lanes()
+  if in_turn and position < high and unparked == 0 and not park_new() then
+    left, comparison = 0, {position, cursor, stored_filter == ARGV[10] and 1 or 0}
+  end
   if lapses <= now then
     scanned = 'all'
   elseif waits <= now and not alone and not lanes then
@@ -297,7 +348,7 @@ else
   elseif scanned then
     took_all = take_due_events(take_event, scanned ~= 'all' and scanned or nil)
   end
-  if lanes and took_all and not alone and #ARGV < SELECTION then
+  if lanes and took_all and not alone and (in_turn or #ARGV < SELECTION) then
     take_from_lanes()
   end
 end
@@ -328,8 +379,8 @@ end
 for lease in pairs(ended) do
   call('HDEL', batches, format_integer(lease))
 end
-local before, comparison = position, {}
-if (took_all or not ordered and not per_key) and left > 0 and not alone and (position < high or cursor > position) then
+local may_lease_new = (took_all or not ordered and not per_key) and not alone and (ordered or not in_turn)
+if may_lease_new and left > 0 and (position < high or cursor > position) then
   skip_removed()
   if not has_filter and #ARGV < SELECTION then
     new, places = lease_new()
@@ -403,4 +454,4 @@ if leased == 0 then
   call('HDEL', state, '') -- changes nothing, but fails on a former master, whose log may be shorter than that of the new one
 end
 local numbers = {high, reports_suspects and 1 or 0, skipped, missed, deleted, key_waits and 1 or 0, unpack(comparison)}
-return {expires, redelivered, new, places, rejected, numbers, leased > 0 and saved.ordered or nil}
+return {expires, redelivered, new, places, rejected, numbers, saved.limits or '', leased > 0 and saved.ordered or nil}

@@ -3,12 +3,12 @@
 -- Leases events that are due in one partition: first those that come again, and then new ones. Or it leases one suspect.
 -- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns, erased events
 -- ARGV: group, consumer, token, maximum of events, lease duration in ms, time in tests, 1 for a suspect, 1 if the fetch has a filter,
---       the ID of the group, the digest of its filter, the limit in bytes or 0, 1 if open events go first; and a selection if Rheo has
---       compared new events with the filter; select.go explains it
+--       the ID of the group, the digest of its filter, the limit in bytes or 0, 1 if open events go first, how keys take turns (formatTurns in
+--       limits.go); and a selection if Rheo has compared new events with the filter; select.go explains it
 -- Returns when the leases expire, in ms; attempt, reason, sequence, event and mark of each event that comes again; the new events; the
 -- sequence of the first new event, or the sequences of all if they are not in a row; sequence, attempts and 1 if it was given up, of each event that has
--- become a dead letter; the numbers that fetchNumbers in fetch.go names; and if it has leased events, the field "ordered". The lists are flat,
--- because a table for each event would cost the server more than everything else that it does for it.
+-- become a dead letter; the numbers that fetchNumbers in fetch.go names; the field "limits"; and if it has leased events, the field "ordered".
+-- The lists are flat, because a table for each event would cost the server more than everything else that it does for it.
 --
 -- With a selection, the new events are empty, because Rheo has them already.
 local meta, log, state, reasons, dead, batches, strikes, keys = unpack(KEYS)
@@ -16,7 +16,7 @@ local erased = KEYS[#KEYS]
 local group, consumer, token, left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
 local now, server = current_time(ARGV[6])
 local expires, alone, bytes_left = now + ARGV[5], ARGV[7] == '1', ARGV[11] == '0' and NEVER or tonumber(ARGV[11])
-local SELECTION = 13         -- its first argument
+local SELECTION = 14         -- its first argument
 local SUSPECT_DELAY = 30000  -- ms for which only one process hears of the suspects
 local SWEEP_PAUSE = 3600000  -- ms between searches for consumers that are gone
 
@@ -29,7 +29,7 @@ local saved = {}
 do
   local names = {
     'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id', 'attempts', 'filter', 'ranks', 'sorted', 'odd',
-    'seeks_until',
+    'seeks_until', 'limits',
   }
   for i, value in ipairs(call('HMGET', state, unpack(names))) do
     saved[names[i]] = value
@@ -44,7 +44,7 @@ end
 
 -- leased_nothing returns the reply of a fetch that ends early.
 local function leased_nothing(skipped)
-  return {expires, {}, {}, {}, {}, {high, 0, skipped, 0, 0, 0}}
+  return {expires, {}, {}, {}, {}, {high, 0, skipped, 0, 0, 0}, saved.limits or ''}
 end
 
 if is_paused(saved.paused_until, now) or is_paused(saved.seeks_until, now) then
@@ -58,6 +58,11 @@ local has_filter = ARGV[8] == '1' or stored_filter and stored_filter ~= ARGV[10]
 -- How many events of a key may be leased at the same time: 0 if they are in order, and nil if there is no limit. If there was one, some events
 -- may still wait for their key.
 local per_key = saved.ordered == 'key' and 0 or tonumber(string.match(saved.ordered, '^max (%d+)$')) or saved.behind == '1' and NEVER or nil
+-- If keys take turns, this has how many new events the fetch may park, and how many events of a key it may lease. See store.Turns.
+local in_turn = ARGV[13] ~= '' and {new = tonumber(string.match(ARGV[13], '^%d+')), per_key = tonumber(string.match(ARGV[13], '^%d+ (%d+)'))}
+if in_turn and in_turn.per_key == 0 then
+  left = 0
+end
 local changes = {} -- fields and values for the hash of the group
 
 local function change_field(field, value)

@@ -2,7 +2,7 @@
 local unparked = 0 -- events that the fetch has looked at, if it has left others that it must still park
 
 -- Lua allows a script 200 local names, so two blocks hide those that the other parts do not need.
-local prepare_lanes, finish_lanes, close_lanes, take_from_lanes
+local prepare_lanes, finish_lanes, close_lanes, take_from_lanes, park_events
 do
   -- add_parked puts events into their lanes. Each has a lane, a sequence, a cause and a due time.
   local function add_parked(events)
@@ -16,7 +16,7 @@ do
   end
 
   -- park_events parks events that have their attempts in place of a cause, and is_delayed if they wait for a time.
-  local function park_events(events)
+  function park_events(events)
     local sequences, attempts, is_missing, found = {}, {}, {}, {}
     for i, e in ipairs(events) do
       sequences[i], attempts[i], e.cause = e.sequence, e.attempts, cause_of(e.attempts, e.is_delayed)
@@ -49,7 +49,7 @@ do
       local list = #events < PAGE and call('XPENDING', log, group, '-', '+', PAGE - #events, name) or {}
       local listed_at = name == WAITING and list[1] and find_list_time(log, group, list[1])
       for _, p in ipairs(list) do
-        local e = {sequence = sequence_of(p[1]), attempts = p[4], due = now}
+        local e = {sequence = sequence_of(p[1]), attempts = p[4], due = in_turn and 0 or now} -- in turn, it keeps its place
         e.lane = listed_at and (key_at(e.sequence) or NO_KEY) or string.sub(name, #BEHIND + 1)
         if listed_at and has_delay(p, listed_at) then
           e.due, e.is_delayed = listed_at - p[3] + TEN_YEARS, true
@@ -110,7 +110,8 @@ do
       return lanes and return_parked()
     end
     local may_be_many = min(waits, lapses) <= now or saved.behind == '1'
-    if not lanes and not (may_be_many and select(2, list_waiting_consumers()) > MOST_WAITING) then
+    local needs_lanes = in_turn and position < high or may_be_many and not lanes and select(2, list_waiting_consumers()) > (in_turn and 0 or MOST_WAITING)
+    if not lanes and not needs_lanes then
       return
     end
     call('HDEL', state, '') -- changes nothing, but after it a server that is out of memory accepts the other writes
@@ -156,7 +157,7 @@ do
     if unparked > 0 or #returned > 0 or ordered then
       return 0
     end
-    return max(0, tonumber(call('ZRANGE', lanes.turns, 0, 0, 'WITHSCORES')[2]) or NEVER)
+    return max(0, math.ceil(tonumber(call('ZRANGE', lanes.turns, 0, 0, 'WITHSCORES')[2]) or NEVER))
   end
 
   -- close_lanes removes the keys if nothing is parked any more. Then older versions can fetch again.
@@ -192,6 +193,12 @@ do
     return per_key and lane ~= NO_KEY and lane
   end
 
+  -- find_closed_time returns the time before which the key of a lane gets nothing, or 0.
+  local function find_closed_time(lane)
+    local at = in_turn and string.find(ARGV[13], lane, 1, true)
+    return at and tonumber(string.match(ARGV[13], '^:(%d+)', at + #lane)) or 0
+  end
+
   -- check_lane returns whether a lane of the queue has an event for this fetch, and whether it stays in the queue.
   local function check_lane(lane)
     local key = key_of_lane(lane)
@@ -203,6 +210,9 @@ do
     local sequence, due = parse_member(lanes, head)
     if due > now then
       call('ZADD', lanes.turns, due, lane)
+      return false, false
+    elseif find_closed_time(lane) > now then
+      call('ZADD', lanes.turns, find_closed_time(lane) - 0.5, lane)
       return false, false
     elseif key and not is_unblocked(key, sequence) then
       key_waits = true
@@ -274,17 +284,20 @@ do
   -- take_from_lanes gives each lane an equal share, and leaves half of the fetch to new events. These get an odd place until one of them was
   -- leased or the log ends, and then the lanes get it once. So a consumer with one free handler also gets past a flood.
   function take_from_lanes()
-    local kept = ARGV[12] == '1' and 0 or min(max(0, high - position), floor((left + (saved.odd == '1' and 0 or 1)) / 2))
+    local kept = (ARGV[12] == '1' or in_turn) and 0 or min(max(0, high - position), floor((left + (saved.odd == '1' and 0 or 1)) / 2))
     local kept_bytes, before, skipped_before = kept > 0 and bytes_left / 2 or 0, left, skipped
     local function has_room()
       return left > kept and bytes_left > kept_bytes and skipped - skipped_before < PAGE
     end
     local open = has_room() and find_free_lanes(left - kept) or {}
+    local taken = {} -- how many events each lane has had
     while #open > 0 and has_room() do
       local more = {}
       for i, lane in ipairs(open) do
-        local share = min(PAGE, math.ceil((left - kept) / (#open - i + 1)))
-        more[#more + 1] = has_room() and take_from_lane(lane, share, has_room) and lane or nil
+        local allowed = in_turn and lane ~= NO_KEY and in_turn.per_key - (taken[lane] or 0) or NEVER
+        local share = min(PAGE, allowed, math.ceil((left - kept) / (#open - i + 1)))
+        taken[lane] = (taken[lane] or 0) + share
+        more[#more + 1] = has_room() and take_from_lane(lane, share, has_room) and share < allowed and lane or nil
       end
       open = more
     end

@@ -5,7 +5,8 @@
 --            number of events with each cause but FAILED
 --   lanes    sorted set with a member for each event: its lane, due time and sequence, or its lane, sequence and due time if the events of
 --            the lane are in order. All scores are 0, so Redis sorts the members as text, and the first one of a lane is its head
---   turns    sorted set of lanes. The score is the due time of the head. A fetch gives a lane that is due a negative score: its place in the queue
+--   turns    sorted set of lanes. The score is the due time of the head. A fetch gives a lane that is due a negative score: its place in the queue.
+--            A lane that a fetch has closed has a later score, which ends with .5. So new events do not open it
 --
 -- The pending list has the last word. Older versions remove events from it and leave these keys as they are, so a fetch checks each event.
 local NO_KEY = '----------------'
@@ -18,6 +19,10 @@ end
 -- has_delay takes an entry of the consumer WAITING, and about the time of the server at which it was listed. Without a delay, its delivery time is 0.
 local function has_delay(p, listed_at)
   return listed_at - p[3] > 60000
+end
+
+local function is_closed(score)
+  return score % 1 > 0
 end
 
 -- open_lanes returns what the other functions need, or nil if nothing is parked. Ranks is the field of the group's hash.
@@ -90,10 +95,12 @@ local function change_lanes(lanes, removed, added)
   end
   for lane in pairs(changed) do
     local head = read_lane(lanes, lane, 1)[1]
+    local score = head and tonumber(call('ZSCORE', lanes.turns, lane) or 0)
     if not head then
       call('ZREM', lanes.turns, lane)
-    elseif tonumber(call('ZSCORE', lanes.turns, lane) or 0) >= 0 then -- a lane in the queue keeps its place
-      call('ZADD', lanes.turns, select(2, parse_member(lanes, head)), lane)
+    elseif score >= 0 then -- a lane in the queue keeps its place
+      local _, due = parse_member(lanes, head)
+      call('ZADD', lanes.turns, is_closed(score) and max(due, score) or due, lane)
     end
   end
   return next(changed) ~= nil

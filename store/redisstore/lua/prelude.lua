@@ -26,6 +26,7 @@
 --   filter            digest of the filter, or '' if there is none; the hash of groups has the filter itself
 --   ordered           1 if the events of the partition are in order, 'key' if those of each key are, 'max <n>' if n events of a key may be in
 --                     flight, or 0
+--   limits            store.Limits as JSON, or '' if there are none; scripts only pass it on
 --   behind            1 if events may wait for others with the same key; fetch_keys.lua explains it
 --   paused            the reason of a pause
 --   paused_until      the end of the pause, in µs

@@ -36,6 +36,7 @@ DELETE FROM {ledgers} WHERE group_id = ?;
 -- name: has-deleted
 SELECT EXISTS (SELECT 1 FROM {streams} WHERE name < ' ' AND id < (SELECT max(id) FROM {streams}))
     OR EXISTS (SELECT 1 FROM {groups} WHERE name < ' ' AND id < (SELECT max(id) FROM {groups}))
+    OR EXISTS (SELECT 1 FROM {groups} g CROSS JOIN {limits} l ON l.group_id = g.id WHERE g.name < ' ')
     OR EXISTS (SELECT 1 FROM {streams} s CROSS JOIN {events} e ON e.place >= s.first_log << 40 AND e.place < (s.first_log + s.partitions) << 40
                 WHERE s.name < ' ')
     OR EXISTS (SELECT 1 FROM {scheduled} WHERE stream_id IN (SELECT id FROM {streams} WHERE name < ' '))

@@ -129,6 +129,8 @@ var postgresIndexes = []struct {
 	{name: "waiting_pkey", index: index{"waiting", "set_id, last", true}},
 	{name: "waiting_lanes", index: index{"waiting", "set_id, lane, rank, last", false}, where: "rank >= 0"},
 	{name: "waiting_heads", index: index{"waiting", "set_id, turn, last", false}, where: "turn > 0"},
+	{name: "limits_pkey", index: index{"limits", "group_id, id", true}},
+	{name: "limits_expires", index: index{"limits", "group_id, expires", false}, where: "expires >= 0"},
 	{name: "rejected_pkey", index: index{"rejected", "group_id, partition, sequence", true}},
 	{name: "acked_pkey", index: index{"acked", "group_id, partition, sequence, claim", true}},
 	{name: "survivors_pkey", index: index{"survivors", "group_id, partition, sequence, claim", true}},

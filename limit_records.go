@@ -1,0 +1,185 @@
+package rheo
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/rates"
+	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/store"
+)
+
+// limitRecords reads and writes the states of package rates in the store: one record for each key that has one.
+type limitRecords struct {
+	client *Client
+	keeper store.LimitKeeper // nil if the store is none
+	group  store.LimitGroup
+}
+
+// newLimitRecords takes the ID of the group that the caller relies on, or "" for the group that has the name now.
+func (g *Group) newLimitRecords(id string) limitRecords {
+	c := g.stream.client
+	keeper, _ := c.ownStore.(store.LimitKeeper)
+	return limitRecords{client: c, keeper: keeper, group: store.LimitGroup{Stream: g.stream.name, Group: g.name, GroupID: id}}
+}
+
+func (r limitRecords) checkStore() error {
+	if r.keeper == nil {
+		return fmt.Errorf("%w: the store %T keeps no rates and no pauses of keys; if it wraps another store, forward store.LimitKeeper",
+			ErrUnsupported, r.client.ownStore)
+	}
+	return nil
+}
+
+// callStore makes one call of the keeper, and tells the observer.
+func (r limitRecords) callStore(ctx context.Context, name string, call func(context.Context) error) error {
+	if err := r.checkStore(); err != nil {
+		return err
+	}
+	if r.client.observer == nil {
+		return call(ctx)
+	}
+	operation := observe.Operation{Name: name, Stream: r.group.Stream, Group: r.group.Group}
+	_, err := observeCall(ctx, &observedStore{observer: r.client.observer}, operation, noResult(call), nil)
+	return err
+}
+
+// recordID returns the ID of a key's record. It is stored, so it must never change. The hash is strong, because a customer who could
+// choose a key with the ID of another customer could use up that customer's rate.
+func recordID(key string) int64 {
+	if key == rates.Group {
+		return 0
+	}
+	sum := sha256.Sum256([]byte(key))
+	return max(int64(binary.BigEndian.Uint64(sum[:])>>1), 1)
+}
+
+func randomVersion() int64 { return 1 + rand.Int64N(math.MaxInt64) }
+
+// keyStates has the states of some keys, as they were at one time of the store's clock.
+type keyStates struct {
+	states   map[string]rates.State
+	versions map[string]int64
+	now      int64
+}
+
+func (r limitRecords) readRecords(ctx context.Context, request store.ReadLimitsRequest) (records []store.LimitRecord, now time.Time, err error) {
+	request.LimitGroup = r.group
+	err = r.callStore(ctx, "store.read_limits", func(ctx context.Context) error {
+		records, now, err = r.keeper.ReadLimits(ctx, request)
+		return err
+	})
+	return records, now, err
+}
+
+func decodeState(record *store.LimitRecord) (state rates.State, err error) {
+	if err := json.Unmarshal([]byte(record.Value), &state); err != nil {
+		return state, fmt.Errorf("%w: cannot decode the record %d among the limits of the group; delete it: %w", ErrRefused, record.ID, err)
+	}
+	return state, nil
+}
+
+// readStates needs at least one key. A key may be in the list several times.
+func (r limitRecords) readStates(ctx context.Context, keys []string) (*keyStates, error) {
+	byID := make(map[int64]string, len(keys))
+	for _, key := range keys {
+		byID[recordID(key)] = key
+	}
+	records, now, err := r.readRecords(ctx, store.ReadLimitsRequest{IDs: slices.Sorted(maps.Keys(byID))})
+	if err != nil {
+		return nil, err
+	}
+	found := &keyStates{states: make(map[string]rates.State), versions: make(map[string]int64), now: now.UnixMicro()}
+	for i := range records {
+		key := byID[records[i].ID]
+		found.versions[key] = records[i].Version
+		found.states[key], err = decodeState(&records[i])
+		if err != nil {
+			return nil, err
+		}
+	}
+	return found, nil
+}
+
+// writeStates stores changes of the states that were read, and adds them to these. It returns the keys that another process has changed first.
+func (r limitRecords) writeStates(ctx context.Context, read *keyStates, changes map[string]rates.State) (lost []string, err error) {
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	byID := make(map[int64]string, len(changes))
+	swaps := make([]store.LimitSwap, 0, len(changes))
+	for key, state := range changes {
+		record := store.LimitRecord{ID: recordID(key), Version: randomVersion(), Expires: state.Expires(), Value: string(JSON(state))}
+		byID[record.ID] = key
+		swaps = append(swaps, store.LimitSwap{LimitRecord: record, Replaces: read.versions[key]})
+	}
+	slices.SortFunc(swaps, func(a, b store.LimitSwap) int { return cmp.Compare(a.ID, b.ID) })
+	var stored []bool
+	err = r.callStore(ctx, "store.swap_limits", func(ctx context.Context) error {
+		stored, err = r.keeper.SwapLimits(ctx, r.group, swaps)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i := range swaps {
+		key := byID[swaps[i].ID]
+		if stored[i] {
+			read.states[key] = changes[key]
+			read.versions[key] = swaps[i].Version
+		} else {
+			lost = append(lost, key)
+		}
+	}
+	return lost, nil
+}
+
+// editStates changes the states of some keys. If another process was faster, it calls edit again for that key.
+func (r limitRecords) editStates(ctx context.Context, keys []string, edit func(key string, s *rates.State, now int64)) error {
+	for len(keys) > 0 {
+		read, err := r.readStates(ctx, keys)
+		if err != nil {
+			return err
+		}
+		changes := make(map[string]rates.State)
+		for _, key := range keys {
+			state := read.states[key]
+			edit(key, &state, read.now)
+			if state != read.states[key] {
+				changes[key] = state
+			}
+		}
+		keys, err = r.writeStates(ctx, read, changes)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r limitRecords) announce(ctx context.Context, a store.Announcement) error {
+	return r.callStore(ctx, "store.announce_limits", func(ctx context.Context) error { return r.keeper.AnnounceLimits(ctx, r.group, a) })
+}
+
+func (r limitRecords) removeExpired(ctx context.Context, limit int) (removed int, err error) {
+	err = r.callStore(ctx, "store.remove_limits", func(ctx context.Context) error {
+		removed, err = r.keeper.RemoveLimits(ctx, r.group, limit)
+		return err
+	})
+	return removed, err
+}
+
+// openKeys undoes [store.Turns].Closed for some keys, or for all.
+func (g *Group) openKeys(ctx context.Context, keys []string) error {
+	_, err := g.stream.client.store.Repair(ctx, store.RepairRequest{Stream: g.stream.name, Group: g.name, Action: store.OpenKeys, Keys: keys})
+	return err
+}

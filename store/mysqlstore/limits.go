@@ -1,0 +1,125 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// findLimitGroup returns the cached group only if it has the ID that the caller relies on.
+func (m *mysqlStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
+	g, err := m.findGroup(ctx, name.Stream, name.Group, false, m.readGroup)
+	if err != nil || g.identity == name.GroupID {
+		return g, err
+	}
+	g, err = m.readGroup(ctx, name.Stream, name.Group)
+	if err != nil {
+		return nil, err
+	}
+	return g, storekit.CheckGroupID(name.GroupID, g.identity)
+}
+
+func scanLimit(rows *sql.Rows, r *store.LimitRecord) error {
+	return rows.Scan(&r.ID, &r.Version, &r.Expires, &r.Value)
+}
+
+// ReadLimits implements [store.LimitKeeper].
+func (m *mysqlStore) ReadLimits(ctx context.Context, r store.ReadLimitsRequest) (records []store.LimitRecord, now time.Time, err error) {
+	g, err := m.findLimitGroup(ctx, r.LimitGroup)
+	if err != nil {
+		return nil, now, err
+	}
+	if len(r.IDs) > 0 {
+		records, err = m.readLimits(ctx, g, r.IDs)
+	} else {
+		records, err = queryRows(ctx, m.pool, scanLimit, "latest-limits", g.id, r.Latest)
+	}
+	if err != nil {
+		return nil, now, err
+	}
+	now, err = m.databaseTime(ctx)
+	return records, now, err
+}
+
+func (m *mysqlStore) readLimits(ctx context.Context, g *group, ids []int64) (records []store.LimitRecord, err error) {
+	for some := range slices.Chunk(ids, maxListed) {
+		found, err := queryRows(ctx, m.pool, scanLimit, "read-limits", g.id, commaList(some))
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, found...)
+	}
+	return records, nil
+}
+
+// SwapLimits implements [store.LimitKeeper]. The number of changed rows depends on a setting of the connection, so it reads the records again.
+func (m *mysqlStore) SwapLimits(ctx context.Context, name store.LimitGroup, swaps []store.LimitSwap) ([]bool, error) {
+	g, err := m.findLimitGroup(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	var ids []int64
+	for some := range splitBySize(swaps, func(s store.LimitSwap) int { return len(s.Value) }) {
+		if err := m.writeLimits(ctx, g, some); err != nil {
+			if len(ids) > 0 {
+				err = partlyDone("some of the records may be stored", err)
+			}
+			return nil, err
+		}
+		for _, swap := range some {
+			ids = append(ids, swap.ID)
+		}
+	}
+	records, err := m.readLimits(ctx, g, ids)
+	if err != nil {
+		return nil, partlyDone("the records may be stored", err)
+	}
+	versions := make(map[int64]int64, len(records))
+	for _, r := range records {
+		versions[r.ID] = r.Version
+	}
+	stored := make([]bool, len(swaps))
+	for i, swap := range swaps {
+		stored[i] = versions[swap.ID] == swap.Version
+	}
+	return stored, nil
+}
+
+func (m *mysqlStore) writeLimits(ctx context.Context, g *group, swaps []store.LimitSwap) error {
+	var rows []clause
+	var replaced []int64
+	for _, swap := range swaps {
+		rows = append(rows, newRow(g.id, swap.ID, swap.Version, swap.Expires, swap.Value))
+		replaced = append(replaced, swap.Replaces)
+	}
+	_, err := m.pool.exec(ctx, "swap-limits", commaList(rows), commaList(replaced))
+	return err
+}
+
+// RemoveLimits implements [store.LimitKeeper].
+func (m *mysqlStore) RemoveLimits(ctx context.Context, name store.LimitGroup, limit int) (int, error) {
+	g, err := m.findLimitGroup(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	now, err := m.databaseTime(ctx)
+	if err != nil {
+		return 0, err
+	}
+	ids, err := queryRows(ctx, m.pool, scanNumber, "expired-limits", g.id, now.UnixMicro(), limit)
+	if err != nil || len(ids) == 0 {
+		return 0, err
+	}
+	removed, err := m.pool.exec(ctx, "remove-limits", g.id, commaList(ids), now.UnixMicro())
+	return int(removed), err
+}
+
+// AnnounceLimits implements [store.LimitKeeper].
+func (m *mysqlStore) AnnounceLimits(ctx context.Context, name store.LimitGroup, a store.Announcement) error {
+	return m.editGroup(ctx, name.Stream, name.Group, settings.AnnounceLimits(a))
+}

@@ -1,0 +1,8 @@
+-- A record that is locked is about to be replaced or removed.
+WITH page AS MATERIALIZED (
+    SELECT l.id FROM {limits} l WHERE l.group_id = $1::bigint AND l.expires >= 0 AND l.expires <= $2::bigint
+    ORDER BY l.expires LIMIT $3::bigint FOR UPDATE SKIP LOCKED
+), removed AS (
+    DELETE FROM {limits} WHERE group_id = $1::bigint AND id = ANY (ARRAY(SELECT p.id FROM page p))
+)
+SELECT count(*) FROM page

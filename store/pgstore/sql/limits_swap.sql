@@ -1,0 +1,12 @@
+-- Versions are random, so a version among the replaced ones can only be that of its own record. The IDs are ascending, and so are the locks.
+WITH found AS MATERIALIZED (
+    SELECT g.id FROM {groups} g WHERE g.id = $1::bigint AND g.name IS NOT NULL
+), written AS (
+    INSERT INTO {limits} AS l (group_id, id, version, expires, value)
+    SELECT found.id, r.id, r.version, r.expires, r.value
+    FROM found, unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::text[]) AS r (id, version, expires, value)
+    ON CONFLICT (group_id, id) DO UPDATE SET version = excluded.version, expires = excluded.expires, value = excluded.value
+    WHERE l.version = ANY ($6::bigint[])
+    RETURNING l.id
+)
+SELECT EXISTS (SELECT FROM found), ARRAY(SELECT w.id FROM written w)

@@ -1,0 +1,194 @@
+package redisstore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
+)
+
+var (
+	limitsScript   = loadScript("limits")
+	openKeysScript = loadScript("open_keys", "lanes")
+)
+
+// limitKeys returns the keys that limits.lua explains. Only those of the first partition exist.
+func (p *partitionKeys) limitKeys(group string) []string {
+	name := escapeName(group)
+	return []string{p.base + "limits:" + name, p.base + "expiries:" + name}
+}
+
+// runLimits runs limits.lua, and returns its list and its time.
+func (rs *redisStore) runLimits(ctx context.Context, e effect, name store.LimitGroup, action string, args ...any) (list []any, now time.Time, err error) {
+	g, err := rs.findGroup(ctx, name.Stream, name.Group)
+	if err == nil && g.identity != name.GroupID {
+		g, err = rs.reloadGroup(ctx, name.Stream, name.Group, name.GroupID)
+	}
+	if err != nil {
+		return nil, now, err
+	}
+	keys := append([]string{g.keys[0].state}, g.keys[0].limitKeys(g.name)...)
+	c := newCall(limitsScript, keys, append([]any{g.identity, rs.testTime(), action}, args...)...)
+	if _, err := rs.runOnGroup(ctx, e, g, []int{0}, c); err != nil {
+		return nil, now, err
+	}
+	reply, _ := c.reply.([]any)
+	if len(reply) != 2 {
+		return nil, now, limitsScript.unexpectedReply()
+	}
+	millis, _ := reply[0].(int64)
+	list, _ = reply[1].([]any)
+	return list, time.UnixMilli(millis).UTC(), nil
+}
+
+// ReadLimits implements [store.LimitKeeper].
+func (rs *redisStore) ReadLimits(ctx context.Context, r store.ReadLimitsRequest) (records []store.LimitRecord, now time.Time, err error) {
+	action := "latest"
+	args := []any{r.Latest}
+	if len(r.IDs) > 0 {
+		action = "read"
+		args = nil
+		for _, id := range r.IDs {
+			args = append(args, formatInt(id))
+		}
+	}
+	list, now, err := rs.runLimits(ctx, readOnly, r.LimitGroup, action, args...)
+	if err != nil {
+		return nil, now, err
+	}
+	for pair := range slices.Chunk(list, 2) {
+		record, ok := parseLimit(pair)
+		if !ok {
+			return nil, now, limitsScript.unexpectedReply()
+		}
+		records = append(records, record)
+	}
+	return records, now, nil
+}
+
+// parseLimit takes the ID and the text of a record.
+func parseLimit(pair []any) (r store.LimitRecord, ok bool) {
+	id, _ := pair[0].(string)
+	text, _ := pair[len(pair)-1].(string)
+	fields := strings.SplitN(text, " ", 3)
+	if len(fields) != 3 {
+		return r, false
+	}
+	var errs [3]error
+	r.ID, errs[0] = strconv.ParseInt(id, 10, 64)
+	r.Version, errs[1] = strconv.ParseInt(fields[0], 10, 64)
+	r.Expires, errs[2] = strconv.ParseInt(fields[1], 10, 64)
+	r.Value = fields[2]
+	return r, errors.Join(errs[:]...) == nil
+}
+
+// SwapLimits implements [store.LimitKeeper].
+func (rs *redisStore) SwapLimits(ctx context.Context, name store.LimitGroup, swaps []store.LimitSwap) ([]bool, error) {
+	var args []any
+	for _, s := range swaps {
+		args = append(args, formatInt(s.ID), formatInt(s.Replaces), formatInt(s.Expires), fmt.Sprintf("%d %d %s", s.Version, s.Expires, s.Value))
+	}
+	list, _, err := rs.runLimits(ctx, mayChange, name, "swap", args...)
+	if err != nil {
+		return nil, err
+	}
+	if len(list) != len(swaps) {
+		return nil, limitsScript.unexpectedReply()
+	}
+	stored := make([]bool, len(swaps))
+	for i := range list {
+		stored[i] = list[i] == int64(1)
+	}
+	return stored, nil
+}
+
+// RemoveLimits implements [store.LimitKeeper].
+func (rs *redisStore) RemoveLimits(ctx context.Context, name store.LimitGroup, limit int) (int, error) {
+	list, _, err := rs.runLimits(ctx, mayChange, name, "remove", limit)
+	if err != nil {
+		return 0, err
+	}
+	removed := leadingIntegers(list)
+	if len(removed) != 1 {
+		return 0, limitsScript.unexpectedReply()
+	}
+	return int(removed[0]), nil
+}
+
+// AnnounceLimits implements [store.LimitKeeper]. Each partition gets the limits, because a fetch reads only the keys of its partition.
+func (rs *redisStore) AnnounceLimits(ctx context.Context, name store.LimitGroup, a store.Announcement) error {
+	return rs.editGroup(ctx, name.Stream, name.Group, settings.AnnounceLimits(a))
+}
+
+// formatLimits returns the field "limits" of the group in each partition.
+func formatLimits(config *settings.Group) string {
+	if limits := config.Limits(); limits != (store.Limits{}) {
+		return string(rheo.JSON(limits))
+	}
+	return ""
+}
+
+// addSettings adds the fields "limits" and "ordered" of a partition to the report. The reply may lack the second one. The partitions differ while
+// the limits change, and then any limits go before none.
+func (f *fetch) addSettings(fields []any) error {
+	if len(fields) > 1 {
+		ordered, _ := fields[1].(string)
+		f.report.Ordering = stricterOrdering(f.report.Ordering, ordered)
+	}
+	if len(fields) == 0 || fields[0] == "" {
+		return nil
+	}
+	text, _ := fields[0].(string)
+	f.report.Limits = store.Limits{}
+	if json.Unmarshal([]byte(text), &f.report.Limits) != nil {
+		return fetchScript.unexpectedReply()
+	}
+	return nil
+}
+
+// formatTurns returns the argument of fetch.lua for [store.Turns]: New, PerKey, and the digest and the time in ms of each closed key.
+func formatTurns(r *store.FetchRequest) string {
+	if r.Turns == nil || r.Alone {
+		return ""
+	}
+	text := fmt.Appendf(nil, "%d %d", r.Turns.New, r.Turns.PerKey)
+	for key, until := range r.Turns.Closed {
+		text = fmt.Appendf(text, " %s:%d", digestKey(key), time.UnixMicro(until).UnixMilli())
+	}
+	return string(text)
+}
+
+// openKeys does [store.OpenKeys].
+func (rs *redisStore) openKeys(ctx context.Context, g *group, keys []string) (count int64, err error) {
+	const keysInCall = 1000
+	defer rs.hubs.Stream(g.stream.name).Wake()
+	pages := slices.Collect(slices.Chunk(digestKeys(keys), keysInCall))
+	if len(keys) == 0 {
+		pages = [][]any{nil}
+	}
+	for _, digests := range pages {
+		for p := range g.keys {
+			for passed := int64(0); passed >= 0; {
+				c := newCall(openKeysScript, g.keys[p].all(), append([]any{rs.testTime(), passed}, digests...)...)
+				if _, err := rs.runOnGroup(ctx, mayChange, g, []int{p}, c); err != nil {
+					return 0, errorAfter(int(count), err)
+				}
+				reply := leadingIntegers(c.reply)
+				if len(reply) != 2 {
+					return 0, openKeysScript.unexpectedReply()
+				}
+				count += reply[0]
+				passed = reply[1]
+			}
+		}
+	}
+	return count, nil
+}

@@ -1,0 +1,63 @@
+-- Reads and changes the records of store.LimitKeeper. They are beside the first partition of their group.
+-- KEYS: group, hash: ID → version, expiry and value with a space between them, sorted set: IDs by their expiry
+-- ARGV: ID of the group, time in tests, what to do, and its arguments:
+--   read    IDs
+--   latest  how many records to return
+--   swap    for each record its ID, the version that it replaces, its expiry, and its text for the hash
+--   remove  how many records to remove at most
+-- Returns the time in ms, and a list. That has the ID and the text of each record, or 1 or 0 for each swap, or how many it has removed.
+local state, records, expiries = unpack(KEYS)
+local now, action = current_time(ARGV[2]), ARGV[3]
+local FIRST = 4 -- the first argument of the action
+
+local saved = call('HMGET', state, 'position', 'id')
+if not saved[1] then
+  return missing_key('LOSTGROUP', state)
+end
+if saved[2] and saved[2] ~= ARGV[1] then
+  return other_id(saved[2], state)
+end
+
+local function read_records(ids)
+  local out = {}
+  for id, text in pairs(load_fields(records, ids)) do
+    out[#out + 1], out[#out + 2] = id, text
+  end
+  return out
+end
+
+local function swap_records()
+  local out = {}
+  for i = FIRST, #ARGV, 4 do
+    local id, old = ARGV[i], call('HGET', records, ARGV[i])
+    local is_stored = not old or string.match(old, '^%d+') == ARGV[i + 1]
+    if is_stored then
+      call('HSET', records, id, ARGV[i + 3])
+      call('ZADD', expiries, ARGV[i + 2], id)
+    end
+    out[#out + 1] = is_stored and 1 or 0
+  end
+  return out
+end
+
+local function remove_records()
+  local ids = call('ZRANGEBYSCORE', expiries, '-inf', format_integer(now * 1000), 'LIMIT', 0, ARGV[FIRST])
+  for_each_page(ids, function(page)
+    call('HDEL', records, unpack(page))
+    call('ZREM', expiries, unpack(page))
+  end)
+  return {#ids}
+end
+
+if action == 'swap' then
+  return {now, swap_records()}
+elseif action == 'remove' then
+  return {now, remove_records()}
+elseif action == 'latest' then
+  return {now, read_records(call('ZREVRANGE', expiries, 0, ARGV[FIRST] - 1))}
+end
+local ids = {}
+for i = FIRST, #ARGV do
+  ids[#ids + 1] = ARGV[i]
+end
+return {now, read_records(ids)}

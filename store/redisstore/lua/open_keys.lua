@@ -1,0 +1,33 @@
+-- Gives lanes their turn again that a fetch has closed; lanes.lua explains it.
+-- KEYS: metadata, log, group, reasons, dead letters, untouched batches, strikes, keys, parked, lanes, turns
+-- ARGV: time in tests, how many lanes with a later turn to pass over, and the digests of the keys. Without digests, it opens all lanes
+-- Returns how many lanes it has opened, and how many the next run must pass over, or -1 if none is needed.
+local state, now, passed = KEYS[3], current_time(ARGV[1]), tonumber(ARGV[2])
+local saved = call('HMGET', state, 'position', 'ranks')
+if not saved[1] then
+  return missing_key('LOSTGROUP', state)
+end
+local lanes = open_lanes(saved[2], unpack(KEYS, 9, 11))
+if not lanes then
+  return {0, -1}
+end
+
+local names, opened = {unpack(ARGV, 3)}, 0
+if #ARGV == 2 then
+  names = call('ZRANGEBYSCORE', lanes.turns, '(' .. format_integer(now), '+inf', 'LIMIT', passed, PAGE)
+end
+for _, lane in ipairs(names) do
+  local head = is_closed(tonumber(call('ZSCORE', lanes.turns, lane) or 0)) and read_lane(lanes, lane, 1)[1]
+  local due = head and select(2, parse_member(lanes, head))
+  if head then
+    call('ZADD', lanes.turns, due, lane)
+    opened = opened + 1
+  end
+  if not head or due > now then
+    passed = passed + 1
+  end
+end
+if opened > 0 then
+  call('HSET', state, 'waits', 0)
+end
+return {opened, #ARGV == 2 and #names == PAGE and passed or -1}

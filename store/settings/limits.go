@@ -1,0 +1,60 @@
+package settings
+
+import (
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// Announced has the fields of a group's document that tell consumers of throttles and of the pauses of keys. The waits themselves are in the
+// records of a [store.LimitKeeper], because there may be very many.
+type Announced struct {
+	WaitsUntil int64 `json:"waits_until,omitempty"`
+	Pause      int64 `json:"key_pause,omitempty,string"` // a string, because some readers of JSON round large numbers
+}
+
+// AnnounceLimits returns what AnnounceLimits of a [store.LimitKeeper] does. It is no change of the settings.
+func AnnounceLimits(a store.Announcement) GroupEdit {
+	return func(g Group) (Group, error) {
+		before := g.Announced
+		g.Announced.WaitsUntil = max(before.WaitsUntil, a.WaitsUntil)
+		switch {
+		case a.Pause != 0:
+			g.Announced.Pause = a.Pause
+		case a.EndPause == before.Pause:
+			g.Announced.Pause = 0
+		}
+		if g.Announced == before {
+			return g, nil
+		}
+		return g.encode()
+	}
+}
+
+// Limits returns what the fetches of the group report.
+func (g Group) Limits() store.Limits {
+	return store.Limits{
+		Rate: store.Rate(g.Rate), RatePerKey: store.Rate(g.RatePerKey),
+		WaitsUntil: g.Announced.WaitsUntil, HasPausedKeys: g.Announced.Pause != 0,
+	}
+}
+
+func (g Group) hasLimits(now time.Time) bool {
+	limits := g.Limits()
+	return limits.Rate.Events > 0 || limits.RatePerKey.Events > 0 || limits.HasPausedKeys || limits.WaitsUntil > now.UnixMicro()
+}
+
+// AddAnnounced adds what was announced to the result of delivery.EncodeConfig. A store that passes on the whole document does not need it.
+func (g Group) AddAnnounced(encoded string) string {
+	if g.Announced == (Announced{}) {
+		return encoded
+	}
+	field := struct {
+		Announced Announced `json:"announced"`
+	}{g.Announced}
+	encoded, err := KeepUnknown(encoded, field)
+	if err != nil {
+		panic(err) // Rheo has encoded the text
+	}
+	return encoded
+}

@@ -1,0 +1,101 @@
+package sqlitestore
+
+import (
+	"context"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// findLimitGroup returns the group of the catalog only if it has the ID that the caller relies on.
+func (s *sqliteStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
+	g, err := s.group(ctx, name.Stream, name.Group)
+	if err != nil || g.identity == name.GroupID {
+		return g, err
+	}
+	g, err = s.readGroup(ctx, name.Stream, name.Group)
+	if err != nil {
+		return nil, err
+	}
+	return g, storekit.CheckGroupID(name.GroupID, g.identity)
+}
+
+// ReadLimits implements [store.LimitKeeper].
+func (s *sqliteStore) ReadLimits(ctx context.Context, r store.ReadLimitsRequest) (records []store.LimitRecord, now time.Time, err error) {
+	g, err := s.findLimitGroup(ctx, r.LimitGroup)
+	if err != nil {
+		return nil, now, err
+	}
+	var record store.LimitRecord
+	columns := []any{&record.ID, &record.Version, &record.Expires, &record.Value}
+	add := func() error {
+		records = append(records, record)
+		return nil
+	}
+	if len(r.IDs) > 0 {
+		err = s.session.queryRows(ctx, "read-limits", columns, add, string(rheo.JSON(r.IDs)), g.id)
+	} else {
+		err = s.session.queryRows(ctx, "latest-limits", columns, add, g.id, r.Latest)
+	}
+	return records, s.now(), err
+}
+
+// SwapLimits implements [store.LimitKeeper].
+func (s *sqliteStore) SwapLimits(ctx context.Context, name store.LimitGroup, swaps []store.LimitSwap) ([]bool, error) {
+	g, err := s.findLimitGroup(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	stored := make([]bool, len(swaps))
+	err = s.write(ctx, func(ctx context.Context, tx *transaction) error {
+		existing, err := findGroup(ctx, tx.session, g.stream, g.name)
+		if err != nil {
+			return err
+		}
+		if existing == nil || existing.id != g.id {
+			return storekit.ErrNoGroup
+		}
+		for i, swap := range swaps {
+			changed, err := tx.write(ctx, "swap-limit", g.id, swap.ID, swap.Version, swap.Expires, swap.Value, swap.Replaces)
+			if err != nil {
+				return err
+			}
+			stored[i] = changed > 0
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return stored, nil
+}
+
+// RemoveLimits implements [store.LimitKeeper].
+func (s *sqliteStore) RemoveLimits(ctx context.Context, name store.LimitGroup, limit int) (int, error) {
+	g, err := s.findLimitGroup(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	now := s.now().UnixMicro()
+	var hasExpired bool // look first, because the write lock is expensive
+	if _, err := s.session.queryRow(ctx, "has-expired-limits", []any{&hasExpired}, g.id, now); err != nil || !hasExpired {
+		return 0, err
+	}
+	var removed int64
+	err = s.write(ctx, func(ctx context.Context, tx *transaction) (err error) {
+		removed, err = tx.write(ctx, "remove-limits", g.id, now, limit)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return int(removed), nil
+}
+
+// AnnounceLimits implements [store.LimitKeeper].
+func (s *sqliteStore) AnnounceLimits(ctx context.Context, name store.LimitGroup, a store.Announcement) error {
+	return s.editGroup(ctx, name.Stream, name.Group, settings.AnnounceLimits(a))
+}

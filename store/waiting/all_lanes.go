@@ -1,0 +1,128 @@
+package waiting
+
+import (
+	"context"
+	"math"
+
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+// Turns has the fields of a store.Turns, with lanes in place of keys. A claim that has it leases no new event directly. It parks them all, so a
+// key with one event gets its turn as soon as a key with a million.
+type Turns struct {
+	New, PerKey int
+	Closed      map[int64]int64
+}
+
+// claimFromLanes parks every event that waits, and some new ones. Then it claims from the lanes that have their turn.
+func (f *fetch) claimFromLanes(ctx context.Context) (*Write, error) {
+	opened, hasMore, err := f.parkAll(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f.claim.Selection = &ledger.Selection{After: math.MaxInt64} // no new events
+	f.claim.TakesTurns = false
+	if f.moved >= maxParked { // the claim would take the rest of the ledger out of turn
+		f.claim.Max = 0
+	}
+	if err := f.loadDue(ctx); err != nil {
+		return nil, err
+	}
+	if err := f.completeKeys(ctx); err != nil {
+		return nil, err
+	}
+	f.claimed = f.ledger.Claim(f.claim)
+	f.claimed.KeyWaits = f.claimed.KeyWaits || f.keyWaits
+	f.claimed.Missed += opened.Missed
+	f.claimed.Unselected += opened.Unselected
+	f.markServed()
+	f.putBack()
+	w, err := f.commit(ctx)
+	hasOtherLanes := f.hasClosed && len(f.claimed.Spans) == 0 && f.ledger.Rows().Due <= f.now // behind those that it has closed
+	if hasMore || hasOtherLanes {
+		f.claimed.Moved = max(f.moved, 1)
+	}
+	return w, err
+}
+
+// parkAll parks the events that wait in the ledger, and then new ones. HasMore is true if it has left some.
+func (f *fetch) parkAll(ctx context.Context) (opened ledger.Claimed, hasMore bool, err error) {
+	every := func(*ledger.Run) bool { return true }
+	f.parksInFront = true // these events have had their turn, and were given back
+	err = f.parkRuns(ctx, firstWaiting(f.ledger, every))
+	f.parksInFront = false
+	if err != nil || f.moved >= maxParked {
+		return opened, true, err
+	}
+	claim := f.claim
+	claim.Max = min(f.storage.Turns.New, maxSkimmed, maxParked-1-int(f.moved))
+	cursor := f.ledger.Cursor()
+	opened = f.ledger.OpenNew(claim)
+	hasMore = f.ledger.Cursor() < claim.High && (f.ledger.Cursor() > cursor || claim.Max == 0)
+	return opened, hasMore, f.parkRuns(ctx, firstWaiting(f.ledger, every))
+}
+
+// closeLane puts off the turn of a lane that is due, if the claim says so, and reports whether it did.
+func (f *fetch) closeLane(id int64) bool {
+	if f.storage.Turns == nil || f.storage.Turns.Closed[id] <= f.now {
+		return false
+	}
+	l := f.findLane(id)
+	l.closedUntil = f.storage.Turns.Closed[id]
+	l.isChanged = true
+	f.hasClosed = true
+	return true
+}
+
+// countClosable returns how many more heads the claim should read, because it may close their lanes.
+func (f *fetch) countClosable() int {
+	const most = 100 // most closed keys have no events, or their lanes were closed before
+	if f.storage.Turns == nil {
+		return 0
+	}
+	return min(len(f.storage.Turns.Closed), most)
+}
+
+// limitRoom returns how many of the events that a lane could give the claim may have.
+func (f *fetch) limitRoom(id, room int64) int64 {
+	if f.storage.Turns == nil || id == 0 {
+		return room
+	}
+	return min(room, int64(f.storage.Turns.PerKey))
+}
+
+// OpenLanes gives lanes their turn again after [Turns].Closed has put it off, and returns how many. Without ids it opens all lanes whose turn
+// is at the time from or later. If next is not 0, store the result, and call OpenLanes again with that time.
+func OpenLanes(ctx context.Context, l *ledger.Ledger, source Source, ids []int64, from, now int64) (w *Write, opened, next int64, err error) {
+	c := newChange(l, source, now)
+	var heads []Row
+	switch {
+	case c.sum.Count == 0:
+		return nil, 0, 0, nil
+	case len(ids) > 0:
+		heads, err = source.Lanes(ctx, c.sum.Set, ids, 1)
+	default:
+		heads, err = source.Heads(ctx, c.sum.Set, max(from, now+1), pageRows)
+	}
+	if err != nil {
+		return nil, 0, 0, err
+	}
+	for _, head := range heads {
+		if head.Turn <= max(head.Due, now) {
+			continue
+		}
+		closed := c.findLane(head.Lane)
+		c.addStored(closed, head)
+		closed.oldHead.Turn = 0
+		closed.isChanged = true
+		opened++
+	}
+	if len(ids) == 0 && len(heads) == pageRows {
+		next = heads[pageRows-1].Turn // the opened lanes have left this time, and others may have it, too
+		if opened == 0 {
+			next++
+		}
+	}
+	w, err = c.commit(ctx)
+	return w, opened, next, err
+}
