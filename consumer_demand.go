@@ -8,6 +8,12 @@ import (
 	"time"
 )
 
+// A consumer that fetches too few events makes a round trip for each. One that fetches too many keeps events that an
+// idle process could handle. So it measures its handlers, and fetches what they will begin within the next 100 ms.
+//
+// For example, 10 handlers that need 2 ms for an event get through 500 events in that time, so the consumer keeps about
+// 510. If they need 5 seconds, it keeps only the 10 that they work on.
+
 // A consumer whose events have maxAheadBytes fetches only for handlers that are free. One fetch ends at maxFetchBytes.
 const maxAheadBytes, maxFetchBytes = 16 << 20, 8 << 20
 

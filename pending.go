@@ -64,7 +64,8 @@ func (g *Group) pendingEvents(ctx context.Context, partition int) iter.Seq2[Pend
 						return
 					}
 				}
-				r.AfterPartition, r.AfterSequence = page[n-1].Partition, page[n-1].Sequence
+				r.AfterPartition = page[n-1].Partition
+				r.AfterSequence = page[n-1].Sequence
 				page = page[n:]
 			}
 			if err == nil && isLast {
@@ -78,7 +79,8 @@ func (g *Group) pendingEvents(ctx context.Context, partition int) iter.Seq2[Pend
 // countNear returns how many events at the start are so near each other in the log that one read should get them.
 func countNear(events []store.PendingEvent) int {
 	const maxStep = 8
-	n, first := 1, &events[0]
+	n := 1
+	first := &events[0]
 	for ; n < len(events); n++ {
 		if e := &events[n]; e.Partition != first.Partition || e.Sequence > events[n-1].Sequence+maxStep || e.Sequence >= first.Sequence+pendingPage {
 			break
@@ -89,7 +91,8 @@ func countNear(events []store.PendingEvent) int {
 
 // readPending adds to events that are near each other what the log has of them. It leaves out events that the log no longer has.
 func (g *Group) readPending(ctx context.Context, states []store.PendingEvent) ([]PendingEvent, error) {
-	first, last := states[0], states[len(states)-1]
+	first := states[0]
+	last := states[len(states)-1]
 	events, err := g.stream.client.store.Read(ctx, store.ReadRequest{
 		Stream: g.stream.name, Partition: first.Partition, After: first.Sequence - 1, Limit: int(last.Sequence-first.Sequence) + 1,
 	})

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
+// This file is about a store that is slow or down. It answers three questions: how long a call may take (callTime),
+// whether an error ends the run (endsRun), and what the log says (outage). If the database is away for a minute, fifty
+// consumers of one client write two lines: one when it fails, and one when it works again.
+
 // storeCalls follows the calls of one operation of the store, such as "store.fetch".
 type storeCalls struct {
 	run       *run

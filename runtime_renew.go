@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A lease is short, so that others soon get the events of a process that was killed. A handler may take much longer. So
+// the renewer extends all leases of the run in one call: with leases of 15 seconds, every 5 seconds. If one renewal
+// fails, there is time for another.
+
 // renewer renews all leases of a run when a third of their time is over. If a lease was lost or given up, it ends the context of the
 // handler. While a handler is slow, it renews at least every slowRenewInterval.
 type renewer struct {

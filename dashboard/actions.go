@@ -142,7 +142,8 @@ type offer struct {
 
 // offer returns the button for an action that concerns the chosen failures. It leads to a confirmation.
 func (v *view) offer(name string, s selection, chosen ...failure) offer {
-	a, n := actions[name], len(chosen)
+	a := actions[name]
+	n := len(chosen)
 	q := s.query()
 	q.Set("action", name)
 	return offer{
@@ -199,7 +200,8 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 		slog.String("reason", s.Reason), slog.String("name", v.Query.Get("name")), slog.String("search", formatCommand(s.Search.flags()...)))
 	next, q := s.returnPage(a)
 	if a.Name == redrive && len(s.Events) == 1 {
-		next, q = "try", s.query()
+		next = "try"
+		q = s.query()
 	}
 	q.Set("did", a.Name)
 	q.Set("events", strconv.Itoa(n))

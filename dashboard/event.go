@@ -111,7 +111,8 @@ func (v *view) showEvent(ctx context.Context, stream string, at place, f *failur
 	}
 	if f != nil {
 		one := selection{groupID: f.groupID}.only(at)
-		if e.Actions = []offer{v.offer(redrive, one, *f), v.offer(discard, one, *f)}; f.IsRetry {
+		e.Actions = []offer{v.offer(redrive, one, *f), v.offer(discard, one, *f)}
+		if f.IsRetry {
 			e.Actions = []offer{v.offer(giveUp, one, *f)}
 		}
 		return e, nil
@@ -201,7 +202,8 @@ func (v *view) addEffects(ctx context.Context, c *causes, s *streamProgress, e *
 
 // findTime returns about the last sequence of a partition before a time. It reads few events, because their times ascend, more or less.
 func (v *view) findTime(ctx context.Context, s *streamProgress, partition int, t time.Time) (int64, error) {
-	first, last := s.First[partition], s.Last[partition]
+	first := s.First[partition]
+	last := s.Last[partition]
 	var failure error
 	isLater := func(sequence int64) bool {
 		for event, err := range v.client.Stream(s.Name).Query(ctx, place{partition, sequence}.filter(">="), &rheo.QueryOptions{Limit: 1}) {

@@ -66,7 +66,8 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	retries := retriesOf(id, pending)
 	page.BusyKeys, page.HeldUp = findBusyKeys(pending)
 	page.Failing = v.listFailing(g, pending)
-	if page.Failed = int64(len(retries)); len(pending) == maxFailures { // there are more, which only the store has counted
+	page.Failed = int64(len(retries))
+	if len(pending) == maxFailures { // there are more, which only the store has counted
 		page.Failed = max(page.Failed, g.Retrying-max(g.Behind, page.HeldUp)-g.PutOff)
 	}
 	page.Waiting = max(0, g.Unfinished-g.InFlight-page.Failed-page.HeldUp-g.PutOff)
@@ -74,7 +75,8 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	if len(retries) > 0 {
 		page.Actions = append(page.Actions, v.offer(retryNow, selection{groupID: id}, retries...))
 		reasons, more := limitReasons(groupReasons(retries))
-		page.Retries, page.MoreReasons = v.showRetries(reasons), more
+		page.Retries = v.showRetries(reasons)
+		page.MoreReasons = more
 		if page.Event, err = v.selectFailure(ctx, page.Retries, id); err != nil {
 			return nil, err
 		}

@@ -21,8 +21,8 @@ const (
 )
 
 const (
-	// pauseTime is how long nothing must succeed before the consumer says so.
-	pauseTime = 2 * roundTime
+	// stallReportTime is how long nothing must succeed before the consumer says so.
+	stallReportTime = 2 * roundTime
 	// asideTime is how long the progress of others counts. A consumer that has had no event for as long competes for one again, to learn
 	// whether it works.
 	asideTime = 30 * time.Second
@@ -71,7 +71,7 @@ func (r *Rules) planPace(step *Step, now time.Time) {
 	if !t.stall.isOn() {
 		return
 	}
-	if !t.stall.isReported && step.isDue(t.stall.since.Add(pauseTime), now) {
+	if !t.stall.isReported && step.isDue(t.stall.since.Add(stallReportTime), now) {
 		t.stall.isReported = true
 		step.Paused = &Stall{Reason: t.stall.reason, Since: t.stall.since}
 	}

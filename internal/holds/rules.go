@@ -7,6 +7,15 @@ import (
 	"time"
 )
 
+// This file has the state of the rules, and the words that the other files use:
+//
+//   - A scope is a set of events: those with one key, those of one type, or everything.
+//   - A record has what is known of a scope in which something has failed. Most records never lead to a hold.
+//   - A hold keeps the events of a scope from the handler.
+//   - An event is marked if the store says that some consumer has held it back, and nothing has woken it.
+//   - A trouble lasts from the first hold until no held event has come for three minutes. While there is none, the
+//     rules only count failures, and cost almost nothing.
+
 // Place names an event within a stream.
 type Place struct {
 	Partition int

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// The rules never act by themselves. The consumer's loop calls Next, and gets a Step: for example, "try event 812, wake
+// the key acme, and ask again at 09:00:05". Next asks each part of the rules for its share of that answer.
+
 // Status tells the rules about the handlers and leases of the consumer.
 type Status struct {
 	// MayTryNewest and MayTryOthers are false while earlier tries keep their share of the handlers busy.

@@ -6,6 +6,15 @@ import (
 	"time"
 )
 
+// This file decides when a hold begins. Each failure is added to the streak of its key, of its type and of everything,
+// and a success clears these three streaks. When one has 20 different events, the consumer holds the narrowest scope
+// that explains them:
+//
+//	the 20 failures in a row have   it holds
+//	only the keys acme and beta     these two keys
+//	20 keys, and all the type mail  the type mail
+//	20 keys, and several types      everything
+
 // Threshold is how many different events must fail in a row before a hold begins.
 const Threshold = 20
 

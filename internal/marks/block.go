@@ -6,6 +6,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Blocks have fixed sizes and places, so that all processes agree on them: 256 events, 4,096, 65,536 and so on, counted
+// from sequence 1. A search begins with the largest blocks that cover the log. For 8,500 events these are 1..4096,
+// 4097..8192, 8193..8448, and the rest, which has no mark.
+
 // Stored marks have these sizes, so they must not change.
 const (
 	smallestSize = 256

@@ -8,6 +8,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A Finder narrows a search down. It begins with a few large blocks as candidates, and drops those whose times cannot
+// match. Each call of Refine replaces some of the others by their sixteen parts, and drops again. So one hour in a
+// million events is found after about three reads of marks. If a mark is missing, the finder measures the block and
+// saves the result for later searches.
+
 // Log is the log of a stream, as it was when a search began.
 type Log struct {
 	Marks       store.TimeMarks

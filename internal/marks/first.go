@@ -7,6 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Positions and retention need a single event, such as the first one since Monday. FindFirst goes down to the first
+// block of 256 that can have it. Then it lets the store measure sixteenths of that block, twice, until one event is
+// left.
+
 // Found is an event that [FindFirst] has found. Its sequence is 0 if there is none.
 type Found struct {
 	Sequence  int64

@@ -7,12 +7,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A search can make the marks that it misses, but must read the events for that. These functions make them ahead of
+// time: MarkNew after an append, and MarkAll in the background of a consumer.
+
 // Interval is the number of events in a partition after which it is worth to make their marks. A search measures the rest itself.
 const Interval = 2 * fanOut * smallestSize
 
-// MarkAll makes the missing marks of a log, up to the last multiple of [Interval] in each partition. It calls pause between its steps.
-// If ctx ends, the next call continues.
-func MarkAll(ctx context.Context, log Log, pause func()) error {
+// MarkAll makes the missing marks of a log, up to the last multiple of [Interval] in each partition. It calls
+// betweenSteps after each step. If ctx ends, the next call continues.
+func MarkAll(ctx context.Context, log Log, betweenSteps func()) error {
 	wanted := make([]store.Block, len(log.Last))
 	for partition, last := range log.Last {
 		wanted[partition] = store.Block{Partition: partition, Last: last - last%Interval}
@@ -24,7 +27,7 @@ func MarkAll(ctx context.Context, log Log, pause func()) error {
 		if len(f.Candidates) == 0 {
 			return nil
 		}
-		pause()
+		betweenSteps()
 		err = f.Refine(ctx, f.IsNarrow)
 	}
 	if err != nil {

@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// A query by time sorts by timestamp, then partition, then sequence. This file puts blocks into the same order, by the
+// first place at which they can have an event. So a search can tell that a block begins after the end of its page.
+
 // Place is where an event stands in a result that is sorted by time.
 type Place struct {
 	Timestamp int64

@@ -7,6 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// When a deploy changes the filter of a group, Rheo must know two things: whether it is a change at all, and whether
+// the group may now skip events that it used to get. Both come down to whether one filter selects all that another
+// does.
+
 // Covers reports whether the filter wide selects every event that narrow selects. For example, type in (placed, refunded) covers
 // type = placed. It compares one predicate with one, so it may say no although the answer is yes, but never the reverse.
 func Covers(wide, narrow []store.Predicate) bool {

@@ -7,6 +7,9 @@ import (
 	"slices"
 )
 
+// An append that repeats an ID is harmless if the content is the same, and a conflict if not. Databases reformat JSON,
+// so bytes cannot decide that: {"a":1.0,"b":2} and {"b": 2, "a": 1} are the same payload.
+
 // SameJSON reports whether two valid JSON texts have the same value. Spaces, the order of the names in an object, and the notation of
 // numbers and strings do not matter.
 func SameJSON(a, b []byte) bool {

@@ -1,5 +1,8 @@
-// Package match decides whether an event meets the conditions of a filter. Package rheo and the stores share it, so that a
-// query selects the same events everywhere.
+// Package match decides whether an event meets the conditions of a filter. Package rheo and the stores share it, so
+// that a query selects the same events everywhere.
+//
+// Databases disagree on the details, so this package is the definition. For example, payload.total > 100 holds for
+// {"total": 100.5}, but neither for {"total": "200"} nor for an event without a total.
 package match
 
 import (

@@ -85,7 +85,8 @@ func (b *batch) deleteStream(s *stream) error {
 	k, v, err := seekChecked(cursor, prefix)
 	for ; err == nil && bytes.HasPrefix(k, prefix); k, v = cursor.Next() {
 		var number uint32
-		if number, _, err = decodeDefinition(groupsBucket, k, v, new(storedGroup)); err == nil {
+		number, _, err = decodeDefinition(groupsBucket, k, v, new(storedGroup))
+		if err == nil {
 			err = b.noteDeletion(deletedGroup, number, len(s.partitions))
 		}
 		keys = append(keys, bytes.Clone(k))

@@ -174,7 +174,9 @@ func (j *joinedStore) Groups(ctx context.Context, stream string, names ...string
 func (j *joinedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	out, err := j.callOwner(ctx, &request{Method: "Fetch", Fetch: r})
 	if errors.Is(err, rheo.ErrUnsupported) { // an owner of an earlier release refuses the fields that it does not know
-		r.GroupID, r.StoredFilter, r.MaxBytes = "", false, 0
+		r.GroupID = ""
+		r.StoredFilter = false
+		r.MaxBytes = 0
 		r.OpenFirst = false
 		out, err = j.callOwner(ctx, &request{Method: "Fetch", Fetch: r})
 	}

@@ -153,7 +153,8 @@ type envelope struct {
 func writeMessage(w io.Writer, m message) error {
 	e := envelope{Message: m}
 	for _, payload := range m.listPayloads() {
-		e.Payloads, *payload = append(e.Payloads, *payload), nil
+		e.Payloads = append(e.Payloads, *payload)
+		*payload = nil
 	}
 	return json.NewEncoder(w).Encode(e)
 }

@@ -10,13 +10,20 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// An append must number its events without gaps, so it locks the row of its partition until it commits. This file
+// decides what happens around that write, and append_write.go has the write itself.
+//
+// The first attempt assumes the usual case: no ID is a duplicate, and no committed transaction has staged events that
+// must come first. If either is wrong, the attempt fails, and the append deals with it and begins again. The next 32
+// appends then check first.
+
 // appendCall is one call of Append, or several that run together.
 type appendCall struct {
 	request store.AppendRequest
 	events  []*rheo.Event // copies, because the append may go on after the context of the caller has ended
 	// steps run in the transaction of the append, after it has locked the partitions. They run even if all events are duplicates.
 	steps  []step
-	yields bool       // if the stream has pending events, the append ends with errPending
+	yields bool       // if the stream has staged events, the append ends with errPending
 	stored eventsByID // the result; calls that run together share it
 }
 
@@ -118,7 +125,7 @@ func (m *mysqlStore) chooseForm(ctx context.Context, s *stream, c *appendCall) (
 	return m.findScriptForm(ctx)
 }
 
-// repeats is the number of appends that expect pending events or duplicates after one has met some. A program often goes on as it began.
+// repeats is the number of appends that expect staged events or duplicates after one has met some. A program often goes on as it began.
 const repeats = 32
 
 // appendAfterPending adds the events to the log, after those of all transactions that have committed before.

@@ -9,10 +9,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A due event must leave the table of scheduled events and enter the log in one transaction, or a crash would lose or
+// double it. So it is an ordinary append with two more steps: check that the events still wait, and remove them.
+
 const skipLocked = "FOR UPDATE SKIP LOCKED"
 
 // AppendScheduled implements [rheo.Scheduler]. It is an append that also removes the events, and fails unless all of them still wait. Then it
-// begins again with those that do. The locks of the partitions make two calls take turns.
+// begins again with those that do. The locks of the partitions make two calls run one after the other.
 func (m *mysqlStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (int, error) {
 	s, err := m.readStream(ctx, name)
 	if err == nil {

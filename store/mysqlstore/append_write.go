@@ -14,6 +14,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file writes new events to the log, in one of two ways. writeAtOnce sends the whole transaction as a script, so
+// the lock of the partition is not held across the network. Then the server must do the counting: it notes that the
+// partition ends at 500, and inserts the events as "that + 1" and "that + 2". writeOneByOne is for servers and pools
+// that take no scripts.
+
 // maxScriptBytes limits the events in the text of one script, which needs six times as much memory until it is sent.
 const maxScriptBytes = 7 << 20
 
@@ -127,7 +132,7 @@ func (m *mysqlStore) newExtension(s *stream, counts map[int]int) step {
 	return step{statement: m.newStatement("add-to-last", s.id, commaList(partitions), count)}
 }
 
-// stageEvents sends events that are too large for a script to the table of pending events, which needs no lock. The same transaction moves
+// stageEvents sends events that are too large for a script to the table of staged events, which needs no lock. The same transaction moves
 // them to the log, so nobody else ever sees them there.
 func (q *session) stageEvents(ctx context.Context, events []*rheo.Event) ([]pendingRow, error) {
 	for _, e := range events {

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// Leases and retries use the clock of the database, so that the clocks of the processes do not matter. Most fetches
+// return that time anyway. This file asks for it if none has done so lately.
+
 // nowInSQL returns the argument of a statement that stands for the present time, in microseconds since 1970.
 func (m *mysqlStore) nowInSQL() any {
 	if now := m.clock.NowParameter(); now != nil {

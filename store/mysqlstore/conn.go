@@ -14,6 +14,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// All statements of the store go through a session. It borrows a connection of your pool, adds the settings that the
+// statement needs, sorts its error, and repeats a transaction after a deadlock.
+//
+// It also cleans up after a context that has ended. The driver then only closes the connection, while the server goes
+// on and keeps its locks. So each statement carries a random comment, by which killAbandoned finds and ends it.
+
 // session runs statements: on any connection of the pool, on one connection, or in your transaction.
 type session struct {
 	store          *mysqlStore
@@ -159,9 +165,9 @@ func newTag() string { return "/* rheo " + strconv.FormatUint(rand.Uint64(), 36)
 // that waits for a row does not notice that, and keeps the other locks of the transaction for up to 50 seconds.
 //
 // It tries until the server answers, because the network may be why the statement was abandoned. Then the server never learns that the
-// connection is closed. Each such statement would get the row in its turn, and keep it for the whole wait_timeout.
+// connection is closed. One such statement after the other would get the row, and keep it for the whole wait_timeout.
 func (m *mysqlStore) killAbandoned(tag string) {
-	const pause = 500 * time.Millisecond
+	const delay = 500 * time.Millisecond
 	ctx, cancel := context.WithTimeout(m.life.Context(), time.Minute) // by default, no statement waits longer for a row
 	defer cancel()
 	for {
@@ -170,7 +176,7 @@ func (m *mysqlStore) killAbandoned(tag string) {
 			return
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-ctx.Done():
 			return
 		}

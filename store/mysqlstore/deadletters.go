@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
+// A dead letter is a row with the group, the partition and sequence of the event, its attempts and its reason. Its
+// content is read separately: from the log, or from the kept copies if retention has removed it there.
+
 // addDeadLetters adds a dead letter for each event that the ledgers have rejected.
 func (g *group) addDeadLetters(ctx context.Context, q *session, changes []*delivery.Change) error {
 	var rows []clause

@@ -18,6 +18,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Package delivery decides what fetches, renewals and settlements do. This file is its storage on MySQL: it reads and
+// writes the ledgers, which are one row for each group and partition. A swap is a single UPDATE with "WHERE version =
+// 4711". If that changes no row, another process was faster.
+
 // groupStorage is a [delivery.Locker] and a [delivery.Swapper]. To swap one ledger without dead letters and waiting rows takes one round trip.
 type groupStorage struct {
 	eventSource

@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// An erasure removes the content of events, and finishes them for every group, so that no handler gets them and no
+// error text of them is left. That touches the log, the index of keys, the kept copies, the dead letters and the
+// ledgers, in one transaction.
+
 // Erase implements [rheo.Store]. It changes the events and the ledgers of all groups in one transaction.
 func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
 	s, err := m.readSameStream(ctx, r.Stream, r.StreamID)
@@ -62,7 +66,8 @@ func (g *group) finishEvents(ctx context.Context, q *session, row *groupRow, ran
 			if c.Waiting, _, err = waiting.Finish(ctx, c.Ledger, waitingRows{q}, storekit.LedgerRanges(ranges[c.Partition])); err != nil {
 				return nil, err
 			}
-			c.Revived, w.Changes = ranges[c.Partition], append(w.Changes, c)
+			c.Revived = ranges[c.Partition]
+			w.Changes = append(w.Changes, c)
 		}
 		return w, nil
 	})

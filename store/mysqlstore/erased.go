@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// An erased event keeps its row without a payload, and ordinary reads leave it out. Copies and exports need these rows,
+// so that the target also refuses their IDs.
+
 // ReadErased implements [rheo.ErasedReader].
 func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	found, err := s.mysql.readStream(ctx, r.Stream)

@@ -14,6 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file converts events to and from rows, and finds them by their place or their ID. Appends, staged events and
+// scheduled events all use it.
+
 // place is the position of an event in a stream.
 type place struct {
 	partition int

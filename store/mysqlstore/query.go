@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A query reads events in chunks, and checks each in Go, because the server checks only some conditions
+// (query_where.go). It always names the index that the server must use: by ID, by key, by time, or else the primary
+// key.
+
 // Read implements [rheo.Store].
 func (m *mysqlStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	s, err := m.readSameStream(ctx, r.Stream, r.StreamID)

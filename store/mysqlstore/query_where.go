@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file translates the conditions of a query to SQL. The translation may select too much, because Go checks each
+// event again, but never too little. For example, payload.country = "DE" becomes "the payload contains DE or a
+// backslash". That rules out most rows, and needs no JSON function.
+
 // translateOrder returns the order of a query, and the condition for events that follow the page before. It does not compare rows, as in
 // (part, seq) > (1, 2), because the server would use no index for that.
 func translateOrder(r *store.QueryRequest) (order, following clause) {

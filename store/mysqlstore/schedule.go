@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Scheduled events are rows of a table beside the log, unique by stream, key and name. So to schedule a name again
+// replaces its row. Each call exists twice: on the store's pool, and in your transaction.
+
 // readScheduleStream reads a stream from the database, because its scheduled events do not show that it was deleted.
 func (q *session) readScheduleStream(ctx context.Context, r store.ScheduleRequest) (*stream, error) {
 	row, err := q.readStreamRow(ctx, r.Stream)

@@ -16,6 +16,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file creates and migrates the tables. MySQL commits each statement that changes the schema, so a migration can
+// be cut off in the middle. Therefore each of its statements can run twice, and only the last one records it as
+// applied. A lease in a table lets one process at a time do this.
+
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. A migration has several statements,
 // and each of them can run again after an interruption. The last one records that the migration was applied.
 // Let your tool run them with a short lock_wait_timeout. A statement that waits for a lock stops all who come after it.
@@ -31,7 +35,7 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 
 // EnsureSchema creates the tables, or brings them up to date. Call it when your program starts, or run the statements of
 // [Migrations] yourself. Many processes may call it at the same time.
-// They take turns. If one of them is killed meanwhile, the others wait for up to 30 seconds.
+// One works, and the others wait. If one of them is killed meanwhile, the others wait for up to 30 seconds.
 //
 // If a long transaction uses a table or view that must change, EnsureSchema logs that and tries again later, while all other transactions
 // go on. At last it repairs or logs what [Store.Inspect] finds.
@@ -101,10 +105,10 @@ var errTableBusy = errors.New("the schema was not changed, because another trans
 var quotedName = regexp.MustCompile("`(\\w+)`")
 
 // runSchemaStatement tries a statement until it gets its locks. While it waits for the lock of a table or view, all later statements on that
-// wait, too. So it waits for one second, and pauses between the attempts.
+// wait, too. So it waits for one second, and lets time pass between the attempts.
 func (m *mysqlStore) runSchemaStatement(ctx context.Context, holder int64, statement string) error {
-	const maxPause = 16 * time.Second // less than the lease
-	for pause := time.Second; ; pause = min(2*pause, maxPause) {
+	const maxDelay = 16 * time.Second // less than the lease
+	for delay := time.Second; ; delay = min(2*delay, maxDelay) {
 		if err := m.takeSchemaLease(ctx, holder); err != nil {
 			return err
 		}
@@ -115,7 +119,7 @@ func (m *mysqlStore) runSchemaStatement(ctx context.Context, holder int64, state
 		waitsFor := "a transaction or a dump with a lock on " + quotedName.FindString(statement)
 		m.logger().WarnContext(ctx, "the change of the schema waits for a lock, and will try again", "waits_for", waitsFor)
 		select {
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %s: %w", errTableBusy, waitsFor, ctx.Err())
 		}

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file lets Rheo search a long log by time; see store.TimeMarks. To measure a block, it reads only the timestamps
+// of its events.
+
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
 	found, err := s.mysql.readStream(ctx, stream)

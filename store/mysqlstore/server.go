@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// MySQL, MariaDB and Galera need different statements, and the settings of your connections are yours to choose. So the
+// store reads the version and the settings once. It refuses what it cannot work with, such as READ UNCOMMITTED, and
+// prepares a prefix or a comment that overrides the rest for each of its own statements.
+
 // server has what statements must know about the server.
 type server struct {
 	maxStatement int    // in bytes

@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Some settings of a connection silently change what a statement does. With sql_select_limit = 100, a read of 500
+// events would return 100, and the rest would seem to be missing. This file lists the values that the store needs, and
+// the settings that it cannot override and must warn of.
+
 // readSettings returns the settings of a connection that matter, by their names.
 func (m *mysqlStore) readSettings(ctx context.Context, conn SQLExecutor) (map[string]string, error) {
 	read := func(statement string) (map[string]string, error) {

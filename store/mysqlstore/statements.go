@@ -17,6 +17,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Statements are not prepared, because each size of a batch would need another one. Their values are written into the
+// text instead, in forms that need no escaping:
+//
+//	newClause("part = $1 AND id IN ($2)", 3, commaList([]string{"a", "b"}))
+//	part = 3 AND id IN (x'61',x'62')
+//
+// This file loads the named statements, and has the types that build such texts.
+
 //go:embed queries migrations
 var sqlFiles embed.FS
 

@@ -15,6 +15,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file creates, finds and describes streams. Statements name a stream by the random ID of its row, and the process
+// caches that ID by name. Another process may delete the stream and create it again. A statement then finds no row with
+// the old ID, and withStream looks the name up once more.
+
 // stream has what never changes of a stream, and what the calls of this process share.
 type stream struct {
 	id         int64
@@ -30,7 +34,7 @@ type stream struct {
 	appended     []atomic.Int64                    // see [delivery.Options]
 	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
 	checkDuplicatesFirst atomic.Int64
-	movePendingFirst     atomic.Int64          // the number of appends that move pending events before they write
+	movePendingFirst     atomic.Int64          // the number of appends that move staged events before they write
 	appendsAlone         atomic.Int64          // how many appends in a row have found no events of others before their own
 	lastKept             atomic.Pointer[place] // after which removeKept continues
 }
@@ -71,7 +75,7 @@ func encodeJSON(value any) []byte {
 }
 
 // readStream asks the database for a stream. Afterwards, its log has the events of all transactions that had committed, unless
-// ctx allows pending events.
+// ctx allows staged events.
 func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, error) {
 	row, err := m.pool.readStreamRow(ctx, name)
 	if errors.Is(err, storekit.ErrNoStream) {
@@ -136,8 +140,8 @@ func (m *mysqlStore) withStream(ctx context.Context, name string, use func(*stre
 	return use(s)
 }
 
-// changeStream calls change in a transaction that has locked the stream, and then wakes the consumers of all processes. It is for rare
-// changes, which take turns. Appends, fetches and settles do not need this lock.
+// changeStream calls change in a transaction that has locked the stream, and then wakes the consumers of all processes.
+// It is for rare changes, which run one at a time. Appends, fetches and settles do not need this lock.
 func (m *mysqlStore) changeStream(ctx context.Context, s *stream, change func(*session) error) error {
 	err := m.runTransaction(ctx, readCommitted, func(q *session) error {
 		if n, err := q.exec(ctx, "lock-stream", s.id); err != nil || n == 0 {
@@ -227,7 +231,7 @@ func (m *mysqlStore) Streams(ctx context.Context, names ...string) ([]rheo.Strea
 	return infos, err
 }
 
-// describeStreams also returns the names of the streams that have pending events.
+// describeStreams also returns the names of the streams that have staged events.
 func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos []rheo.StreamInfo, pending []string, err error) {
 	type row struct {
 		name                       string

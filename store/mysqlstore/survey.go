@@ -7,9 +7,12 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The dashboard and the metrics describe all groups of all streams. This file does that with the same few round trips
+// for five streams and for five thousand.
+
 // GroupsOf implements [rheo.Surveyor].
 func (m *mysqlStore) GroupsOf(ctx context.Context, streams ...string) ([]rheo.GroupInfo, error) {
-	if _, err := m.Streams(ctx, streams...); err != nil { // it gives pending events their sequences
+	if _, err := m.Streams(ctx, streams...); err != nil { // it gives staged events their sequences
 		return nil, err
 	}
 	return m.describeGroups(ctx, matchNamesOf("s.name", streams), nil)

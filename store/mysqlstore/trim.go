@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Trim deletes events from the beginning of each partition, and records its new first sequence. If one of these events
+// is open or a dead letter in a group, that group still needs the content. So Trim first copies it to the table of kept
+// events, and removes that copy in a later call, when no group needs it any more.
+
 // Trim implements [rheo.Store].
 func (m *mysqlStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64, err error) {
 	s, err := m.readSameStream(ctx, r.Stream, r.StreamID)

@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file runs appends and acknowledgements in your transaction. An append only stages its events in the table
+// rheo_pending, so it locks no partition; tx_sequence.go moves them into the log after the commit. An acknowledgement
+// locks and changes the ledger, because MySQL cannot check anything at the commit.
+
 // SQLTx makes your transaction usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The transaction must be on the database of the store.
 //
 //	mysqlstore.SQLTx(tx)                    // *sql.Tx, sqlx, sqlc
@@ -94,24 +98,24 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 		return nil, 0, err
 	}
 	stored = slices.Clone(events)
-	pending := pointersTo(stored)
-	for _, e := range pending {
+	staged := pointersTo(stored)
+	for _, e := range staged {
 		e.Sequence = 0
 	}
 	if err := storekit.CheckPartitions(r.Partitions, s.partitions); err != nil {
 		return nil, 0, err
 	}
 	if !r.NewIDs {
-		known, err := s.readByID(ctx, t.tx, "events-and-pending-by-id", pending)
+		known, err := s.readByID(ctx, t.tx, "events-and-pending-by-id", staged)
 		if err != nil {
 			return nil, 0, err
 		}
-		if _, _, err := known.addNew(pending); err != nil {
+		if _, _, err := known.addNew(staged); err != nil {
 			return nil, 0, err
 		}
 	}
 	// Duplicates are dropped later. If your transaction wrote nothing, its commit would not wait for a replica that lacks the first event.
-	if err := s.insertEvents(ctx, t.tx, "insert-pending", pending); err != nil {
+	if err := s.insertEvents(ctx, t.tx, "insert-pending", staged); err != nil {
 		return nil, 0, err
 	}
 	return stored, 0, nil

@@ -13,6 +13,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Events that your transaction has staged have a number of arrival, but no sequence. After the commit, this file moves
+// them into the log, in the order of their arrival. One step reads the oldest of them without a lock. Then a script
+// locks their partitions, checks that they are all still there, copies them with their sequences, and deletes them. If
+// another process was faster, the check fails, and the step plans again.
+
 // pendingMove moves the events that committed transactions have appended to one stream. Its mover makes one step at a time.
 type pendingMove struct {
 	store  *mysqlStore
@@ -29,7 +34,7 @@ func (m *mysqlStore) newMover(s *stream) *storekit.Mover {
 
 var errPending = errors.New("the stream may have pending events")
 
-// lookForPending asks whether the stream has pending events, and returns a function that waits for the answer: nil or errPending. Call it at least
+// lookForPending asks whether the stream has staged events, and returns a function that waits for the answer: nil or errPending. Call it at least
 // once. The question has a connection before lookForPending returns, so you can wait for the answer while you hold another one.
 //
 // So an append that sends one statement at a time need not wait for the answer before it writes. Its own statements cannot ask, because they
@@ -56,7 +61,7 @@ func (m *mysqlStore) lookForPending(ctx context.Context, s *stream) func() error
 	return sync.OnceValue(func() error { return <-answer })
 }
 
-// pendingRow is an event in the table of pending events.
+// pendingRow is an event in the table of staged events.
 type pendingRow struct {
 	arrival   int64
 	partition int
@@ -64,7 +69,7 @@ type pendingRow struct {
 
 func scanPendingRow(rows *sql.Rows, r *pendingRow) error { return rows.Scan(&r.arrival, &r.partition) }
 
-// pendingBatch is the oldest pending events of a stream.
+// pendingBatch is the oldest staged events of a stream.
 type pendingBatch struct {
 	rows   []pendingRow // by arrival
 	newest int64        // see [storekit.Moved]
@@ -178,7 +183,7 @@ func (p *pendingMove) findNew(ctx context.Context, rows []pendingRow) (added []p
 	return added, dropped, nil
 }
 
-// listMoves returns steps that remove rows from the table of pending events, and add some of them to their partitions, which must be locked.
+// listMoves returns steps that remove rows from the table of staged events, and add some of them to their partitions, which must be locked.
 func (m *mysqlStore) listMoves(s *stream, removed, added []pendingRow) (steps []step) {
 	counts := make(map[int]int)
 	for some := range slices.Chunk(added, maxListed) {
@@ -202,7 +207,7 @@ func (m *mysqlStore) listMoves(s *stream, removed, added []pendingRow) (steps []
 	return steps
 }
 
-// newRemoval returns a statement that removes pending events.
+// newRemoval returns a statement that removes staged events.
 func (m *mysqlStore) newRemoval(arrivals []int64) clause {
 	rows := make([]clause, len(arrivals))
 	for i, arrival := range arrivals {

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file stores the waiting rows of package waiting, in one table for all groups. They change in the same
+// transaction as their ledger.
+
 // Waiting implements [delivery.WaitingReader].
 func (s eventSource) Waiting(int) waiting.Source { return waitingRows{s.session} }
 

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Consumers should get a new event soon, and MySQL cannot notify them. So one goroutine asks for a counter of changes
+// of each stream that has consumers: every 10 ms while something happens, and up to every 250 ms when nothing does. It
+// wakes the consumers of the streams whose counter has changed.
+
 // watcher sends hints to the consumers of this process. MySQL has no notifications. So while there are consumers, one goroutine asks for the
 // changes of other processes.
 type watcher struct {
@@ -68,14 +72,14 @@ func (w *watcher) continuePolling() []string {
 }
 
 func (m *mysqlStore) pollChanges(ctx context.Context) {
-	const pauseAfterFailure = time.Second
+	const delayAfterFailure = time.Second
 	counters := make(map[string]int64)
 	shortest := m.options.WatchInterval
-	for pause := shortest; ; {
+	for delay := shortest; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pause):
+		case <-time.After(delay):
 		}
 		streams := m.watcher.continuePolling()
 		if len(streams) == 0 {
@@ -84,17 +88,17 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 		hasChanged, err := m.wakeChanged(ctx, streams, counters)
 		switch {
 		case err != nil: // the consumers report it when they fetch
-			pause = pauseAfterFailure
+			delay = delayAfterFailure
 		case hasChanged:
-			pause = shortest
+			delay = shortest
 		default:
 			maxSlowdown := max(25, len(streams)/2) // each stream makes a look more expensive
-			pause = min(pause+pause/8, time.Duration(maxSlowdown)*shortest)
+			delay = min(delay+delay/8, time.Duration(maxSlowdown)*shortest)
 		}
 	}
 }
 
-// wakeChanged starts the movers of streams that have pending events. It wakes the consumers of streams whose counter of changes has grown,
+// wakeChanged starts the movers of streams that have staged events. It wakes the consumers of streams whose counter of changes has grown,
 // and updates the counters.
 func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]int64) (hasChanged bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the network may have lost the connection without a word

@@ -11,6 +11,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// An append must number its events without gaps, so it locks the row of its partition. The lock, the insert and the
+// commit travel in one round trip, so that no writer holds the lock while its messages cross the network.
+//
+// The usual append does not look for duplicates first. If the unique index refuses an ID, it takes the slow way: read
+// the events that exist, and write the others. And if committed transactions have staged events, it moves them into the
+// log first, so that they come before its own.
+
 // Append implements [rheo.Store]. Calls that arrive together share a transaction.
 func (p *pgStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	columns, err := newEventColumns(events)
@@ -155,18 +162,18 @@ func (p *pgStore) appendCalls(ctx context.Context, s *stream, calls []*appendCal
 	if err != nil {
 		return err
 	}
-	if err := p.writeEvents(ctx, s, events, calls[0].request, true); !errors.Is(err, errPending) {
+	if err := p.writeEvents(ctx, s, events, calls[0].request, true); !errors.Is(err, errStagedFirst) {
 		return err
 	}
 	if err := s.mover.MoveAll(ctx); err != nil {
 		return err
 	}
-	return p.writeEvents(ctx, s, events, calls[0].request, false) // events that are pending now were committed after the calls began
+	return p.writeEvents(ctx, s, events, calls[0].request, false) // events that are staged now were committed after the calls began
 }
 
-var errPending = errors.New("the events of committed transactions must come first")
+var errStagedFirst = errors.New("the events of committed transactions must come first")
 
-// writeEvents adds the events to the log. If yields is true and the stream may have pending events, it returns errPending instead.
+// writeEvents adds the events to the log. If yields is true and the stream may have staged events, it returns errStagedFirst instead.
 //
 // Each way to write locks the partitions in its last round trip, which also commits. So no writer waits while another one's messages cross the
 // network.
@@ -186,7 +193,7 @@ func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent
 		w.setSequences(s)
 		return nil
 	case yields && len(r.Expected) == 0:
-		return errPending
+		return errStagedFirst
 	}
 	return p.appendAfterCheck(ctx, s, events, r, yields)
 }
@@ -208,17 +215,17 @@ func (p *pgStore) appendAfterCheck(ctx context.Context, s *stream, events []*new
 func (p *pgStore) appendMissing(ctx context.Context, s *stream, events []*newEvent, r store.AppendRequest, yields bool) (found int, err error) {
 	var existing []rheo.Event
 	var w *logWrite
-	var exists, isPending bool
+	var exists, hasStaged bool
 	err = p.pool.runTransaction(ctx, func(batch *pgx.Batch) {
 		batch.Queue("SET LOCAL idle_in_transaction_session_timeout = '1min'") // nobody waits for us, and large events can take long to arrive
-		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, &isPending))
+		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, &hasStaged))
 		p.queueFindExisting(batch, s, events, &existing)
 	}, func(batch *pgx.Batch, send sender) error {
 		if !exists {
 			return p.dropStream(s)
 		}
-		if yields && isPending {
-			return errPending
+		if yields && hasStaged {
+			return errStagedFirst
 		}
 		added, err := withoutExisting(events, existing)
 		if err != nil {

@@ -11,7 +11,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// AppendScheduled implements [rheo.Scheduler]. The locks of the partitions make two calls take turns.
+// A due event must leave the table of scheduled events and enter the log in one step, or a crash would lose or double
+// it. One statement does both, under the locks of its partitions. It takes only the rows that still have the version
+// that the caller has read, so a second process finds nothing left.
+
+// AppendScheduled implements [rheo.Scheduler]. The locks of the partitions make two calls run one after the other.
 func (p *pgStore) AppendScheduled(ctx context.Context, name string, scheduled []rheo.ScheduledEvent) (taken int, err error) {
 	columns, err := newEventColumns(storekit.EventsOf(scheduled))
 	if err != nil || len(scheduled) == 0 {
@@ -32,7 +36,7 @@ func (p *pgStore) AppendScheduled(ctx context.Context, name string, scheduled []
 	return taken, nil
 }
 
-// moveScheduled calls writeScheduled until neither pending events nor IDs that the log has are in the way. Both are rare.
+// moveScheduled calls writeScheduled until neither staged events nor IDs that the log has are in the way. Both are rare.
 func (p *pgStore) moveScheduled(ctx context.Context, s *stream, scheduled []rheo.ScheduledEvent, w *logWrite) (int, error) {
 	yields := true
 	var existing []rheo.Event
@@ -42,7 +46,7 @@ func (p *pgStore) moveScheduled(ctx context.Context, s *stream, scheduled []rheo
 		}
 		taken, writeErr := p.writeScheduled(ctx, s, scheduled, w, yields)
 		switch {
-		case errors.Is(writeErr, errPending):
+		case errors.Is(writeErr, errStagedFirst):
 			if err := s.mover.MoveAll(ctx); err != nil {
 				return 0, err
 			}
@@ -85,7 +89,7 @@ func (p *pgStore) writeScheduled(ctx context.Context, s *stream, scheduled []rhe
 	case len(locked) < len(w.partitions):
 		return 0, p.dropStream(s)
 	case hasYielded:
-		return 0, errPending
+		return 0, errStagedFirst
 	}
 	return taken, nil
 }

@@ -10,6 +10,17 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file chooses and sends the statement that writes events to the log. A simpler statement is much cheaper for the
+// server, so there are four:
+//
+//	append_one        one event
+//	append_partition  several events of one partition
+//	append            several partitions
+//	append_checked    an append with a condition, or one that was sent in pieces
+//
+// Each returns the last sequence of the partition before the write. If that is 500, the three events of the call are
+// 501 to 503.
+
 // The driver needs several times the size of a statement. So an append above maxStatementBytes travels in pieces of about pieceBytes.
 const (
 	maxStatementBytes = 8 << 20
@@ -27,7 +38,7 @@ type logWrite struct {
 	numbers    []int64 // of each event among those of its partition, from 1
 	partitions []int32 // ascending
 	counts     []int64 // the number of events for each of the partitions
-	serials    []int64 // of each event in the table of pending events, if stageEvents has put it there
+	serials    []int64 // of each event in the table of staged events, if stageEvents has put it there
 
 	// The results:
 	before map[int32]int64 // the last sequence of each partition before the write, if the events were stored
@@ -59,7 +70,7 @@ func newLogWrite(events []*newEvent, r store.AppendRequest) *logWrite {
 	return w
 }
 
-// stageEvents sends the events in pieces to the table of pending events, which needs no lock. The same transaction moves them to the log, so
+// stageEvents sends the events in pieces to the table of staged events, which needs no lock. The same transaction moves them to the log, so
 // nobody else ever sees them there.
 func (p *pgStore) stageEvents(ctx context.Context, send sender, s *stream, w *logWrite) error {
 	for row := 0; row < w.columns.len(); {

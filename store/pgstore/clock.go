@@ -7,6 +7,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
+// Leases and retries use the clock of the database, so that the clocks of the processes do not matter. Most fetches
+// return that time anyway. This file asks for it if none has done so lately.
+
 // databaseTime returns the time of the database. It asks the database only if the last sample is too old.
 func (p *pgStore) databaseTime(ctx context.Context) (time.Time, error) {
 	return p.clock.Now(ctx, p.askForTime)

@@ -8,6 +8,11 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
+// Across a network, the number of round trips decides how fast a call is. So the store queues all statements of a call
+// in a batch, including BEGIN and COMMIT, and sends them at once. roundTrip does that. runTransaction is for the few
+// calls that must read before they can decide what to write, and takes two. Both begin again after a deadlock or a
+// serialization failure.
+
 // connSource is your pool: one of pgx, or one of database/sql.
 type connSource interface {
 	// withConn lends a connection to run. It returns the error of run, or one of package rheo.

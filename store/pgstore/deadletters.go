@@ -10,11 +10,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A dead letter is a row with the group, the place of the event, its attempts and its reason. The statements of this
+// file join it with its event, which is in the log, or among the kept copies if retention has removed it there.
+
 // DeadLetters implements [rheo.Store].
 func (p *pgStore) DeadLetters(ctx context.Context, streamName, name string, after *rheo.DeadLetter, limit int) (letters []rheo.DeadLetter, err error) {
-	partition, sequence := -1, int64(0)
+	partition := -1
+	sequence := int64(0)
 	if after != nil {
-		partition, sequence = after.Partition, after.Sequence
+		partition = after.Partition
+		sequence = after.Sequence
 	}
 	err = p.queryDeadLetters(ctx, streamName, name, func(batch *pgx.Batch, s *stream) {
 		batch.Queue(p.sql("dead_letters"), s.id, name, partition, sequence, limit).Query(readDeadLetters(s.name, &letters))

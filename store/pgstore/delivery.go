@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Package delivery decides what fetches, renewals and settlements do. This file is its storage on PostgreSQL: it reads
+// and writes the ledgers, which are one row for each group and partition. Besides the encoded ledger, the row has its
+// version, its cursor and its next due time. So SQL can find the partitions that have work, without decoding anything.
+
 // groupStorage is a [delivery.Locker], a [delivery.Swapper] and a [delivery.Leaser]. Lock takes two round trips, and the others one. A write
 // also reads the events that it leases.
 type groupStorage struct {
@@ -38,12 +42,12 @@ func (g *groupStorage) Now(ctx context.Context) (time.Time, error) { return g.da
 // Load implements [delivery.Storage].
 func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
 	var r reply
-	err := g.readLog(store.AllowPending(ctx), g.group.stream, func(batch *pgx.Batch, isPending *bool) {
+	err := g.readLog(store.AllowPending(ctx), g.group.stream, func(batch *pgx.Batch, hasStaged *bool) {
 		r = reply{}
 		if hasFewPartitions(q) {
 			batch.Queue(useGenericPlans)
 		}
-		g.queueLoad(batch, q, &r, isPending)
+		g.queueLoad(batch, q, &r, hasStaged)
 	})
 	if err != nil {
 		return delivery.Snapshot{}, err
@@ -59,8 +63,8 @@ func hasFewPartitions(q *delivery.Query) bool {
 }
 
 // queueLoad queues the statements that read ledgers without locks. They read the notes before the ledgers: if a note is gone, its ledger has it.
-func (g *groupStorage) queueLoad(batch *pgx.Batch, q *delivery.Query, r *reply, isPending *bool) {
-	g.queueGroup(batch, r, isPending)
+func (g *groupStorage) queueLoad(batch *pgx.Batch, q *delivery.Query, r *reply, hasStaged *bool) {
+	g.queueGroup(batch, r, hasStaged)
 	switch {
 	case hasFewPartitions(q):
 		batch.Queue(g.sql("fetch_due_few"), g.group.stream.id, g.group.id, g.clock.NowParameter(), q.Partitions, q.Due.Ahead,
@@ -181,12 +185,12 @@ func (r *reply) finishSnapshot() (delivery.Snapshot, error) {
 	return r.Snapshot, nil
 }
 
-// queueGroup queues a statement that reads the time and the configuration, and whether the stream has pending events.
-func (g *groupStorage) queueGroup(batch *pgx.Batch, r *reply, isPending *bool) {
+// queueGroup queues a statement that reads the time and the configuration, and whether the stream has staged events.
+func (g *groupStorage) queueGroup(batch *pgx.Batch, r *reply, hasStaged *bool) {
 	sent := time.Now()
 	var micros int64
 	var found bool
-	scan := scanRow(&found, nil, &micros, isPending, &r.Config)
+	scan := scanRow(&found, nil, &micros, hasStaged, &r.Config)
 	batch.Queue(g.sql("fetch_begin"), g.group.id, g.group.name, g.clock.NowParameter()).QueryRow(func(row pgx.Row) error {
 		err := scan(row)
 		r.isMissing = !found
@@ -210,7 +214,7 @@ func (g *groupStorage) queueDue(batch *pgx.Batch, statement string, q *delivery.
 // queueAfterLock queues the statements for what a query needs besides its ledgers.
 func (g *groupStorage) queueAfterLock(batch *pgx.Batch, q *delivery.Query, r *reply) {
 	if q.WithConfig {
-		g.queueGroup(batch, r, new(bool)) // the next Load takes care of pending events
+		g.queueGroup(batch, r, new(bool)) // the next Load takes care of staged events
 	}
 	if q.TakesLeases {
 		g.queueTake(batch, g.group.id, q.Partitions)

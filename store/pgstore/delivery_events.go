@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file reads the log for a fetch: the events that it has leased, the keys that it needs, and the events that meet
+// the filter of its group. A fetch that has leased 101..200 reads them with one range scan. Scattered retries are read
+// by a list of their sequences.
+
 // eventReader is a [delivery.Reader].
 type eventReader struct {
 	storage *groupStorage

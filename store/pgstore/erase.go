@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// An erasure removes the content of events, and finishes them for every group, so that no handler gets them and no
+// error text of them is left. That touches the log, the kept copies, the dead letters and all ledgers of the
+// partitions, in one transaction.
+
 // Erase implements [rheo.Store]. It changes the events and the ledgers of all groups in one transaction.
 func (p *pgStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
 	s, err := p.findSameStream(ctx, r.Stream, r.StreamID)

@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file sorts the errors of pgx and PostgreSQL into the kinds of package rheo. The same error can mean different
+// things: a lost connection is ErrUnavailable for a read, but ErrAmbiguous for a write, whose commit may have happened.
+// So each call says with an intent which of the two it is.
+
 // intent says what it means if a connection is lost before the answer arrives.
 type intent int
 

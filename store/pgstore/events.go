@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file converts events to and from SQL. To insert 100 events, a statement gets one array for each column, and not
+// 100 rows of parameters. So its text is the same for any number of events, and is prepared once. To read events, the
+// store decodes PostgreSQL's binary format itself if the connection uses it.
+
 // eventColumns are events in the form in which statements insert them: a slice for each column. They share the payloads with the
 // events that they were made from, until you call copyPayloads.
 type eventColumns struct {

@@ -17,6 +17,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// These handlers begin a transaction, run your function in it, and acknowledge the event in it. HandlePgxTx also saves
+// a round trip: it sends the acknowledgement together with COMMIT. A trigger checks the lease at the commit, and makes
+// it fail if another consumer has got the event.
+
 // HandleSQLTx returns a handler that runs handle in a transaction, and acknowledges the event in it. So what handle changes in your
 // database happens exactly once, although an event can be delivered twice. Like [rheo.HandleJSON], it decodes the payload first.
 //
@@ -50,7 +54,7 @@ func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx 
 			return storekit.RefuseContinue(err)
 		}
 		end := &handlerEnd{txStore: &txStore{pgStore: own}, tx: tx}
-		return cmp.Or(rheo.AckTx(ctx, end, d), end.doubt)
+		return cmp.Or(rheo.AckTx(ctx, end, d), end.unanswered)
 	})
 }
 
@@ -86,8 +90,8 @@ func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (strin
 // handlerEnd is the store for the last call in the transaction of [HandlePgxTx]. Its Settle notes the event and commits, in one round trip.
 type handlerEnd struct {
 	*txStore
-	tx    pgx.Tx
-	doubt error // the commit has got no answer
+	tx         pgx.Tx
+	unanswered error // the commit has got no answer
 }
 
 // Bind implements [rheo.Tx].
@@ -101,7 +105,7 @@ func (h *handlerEnd) Settle(ctx context.Context, _ store.SettleRequest) ([]error
 	case errors.Is(err, pgx.ErrTxClosed):
 		return nil, h.txError(ctx, err)
 	case !errors.As(err, &server) || closesConnection(server):
-		h.doubt = err
+		h.unanswered = err
 		return []error{nil}, nil
 	case server.ConstraintName == h.names.prefix+"check_acked", isDuplicate(err, h.names.prefix+"acked_pkey"):
 		return []error{storekit.ErrLeaseLost}, nil

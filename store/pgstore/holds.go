@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
+// Consumers save what they hold back in the document of their group, so that the dashboard and the command line can
+// show it. It is an edit like any other; see groups.go.
+
 // SaveHolds implements [rheo.HoldKeeper].
 func (p *pgStore) SaveHolds(ctx context.Context, stream, name, consumer string, holds []rheo.Hold, keepFor time.Duration) error {
 	if err := p.begin(ctx); err != nil {

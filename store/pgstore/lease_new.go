@@ -15,27 +15,31 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// If many processes fetch from one partition, most of them would lose the race to write its ledger. So for the plain
+// case, the database does the fetch itself: the function lease_new locks the ledger, adds a lease for the events after
+// the cursor, and returns them, all in one round trip. store/delivery/lease_new.go says when that is allowed.
+
 // LoadAndLease implements [delivery.Leaser], with the function lease_new.
 func (g *groupStorage) LoadAndLease(ctx context.Context, q *delivery.Query, n *delivery.NewEvents) (delivery.Snapshot, error) {
 	s := g.group.stream
 	var r reply
-	var isPending bool
+	var hasStaged bool
 	send := func() error {
 		return g.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) {
 			r = reply{}
 			n.Leased = nil
 			batch.Queue(g.sql("settings"), true, true)
 			g.queueLease(batch, q, n)
-			g.queueLoad(batch, q, &r, &isPending)
+			g.queueLoad(batch, q, &r, &hasStaged)
 			g.queueServed(batch, n.Version)
 		})
 	}
 	if err := send(); err != nil {
 		return delivery.Snapshot{}, err
 	}
-	if isPending && len(n.Leased) > 0 {
+	if hasStaged && len(n.Leased) > 0 {
 		s.mover.Hint()
-	} else if isPending {
+	} else if hasStaged {
 		if err := s.moveAndRepeat(store.AllowPending(ctx), send); err != nil {
 			return delivery.Snapshot{}, err
 		}

@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The store borrows connections from your pool of pgx, and must leave that pool usable after a failover. Two things get
+// in the way. A connection to a server that has vanished keeps its place in the pool for 15 seconds. And a connection
+// to a former primary looks healthy, but can only read. This file closes both kinds early.
+
 // pgxPool takes a connection of your pool for each call. If the server is silent, as after a failover to another host, it keeps
 // the pool usable: pgxpool closes a connection whose call was interrupted, but keeps its place for up to 15s.
 type pgxPool struct {

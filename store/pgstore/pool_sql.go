@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// With NewSQL, your pool is a *sql.DB. The store needs batches, which database/sql lacks. So for each call it borrows a
+// connection, and uses the pgx connection inside it.
+
 // sqlPool lends the connections of pgx that a pool of database/sql has inside.
 type sqlPool struct {
 	db     *sql.DB

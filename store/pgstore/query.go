@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A query becomes one statement for each partition, or one for all if it sorts by time. query_where.go translates the
+// conditions as far as SQL can express them, and Go checks each returned event again. If that leaves the page short,
+// the query reads on.
+
 // Read implements [rheo.Store].
 func (p *pgStore) Read(ctx context.Context, r store.ReadRequest) (events []rheo.Event, err error) {
 	s, err := p.findSameStream(ctx, r.Stream, r.StreamID)

@@ -13,6 +13,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file translates the conditions of a query to SQL. For example, payload.total > 100 becomes
+//
+//	jsonb_typeof(e.payload #> '{total}') = 'number' AND (e.payload #> '{total}') > '100'
+//
+// with parameters in place of the constants. The translation may select too much, because Go checks each event again,
+// but never too little. So a condition that SQL would understand differently is simply left out.
+
 // where is a condition in SQL. All values from your program, and names inside a payload, are arguments and not part of the text.
 type where struct {
 	sql       string

@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Scheduled events are rows of a table beside the log. To schedule or cancel them must work both on the store's pool
+// and in your transaction, with any driver. So each is one call of an SQL function that takes and returns JSON text,
+// and only the way to send it differs.
+
 // scheduledRow is an event as the SQL functions schedule, unschedule and find_ids take it. Each of them reads the fields that it needs.
 type scheduledRow struct {
 	Due       time.Time         `json:"due,omitzero"`

@@ -19,6 +19,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file creates and migrates the tables. The migrations are the numbered files in sql/migrations, and a table
+// records which of them were applied. EnsureSchema applies the missing ones in one transaction (schema_change.go),
+// repairs what has been damaged since (schema_inspect.go), and builds the optional index (schema_index.go).
+
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Each migration also records
 // that it was applied, so that [Store.EnsureSchema] does not apply it again. If Options.Prefix is not valid, there are none, and
 // every call of a store with these options says why.

@@ -23,11 +23,12 @@ const (
 	lockPatience = 800 * time.Millisecond
 	// minLockPatience is for the steps that begin later than lockPatience.
 	minLockPatience = 50 * time.Millisecond
-	// maxLockPause is the time after which the next attempt begins even if the same transactions are open. They may not be in the way.
-	maxLockPause = 30 * time.Second
+	// maxLockWait is the time after which the next attempt begins even if the same transactions are open. They may not be in the way.
+	maxLockWait = 30 * time.Second
 )
 
-// schemaPlan returns the SQL of the steps that change the schema. Another process may have done them while this one waited for its turn.
+// schemaPlan returns the SQL of the steps that change the schema. Another process may have done them while this one
+// waited for the lock.
 type schemaPlan func(ctx context.Context, tx pgx.Tx) (steps []string, err error)
 
 // changeSchema runs the steps of a plan in one transaction. It tries again until it gets the locks.
@@ -72,7 +73,8 @@ var errSchemaBusy = errors.New("another process is changing the schema")
 
 // withSchemaLock calls run in a transaction, while no other process changes the schema.
 //
-// It asks for the lock again and again. A statement that waits would keep a snapshot, for which CREATE INDEX CONCURRENTLY waits in turn.
+// It asks for the lock again and again. A statement that waits would keep a snapshot, for which CREATE INDEX
+// CONCURRENTLY would wait, too.
 func (p *pgStore) withSchemaLock(ctx context.Context, run func(pgx.Tx) error) error {
 	const interval = 100 * time.Millisecond
 	const triesBetweenLogs = 100
@@ -123,7 +125,7 @@ func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttem
 	}
 	waitsFor := describeHolders(holders)
 	p.logger().WarnContext(ctx, "the change of the schema waits for a lock, and will try again", "waits_for", waitsFor)
-	for end := time.Now().Add(maxLockPause); time.Now().Before(end); {
+	for end := time.Now().Add(maxLockWait); time.Now().Before(end); {
 		var left []lockHolder
 		err := sleep(ctx, time.Second)
 		if err == nil {

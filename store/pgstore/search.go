@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file lets Rheo search a long log by time; see store.TimeMarks. The database measures a block, such as the events
+// 257 to 512, with min and max of its timestamps, so no event crosses the network.
+
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
 	found, err := s.store.findStream(ctx, stream)

@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A few settings of PostgreSQL break a promise without causing an error. For example, with session_replication_role =
+// replica no trigger runs, so nothing checks a lease at your commit. This file finds such settings, and
+// storekit.SettingsCheck refuses them or warns.
+
 // Advise returns a sentence with the remedy for each setting of the database that can break a promise of Rheo. A store without
 // streams refuses these settings, and any other logs them when your program starts.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {

@@ -14,6 +14,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The statements are files in the folder sql, with placeholders for the names of tables, because Options.Prefix changes
+// them. With the prefix "events.rheo_", {streams} becomes "events"."rheo_streams".
+
 //go:embed sql
 var sqlFiles embed.FS
 

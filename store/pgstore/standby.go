@@ -20,7 +20,7 @@ const (
 	minStandby, standbyRange = 50 * time.Millisecond, 100 * time.Millisecond
 )
 
-// standby decides when this process answers the hints for one kind of work: to fetch for a group, or to move the pending events of a stream.
+// standby decides when this process answers the hints for one kind of work: to fetch for a group, or to move the staged events of a stream.
 type standby struct {
 	answer func() // must not block
 

@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file creates, finds and describes streams. Statements name a stream by the ID of its row, and the process caches
+// that ID by name. Another process may delete the stream and create it again. A statement then finds no row with the
+// old ID, and withStream looks the name up once more.
+
 // stream has what never changes of a stream, and what this process knows about its events.
 type stream struct {
 	id         int64
@@ -185,20 +189,20 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	if err := p.begin(ctx); err != nil {
 		return nil, err
 	}
-	var pending []string
+	var staged []string
 	read := func() error {
 		err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("streams"), names).Query(readStreamInfos(&infos, &pending))
+			batch.Queue(p.sql("streams"), names).Query(readStreamInfos(&infos, &staged))
 		})
 		for i := range infos {
 			p.dropOtherStream(infos[i].Name, infos[i].ID)
 		}
 		return err
 	}
-	if err := read(); err != nil || len(pending) == 0 {
+	if err := read(); err != nil || len(staged) == 0 {
 		return infos, err
 	}
-	for _, name := range pending {
+	for _, name := range staged {
 		err := p.withStream(ctx, name, func(s *stream) error { return p.readStream(ctx, s, func(*pgx.Batch) {}) })
 		if err != nil && !errors.Is(err, storekit.ErrNoStream) {
 			return nil, err
@@ -209,16 +213,16 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 }
 
 // readStreamInfos returns a function that reads the description of a stream from each row. It adds the names of streams with
-// pending events to pending.
-func readStreamInfos(infos *[]rheo.StreamInfo, pending *[]string) func(pgx.Rows) error {
+// staged events to pending.
+func readStreamInfos(infos *[]rheo.StreamInfo, staged *[]string) func(pgx.Rows) error {
 	*infos = nil
-	*pending = nil
+	*staged = nil
 	return func(rows pgx.Rows) error {
 		var info rheo.StreamInfo
 		var id int64
 		var config []byte
-		var isPending bool
-		_, err := pgx.ForEachRow(rows, []any{&id, &info.Name, &config, &info.CreatedAt, &info.First, &info.Last, &isPending}, func() error {
+		var hasStaged bool
+		_, err := pgx.ForEachRow(rows, []any{&id, &info.Name, &config, &info.CreatedAt, &info.First, &info.Last, &hasStaged}, func() error {
 			info.CreatedAt = info.CreatedAt.UTC()
 			info.ID = storekit.Identity(info.CreatedAt, id)
 			info.Events = 0
@@ -230,8 +234,8 @@ func readStreamInfos(infos *[]rheo.StreamInfo, pending *[]string) func(pgx.Rows)
 			*infos = append(*infos, info)
 			info.First = nil
 			info.Last = nil
-			if isPending {
-				*pending = append(*pending, info.Name)
+			if hasStaged {
+				*staged = append(*staged, info.Name)
 			}
 			return err
 		})

@@ -12,22 +12,25 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The dashboard and the metrics describe all groups of all streams. This file does that with the same few round trips
+// for five streams and for five thousand.
+
 // GroupsOf implements [rheo.Surveyor].
 func (p *pgStore) GroupsOf(ctx context.Context, names ...string) ([]rheo.GroupInfo, error) {
 	if err := p.begin(ctx); err != nil {
 		return nil, err
 	}
 	streams := make(map[int64]string)
-	var pending []string
+	var staged []string
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("stream_ids"), names).Query(func(rows pgx.Rows) error {
 			var id int64
 			var name string
-			var isPending bool
-			_, err := pgx.ForEachRow(rows, []any{&id, &name, &isPending}, func() error {
+			var hasStaged bool
+			_, err := pgx.ForEachRow(rows, []any{&id, &name, &hasStaged}, func() error {
 				streams[id] = name
-				if isPending {
-					pending = append(pending, name)
+				if hasStaged {
+					staged = append(staged, name)
 				}
 				return nil
 			})
@@ -37,7 +40,7 @@ func (p *pgStore) GroupsOf(ctx context.Context, names ...string) ([]rheo.GroupIn
 	if err != nil {
 		return nil, err
 	}
-	if err := p.movePendingOf(ctx, pending); err != nil {
+	if err := p.moveStagedOf(ctx, staged); err != nil {
 		return nil, err
 	}
 	infos, err := p.readGroups(ctx, streams, nil, func(queue func(*pgx.Batch)) error { return p.pool.roundTrip(ctx, reading, queue) })
@@ -45,8 +48,8 @@ func (p *pgStore) GroupsOf(ctx context.Context, names ...string) ([]rheo.GroupIn
 	return infos, err
 }
 
-// movePendingOf gives the events of committed transactions their sequences, so that a description of their streams includes them.
-func (p *pgStore) movePendingOf(ctx context.Context, streams []string) error {
+// moveStagedOf gives the events of committed transactions their sequences, so that a description of their streams includes them.
+func (p *pgStore) moveStagedOf(ctx context.Context, streams []string) error {
 	for _, name := range streams {
 		err := p.withStream(ctx, name, func(s *stream) error { return p.readStream(ctx, s, func(*pgx.Batch) {}) })
 		if err != nil && !errors.Is(err, storekit.ErrNoStream) {

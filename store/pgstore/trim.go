@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Trim deletes events from the beginning of each partition, and records its new first sequence. If one of these events
+// is a dead letter, its group still needs the content. So Trim first copies it to the table of kept events, and removes
+// that copy in a later call, when no group needs it any more.
+
 // Trim implements [rheo.Store]. It locks the partitions last, and only for a moment, so that appends do not wait for it.
 func (p *pgStore) Trim(ctx context.Context, r store.TrimRequest) (removed int64, err error) {
 	s, err := p.findSameStream(ctx, r.Stream, r.StreamID)

@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file makes your transaction usable for Rheo. PgxTx and SQLTx hide the differences between pgx and database/sql
+// behind a querier. Bind then returns a txStore, whose calls run on that querier: tx_append.go has its Append.
+// docs/design/transactions.md explains the whole.
+
 // PgxTx makes your pgx transaction usable for [rheo.Stream.AppendTx] and [rheo.AckTx].
 //
 // Events that you append get their sequences after the commit. So your transaction can stay open as long as you like, and others

@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// An append in your transaction must not lock a partition, because the transaction may stay open for a minute. So it
+// only stages its events: it inserts them into the table rheo_pending, without sequences. After the commit, a mover
+// puts them into the log (tx_sequence.go). This file also tells the movers that there will be something to move.
+
 // Append implements [rheo.Store]. It locks nothing, so that no transaction waits for another one.
 func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	if len(r.Expected) > 0 {
@@ -163,12 +167,12 @@ func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (channel str
 	case !isBusy:
 		return p.names.notifyChannel()
 	case (hintedAt == nil || now.Sub(*hintedAt) > hintInterval) && traffic.hintedAt.CompareAndSwap(hintedAt, &now):
-		p.sendHint(pendingHint + stream)
+		p.sendHint(stagedHint + stream)
 	}
 	return ""
 }
 
-// hintMover makes the mover of a stream look for pending events, if this process has watchers.
+// hintMover makes the mover of a stream look for staged events, if this process has watchers.
 func (p *pgStore) hintMover(name string) {
 	if s, ok := p.streams.Load(name); ok {
 		s.(*stream).mover.Hint()

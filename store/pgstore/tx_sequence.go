@@ -10,20 +10,24 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// readLog sends statements that read the log, in one round trip. They set isPending if the stream has events without a sequence, because a
+// Events that your transaction has staged get their sequences after the commit, when a mover puts them into the log.
+// You should still see them in your next query. So each read of the log also asks whether the stream has staged events.
+// Usually it has none. Otherwise the read moves them, and reads again.
+
+// readLog sends statements that read the log, in one round trip. They set hasStaged if the stream has events without a sequence, because a
 // transaction of yours has appended them. If the mover then gives them their sequences, readLog sends the statements again.
-func (p *pgStore) readLog(ctx context.Context, s *stream, queue func(batch *pgx.Batch, isPending *bool)) error {
-	var isPending bool
+func (p *pgStore) readLog(ctx context.Context, s *stream, queue func(batch *pgx.Batch, hasStaged *bool)) error {
+	var hasStaged bool
 	read := func() error {
-		return p.pool.quickTrip(ctx, reading, func(batch *pgx.Batch) { queue(batch, &isPending) })
+		return p.pool.quickTrip(ctx, reading, func(batch *pgx.Batch) { queue(batch, &hasStaged) })
 	}
-	if err := read(); err != nil || !isPending {
+	if err := read(); err != nil || !hasStaged {
 		return err
 	}
 	return s.moveAndRepeat(ctx, read)
 }
 
-// moveAndRepeat is for a read that has seen pending events. It reads again if they have their sequences now.
+// moveAndRepeat is for a read that has seen staged events. It reads again if they have their sequences now.
 func (s *stream) moveAndRepeat(ctx context.Context, read func() error) error {
 	again, err := s.mover.MoveForRead(ctx)
 	if err != nil || !again {
@@ -35,8 +39,8 @@ func (s *stream) moveAndRepeat(ctx context.Context, read func() error) error {
 // readStream is like readLog, and checks that the stream exists.
 func (p *pgStore) readStream(ctx context.Context, s *stream, queue func(*pgx.Batch)) error {
 	var exists bool
-	err := p.readLog(ctx, s, func(batch *pgx.Batch, isPending *bool) {
-		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, isPending))
+	err := p.readLog(ctx, s, func(batch *pgx.Batch, hasStaged *bool) {
+		batch.Queue(p.sql("stream_check"), s.id, s.name).QueryRow(scanRow(&exists, nil, hasStaged))
 		queue(batch)
 	})
 	if err == nil && !exists {
@@ -47,12 +51,12 @@ func (p *pgStore) readStream(ctx context.Context, s *stream, queue func(*pgx.Bat
 
 func (p *pgStore) newMover(s *stream) *storekit.Mover {
 	return storekit.NewMover(&p.life, p.watchers.Stream(s.name), func(ctx context.Context, wait bool) (storekit.Moved, error) {
-		return p.movePending(ctx, s, wait)
+		return p.moveStaged(ctx, s, wait)
 	})
 }
 
-// movePending is a [storekit.MoveStep]. It is safe to repeat, so an interrupted call counts as reading.
-func (p *pgStore) movePending(ctx context.Context, s *stream, wait bool) (storekit.Moved, error) {
+// moveStaged is a [storekit.MoveStep]. It is safe to repeat, so an interrupted call counts as reading.
+func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (storekit.Moved, error) {
 	var last, newest *int64
 	var dropped []store.DroppedEvent
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {

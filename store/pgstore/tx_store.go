@@ -20,6 +20,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file has the store that runs in your transaction, and its acknowledgement. AckTx does not change the ledger,
+// which would lock it until your commit. It inserts a note, reads the ledger without a lock, and checks in Go that the
+// lease is still there. tx_acked.go says what becomes of the note.
+
 // txStore is the store with its Streams, Append and Settle in your transaction. Rheo calls no other method of it. It uses no other
 // connection, because your transaction may have the last one of the pool.
 type txStore struct {

@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file stores the waiting rows of package waiting, in one table for all groups. They change in the same round trip
+// as their ledger, and only if the ledger then has the version that this write has given it. So a swap that has lost
+// changes no rows.
+
 // Waiting implements [delivery.WaitingReader].
 func (g *groupStorage) Waiting(int) waiting.Source { return waitingRows{g.pgStore, g.sendRead} }
 

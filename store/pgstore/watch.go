@@ -14,12 +14,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Consumers should get a new event at once, and not at their next poll. So a process that appends sends a notification
+// such as "e:orders", and each process with consumers listens on one connection of its own. A notification is only a
+// hint. If the connection breaks, consumers poll until it is back.
+
 // The payload of a notification is a kind and the name of a stream. In the last two kinds, the ID of the sender comes before it; see standby.go.
 const (
-	eventsHint  = "e:" // there may be something to fetch
-	pendingHint = "p:" // a transaction has appended events, which need their sequences first; the SQL statements have this text, too
-	movedHint   = "m:" // the pending events have their sequences
-	servedHint  = "s:" // a group, whose name follows, has nothing left to fetch
+	eventsHint = "e:" // there may be something to fetch
+	stagedHint = "p:" // a transaction has appended events, which need their sequences first; the SQL statements have this text, too
+	movedHint  = "m:" // the staged events have their sequences
+	servedHint = "s:" // a group, whose name follows, has nothing left to fetch
 
 	separator = "\t" // no name has it
 )
@@ -76,7 +80,7 @@ func (p *pgStore) hear(payload string) {
 	_, isOwn := p.notifier.sent.LoadAndDelete(payload)
 	kind, rest, _ := strings.Cut(payload, ":")
 	switch kind + ":" {
-	case pendingHint:
+	case stagedHint:
 		p.hearPending(rest)
 	case movedHint:
 		p.hearMoved(rest)

@@ -8,6 +8,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
+// This file connects the hints of watch.go with the standby of standby.go. Each consumer gets a watcher with its own
+// standby, and a fetch that leaves nothing behind tells the other processes so.
+
 // groupWatcher sends hints to one consumer or receiver.
 type groupWatcher struct {
 	group   string
@@ -124,14 +127,14 @@ func (p *pgStore) hearServed(report string) {
 	}
 }
 
-// reportMoved tells other processes that this one has moved all pending events, if it has consumers and so keeps looking for more.
+// reportMoved tells other processes that this one has moved all staged events, if it has consumers and so keeps looking for more.
 func (p *pgStore) reportMoved(stream string) {
 	if !p.options.WithoutNotify && len(p.groupWatchers.inStream(stream)) > 0 {
 		p.sendHint(movedHint + p.id + separator + stream)
 	}
 }
 
-// hearPending reads what follows pendingHint in a notification.
+// hearPending reads what follows stagedHint in a notification.
 func (p *pgStore) hearPending(name string) {
 	s, isKnown := p.streams.Load(name)
 	if !isKnown {

@@ -35,7 +35,8 @@ func (rs *redisStore) Settle(ctx context.Context, r store.SettleRequest) ([]erro
 func newSettleCall(g *group, p *partitionLeases, testTime string, settlements []store.Settlement) *call {
 	args := []any{g.name, testTime}
 	alike := func(a, b int) bool {
-		x, y := &settlements[a], &settlements[b]
+		x := &settlements[a]
+		y := &settlements[b]
 		return x.Outcome == y.Outcome && x.Delay == y.Delay && x.Held == y.Held && x.Reason == y.Reason && x.Continues == y.Continues
 	}
 	rest := p.leases
@@ -96,9 +97,11 @@ func (rs *redisStore) changeLeases(
 ) ([]error, error) {
 	results := make([]error, n)
 	split := g.splitLeases(n, lease, results)
-	calls, partitions := make([]*call, len(split)), make([]int, len(split))
+	calls := make([]*call, len(split))
+	partitions := make([]int, len(split))
 	for i := range split {
-		calls[i], partitions[i] = newCall(&split[i]), split[i].partition
+		calls[i] = newCall(&split[i])
+		partitions[i] = split[i].partition
 	}
 	if succeeded, err := rs.runOnGroup(ctx, mayChange, g, partitions, calls...); err != nil {
 		return nil, errorAfter(succeeded, err)

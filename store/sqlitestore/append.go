@@ -10,6 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// SQLite has one writer at a time, so an append needs no lock of its own. It takes the next sequences of each
+// partition, and inserts its rows. Duplicates are rare, so it does not look for them first. If it has inserted fewer
+// rows than it wanted, say 9 of 10, there is a gap. Then it deletes these 9, finds the duplicate, and inserts the
+// others again.
+
 // Append implements [rheo.Store].
 func (s *sqliteStore) Append(
 	ctx context.Context, r store.AppendRequest, events []rheo.Event,

@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// All statements of the store go through a session. It knows them by name, keeps them prepared, and waits if another
+// process has locked the database. So no caller ever sees SQLITE_BUSY.
+
 // queryer has the methods that *sql.DB, *sql.Conn and *sql.Tx have in common.
 type queryer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)

@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Package delivery decides what fetches, renewals and settlements do. This file is its storage on SQLite: the ledgers
+// are one row for each group and partition, and change inside a write transaction. An idle consumer only reads which
+// partitions are due, so it never takes the write lock.
+
 // groupStorage is a [delivery.Locker] whose lock is the write transaction. A fetch reads its events afterwards, so that others can write meanwhile.
 type groupStorage struct {
 	eventSource

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// An erased event keeps its row with an empty payload, and ordinary reads leave it out. Copies and exports need these
+// rows, so that the target also refuses their IDs.
+
 // ReadErased implements [rheo.ErasedReader].
 func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []rheo.Event, err error) {
 	found, err := s.sqlite.readStream(ctx, r.Stream)

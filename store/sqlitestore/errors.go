@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file sorts the errors of SQLite into the kinds of package rheo, and adds what to do. It goes by SQLite's result
+// code, such as 13 for a full disk, because the texts differ between drivers.
+
 // The result codes of SQLite that the store distinguishes: https://www.sqlite.org/rescode.html
 const (
 	codeError      = 1

@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file converts events to and from rows. A row has no columns for the partition and the sequence: both are in its
+// primary key, the place; see placeOf.
+
 // eventRow has the columns of an event that is not stored yet, except its place.
 type eventRow struct {
 	partition      int

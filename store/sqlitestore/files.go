@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/internal/filename"
 )
 
+// If somebody deletes or replaces the database file while a process has it open, SQLite goes on writing to the old file
+// and reports success. Everything is lost when the process ends. So the store checks after each transaction that the
+// path still leads to the same file.
+
 // databaseFiles notices when the database file or its write-ahead log loses its name. In WAL mode, SQLite would go on committing
 // into files that no later process can open. It is safe for concurrent use.
 //

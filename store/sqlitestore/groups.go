@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file creates, changes and describes groups. The settings of a group are one JSON document in its row, which
+// package settings edits. Programs call EnsureGroup at each start and usually change nothing, so it reads first, and
+// takes the write lock only for a change.
+
 // group has the columns of a group as they were when its row was read, and what this process remembers of its fetches.
 type group struct {
 	id        int64

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A query walks through the partitions, or along the index by time, and reads at most 500 events with one statement.
+// SQLite checks some conditions (query_where.go), and Go checks all of them again.
+
 // Read implements [rheo.Store].
 func (s *sqliteStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	st, err := s.readSameStream(ctx, r.Stream, r.StreamID)

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file translates the conditions of a query to SQL, as far as that is safe. For example, payload.country = "DE"
+// becomes "the payload contains DE or a backslash". That rules out most rows, and needs no JSON function.
+
 // condition is the part of a query that SQLite checks. It may select too many events, because [storekit.QueryPlan.Match] checks
 // each again, but never too few.
 type condition struct {

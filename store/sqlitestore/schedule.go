@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Scheduled events are rows of a table beside the log. To append due ones is an ordinary append, in the same
+// transaction that deletes their rows. So a crash can neither lose nor double them.
+
 // changeSchedule calls change in a write transaction, if the stream still exists then.
 func (s *sqliteStore) changeSchedule(
 	ctx context.Context, r store.ScheduleRequest, change func(ctx context.Context, tx *transaction, st *stream) error,

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file lets Rheo search a long log by time; see store.TimeMarks. A query that only sorts by time needs no marks,
+// because this store has an index on the timestamp.
+
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
 	found, err := s.sqlite.readStream(ctx, stream)

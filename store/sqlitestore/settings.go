@@ -6,6 +6,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A few settings of SQLite break a promise without causing an error. For example, with journal_mode = OFF a rollback
+// does not work. This file finds such settings, and storekit.SettingsCheck refuses them or warns.
+
 // Advise returns a sentence with the remedy for each setting of the database that can break a promise of Rheo. The store logs them
 // when your program starts. If it has no streams yet, it refuses all of them but a missing WAL mode.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {

@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file creates, finds and describes streams, and defines the primary key of an event: its place. Each partition of
+// the database has a number, its log. A place is that number in the upper bits and the sequence in the lower 40. So
+// event 7 of log 3 has the place 3<<40 + 7, and the events of a partition lie together, in order, in SQLite's table.
+
 // stream has the columns of a stream. Each partition of the database is a log with a number of its own. Those of a stream are consecutive,
 // and no other stream has the same, unless the database was restored or emptied.
 type stream struct {

@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// If 100 appends share a transaction, each moves the end of the same partition. To write that row 100 times would be
+// wasted work. So a transaction keeps the partitions and ledgers that it has loaded in memory, and writes each once
+// before the commit.
+
 // transaction is a write transaction. Several calls can run in it, one after the other. It keeps the partitions and the ledgers
 // that they change in memory, and save writes each of them once.
 type transaction struct {

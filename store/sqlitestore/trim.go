@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file has the two ways to remove events. Trim deletes old ones from the beginning of each partition. An event
+// that a group still needs, such as a dead letter, keeps its row below the partition's first sequence, until a later
+// Trim finds it unneeded. Erase empties the content of events, and finishes them for every group.
+
 // Trim implements [rheo.Store].
 func (s *sqliteStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
 	st, err := s.readSameStream(ctx, r.Stream, r.StreamID)

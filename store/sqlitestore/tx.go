@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file runs the store's calls in your transaction. SQLite has one writer anyway, so they are the ordinary calls,
+// and events get their sequences at once. Each call runs inside a savepoint. So if it fails, nothing of it is left, and
+// your transaction can go on.
+
 // SQLTx makes your transaction usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The transaction must be on the database of the
 // store. If a call returns an error, nothing of it is stored.
 // If a write is interrupted or the disk is full, SQLite may roll back your whole transaction. Then later calls return

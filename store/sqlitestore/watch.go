@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// SQLite cannot notify other processes. But PRAGMA data_version changes with each commit of another connection, and
+// costs almost nothing. So the store asks for it every 10 ms, and only after a change reads which streams have new
+// events.
+
 // watcher sends hints to consumers of this process when there may be something to fetch. The store reports the changes of this
 // process to it. To find the changes of other processes, it looks at the database at short intervals, on a connection that it
 // keeps while there are consumers.
@@ -102,7 +106,7 @@ func (w *watcher) sendHints(name string, n int64) {
 
 // pollDatabase looks at the database until ctx ends.
 func (w *watcher) pollDatabase(ctx context.Context) {
-	const pauseAfterFailure = time.Second
+	const delayAfterFailure = time.Second
 	for ctx.Err() == nil {
 		if conn, err := w.db.Conn(ctx); err == nil {
 			s := &session{queryer: conn, texts: w.texts, prepares: true, lockTimeout: math.MaxInt64}
@@ -110,7 +114,7 @@ func (w *watcher) pollDatabase(ctx context.Context) {
 			s.close()
 			_ = conn.Close() // it returns to the pool in any case
 		}
-		_ = sleep(ctx, pauseAfterFailure) // the loop looks at ctx
+		_ = sleep(ctx, delayAfterFailure) // the loop looks at ctx
 	}
 }
 

@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Each commit waits for the disk, and SQLite allows one writer. If 100 goroutines each committed by themselves, they
+// would queue up for 100 flushes. So they pass their changes to one goroutine, which runs all that wait in one
+// transaction.
+
 // writer runs all changes of this process. Calls that arrive while a transaction is under way share the next one, and so the cost
 // of its commit. This file has the side of the callers, and writer_run.go the goroutine that writes.
 //

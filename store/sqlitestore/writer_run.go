@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file is the goroutine that writes. It borrows a connection of your pool, and repeats: take the write lock, run
+// all calls that wait, commit, and tell each caller its result. If one call makes the transaction fail, each runs again
+// in a transaction of its own, so that nobody gets the error of another.
+
 // run runs the calls that wait, until there are none. It runs on one goroutine at a time.
 func (w *writer) run() {
 	ctx := w.life.Context()
@@ -166,11 +170,11 @@ func (w *writer) checkFiles(ctx context.Context, s *session, committed bool) err
 	return w.files.check(ctx, s, rheo.ErrRefused)
 }
 
-// yieldLock waits a moment now and then while other processes write, so that they get the write lock. Without a pause between two
-// transactions, they would hardly ever find it free.
+// yieldLock waits a moment now and then while other processes write, so that they get the write lock. Without a gap
+// between two transactions, they would hardly ever find it free.
 func (w *writer) yieldLock(ctx context.Context) {
 	const (
-		pause    = 2 * time.Millisecond
+		gap      = 2 * time.Millisecond
 		interval = 20 * time.Millisecond
 		memory   = time.Second // for so long after a conflict, another process is assumed to write
 	)
@@ -178,7 +182,7 @@ func (w *writer) yieldLock(ctx context.Context) {
 	if now.Sub(w.lockedAt) > memory || now.Sub(w.yieldedAt) < interval {
 		return
 	}
-	_ = sleep(ctx, pause) // if ctx ends, beginTransaction notices
+	_ = sleep(ctx, gap) // if ctx ends, beginTransaction notices
 	w.yieldedAt = time.Now()
 }
 

@@ -88,9 +88,11 @@ func (p *eventPrinter) printPending(row *pendingRow) error {
 	if p.app.json {
 		return writeJSON(p.w, e)
 	}
-	next, why := formatNextAttempt(e), describePending(e)
+	next := formatNextAttempt(e)
+	why := describePending(e)
 	if row.isBehindKey {
-		next, why = "in turn", "waits behind its key"
+		next = "in turn"
+		why = "waits behind its key"
 	}
 	if e.Progress != "" && !e.GivenUp {
 		why = "at " + formatText(e.Progress) + "; " + why
