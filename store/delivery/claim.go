@@ -30,6 +30,9 @@ type claim struct {
 	rows       waiting.Source // if the claim needs them
 	deliveries []*rheo.Delivery
 	next       int // the index of the delivery whose event probably comes next
+
+	meetsOthers bool // other processes have leases in the partition
+	isNearEnd   bool // see [store.FetchReport]
 }
 
 // claimEvents claims events on the ledgers of a step, in their order.
@@ -75,6 +78,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
 			return err
 		}
 		c.after = c.Ledger.Cursor()
+		f.lookAtOpenEvents(s, c)
 		f.isOutdated = f.isOutdated || c.KeyUnknown && (!c.Changed() || c.ChangedRows)
 		if c.Changed() {
 			a.batch.claims = append(a.batch.claims, c)
@@ -115,7 +119,7 @@ func (f *fetch) takeResult(s *step, a *attempt) {
 	for _, c := range b.claims {
 		storekit.AddClaimed(f.report, c.Partition, c.Claimed)
 		f.noteCompany(c)
-		f.report.IsNearEnd = s.write.Merges && c.Last <= c.after
+		f.report.IsNearEnd = c.isNearEnd
 		if len(c.Spans) > 0 {
 			f.batch, b.reader, f.report.Ordering = b, s.reader, string(s.config.ordering)
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/rheo-go/rheo/store/ledger"
 )
 
 // What is fastest for one process is slow for twenty. A process that is alone should write from its cache. Among many,
@@ -14,7 +16,7 @@ import (
 // the partition, too.
 
 // noteCompany notes whether another process has leased events in the partition of a claim since this one has. Then a cached ledger is seldom up to
-// date, and the consumer should make fewer and larger calls. Names do not tell that: two clients may have the same.
+// date, and the consumer should make fewer and larger calls. Names alone do not tell that: two clients may have the same.
 func (f *fetch) noteCompany(c *claim) {
 	if f.swapper == nil {
 		return // the store is not across a network
@@ -23,8 +25,27 @@ func (f *fetch) noteCompany(c *claim) {
 	if known == 0 {
 		known = c.frontier // it is the first claim, so open events are those of others
 	}
-	f.report.IsShared = f.report.IsShared || c.before > known
+	f.report.IsShared = f.report.IsShared || c.before > known || c.meetsOthers
 	f.isShared.Store(f.report.IsShared)
+}
+
+// lookAtOpenEvents is for a claim that has no new events, as during a replay. The cursor says nothing about other processes then, but their
+// leases do. If only a few events are left, those processes have probably given them back, and this one should not hoard them.
+func (f *fetch) lookAtOpenEvents(s *step, c *claim) {
+	const few = 200
+	if f.swapper == nil || c.after > c.before || !c.Changed() {
+		return
+	}
+	now := s.now.UnixMicro()
+	var due int64
+	for run := range c.Ledger.All() {
+		if run.At <= now {
+			due += run.To - run.From + 1
+		} else if run.State == ledger.Leased && run.Consumer != f.request.Consumer {
+			c.meetsOthers = true
+		}
+	}
+	c.isNearEnd = s.config.takesAllInOrder() && c.after >= c.Last && due < few
 }
 
 // noteLockWait notes how long a step has waited for its locks. While many processes wait, a swap cannot succeed: each of them changes the ledger.
@@ -37,6 +58,8 @@ func (m *memory) noteLockWait(waited time.Duration) {
 // race counts the tries of a call whose swaps fail because other processes are faster, and spaces them out. The zero
 // value is ready.
 type race struct {
+	// isUrgent lets the call try again at once. So it usually wins against calls that wait between their tries.
+	isUrgent bool
 	tries int
 	began time.Time // the last try
 }
@@ -48,7 +71,7 @@ func (r *race) beginTry(ctx context.Context) error {
 	lost := r.tries
 	r.tries++
 	defer func() { r.began = time.Now() }()
-	if lost < 2 {
+	if lost < 2 || r.isUrgent {
 		return nil
 	}
 	delay := max(time.Millisecond<<min(lost-2, 6), time.Since(r.began)*time.Duration(lost)/2)

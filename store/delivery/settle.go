@@ -40,6 +40,7 @@ func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flushLa
 	plan := storekit.NewSettle(r, storekit.Group{Partitions: len(g.partitions)}, now)
 	q.Partitions = plan.Partitions()
 	wakes := storekit.MakesAvailable(r.Settlements)
+	settlement.isUrgent = wakes
 	settlement.apply = func(_ context.Context, s *step) error {
 		s.write.FlushLater = flushLater
 		s.write.Wakes = wakes

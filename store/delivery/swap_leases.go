@@ -25,6 +25,8 @@ type leaseChange struct {
 	last map[int]int64
 	// patience limits how long it waits for other calls of this process. Zero means no limit.
 	patience time.Duration
+	// isUrgent is true if other processes wait for the change, because it gives events back.
+	isUrgent bool
 }
 
 func (c *leaseChange) addLease(l *store.Lease) {
@@ -74,7 +76,7 @@ func (g *Group) swapLeases(ctx context.Context, c *leaseChange) (written []int, 
 	if !g.leasesNew() {
 		most = 2 // fetches that lose a race take the lock, and then a swap would seldom win
 	}
-	var tries race
+	tries := race{isUrgent: c.isUrgent}
 	for err == nil && len(ledgers) > 0 && tries.tries < most {
 		if err := tries.beginTry(ctx); err != nil {
 			return written, err

@@ -192,3 +192,28 @@ func (m *processModel) compareGroups() {
 		m.t.Fatalf("%s: %s; want %s", m.stream, got, want)
 	}
 }
+
+// A fetch tells the consumer that others compete, also in a replay, which does not move the cursor. And it tells when little is left.
+func TestFetchReportsOtherProcesses(t *testing.T) {
+	t.Parallel()
+	options := pgstore.Options{WithoutNotify: true}
+	d := newDatabase(t, options)
+	orders := d.createStream(t, "orders", 1, "g")
+	if _, err := orders.Append(t.Context(), numberedEvents(500)...); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.settle(t.Context(), store.Settlement{Outcome: store.Release}, d.mustFetch(t, "orders", "g", 500)...); err != nil {
+		t.Fatal(err)
+	}
+	processes := map[string]rheo.Store{"a": d.store, "b": newStore(t, d.pool, options)}
+	for i, step := range []struct {
+		process             string
+		isShared, isNearEnd bool
+	}{{"a", false, false}, {"b", true, false}, {"a", true, false}, {"b", true, true}} {
+		request := store.FetchRequest{Stream: "orders", Group: "g", Consumer: step.process, Max: 100, LeaseDuration: time.Hour}
+		_, report, err := processes[step.process].Fetch(t.Context(), request)
+		if err != nil || report.IsShared != step.isShared || report.IsNearEnd != step.isNearEnd {
+			t.Errorf("fetch %d: shared %t, near the end %t, %v; want %+v", i+1, report.IsShared, report.IsNearEnd, err, step)
+		}
+	}
+}
