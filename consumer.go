@@ -43,8 +43,9 @@ type ConsumerOptions struct {
 	// Otherwise, after 20 failed events in a row, the consumer holds back what they have in common: a key, a type or everything. It goes
 	// on with other events, and tries a few held ones from time to time until one succeeds. Default: false.
 	IgnoreOutages bool
-	// MaxInFlight limits how many events this process holds. It holds only what its handlers will begin within 100 ms, and stops to
-	// fetch ahead at 16 MiB, so you rarely need this. Default: 1000, or twice what the handlers can have at once if that is more.
+	// MaxInFlight limits how many events this process holds. It holds only what its handlers will begin within 100 ms, or up to
+	// 3 s if it competes with many processes, and stops to fetch ahead at 16 MiB. So you rarely need this.
+	// Default: 1000, or twice what the handlers can have at once if that is more.
 	MaxInFlight int
 	// Partitions limits this process to some partitions, if you want to assign them yourself. Default: all partitions.
 	Partitions []int

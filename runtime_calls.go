@@ -29,31 +29,27 @@ type callTime struct {
 	mu       sync.Mutex
 	timeouts int       // since the store became slow
 	slowAt   time.Time // when a call has last needed more than half of its time
-	// queueTime is added to the limit, because calls wait for those of other processes.
-	queueTime time.Duration
 	// A deploy starts many processes at once, and none knows of the others yet. So if the first answer shows that the store is far away,
 	// calls may take twice as long until startEnds.
 	hasCalled bool
 	startEnds time.Time
 }
 
-func (c *callTime) setQueueTime(d time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.queueTime = d
-}
-
 const minCallTime, maxCallTime = 3 * time.Second, 30 * time.Second
 
 // limitTime returns the context for a call that may take no longer than most. Call end when the store has answered.
 func (c *callTime) limitTime(ctx context.Context, most time.Duration) (limited context.Context, end func()) {
+	return c.limitQueuedTime(ctx, 0, most)
+}
+
+// limitQueuedTime is like limitTime for a call that may first have to wait for those of other processes.
+func (c *callTime) limitQueuedTime(ctx context.Context, queueTime, most time.Duration) (limited context.Context, end func()) {
 	began := time.Now()
 	c.mu.Lock()
 	if began.Sub(c.slowAt) > time.Minute {
 		c.timeouts = 0
 	}
 	timeouts := c.timeouts
-	queueTime := c.queueTime
 	if began.Before(c.startEnds) {
 		queueTime = max(queueTime, minCallTime)
 	}
@@ -82,7 +78,7 @@ func (c *callTime) limitTime(ctx context.Context, most time.Duration) (limited c
 
 // limitTime uses one limit for all operations of the run. If the commits of fetches are slow, so are those of settles.
 func (c *storeCalls) limitTime(ctx context.Context, most time.Duration) (limited context.Context, end func()) {
-	return c.run.outage.callTime.limitTime(ctx, most)
+	return c.run.outage.callTime.limitQueuedTime(ctx, c.run.pace.queueTime(), most)
 }
 
 // recordFailure returns how many failures there were in a row.

@@ -130,7 +130,6 @@ func (l *fetchLoop) fetch(ctx context.Context, wanted int, pace holds.Pace) erro
 		return nil
 	}
 	l.pace.noteFetch(limit, countLeases(batches), &report, time.Since(began))
-	l.outage.callTime.setQueueTime(l.pace.queueTime())
 	trySend(l.settler.wake)                             // it may have to end its rest
 	isEmpty := len(batches) == 0 && report.Skipped == 0 // behind skipped events there may be more
 	if free := l.holds.keepFree(batches, wanted); len(free) > 0 {

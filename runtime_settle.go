@@ -140,7 +140,6 @@ func (s *settler) settleWaiting(ctx context.Context) {
 			began := time.Now()
 			s.settleBatch(ctx, batch)
 			s.run.pace.noteSettle(time.Since(began))
-			s.run.outage.callTime.setQueueTime(s.run.pace.queueTime())
 			s.restAfter(wasInTx)
 			continue
 		case stopped:
