@@ -22,10 +22,12 @@ import (
 // the events fail until all others have their effect, so many wait in rows all the time. In the end, each event must have exactly one
 // effect in each group. In the group with OrderingKey, the effects of a key must be in order.
 
-const (
-	effectLease = time.Second
-	putOffType  = "put off" // the type of the events that wait
-)
+const putOffType = "put off" // the type of the events that wait
+
+// effectLease is short, so that leases are lost often. But it must outlast the queue in which the calls of all processes cross the network.
+func (a *assignment) effectLease() time.Duration {
+	return time.Second + 20*time.Duration(a.Processes)*a.Delay
+}
 
 // effectGroups has the ordering of each group.
 var effectGroups = map[string]rheo.Ordering{billing: rheo.OrderingKey, search: rheo.OrderingNone}
@@ -35,7 +37,7 @@ func playEffects(t *testing.T) {
 	seed := cmp.Or(*seedFlag, 1+rand.Uint64N(1_000_000))
 	at := newSite(t, *storeFlag)
 	c := &campaign{assignment: assignment{
-		Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: seed, Events: events, Processes: *processesFlag, HasEffects: true,
+		Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: seed, Events: events, Processes: *processesFlag, HasEffects: true, Delay: *delayFlag,
 		Deadline: time.Now().Add(5*time.Minute + time.Duration(events)*50*time.Millisecond),
 	}}
 	if at.kind == fileStore {
@@ -143,7 +145,7 @@ func (c *campaign) disturbEffects(ctx context.Context, db effectDatabase) error 
 		}
 		if taken < steps && done > all*(taken+1)/(steps+1) {
 			kind := []string{pauseStep, killStep, pauseStep, deployStep}[taken%4]
-			c.takeStep(step{kind: kind, process: random.IntN(c.Processes), lasts: 3 * effectLease})
+			c.takeStep(step{kind: kind, process: random.IntN(c.Processes), lasts: 3 * c.effectLease()})
 			taken++
 		}
 		if c.losePrimary != nil && done > all/2 {
@@ -169,7 +171,7 @@ func (a *assignment) runWithEffects(ctx context.Context, s rheo.Store) (isFinish
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan error, len(effectGroups))
 	for name := range effectGroups {
-		options := rheo.ConsumerOptions{LeaseDuration: effectLease, Concurrency: 3, StopTimeout: time.Second, IgnoreOutages: true}
+		options := rheo.ConsumerOptions{LeaseDuration: a.effectLease(), Concurrency: 3, StopTimeout: time.Second, IgnoreOutages: true}
 		go func() {
 			ended <- rheo.NewConsumer(p.stream.Group(name), handler, &options).Run(ctx)
 			stop()
@@ -187,10 +189,10 @@ func (a *assignment) runWithEffects(ctx context.Context, s rheo.Store) (isFinish
 // may wait in a row when its transaction commits.
 func (a *assignment) decideEffect(d *rheo.Delivery) (effect, error) {
 	if d.Type == putOffType && exists(outageFile(a.Dir)) {
-		return effect{}, rheo.RetryAfter(effectLease+time.Duration(a.Events)*time.Millisecond, errors.New("the tax service is down"))
+		return effect{}, rheo.RetryAfter(a.effectLease()+time.Duration(a.Events)*time.Millisecond, errors.New("the tax service is down"))
 	}
 	if rand.N(20) == 0 {
-		return effect{}, rheo.RetryAfter(rand.N(effectLease/2), errors.New("bad luck"))
+		return effect{}, rheo.RetryAfter(rand.N(500*time.Millisecond), errors.New("bad luck"))
 	}
 	number, err := strconv.Atoi(d.ID)
 	return effect{Group: d.Group, Event: number, At: time.Now().UnixMicro()}, err

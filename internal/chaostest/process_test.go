@@ -24,8 +24,9 @@ const processVariable = "RHEO_CHAOS_PROCESS"
 
 // assignment says what a process has to do.
 type assignment struct {
-	Store, Place      string // see openStore
-	Dir               string // has the journals
+	Delay             time.Duration // of the network, each way
+	Store, Place      string        // see openStore
+	Dir               string        // has the journals
 	Seed              uint64
 	Events, Processes int    // of the campaign
 	Process, Lives    int    // see createJournal

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ type farStore struct {
 	rheo.Store
 	queue    chan struct{} // has a value while a call holds the partition
 	holdTime time.Duration
+	cursor   *atomic.Int64 // the highest sequence that was fetched
 }
 
 func (s farStore) waitInQueue(ctx context.Context) error {
@@ -41,7 +43,12 @@ func (s farStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deli
 		return nil, store.FetchReport{}, err
 	}
 	deliveries, report, err := s.Store.Fetch(ctx, r)
-	report.IsShared = len(deliveries) > 0
+	if len(deliveries) > 0 {
+		last := deliveries[len(deliveries)-1].Sequence
+		report.IsShared = true
+		report.IsNearEnd = last <= s.cursor.Load()
+		s.cursor.Store(max(last, s.cursor.Load()))
+	}
 	return deliveries, report, err
 }
 
@@ -61,7 +68,7 @@ func (s farStore) Renew(ctx context.Context, r store.RenewRequest) ([]error, err
 
 // startFleet starts consumers in processes of their own. Each of their calls holds the partition for the given time.
 func (b *testbed) startFleet(processes int, holdTime time.Duration, handler rheo.Handler) (runs []*running, stop func()) {
-	far := farStore{Store: b.store, queue: make(chan struct{}, 1), holdTime: holdTime}
+	far := farStore{Store: b.store, queue: make(chan struct{}, 1), holdTime: holdTime, cursor: new(atomic.Int64)}
 	for range processes {
 		client := inOwnProcess(rheo.New(far, &rheo.Options{Logger: slog.New(b.logs)}))
 		runs = append(runs, b.run(rheo.NewConsumer(groupOf(client), handler, nil)))
@@ -117,6 +124,7 @@ func TestHoardIsGivenBackUnderContention(t *testing.T) {
 	withGroup(t, func(b *testbed) {
 		b.append(numbered("fast", 3000)...)
 		b.append(numbered("slow", 100)...)
+		var slowCalls atomic.Int64
 		slowBegins := make(chan struct{})
 		noteSlow := sync.OnceFunc(func() { close(slowBegins) })
 		runs, stop := b.startFleet(5, 2*time.Millisecond, func(_ context.Context, d *rheo.Delivery) error {
@@ -125,21 +133,21 @@ func TestHoardIsGivenBackUnderContention(t *testing.T) {
 				return nil
 			}
 			noteSlow()
+			slowCalls.Add(1)
 			passTime(10 * time.Second)
 			return nil
 		})
-		checkHoards := func(when string, most int) {
-			for _, run := range runs {
-				if run.inFlight() > most {
-					b.t.Errorf("%s, a process holds %d events, want at most %d", when, run.inFlight(), most)
-				}
-			}
-		}
 		<-slowBegins
 		passTime(2900 * time.Millisecond)
-		checkHoards("within 3 s", 2*10+2)
+		if slowCalls.Load() != 50 {
+			b.t.Errorf("within 3 s, %d of the 50 handlers have got a slow event", slowCalls.Load())
+		}
 		passTime(5 * time.Second)
-		checkHoards("within 8 s", 10+2)
+		for _, run := range runs {
+			if run.inFlight() > 10 {
+				b.t.Errorf("after 8 s, a process with 10 handlers holds %d events", run.inFlight())
+			}
+		}
 		b.waitUntilFinished()
 		stop()
 	})
