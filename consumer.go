@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has the public side of a consumer: its options, their checks, and Run. The work is in two layers. The files
+// runtime*.go lease, renew and settle events, also for a Receiver. The files consumer_*.go call the handlers. Read
+// consumer_run.go next.
+
 // Consumer runs the handler of a group in this process. Other processes can run the same group; they share its events. Make one
 // with [NewConsumer]. It is safe for concurrent use.
 type Consumer struct {
@@ -68,7 +72,8 @@ func NewBatchConsumer(group *Group, handler BatchHandler, options *ConsumerOptio
 }
 
 func newConsumer(group *Group, c *Consumer, options *ConsumerOptions) *Consumer {
-	c.group, c.health = group, newHealth()
+	c.group = group
+	c.health = newHealth()
 	if options != nil {
 		c.options = *options
 		c.options.Partitions = slices.Clone(options.Partitions)
@@ -99,7 +104,8 @@ func (c *Consumer) run(ctx context.Context) error {
 	}
 	ctx, r := newRun(ctx, c.group, c.health, options.MaxInFlight, options.LeaseDuration)
 	defer r.stop()
-	r.isConsumer, r.partitions = true, options.Partitions
+	r.isConsumer = true
+	r.partitions = options.Partitions
 	if !options.IgnoreOutages {
 		r.holds = newHolder(r, &options)
 	}

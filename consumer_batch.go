@@ -9,6 +9,13 @@ import (
 	"time"
 )
 
+// A BatchHandler gets many events in one call, for example to write 100 rows with one INSERT. One goroutine, the
+// collector, stands between the fetch loop and the workers, and passes on a batch when it has BatchSize events or its
+// first event has waited for BatchWait.
+//
+// If a batch fails, nobody knows which event was the reason. So each of its events comes alone the next time, and only
+// the bad one fails again.
+
 // collector collects events into batches for a [BatchHandler].
 type collector struct {
 	handler BatchHandler
@@ -20,15 +27,18 @@ type collector struct {
 
 // collectBatches passes on a batch when it is full, or when its first event has waited long enough. While all handlers are busy,
 // the batch grows further. Events of one element of the queue stay together. An event that has failed before does not wait for
-// others. Collect returns when the queue is closed and empty.
+// others. It returns when the queue is closed and empty.
 func (c *collector) collectBatches(queue <-chan []*heldLease) {
 	defer close(c.ready)
 	timer := time.NewTimer(c.wait)
 	defer timer.Stop()
 	var batch, next []*heldLease // next did not fit into batch
-	due, bytes := false, 0
+	due := false
+	bytes := 0
 	for queue != nil || len(batch) > 0 {
-		in, out := queue, c.ready
+		// A nil channel turns its case of the select off.
+		in := queue
+		out := c.ready
 		full := len(batch) >= c.size || next != nil || c.bytes > 0 && bytes >= c.bytes
 		if full {
 			in = nil
@@ -44,17 +54,23 @@ func (c *collector) collectBatches(queue <-chan []*heldLease) {
 			case len(leases) == 1 && leases[0].mustComeAlone():
 				c.ready <- leases // if that must wait, all handlers are busy, and so the batch would wait, too
 			case len(batch) == 0:
-				batch, due, bytes = leases, false, countBytes(leases)
+				batch = leases
+				due = false
+				bytes = countBytes(leases)
 				timer.Reset(c.wait)
 			case len(batch)+len(leases) > c.size:
 				next = leases
 			default:
-				batch, bytes = append(batch, leases...), bytes+countBytes(leases)
+				batch = append(batch, leases...)
+				bytes += countBytes(leases)
 			}
 		case <-timer.C:
 			due = true
 		case out <- batch:
-			batch, next, due, bytes = next, nil, false, countBytes(next)
+			batch = next
+			next = nil
+			due = false
+			bytes = countBytes(batch)
 			timer.Reset(c.wait)
 		}
 	}
@@ -94,7 +110,7 @@ func (r *consumerRun) handleBatch(w *worker, leases []*heldLease) {
 		return
 	}
 	w.beginCall(cancel, batch...)
-	var decided []pendingSettle
+	var decided []queuedSettlement
 	if r.report.observer == nil {
 		decisions, _ := r.callBatchHandler(ctx, batch)
 		decided = decideAll(batch, decisions, nil)
@@ -184,8 +200,8 @@ func splitErrors(err error, events int) (errs []error, miscounted error) {
 
 // decideAll returns the leases to settle, and sets their outcomes unless that is nil. It leaves out leases that were lost
 // meanwhile. Each event that failed blocks those behind it before any of them is settled.
-func decideAll(batch []*heldLease, decisions []decision, outcomes []string) (decided []pendingSettle) {
-	decided = make([]pendingSettle, 0, len(batch))
+func decideAll(batch []*heldLease, decisions []decision, outcomes []string) (decided []queuedSettlement) {
+	decided = make([]queuedSettlement, 0, len(batch))
 	for i, l := range batch {
 		if !l.decideOutcome() {
 			continue
@@ -196,7 +212,7 @@ func decideAll(batch []*heldLease, decisions []decision, outcomes []string) (dec
 		if outcomes != nil {
 			outcomes[i] = string(decisions[i].outcome)
 		}
-		decided = append(decided, pendingSettle{lease: l, decision: decisions[i]})
+		decided = append(decided, queuedSettlement{lease: l, decision: decisions[i]})
 	}
 	return decided
 }

@@ -70,8 +70,8 @@ func (l *heldLease) describeForHolds() holds.Event {
 }
 
 // recordResults passes the results of one call of the handler to the rules. These may change how a failed event is settled.
-func (h *holder) recordResults(batch []pendingSettle) {
-	isFailure := func(p pendingSettle) bool { return p.decision.outcome == store.Retry }
+func (h *holder) recordResults(batch []queuedSettlement) {
+	isFailure := func(p queuedSettlement) bool { return p.decision.outcome == store.Retry }
 	if h == nil || !h.hasFailures.Load() && !slices.ContainsFunc(batch, isFailure) {
 		return
 	}
@@ -97,7 +97,7 @@ func (h *holder) recordResults(batch []pendingSettle) {
 }
 
 // recordFailure changes the decision as the rules say. The caller holds the lock.
-func (h *holder) recordFailure(p *pendingSettle, isRepeat bool, now time.Time) (isNews bool) {
+func (h *holder) recordFailure(p *queuedSettlement, isRepeat bool, now time.Time) (isNews bool) {
 	d := &p.decision
 	failure := holds.Failure{Event: p.lease.describeForHolds(), Reason: d.reason, Delay: d.delay, IsAsked: !d.isOwnDelay, IsRepeat: isRepeat}
 	verdict := h.rules.Failed(&failure, now)
@@ -176,12 +176,12 @@ func (h *holder) keepFree(batches [][]*heldLease, wanted int) (free [][]*heldLea
 
 // holdBack gives events back with their delays, and has the store mark them.
 func (h *holder) holdBack(events []holds.GiveBack) {
-	batch := make([]pendingSettle, 0, len(events))
+	batch := make([]queuedSettlement, 0, len(events))
 	for _, e := range events {
 		l := h.run.leases.find(place{e.Partition, e.Sequence})
 		if l != nil && l.isTry.Load() && l.giveBack() {
 			l.isHeldBack.Store(true)
-			batch = append(batch, pendingSettle{lease: l, decision: decision{outcome: store.Release, delay: e.Delay}})
+			batch = append(batch, queuedSettlement{lease: l, decision: decision{outcome: store.Release, delay: e.Delay}})
 		}
 	}
 	h.run.settler.submitBatch(batch...)

@@ -10,6 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file connects the parts of a running consumer, and calls the handler:
+//
+//	fetch loop ──queue──> workers ──decisions──> settler ──> store
+//
+// The fetch loop is in runtime_loop.go, the workers are in consumer_workers.go, and the settler is in
+// runtime_settle.go. They stop in this order, so that each event that was handled is also settled.
+
 // consumerRun is one run of a [Consumer]. It has Concurrency goroutines that call the handler and, with a [BatchHandler], one
 // that collects batches.
 type consumerRun struct {
@@ -136,7 +143,7 @@ func (r *consumerRun) handleInOrder(w *worker, leases []*heldLease) {
 		if decided.comesAgain() {
 			l.failBatch()
 		}
-		r.settler.submitBatch(pendingSettle{lease: l, decision: decided})
+		r.settler.submitBatch(queuedSettlement{lease: l, decision: decided})
 	}
 }
 
@@ -156,7 +163,8 @@ func (r *consumerRun) handleEvent(w *worker, l *heldLease) (decided decision, ok
 	r.observeHandler(ctx, []*heldLease{l}, func(ctx context.Context, outcomes []string) error {
 		var err error
 		decided, err = r.callHandler(ctx, l)
-		if ok = l.decideOutcome(); ok {
+		ok = l.decideOutcome()
+		if ok {
 			outcomes[0] = string(decided.outcome)
 		}
 		return err
@@ -206,7 +214,8 @@ func (r *consumerRun) observeHandler(
 	start := time.Now()
 	result := observe.Result{Outcomes: make([]string, len(leases)), Err: errExited} // unless the call returns
 	defer func() {
-		result.Duration, result.Reason = time.Since(start), handlerReason(result.Err)
+		result.Duration = time.Since(start)
+		result.Reason = handlerReason(result.Err)
 		observer.End(ctx, operation, result)
 	}()
 	result.Err = call(ctx, result.Outcomes)

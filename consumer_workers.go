@@ -175,12 +175,12 @@ func (w *worker) replaceExited() {
 
 // retryHanging retries the events of a handler that does not return.
 func (r *consumerRun) retryHanging(ctx context.Context, leases []*heldLease) {
-	var taken []pendingSettle
+	var taken []queuedSettlement
 	for _, l := range leases {
 		l.failBatch()
 		if l.takeAway(r.overtime) {
 			retry := decision{outcome: store.Retry, reason: r.overtime.Error(), delay: r.retryDelays().delay(l.event.Attempt), isOwnDelay: true}
-			taken = append(taken, pendingSettle{lease: l, decision: retry})
+			taken = append(taken, queuedSettlement{lease: l, decision: retry})
 		}
 	}
 	r.settler.submitBatch(taken...)
@@ -249,10 +249,10 @@ func (r *consumerRun) stopHandlers(ctx context.Context, endHandling context.Canc
 
 // giveUpHandlers gives back the events of handlers that have not returned in time, and makes Run return without them.
 func (r *consumerRun) giveUpHandlers(ctx context.Context) {
-	var taken []pendingSettle
+	var taken []queuedSettlement
 	for _, l := range r.leases.list() {
 		if l.takeAway(errInterrupted) {
-			taken = append(taken, pendingSettle{lease: l, decision: decision{outcome: store.Release, delay: handOverDelay}})
+			taken = append(taken, queuedSettlement{lease: l, decision: decision{outcome: store.Release, delay: handOverDelay}})
 		}
 	}
 	r.settler.submitBatch(taken...)

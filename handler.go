@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A handler says what becomes of its event by the error that it returns. Reject, RetryAfter and Release wrap an outcome
+// in an error, so that it passes unchanged through middleware and transactions. decisionFor unwraps it for the settler.
+// This file also has the adapters that decode payloads and choose a handler by the type of the event.
+
 // Handler handles one event. What it returns decides what happens next:
 //   - nil: the event is finished.
 //   - an error: the event is delivered again, later and later each time. After MaxAttempts it becomes a dead letter.
@@ -203,7 +207,8 @@ type decision struct {
 	delay      time.Duration
 	reason     string
 	isOwnDelay bool // the event has failed, and the handler has not asked for the delay
-	isQuiet    bool // the log has said before that everything fails
+	// isQuiet is true if the failure needs no line in the log, because a hold has reported that such events fail.
+	isQuiet    bool
 	continues  bool // the handler has returned [Continue], with this progress
 	progress   string
 	isThrottle bool // the whole key must wait for the delay, and the store does not know that yet
@@ -231,10 +236,12 @@ func decisionFor(err error, l *heldLease, retry backoff) decision {
 		if asked.progress != nil {
 			return decisionToContinue(l, *asked.progress)
 		}
-		d.outcome, d.delay = asked.outcome, asked.delay
+		d.outcome = asked.outcome
+		d.delay = asked.delay
 		d.isThrottle = asked.isThrottle
 		return d
 	}
-	d.delay, d.isOwnDelay = retry.delay(l.event.Attempt), true
+	d.delay = retry.delay(l.event.Attempt)
+	d.isOwnDelay = true
 	return d
 }

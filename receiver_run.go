@@ -83,10 +83,10 @@ func (r *receiverRun) close() {
 
 // giveBackAll gives back all events that no caller has settled.
 func (r *receiverRun) giveBackAll() {
-	var batch []pendingSettle
+	var batch []queuedSettlement
 	for _, l := range r.leases.list() {
 		if l.takeAway(errReceiverClosed) {
-			batch = append(batch, pendingSettle{lease: l, decision: decision{outcome: store.Release}})
+			batch = append(batch, queuedSettlement{lease: l, decision: decision{outcome: store.Release}})
 		}
 	}
 	r.settler.submitBatch(batch...)
@@ -211,13 +211,13 @@ func (r *receiverRun) submitSettlements(deliveries []*Delivery, decisions []deci
 		return nil, errReceiverClosed
 	}
 	call := newSettleCall(len(deliveries))
-	batch := make([]pendingSettle, 0, len(deliveries))
+	batch := make([]queuedSettlement, 0, len(deliveries))
 	for i, d := range deliveries {
 		l := d.held
 		if !l.decideOutcome() { // the caller settles it again, or it was lost: the store knows
 			l = &heldLease{run: l.run, lease: l.lease, event: l.event, storedText: l.storedText}
 		}
-		batch = append(batch, pendingSettle{lease: l, decision: decisions[i], caller: call, index: i})
+		batch = append(batch, queuedSettlement{lease: l, decision: decisions[i], caller: call, index: i})
 		if decisions[i].comesAgain() {
 			batch = append(batch, releaseBehind(l)...)
 		}
@@ -227,11 +227,11 @@ func (r *receiverRun) submitSettlements(deliveries []*Delivery, decisions []deci
 }
 
 // releaseBehind gives back the events behind one that comes again, if order matters.
-func releaseBehind(l *heldLease) (batch []pendingSettle) {
+func releaseBehind(l *heldLease) (batch []queuedSettlement) {
 	l.failBatch()
 	for _, behind := range l.batch.remainingLeases() {
 		if behind.event.Sequence > l.event.Sequence && behind.takeAway(errBlocked) {
-			batch = append(batch, pendingSettle{lease: behind, decision: decision{outcome: store.Release}})
+			batch = append(batch, queuedSettlement{lease: behind, decision: decision{outcome: store.Release}})
 		}
 	}
 	return batch

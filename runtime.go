@@ -10,6 +10,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// The files runtime*.go have what a Consumer and a Receiver share. A run is one of them from its start to its stop, and
+// has three goroutines:
+//
+//	fetch loop  leases events, and passes them on    runtime_loop.go
+//	renewer     keeps their leases from expiring     runtime_renew.go
+//	settler     reports their outcomes to the store  runtime_settle.go
+//
+// They share the set of leases (runtime_leases.go). This file starts and stops them.
+
 func pollInterval(s Store) time.Duration {
 	return cmp.Or(s.Capabilities().Timing.PollInterval, time.Second)
 }

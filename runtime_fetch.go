@@ -10,6 +10,12 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file makes one fetch, after the loop in runtime_loop.go has decided that it is time. It turns the deliveries
+// into leases that the run holds, and divides them into batches for the workers.
+//
+// For example, with OrderingKey the events alice-1, bob-1 and alice-2 become two batches: alice-1 with alice-2, and
+// bob-1. One worker handles a batch from its beginning to its end.
+
 // leaseEvents fetches events and adds their leases to those that the run holds. The events of each batch must be handled in order.
 func (r *run) leaseEvents(ctx context.Context, limit int, alone bool) ([][]*heldLease, store.FetchReport, error) {
 	if !r.isolation.beginFetch() { // another run has just begun to isolate suspects
@@ -84,10 +90,15 @@ func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*De
 func (r *run) holdDeliveries(ctx context.Context, deliveries []*Delivery) [][]*heldLease {
 	all := make([]heldLease, len(deliveries))
 	leases := make([]*heldLease, len(deliveries))
-	now, bytes := time.Now(), 0
+	now := time.Now()
+	bytes := 0
 	for i, d := range deliveries {
 		l := &all[i]
-		l.run, l.delivery, l.lease, l.event, l.since = r, d, d.Lease, describeEvent(d), now
+		l.run = r
+		l.delivery = d
+		l.lease = d.Lease
+		l.event = describeEvent(d)
+		l.since = now
 		d.held = l
 		l.key = d.Key
 		l.storedText = d.LastError
@@ -137,7 +148,8 @@ func (r *run) divideLeases(leases []*heldLease) (batches [][]*heldLease, lost []
 	leases = slices.Clone(leases)
 	slices.SortStableFunc(leases, func(a, b *heldLease) int { return cmp.Compare(a.event.Partition, b.event.Partition) })
 	for start := 0; start < len(leases); {
-		partition, end := leases[start].event.Partition, start+1
+		partition := leases[start].event.Partition
+		end := start + 1
 		for end < len(leases) && leases[end].event.Partition == partition {
 			end++
 		}

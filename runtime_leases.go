@@ -11,6 +11,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// From its fetch until its settlement, several goroutines can decide the fate of an event: its handler returns, the
+// renewer learns that the lease is lost, a timer fires, or the consumer stops. Exactly one of them may win. So each
+// lease has a small state machine, and each of its methods reports whether the caller was first.
+//
+// For example, a handler hangs, and takeAway retries its event. When the handler returns at last, decideOutcome is
+// false, and its result is ignored.
+
 // heldLease is a lease that this process holds. Its state only moves forward:
 //
 //	queued ── beginWork ──> working ── decideOutcome, takeAway ──> decided ── remove ──> gone
@@ -43,8 +50,8 @@ type heldLease struct {
 	isNoted atomic.Bool
 	// isRepeated is true if an inbox has the event from an earlier delivery. Then it is finished, even if the handler returns an error.
 	isRepeated atomic.Bool
-	// hasCompany is true if the process handles other events beside this suspect.
-	hasCompany atomic.Bool
+	// isAccompanied is true if the process handles other events beside this suspect.
+	isAccompanied atomic.Bool
 	// isAmbiguous is true after a settlement whose outcome is unknown. If the store has settled the lease, it no longer knows it.
 	isAmbiguous atomic.Bool
 	// isFinishing is true once the settler has an acknowledgement or a rejection for the lease, and isFinished once the store has it.
@@ -81,7 +88,9 @@ func (l *heldLease) beginWork(cancel context.CancelCauseFunc) (ok bool) {
 	if l.state != queued {
 		return false
 	}
-	l.state, l.cancel, l.begun = working, cancel, time.Now()
+	l.state = working
+	l.cancel = cancel
+	l.begun = time.Now()
 	return true
 }
 
@@ -192,7 +201,7 @@ func (l *heldLease) endContextsLocked(cause error) {
 	}
 }
 
-// failBatch holds back the events behind this one, if order matters.
+// failBatch blocks the events behind this one, if order matters.
 func (l *heldLease) failBatch() { l.batch.failAt(l.event.Sequence) }
 
 // isBlocked reports whether order matters and an event before this one has failed.

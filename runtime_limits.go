@@ -378,7 +378,8 @@ func (m *limiter) putOff(l *heldLease, read *keyStates) (isKept bool) {
 		suspectWait  = 5 * time.Second
 		suspectDelay = time.Minute // each isolation stops the process, and it also finds suspects that are due within 30s
 	)
-	key, group := read.states[l.key], read.states[rates.Group]
+	key := read.states[l.key]
+	group := read.states[rates.Group]
 	keyUntil := m.rule.Until(l.key, &key, read.now)
 	var delay time.Duration
 	switch {
@@ -397,7 +398,7 @@ func (m *limiter) putOff(l *heldLease, read *keyStates) (isKept bool) {
 		return false
 	}
 	if l.giveBack() {
-		m.run.settler.submitBatch(pendingSettle{lease: l, decision: decision{outcome: store.Release, delay: max(delay, 0)}})
+		m.run.settler.submitBatch(queuedSettlement{lease: l, decision: decision{outcome: store.Release, delay: max(delay, 0)}})
 	}
 	return false
 }

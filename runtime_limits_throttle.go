@@ -33,12 +33,12 @@ type throttle struct {
 const unsaved = math.MaxInt64
 
 // asksThrottle reports whether a handler has returned [Throttle]. A lease that a receiver settles twice has no key.
-func (p *pendingSettle) asksThrottle() bool {
+func (p *queuedSettlement) asksThrottle() bool {
 	return p.decision.isThrottle && p.decision.delay > 0 && p.lease.delivery != nil
 }
 
 // noteAsked takes results that wait for the settler.
-func (t *throttles) noteAsked(batch []pendingSettle) {
+func (t *throttles) noteAsked(batch []queuedSettlement) {
 	for i := range batch {
 		if !batch[i].asksThrottle() {
 			continue
@@ -89,7 +89,7 @@ func (t *throttles) isUnsaved(key string) bool { return t.isAfter(key, unsaved-1
 
 // saveThrottles stores the throttles of a batch before the settler gives their events back. These then need no delay of their own, so they keep their
 // place, and an operator can end the wait. If the store fails, the delay stays, and the next call of the handler asks again.
-func (m *limiter) saveThrottles(ctx context.Context, batch []pendingSettle) {
+func (m *limiter) saveThrottles(ctx context.Context, batch []queuedSettlement) {
 	var delays map[string]time.Duration
 	for i := range batch {
 		if p := &batch[i]; p.asksThrottle() {

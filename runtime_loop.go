@@ -10,6 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// One goroutine decides when to fetch. Many things can speak against it: the handlers are busy, the last fetch was
+// empty, the store is down, a rate is used up, or a suspect is handled alone. None of them blocks. Each only says what
+// to wait for, and the loop waits for all of it in one place.
+//
+// For example, a fetch at 09:00:00 finds nothing, and a retry is due at 09:00:04. The loop waits until then, or until
+// the store sends a hint.
+
 // dispatcher takes the events that a run fetches: the handlers of a consumer, or the callers of Receive.
 type dispatcher interface {
 	// countWanted returns how many events to fetch now.

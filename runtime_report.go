@@ -14,6 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file tells people how a consumer or receiver is doing. Health is the state for a health endpoint. The reporter
+// writes the lines of the log and sends the notices to the observer, so that their texts are in one place.
+
 // Health describes a consumer or receiver of this process.
 type Health struct {
 	Stream string `json:"stream"`
@@ -93,7 +96,8 @@ func (h *health) setStopped(failure error) {
 func (h *health) describeHealth(g *Group, r *run) Health {
 	described := Health{}
 	if g != nil {
-		described.Stream, described.Group = g.stream.name, g.name
+		described.Stream = g.stream.name
+		described.Group = g.name
 	}
 	if r != nil {
 		described.InFlight = r.leases.len()
@@ -103,7 +107,8 @@ func (h *health) describeHealth(g *Group, r *run) Health {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	described.Err, described.Since = cmp.Or(h.errs[:]...), h.since
+	described.Err = cmp.Or(h.errs[:]...)
+	described.Since = h.since
 	return described
 }
 
@@ -134,7 +139,8 @@ func (r *reporter) sendNotice(ctx context.Context, kind observe.Kind, err error)
 		return
 	}
 	notice := r.notice
-	notice.Kind, notice.Err = kind, err
+	notice.Kind = kind
+	notice.Err = err
 	r.observer.Notice(ctx, notice)
 }
 
@@ -144,7 +150,8 @@ func (r *reporter) sendCount(ctx context.Context, kind observe.Kind, count int) 
 		return
 	}
 	notice := r.notice
-	notice.Kind, notice.Count = kind, count
+	notice.Kind = kind
+	notice.Count = count
 	r.observer.Notice(ctx, notice)
 }
 
@@ -203,7 +210,7 @@ func (r *reporter) partitionsUnblocked(ctx context.Context, partitions []int) {
 }
 
 // handlersHang names the events whose handlers should have returned. There are none if the leases were lost before.
-func (r *reporter) handlersHang(ctx context.Context, taken []pendingSettle, message string) {
+func (r *reporter) handlersHang(ctx context.Context, taken []queuedSettlement, message string) {
 	if len(taken) == 0 {
 		return
 	}
@@ -211,7 +218,8 @@ func (r *reporter) handlersHang(ctx context.Context, taken []pendingSettle, mess
 	names := make([]string, 0, most)
 	begun := time.Now()
 	for _, p := range taken {
-		if e := &p.lease.event; len(names) < most {
+		e := &p.lease.event
+		if len(names) < most {
 			names = append(names, strings.TrimSpace(e.Type+" "+e.ID))
 		}
 		begun = earlierOf(begun, p.lease.begun)

@@ -12,6 +12,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A call to the store for each handled event would limit a consumer to one event for each round trip. So handlers only
+// pass their decision to the settler, and go on. If a call takes 2 ms and 100 handlers return meanwhile, the next call
+// settles these 100.
+//
+// The rest of the file is about calls that fail; settleBatch has the cases. No failure may lose an event. At worst its
+// lease expires, and it is delivered again.
+
 // settler settles leases in batches. It makes one call to the store at a time, and all leases that are decided meanwhile make up
 // the next batch. Another goroutine tries again what could not be stored.
 type settler struct {
@@ -20,17 +27,17 @@ type settler struct {
 	retries *retries
 
 	mu      sync.Mutex
-	waiting []pendingSettle
-	failed  map[int][]pendingSettle // by partition: settlements to try again, and those that wait behind them
-	again   sync.WaitGroup          // tries the failed ones again
+	waiting []queuedSettlement
+	failed  map[int][]queuedSettlement // by partition: settlements to try again, and those that wait behind them
+	again   sync.WaitGroup             // tries the failed ones again
 
 	unsettled atomic.Int64 // how many leases were left to expire when the run has stopped
 	wake      chan struct{}
 	stop      chan struct{} // closed when no more leases will be submitted
 }
 
-// pendingSettle is a lease that waits to be settled.
-type pendingSettle struct {
+// queuedSettlement is a lease that waits to be settled.
+type queuedSettlement struct {
 	lease    *heldLease
 	decision decision
 	after    int64 // see store.Settlement
@@ -44,7 +51,7 @@ type pendingSettle struct {
 
 // returnResult gives the caller what the store has returned, and then ends the contexts of the lease: the caller may wait with one
 // of them.
-func (p *pendingSettle) returnResult() {
+func (p *queuedSettlement) returnResult() {
 	if p.caller != nil {
 		p.caller.setResult(p.index, cmp.Or(p.result, p.err))
 	}
@@ -93,13 +100,13 @@ func (c *settleCall) wait(ctx context.Context) ([]error, error) {
 
 func newSettler(r *run) *settler {
 	return &settler{
-		run: r, calls: storeCalls{run: r, operation: "store.settle"}, retries: &retries{wakeups: r.wakeups}, failed: make(map[int][]pendingSettle),
+		run: r, calls: storeCalls{run: r, operation: "store.settle"}, retries: &retries{wakeups: r.wakeups}, failed: make(map[int][]queuedSettlement),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}),
 	}
 }
 
 // submitBatch adds leases that the settler settles together.
-func (s *settler) submitBatch(batch ...pendingSettle) {
+func (s *settler) submitBatch(batch ...queuedSettlement) {
 	if len(batch) == 0 {
 		return
 	}
@@ -119,10 +126,10 @@ func (s *settler) submitBatch(batch ...pendingSettle) {
 
 // releaseUnstarted gives back those of the leases that no handler has begun to work on.
 func (s *settler) releaseUnstarted(leases []*heldLease) {
-	var batch []pendingSettle
+	var batch []queuedSettlement
 	for _, l := range leases {
 		if l.giveBack() {
-			batch = append(batch, pendingSettle{lease: l, decision: decision{outcome: store.Release}})
+			batch = append(batch, queuedSettlement{lease: l, decision: decision{outcome: store.Release}})
 		}
 	}
 	s.submitBatch(batch...)
@@ -153,7 +160,7 @@ func (s *settler) settleWaiting(ctx context.Context) {
 	}
 }
 
-func (s *settler) takeWaiting() []pendingSettle {
+func (s *settler) takeWaiting() []queuedSettlement {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.failed) > 0 {
@@ -161,7 +168,8 @@ func (s *settler) takeWaiting() []pendingSettle {
 	}
 	n := min(len(s.waiting), store.MaxBatch)
 	batch := s.waiting[:n:n]
-	if s.waiting = s.waiting[n:]; len(s.waiting) == 0 {
+	s.waiting = s.waiting[n:]
+	if len(s.waiting) == 0 {
 		s.waiting = nil
 	}
 	return batch
@@ -171,7 +179,7 @@ func (s *settler) takeWaiting() []pendingSettle {
 //   - The lease was lost: another consumer has the event, so there is nothing to do.
 //   - The store has refused and changed nothing: the event is given back, without counting the attempt.
 //   - It is unknown, or the store is unreachable: it is tried again.
-func (s *settler) settleBatch(ctx context.Context, batch []pendingSettle) {
+func (s *settler) settleBatch(ctx context.Context, batch []queuedSettlement) {
 	batch = s.finishAckedTx(ctx, batch)
 	if len(batch) == 0 {
 		return
@@ -179,7 +187,7 @@ func (s *settler) settleBatch(ctx context.Context, batch []pendingSettle) {
 	s.run.limits.saveThrottles(ctx, batch)
 	keepOrder(batch)
 	s.callStore(ctx, batch)
-	var failed, refused []pendingSettle
+	var failed, refused []queuedSettlement
 	done := batch[:0]
 	for i := range batch {
 		p := &batch[i]
@@ -201,7 +209,7 @@ func (s *settler) settleBatch(ctx context.Context, batch []pendingSettle) {
 }
 
 // finishLeases removes leases whose result is final, and returns the results to those who wait for them.
-func (s *settler) finishLeases(ctx context.Context, done []pendingSettle) {
+func (s *settler) finishLeases(ctx context.Context, done []queuedSettlement) {
 	leases := make([]*heldLease, len(done))
 	var lost []*heldLease
 	for i := range done {
@@ -231,12 +239,14 @@ func (s *settler) finishLeases(ctx context.Context, done []pendingSettle) {
 
 // finishAckedTx removes leases that were acknowledged in a transaction, and returns the others. If the transaction was rolled back and
 // the handler ignored that, the lease expires.
-func (s *settler) finishAckedTx(ctx context.Context, batch []pendingSettle) (others []pendingSettle) {
-	isAcked := func(p pendingSettle) bool { return p.decision.outcome == store.Acknowledge && p.lease.ackedTx.Load() }
+func (s *settler) finishAckedTx(ctx context.Context, batch []queuedSettlement) (others []queuedSettlement) {
+	isAcked := func(p queuedSettlement) bool {
+		return p.decision.outcome == store.Acknowledge && p.lease.ackedTx.Load()
+	}
 	if !slices.ContainsFunc(batch, isAcked) {
 		return batch
 	}
-	var acked []pendingSettle
+	var acked []queuedSettlement
 	for _, p := range batch {
 		if isAcked(p) {
 			acked = append(acked, p)
@@ -256,7 +266,7 @@ func (s *settler) finishAckedTx(ctx context.Context, batch []pendingSettle) (oth
 }
 
 // callFinishTx tells the store that the handlers have returned. Most stores need not know, because the transaction has ended the leases.
-func (s *settler) callFinishTx(ctx context.Context, acked []pendingSettle) error {
+func (s *settler) callFinishTx(ctx context.Context, acked []queuedSettlement) error {
 	if _, ok := s.run.client.ownStore.(store.TxFinisher); !ok {
 		return nil
 	}
@@ -272,16 +282,17 @@ func (s *settler) callFinishTx(ctx context.Context, acked []pendingSettle) error
 }
 
 // releaseInstead returns what takes the place of a settlement that the store has refused.
-func (p *pendingSettle) releaseInstead() pendingSettle {
+func (p *queuedSettlement) releaseInstead() queuedSettlement {
 	second := *p
-	second.isSecond, second.result = true, cmp.Or(p.result, p.err)
+	second.isSecond = true
+	second.result = cmp.Or(p.result, p.err)
 	second.decision = decision{outcome: store.Release, delay: p.decision.delay}
 	return second
 }
 
 // keepOrder releases events that a handler has finished, if an event before them in their ordered batch has failed. All of them
 // are handled again, in order. Events that an inbox has from an earlier delivery are never handled again.
-func keepOrder(batch []pendingSettle) {
+func keepOrder(batch []queuedSettlement) {
 	for i := range batch {
 		p := &batch[i]
 		if !p.decision.comesAgain() && p.lease.isBlocked() && !p.lease.isRepeated.Load() {
@@ -292,7 +303,7 @@ func keepOrder(batch []pendingSettle) {
 }
 
 // callStore sets the result of each settlement.
-func (s *settler) callStore(ctx context.Context, batch []pendingSettle) {
+func (s *settler) callStore(ctx context.Context, batch []queuedSettlement) {
 	request := store.SettleRequest{
 		Stream: s.run.group.stream.name, Group: s.run.group.name, Settlements: make([]store.Settlement, len(batch)),
 	}
@@ -317,13 +328,14 @@ func (s *settler) callStore(ctx context.Context, batch []pendingSettle) {
 
 // setError sets the result. If the store no longer knows the lease, because an earlier settlement was stored after all, that is a
 // success.
-func (p *pendingSettle) setError(err error) {
+func (p *queuedSettlement) setError(err error) {
 	l := p.lease
 	switch {
 	case mustRelease(err):
 		p.err = err
 	case isLost(err) && l.ackedTx.Load(): // the transaction was committed, although the handler returned an error
-		p.err, p.decision = nil, decision{outcome: store.Acknowledge}
+		p.err = nil
+		p.decision = decision{outcome: store.Acknowledge}
 	case isLost(err) && l.isAmbiguous.Load():
 		p.err = nil
 	default:
@@ -332,7 +344,8 @@ func (p *pendingSettle) setError(err error) {
 	}
 }
 
-// recordCall does not take a second attempt for the end of an outage, because the first has just failed.
+// recordCall notes the result of a call for Health and for the log of outages. A release that follows a refused
+// settlement does not count as a success, because the store has just failed.
 func (s *settler) recordCall(ctx context.Context, errs []error, isSecond bool) {
 	failed := slices.IndexFunc(errs, func(err error) bool { return err != nil && !isLost(err) })
 	if failed >= 0 {
@@ -346,7 +359,7 @@ func (s *settler) recordCall(ctx context.Context, errs []error, isSecond bool) {
 	}
 }
 
-func (s *settler) recordSettled(ctx context.Context, p *pendingSettle) {
+func (s *settler) recordSettled(ctx context.Context, p *queuedSettlement) {
 	switch {
 	case p.lease.isHeldBack.Load():
 		s.retries.add(p.decision.delay + time.Second) // the store may round the time up
@@ -361,11 +374,11 @@ func (s *settler) recordSettled(ctx context.Context, p *pendingSettle) {
 //
 // Each partition is tried on its own, because only one of them may be locked. What is decided later for a partition waits behind its
 // failed settlements, so that the order stays.
-func (s *settler) tryAgain(ctx context.Context, failed []pendingSettle) {
+func (s *settler) tryAgain(ctx context.Context, failed []queuedSettlement) {
 	if len(failed) == 0 {
 		return
 	}
-	byPartition := make(map[int][]pendingSettle)
+	byPartition := make(map[int][]queuedSettlement)
 	for _, p := range failed {
 		byPartition[p.lease.event.Partition] = append(byPartition[p.lease.event.Partition], p)
 	}
@@ -379,7 +392,7 @@ func (s *settler) tryAgain(ctx context.Context, failed []pendingSettle) {
 	}
 }
 
-// settleFailed tries the failed settlements again, with short pauses, until there are none.
+// settleFailed tries the failed settlements again, with short delays, until there are none.
 func (s *settler) settleFailed(ctx context.Context) {
 	for round := 1; ; round++ {
 		waitUnlessEnded(storeBackoff.delay(round), ctx.Done())
@@ -398,7 +411,7 @@ func (s *settler) settleFailed(ctx context.Context) {
 }
 
 // waitBehindFailed reports whether a settlement must wait because its partition has failed ones. The caller holds the lock.
-func (s *settler) waitBehindFailed(p pendingSettle) bool {
+func (s *settler) waitBehindFailed(p queuedSettlement) bool {
 	partition := p.lease.event.Partition
 	failed, wait := s.failed[partition]
 	if wait {
@@ -421,7 +434,7 @@ func (s *settler) listFailed() []int {
 }
 
 // takeFailed returns settlements of a partition. The partition stays in the map until forgetSettled.
-func (s *settler) takeFailed(partition int) []pendingSettle {
+func (s *settler) takeFailed(partition int) []queuedSettlement {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := s.failed[partition]

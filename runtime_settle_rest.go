@@ -54,5 +54,5 @@ func (s *settler) isNeeded() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.waiting, func(p pendingSettle) bool { return p.decision.outcome == store.Release })
+	return slices.ContainsFunc(s.waiting, func(p queuedSettlement) bool { return p.decision.outcome == store.Release })
 }

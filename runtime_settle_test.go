@@ -14,11 +14,11 @@ func TestSettleCallPrefersResults(t *testing.T) {
 	cancel()
 	for range 100 {
 		c := newSettleCall(2)
-		(&pendingSettle{lease: &heldLease{}, caller: c, index: 1, err: ErrRefused}).returnResult()
+		(&queuedSettlement{lease: &heldLease{}, caller: c, index: 1, err: ErrRefused}).returnResult()
 		if _, err := c.wait(ctx); !errors.Is(err, context.Canceled) {
 			t.Fatalf("with one of two results: %v", err)
 		}
-		(&pendingSettle{lease: &heldLease{}, caller: c, index: 0, result: ErrStaleLease}).returnResult()
+		(&queuedSettlement{lease: &heldLease{}, caller: c, index: 0, result: ErrStaleLease}).returnResult()
 		results, err := c.wait(ctx)
 		if err != nil || !errors.Is(results[0], ErrStaleLease) || !errors.Is(results[1], ErrRefused) {
 			t.Fatalf("%v, %v", results, err)

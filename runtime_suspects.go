@@ -117,7 +117,7 @@ func (s *isolation) takeAction(ctx context.Context, to dispatcher, action suspec
 			to.dispatch(batches)
 		}
 	case suspects.EndAlone:
-		s.suspect.hasCompany.Store(true)
+		s.suspect.isAccompanied.Store(true)
 		_ = r.renewer.renewLeases(ctx, []*heldLease{s.suspect}) // if it fails, the next renewal says the same
 		s.stop()
 	case suspects.Look:
@@ -196,6 +196,6 @@ func (r *reporter) suspectBegins(ctx context.Context, e *observe.Event) {
 // currentLease returns the lease as the store should know it.
 func (l *heldLease) currentLease() store.Lease {
 	lease := l.lease
-	lease.Alone = lease.Alone && !l.hasCompany.Load()
+	lease.Alone = lease.Alone && !l.isAccompanied.Load()
 	return lease
 }

@@ -70,8 +70,8 @@ var errLogWentBack = fmt.Errorf("%w: the database has lost events that were read
 	"start again at a time before the loss", ErrConflict)
 
 const (
-	// doubtTime is how long a log must seem to have gone back. A new primary can answer from the past for a moment.
-	doubtTime = time.Second
+	// wentBackTime is how long a log must seem to have gone back. A new primary can answer from the past for a moment.
+	wentBackTime = time.Second
 	// checkInterval is the time after which a tail reads a partition that has nothing new. Its log may have gone back, and grown to the same length.
 	checkInterval = 3 * time.Second
 )
@@ -86,7 +86,7 @@ func (t *tail) run(ctx context.Context, filter Filter) error {
 	hints, stop := t.stream.client.watchStream(t.stream.name)
 	defer stop()
 	poll := pollInterval(t.stream.client.store)
-	var doubtSince time.Time // since when the log seems to have gone back
+	var wentBackSince time.Time // since when the log seems to have gone back
 	for failures := 0; ; {
 		left, err := t.readNew(ctx)
 		wait := poll
@@ -101,14 +101,14 @@ func (t *tail) run(ctx context.Context, filter Filter) error {
 				t.stream.client.logger.WarnContext(ctx, "tail waits for the store", "stream", t.stream.name, "error", err)
 			}
 			wait = storeBackoff.delay(failures)
-		case errors.Is(err, errLogWentBack) && (doubtSince.IsZero() || time.Since(doubtSince) < doubtTime):
-			doubtSince = cmp.Or(doubtSince, time.Now())
-			wait = doubtTime
+		case errors.Is(err, errLogWentBack) && (wentBackSince.IsZero() || time.Since(wentBackSince) < wentBackTime):
+			wentBackSince = cmp.Or(wentBackSince, time.Now())
+			wait = wentBackTime
 		case err != nil:
 			return err
 		default:
 			failures = 0
-			doubtSince = time.Time{}
+			wentBackSince = time.Time{}
 		}
 		timer := time.NewTimer(wait)
 		select {

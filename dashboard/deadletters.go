@@ -78,7 +78,7 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	total := int64(0)
 	for _, g := range groups {
 		all = append(all, g.failures...)
-		total = total + g.total
+		total += g.total
 		page.Warning += g.warning()
 	}
 	if len(all) == 0 {

@@ -81,7 +81,7 @@ func findBusyKeys(events []pendingEvent) (holders []*pendingEvent, heldUp int64)
 	for i := range events {
 		if e := &events[i]; e.HoldsUp > 0 {
 			holders = append(holders, e)
-			heldUp = heldUp + e.HoldsUp
+			heldUp += e.HoldsUp
 		}
 	}
 	slices.SortStableFunc(holders, func(a, b *pendingEvent) int { return cmp.Compare(b.HoldsUp, a.HoldsUp) })

@@ -305,7 +305,7 @@ func compareParts(s *rheo.StreamInfo) []partitionShare {
 		n := last - s.First[i] + 1
 		shares[i].Events = n
 		largest = max(largest, n)
-		sum = sum + n
+		sum += n
 	}
 	if sum < few || len(shares) < 2 || len(shares) > most || largest*int64(len(shares)) < uneven*sum {
 		return nil

@@ -154,8 +154,8 @@ func (c *copier) compareGroups(ctx context.Context, originals []rheo.GroupInfo) 
 		err = c.compareDigests(fmt.Sprintf("the settings, unfinished events or dead letters of group %q", name), func(s *side) (digest, error) {
 			return s.digestGroup(ctx, groups[s])
 		})
-		c.result.Groups = c.result.Groups + 1
-		c.result.DeadLetters = c.result.DeadLetters + originals[i].DeadLetters
+		c.result.Groups++
+		c.result.DeadLetters += originals[i].DeadLetters
 	}
 	return err
 }

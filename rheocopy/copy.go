@@ -318,8 +318,8 @@ func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
 	if err != nil {
 		return err
 	}
-	c.result.Events = c.result.Events + int64(len(page)-duplicates)
-	c.result.Duplicates = c.result.Duplicates + int64(duplicates)
+	c.result.Events += int64(len(page)-duplicates)
+	c.result.Duplicates += int64(duplicates)
 	if i := slices.IndexFunc(stored, func(e rheo.Event) bool { return e.Payload == nil }); i >= 0 {
 		return fmt.Errorf("%w: the ID %q is erased in the target, and the source has an event with it; %s", rheo.ErrConflict, stored[i].ID, startOver)
 	}

@@ -95,7 +95,7 @@ func (im *importer) addLine(ctx context.Context, text []byte) error {
 		}
 	}
 	im.lines = append(im.lines, l)
-	im.size = im.size + len(text)
+	im.size += len(text)
 	return nil
 }
 
@@ -146,6 +146,6 @@ func (im *importer) appendEvents(ctx context.Context, events []rheo.Event) (err 
 	}
 	duplicates := im.to.counter.duplicates - before
 	im.result.Events = im.result.Events + int64(len(events)) - duplicates
-	im.result.Duplicates = im.result.Duplicates + duplicates
+	im.result.Duplicates += duplicates
 	return nil
 }

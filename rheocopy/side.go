@@ -150,7 +150,7 @@ func (s *side) readScheduled(ctx context.Context, filter rheo.Filter, use func([
 			return err
 		}
 		page = append(page, e)
-		size = size + len(e.Payload)
+		size += len(e.Payload)
 		if len(page) == pageEvents || size >= pageBytes {
 			if err := use(page); err != nil {
 				return err

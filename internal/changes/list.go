@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// This file describes a change of settings for people, such as "MaxAge from 7d to 30d". It compares the fields by
+// reflection.
+
 // Setting is a field of a configuration with two values, as text for people.
 type Setting struct {
 	Name, Old, New string

@@ -89,8 +89,8 @@ func (b *batch) receiveEvent(e *rheo.Event) bool {
 	}
 	deliveries[c.next].Event = *e
 	c.next++
-	b.events = b.events + 1
-	b.bytes = b.bytes + storekit.EventBytes(e)
+	b.events++
+	b.bytes += storekit.EventBytes(e)
 	return !b.isFull(b.bytes)
 }
 
@@ -156,7 +156,7 @@ func (f *fetch) chooseDeliveries() (deliveries []*rheo.Delivery, others []store.
 				f.report.Skipped++
 			default:
 				deliveries = append(deliveries, d)
-				bytes = bytes + storekit.EventBytes(&d.Event)
+				bytes += storekit.EventBytes(&d.Event)
 				continue
 			}
 			others = append(others, store.Settlement{Lease: d.Lease, Outcome: outcome})
@@ -201,9 +201,9 @@ func (f *fetch) explainUnread(ctx context.Context, unread []Range) error {
 	for _, c := range b.claims {
 		lost := losses[c.Partition]
 		c.deliveries = slices.DeleteFunc(b.deliveriesOf(c), func(d *rheo.Delivery) bool { return storekit.InRanges(lost.ended, d.Lease.Sequence) })
-		f.report.Skipped = f.report.Skipped + lost.finished
-		f.report.Missed = f.report.Missed + lost.missed
-		f.report.Deleted = f.report.Deleted + lost.deleted
+		f.report.Skipped += lost.finished
+		f.report.Missed += lost.missed
+		f.report.Deleted += lost.deleted
 		if lost.isShorter {
 			f.noteEnd(c.Partition, lost.last, f.ticks.Add(1))
 			f.report.Shortened = append(f.report.Shortened, c.Partition)
@@ -255,8 +255,8 @@ func (b *batch) endLost(row *Change, ranges []Range) (lost loss) {
 		sequence := acks[i].Sequence
 		switch {
 		case sequence >= row.First:
-			lost.missed = lost.missed + 1
-			lost.deleted = lost.deleted + 1
+			lost.missed++
+			lost.deleted++
 		case sequence > c.before: // it was trimmed before the group had it
 			lost.missed++
 		}

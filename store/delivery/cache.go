@@ -20,8 +20,8 @@ import (
 
 // partition has what a process remembers of a group in one partition.
 type partition struct {
-	// turn keeps the calls of this process from failing each other's swaps. If you need several, lock them by ascending partition.
-	turn storekit.Mutex
+	// swapLock keeps the calls of this process from failing each other's swaps. If you need several, lock them by ascending partition.
+	swapLock storekit.Mutex
 	// cached is the ledger as this process last saw it, or nil. To use it, take it out: a step changes it before anybody knows whether
 	// the store accepts that.
 	cached   atomic.Pointer[cachedRow]
@@ -120,39 +120,39 @@ func (m *memory) largeVersions() (versions []int64) {
 	return versions
 }
 
-// takeTurns waits until no other call of this process swaps the ledgers of the partitions, which are ascending.
-func (m *memory) takeTurns(ctx context.Context, partitions []int) error {
+// lockPartitions waits until no other call of this process swaps the ledgers of the partitions, which are ascending.
+func (m *memory) lockPartitions(ctx context.Context, partitions []int) error {
 	for i, p := range partitions {
-		if err := m.partitions[p].turn.Lock(ctx); err != nil {
-			m.endTurns(partitions[:i])
+		if err := m.partitions[p].swapLock.Lock(ctx); err != nil {
+			m.unlockPartitions(partitions[:i])
 			return err
 		}
 	}
 	return nil
 }
 
-// takeTurnsWithin is like takeTurns, but gives up after the time, unless that is 0. The caller then goes on all the same: its swap may fail, and
+// lockPartitionsWithin is like lockPartitions, but gives up after the time, unless that is 0. The caller then goes on all the same: its swap may fail, and
 // nothing else.
-func (m *memory) takeTurnsWithin(ctx context.Context, partitions []int, limit time.Duration) (end func(), err error) {
+func (m *memory) lockPartitionsWithin(ctx context.Context, partitions []int, limit time.Duration) (end func(), err error) {
 	waiting := ctx
 	if limit > 0 {
 		var cancel context.CancelFunc
 		waiting, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	err = m.takeTurns(waiting, partitions)
+	err = m.lockPartitions(waiting, partitions)
 	switch {
 	case err == nil:
-		return func() { m.endTurns(partitions) }, nil
+		return func() { m.unlockPartitions(partitions) }, nil
 	case ctx.Err() == nil:
 		return func() {}, nil
 	}
 	return nil, err
 }
 
-func (m *memory) endTurns(partitions []int) {
+func (m *memory) unlockPartitions(partitions []int) {
 	for _, p := range partitions {
-		m.partitions[p].turn.Unlock()
+		m.partitions[p].swapLock.Unlock()
 	}
 }
 

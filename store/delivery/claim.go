@@ -10,6 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file is the middle of a fetch. fetch.go has chosen partitions and got their ledgers. Here the ledgers get what
+// they need to decide (the filter's selection, the keys, the waiting rows), and claim events one after the other until
+// the fetch has enough.
+//
+// Nothing here is final. If a fetch claims in the partitions 2 and 3, and another process has changed 3 meanwhile, the
+// store writes only 2, and takeResult keeps only that claim.
+
 // attempt is what a step of a fetch has planned. It counts only for the ledgers that are written.
 type attempt struct {
 	batch *batch
@@ -84,7 +91,9 @@ func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
 			a.batch.claims = append(a.batch.claims, c)
 		}
 	}
-	s.write.Config, s.write.FlushLater, s.write.Leased = s.config.encoded, true, a.batch.newRequest()
+	s.write.Config = s.config.encoded
+	s.write.FlushLater = true
+	s.write.Leased = a.batch.newRequest()
 	return nil
 }
 
@@ -101,7 +110,8 @@ func (f *fetch) applyPlan(ctx context.Context, reader Reader, plan *storekit.Fet
 		c.Claimed = plan.Apply(c.Ledger, c.log)
 	}
 	plan.Took(c.Partition, c.Claimed)
-	c.Rejected, c.isChanged = c.Claimed.Dead, c.isChanged || c.Changed()
+	c.Rejected = c.Claimed.Dead
+	c.isChanged = c.isChanged || c.Changed()
 	if c.Unselected > 0 {
 		c.Passed = c.Ledger.Cursor()
 	}
@@ -118,10 +128,12 @@ func (f *fetch) takeResult(s *step, a *attempt) {
 	b.claims = slices.DeleteFunc(b.claims, func(c *claim) bool { return !c.Written })
 	for _, c := range b.claims {
 		storekit.AddClaimed(f.report, c.Partition, c.Claimed)
-		f.noteCompany(c)
+		f.noteSharing(c)
 		f.report.IsNearEnd = c.isNearEnd
 		if len(c.Spans) > 0 {
-			f.batch, b.reader, f.report.Ordering = b, s.reader, string(s.config.ordering)
+			f.batch = b
+			b.reader = s.reader
+			f.report.Ordering = string(s.config.ordering)
 		}
 	}
 }
@@ -147,7 +159,8 @@ func (f *fetch) selectEvents(ctx context.Context, config *config, rows []Row) er
 		return err
 	}
 	if f.selections == nil || f.selectedBy != config.encoded {
-		f.selections, f.selectedBy = make(map[int]*ledger.Selection, len(ranges)), config.encoded
+		f.selections = make(map[int]*ledger.Selection, len(ranges))
+		f.selectedBy = config.encoded
 	}
 	for i, r := range ranges {
 		f.selections[r.Partition] = selections[i]

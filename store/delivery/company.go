@@ -15,9 +15,9 @@ import (
 // For example, this process left the cursor at 500, and its next claim finds it at 800. So another process fetches from
 // the partition, too.
 
-// noteCompany notes whether another process has leased events in the partition of a claim since this one has. Then a cached ledger is seldom up to
+// noteSharing notes whether another process has leased events in the partition of a claim since this one has. Then a cached ledger is seldom up to
 // date, and the consumer should make fewer and larger calls. Names alone do not tell that: two clients may have the same.
-func (f *fetch) noteCompany(c *claim) {
+func (f *fetch) noteSharing(c *claim) {
 	if f.swapper == nil {
 		return // the store is not across a network
 	}
@@ -60,8 +60,8 @@ func (m *memory) noteLockWait(waited time.Duration) {
 type race struct {
 	// isUrgent lets the call try again at once. So it usually wins against calls that wait between their tries.
 	isUrgent bool
-	tries int
-	began time.Time // the last try
+	tries    int
+	began    time.Time // the last try
 }
 
 // beginTry waits for a random time from the third try on, so that the same processes do not meet again. That time grows with the number of tries,

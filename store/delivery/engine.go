@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file has what all calls share: the Engine that a store embeds, and for each group a Group with its storage and
+// with what the process remembers of it. Each call looks up the group with withGroup, and then works as fetch.go,
+// settle.go or repair.go describes.
+
 // Finder returns a group of a store. It may answer from a cache, unless fresh is true.
 type Finder func(ctx context.Context, stream, name string, fresh bool) (*Group, error)
 
@@ -31,7 +35,8 @@ func withGroup[T any](ctx context.Context, e *Engine, stream, name string, use f
 	if err != nil {
 		return result, err
 	}
-	if result, err = use(g); !errors.Is(err, rheo.ErrNotFound) || errors.Is(err, rheo.ErrAmbiguous) {
+	result, err = use(g)
+	if !errors.Is(err, rheo.ErrNotFound) || errors.Is(err, rheo.ErrAmbiguous) {
 		return result, err
 	}
 	if g, err = e.find(ctx, stream, name, true); err != nil {
@@ -73,10 +78,11 @@ type memory struct {
 	all        []int // the numbers of the partitions
 	partitions []partition
 	config     atomic.Pointer[config]
-	ticks      atomic.Uint64 // says what has happened before what
-	turn       atomic.Uint64 // how often the process has fetched
+	// ticks orders the reads and writes of this process; see cache.go.
+	ticks      atomic.Uint64
+	fetchCount atomic.Uint64 // how often the process has fetched
 	isIdle     atomic.Bool   // the last fetch has found nothing
-	isShared   atomic.Bool   // see noteCompany
+	isShared   atomic.Bool   // see noteSharing
 	hasQueue   atomic.Bool   // see noteLockWait
 	lastLook   storekit.LastLook
 	sizes      storekit.EventSizes
@@ -89,7 +95,8 @@ func (e *Engine) NewGroup(s Storage, o Options) *Group {
 	}
 	m := &memory{options: o, cache: &e.cache, all: make([]int, o.Partitions), partitions: make([]partition, o.Partitions)}
 	for p := range m.partitions {
-		m.all[p], m.partitions[p].turn = p, storekit.NewMutex()
+		m.all[p] = p
+		m.partitions[p].swapLock = storekit.NewMutex()
 	}
 	m.config.Store(new(config))
 	_, _ = m.useConfig(o.Config) // the first step that reads the configuration returns the error

@@ -11,6 +11,14 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file chooses the partitions of a fetch, and the way to get their ledgers. It tries the cheapest way first:
+//
+//	claimCached     the cached ledgers have enough events: swap them, without a read
+//	claimDue        ask the store which partitions have work, and swap their ledgers
+//	claimFromStore  others were faster, or the store cannot swap: lock the ledgers
+//
+// All three call claimEvents (claim.go) to choose the events. Then finishBatch (batch.go) reads them.
+
 // Fetch implements [rheo.Store].
 func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	var report store.FetchReport
@@ -25,7 +33,7 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 			return nil, err
 		}
 		deliveries, err := f.finishBatch(ctx)
-		return deliveries, addDoubt(err, true)
+		return deliveries, markAmbiguous(err, true)
 	})
 	if report.SuspectDue || len(report.Dead) > 0 || report.Skipped > 0 {
 		err = nil // if the error lasts, the next fetch returns it
@@ -64,10 +72,11 @@ func (f *fetch) leaseEvents(ctx context.Context) error {
 	if err := f.checkPartitions(partitions); err != nil {
 		return err
 	}
-	f.start = partitions[f.turn.Add(1)%uint64(len(partitions))]
+	f.start = partitions[f.fetchCount.Add(1)%uint64(len(partitions))]
 	err := f.claimCached(ctx, partitions)
 	for f.isOutdated = true; err == nil && f.isOutdated && !f.hasResult(); {
-		if f.isOutdated = false; ctx.Err() != nil {
+		f.isOutdated = false
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if f.swapper != nil || f.isIdle.Load() || f.hasFilter(f.config.Load()) {
@@ -102,11 +111,11 @@ func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 	}
 	var locked []int
 	var ends []int64
-	defer func() { f.endTurns(locked) }()
+	defer func() { f.unlockPartitions(locked) }()
 	wanted := int64(f.request.Max)
 	for number := range f.newQuery(partitions).InTurn() {
 		p := &f.partitions[number]
-		if !p.turn.TryLock() {
+		if !p.swapLock.TryLock() {
 			continue // another call uses the partition, so it is not left out
 		}
 		locked = append(locked, number)
@@ -121,10 +130,12 @@ func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 		}
 		ends = append(ends, last)
 		n, isKnown := s.countCached(cached.Ledger, last, p.knownEnd())
-		if wanted -= n; wanted <= 0 {
+		wanted -= n
+		if wanted <= 0 {
 			for i, c := range s.ledgers {
 				if ends[i] > c.Last {
-					c.Last, c.Passed = ends[i], ends[i]
+					c.Last = ends[i]
+					c.Passed = ends[i]
 				}
 			}
 			return f.claimBySwap(ctx, s, new(attempt))
@@ -157,7 +168,8 @@ func (s *step) countCached(l *ledger.Ledger, last, end int64) (n int64, isKnown 
 // claimDue asks which partitions have something to fetch, and claims events in a few of them at a time.
 func (f *fetch) claimDue(ctx context.Context, partitions []int) error {
 	for len(partitions) > 0 && !f.hasResult() {
-		q, began := f.newQuery(partitions), f.ticks.Add(1)
+		q := f.newQuery(partitions)
+		began := f.ticks.Add(1)
 		q.Due.Cached = f.largeVersions()
 		due, err := f.loadDue(ctx, q, began)
 		if err != nil {
@@ -219,10 +231,10 @@ func (f *fetch) swapRows(ctx context.Context, q *Query, due *Snapshot, began uin
 	partitions := partitionsOf(due.Rows)
 	var a attempt
 	err = func() error {
-		if err := f.takeTurns(ctx, partitions); err != nil {
+		if err := f.lockPartitions(ctx, partitions); err != nil {
 			return err
 		}
-		defer f.endTurns(partitions)
+		defer f.unlockPartitions(partitions)
 		left = f.useCached(due, began)
 		s, err := f.newStep(q, due)
 		if err != nil {
@@ -254,9 +266,13 @@ func (f *fetch) useCached(due *Snapshot, began uint64) (omitted []int) {
 		cached := f.partitions[r.Partition].cached.Swap(nil)
 		switch {
 		case cached != nil && cached.Version == r.Version:
-			r.Ledger, r.writtenAt = cached.Ledger, cached.writtenAt
+			r.Ledger = cached.Ledger
+			r.writtenAt = cached.writtenAt
 		case cached != nil && cached.writtenAt > began:
-			r.Ledger, r.Version, r.Own, r.writtenAt = cached.Ledger, cached.Version, cached.Own, cached.writtenAt
+			r.Ledger = cached.Ledger
+			r.Version = cached.Version
+			r.Own = cached.Own
+			r.writtenAt = cached.writtenAt
 		case r.IsOmitted:
 			omitted = append(omitted, r.Partition)
 			continue
@@ -281,8 +297,10 @@ func (f *fetch) claimBySwap(ctx context.Context, s *step, a *attempt) error {
 func (f *fetch) claimFromStore(ctx context.Context, partitions []int, takes bool) error {
 	tries := race{tries: 1, began: time.Now()}
 	for len(partitions) > 0 && !f.hasResult() {
-		q, began := f.newQuery(partitions), f.ticks.Add(1)
-		if q.TakesLeases = takes; takes {
+		q := f.newQuery(partitions)
+		began := f.ticks.Add(1)
+		q.TakesLeases = takes
+		if takes {
 			q.Notes = allOf(partitions)
 		}
 		var a attempt
@@ -298,12 +316,15 @@ func (f *fetch) claimFromStore(ctx context.Context, partitions []int, takes bool
 				done = append(done, c.Partition)
 			}
 		}
-		switch conflicts := s.conflicts(); {
+		conflicts := s.conflicts()
+		switch {
 		case f.hasResult():
 		case len(a.expired) > 0:
-			partitions, err = without(partitions, a.expired), f.claimFromStore(ctx, a.expired, true)
+			partitions = without(partitions, a.expired)
+			err = f.claimFromStore(ctx, a.expired, true)
 		case len(conflicts) > 0:
-			partitions, err = without(partitions, done), tries.beginTry(ctx)
+			partitions = without(partitions, done)
+			err = tries.beginTry(ctx)
 		case s.more:
 			partitions = without(partitions, done)
 		default:

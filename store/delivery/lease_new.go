@@ -119,7 +119,7 @@ func (f *fetch) loadDue(ctx context.Context, q *Query, began uint64) (Snapshot, 
 	for _, leased := range n.Leased {
 		c, err := f.takeLeased(leased, began)
 		if err != nil {
-			return due, addDoubt(err, true)
+			return due, markAmbiguous(err, true)
 		}
 		b.claims = append(b.claims, c)
 	}
@@ -143,7 +143,7 @@ func (f *fetch) takeLeased(leased Leased, began uint64) (*claim, error) {
 		before:  leased.From - 1, after: leased.Cursor, frontier: change.Ledger.Frontier(),
 	}
 	f.checkEnd(&change.Row, began)
-	f.noteCompany(c)
+	f.noteSharing(c)
 	f.cacheLeased(change, began)
 	return c, nil
 }

@@ -27,7 +27,7 @@ func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, erro
 		for hasWritten := false; len(q.Partitions) > 0; hasWritten = true {
 			results := make([]storekit.Repaired, len(g.partitions))
 			if err := g.updateLedgers(ctx, q, func(ctx context.Context, s *step) error { return g.repairLedgers(ctx, s, r, results) }); err != nil {
-				return 0, addDoubt(err, hasWritten)
+				return 0, markAmbiguous(err, hasWritten)
 			}
 			q.Partitions = nil
 			r.Ranges = make(map[int][]store.Range)
@@ -100,7 +100,7 @@ func (e *Engine) RewriteLedgers(ctx context.Context, stream, group string) error
 			return nil
 		})
 	})
-	return addDoubt(err, true)
+	return markAmbiguous(err, true)
 }
 
 // Pending implements [rheo.Store].

@@ -116,10 +116,10 @@ func (e *Engine) finishNotes(ctx context.Context, stream, group string, q Query)
 		if err := g.checkPartitions(q.Partitions); err != nil {
 			return err
 		}
-		if err := g.takeTurns(ctx, q.Partitions); err != nil {
+		if err := g.lockPartitions(ctx, q.Partitions); err != nil {
 			return err
 		}
-		defer g.endTurns(q.Partitions)
+		defer g.unlockPartitions(q.Partitions)
 		q.WithConfig = g.config.Load().settings.Ordered
 		return g.updateLedgers(ctx, q, func(_ context.Context, s *step) error {
 			s.write.FlushLater = true // after a crash, the notes are there again

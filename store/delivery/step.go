@@ -170,11 +170,11 @@ func (g *Group) updateLedgers(ctx context.Context, q Query, apply change) error 
 	var tries race
 	for len(q.Partitions) > 0 {
 		if err := tries.beginTry(ctx); err != nil {
-			return addDoubt(err, hasWritten)
+			return markAmbiguous(err, hasWritten)
 		}
 		s, err := g.runStep(ctx, &q, apply)
 		if err != nil {
-			return addDoubt(err, hasWritten)
+			return markAmbiguous(err, hasWritten)
 		}
 		q.Partitions = s.conflicts()
 		hasWritten = hasWritten || s.hasWritten()
@@ -182,9 +182,9 @@ func (g *Group) updateLedgers(ctx context.Context, q Query, apply change) error 
 	return nil
 }
 
-// addDoubt wraps err in rheo.ErrAmbiguous if the call has written something before it failed. Each other kind of error
+// markAmbiguous wraps err in rheo.ErrAmbiguous if the call has written something before it failed. Each other kind of error
 // promises that nothing has changed.
-func addDoubt(err error, hasWritten bool) error {
+func markAmbiguous(err error, hasWritten bool) error {
 	if err == nil || !hasWritten || errors.Is(err, rheo.ErrAmbiguous) {
 		return err
 	}

@@ -46,11 +46,11 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	if err := g.checkPartitions(q.Partitions); err != nil {
 		return err
 	}
-	endTurns, err := g.takeTurnsWithin(ctx, q.Partitions, c.patience)
+	unlockPartitions, err := g.lockPartitionsWithin(ctx, q.Partitions, c.patience)
 	if err != nil {
 		return err
 	}
-	defer endTurns()
+	defer unlockPartitions()
 	q.WithConfig = q.WithConfig || g.config.Load().settings.Ordered // the ordering may have changed, and then the ledger must not be held
 	if q.TakesLeases || g.hasQueue.Load() && !g.leasesNew() {
 		return g.updateLedgers(ctx, q, c.apply)
@@ -60,7 +60,7 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 		q.Partitions = without(q.Partitions, written)
 		err = g.updateLedgers(ctx, q, c.apply)
 	}
-	return addDoubt(err, len(written) > 0)
+	return markAmbiguous(err, len(written) > 0)
 }
 
 // swapLeases changes ledgers without a lock, and returns the partitions for which that has worked.

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file connects fetches and repairs with package waiting, which moves events out of a ledger when many of them
+// wait. Its work can fail halfway, because it reads rows from the store. So it always gets a copy of the ledger.
+
 var errNoRows = fmt.Errorf("%w: events of the group wait in rows that this store cannot read; upgrade it", rheo.ErrRefused)
 
 // rowsOf returns the waiting rows of a ledger, or nil if the storage has none.
@@ -36,7 +39,8 @@ func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err 
 			return err
 		}
 		memory := &f.partitions[c.Partition].rows
-		c.log.Skim, c.log.LateKeys = memory.Skim(c.Ledger), c.log.LateKeys && memory.AllowsLateKeys(c.Ledger)
+		c.log.Skim = memory.Skim(c.Ledger)
+		c.log.LateKeys = c.log.LateKeys && memory.AllowsLateKeys(c.Ledger)
 		needsRows = needsRows || c.rows != nil
 	}
 	for i := 0; i < len(claims) && needsRows; i++ {

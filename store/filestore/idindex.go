@@ -131,7 +131,7 @@ func (p *partition) writeIndexEnd(bucket *bbolt.Bucket, sequence int64) error {
 // addToIndex adds the IDs of neighbouring events, without those that were removed meanwhile. The index must not have any of them.
 func (p *partition) addToIndex(bucket *bbolt.Bucket, first int64, ids []string) error {
 	removed := max(0, min(p.nextFirst-first, int64(len(ids))))
-	first = first + removed
+	first += removed
 	ids = ids[removed:]
 	if len(ids) == 0 {
 		return nil

@@ -75,7 +75,8 @@ func nextRecord(b []byte) (body, rest []byte, ok bool) {
 func decodeClaim(body []byte, version uint32) (claim, error) {
 	f := fields{b: body}
 	c := claim{group: uint32(f.readUint()), partition: int(f.readUint()), version: f.readUint()}
-	if id := f.readBytes(8); !f.bad {
+	id := f.readBytes(8)
+	if !f.bad {
 		c.Claim = binary.LittleEndian.Uint64(id)
 	}
 	c.Expires = f.readInt()

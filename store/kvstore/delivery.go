@@ -66,7 +66,9 @@ func (g *group) readSnapshot(q *delivery.Query) delivery.Snapshot {
 		}
 		if q.WithBounds {
 			b := g.stream.getBounds(p)
-			row.Cursor, row.First, row.Last = row.Ledger.Cursor(), b.First, b.Last
+			row.Cursor = row.Ledger.Cursor()
+			row.First = b.First
+			row.Last = b.Last
 		}
 		row.Dead = storekit.RangesOf(g.findDeadLetters(p, delivery.RangesIn(q.Dead, p)...))
 		if q.Wants(row.Ledger, row.Last, s.Now) && !s.Add(q, row) {
@@ -80,7 +82,8 @@ func (g *group) readSnapshot(q *delivery.Query) delivery.Snapshot {
 func (s *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
 	wakes, err := runOnGroup(ctx, s, s.store.db.Update, func(g *group) (bool, error) {
 		snapshot := g.readSnapshot(q)
-		if snapshot.Reader = (lockedReader{g.stream, g}); g.tx.err != nil {
+		snapshot.Reader = (lockedReader{g.stream, g})
+		if g.tx.err != nil {
 			return false, g.tx.err
 		}
 		w, err := plan(ctx, snapshot)

@@ -61,13 +61,15 @@ func (k *kvStore) Erase(ctx context.Context, r store.EraseRequest) (int64, error
 		groups := s.listGroups()
 		for p, ranges := range r.Ranges {
 			for sequence := range storekit.EachIn(ranges) {
-				if e := s.getEvent(p, sequence); e.Payload != nil {
-					e.Key = ""
-					e.Metadata = nil
-					e.Payload = nil
-					s.putEvent(e)
-					erased++
+				e := s.getEvent(p, sequence)
+				if e.Payload == nil {
+					continue
 				}
+				e.Key = ""
+				e.Metadata = nil
+				e.Payload = nil
+				s.putEvent(e)
+				erased++
 			}
 			for _, g := range groups {
 				l := g.getLedger(p)

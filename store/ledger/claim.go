@@ -6,6 +6,15 @@ import (
 	"time"
 )
 
+// A claim is what one fetch does to one ledger: it chooses events and leases them. Open events that are due come first,
+// because they have waited longest, and new events fill the remaining places.
+//
+// For example, the cursor is 20, event 7 is due for a retry, and the partition ends at 100. A claim with Max 5 leases 7
+// and 21..24, and moves the cursor to 24.
+//
+// This file has the basic procedure. claim_keys.go adds the limits for each key, and claim_turns.go changes the order
+// when very many events wait for a time.
+
 // MaxDeadPerClaim limits how many events one Claim rejects, so that the store writes a limited number of dead letters with it. The
 // next Claim goes on with the others.
 const MaxDeadPerClaim = 1000
@@ -65,8 +74,8 @@ type Claim struct {
 	// Alone makes Claim return one suspect and nothing else. Without it, Claim returns no suspects.
 	Alone bool
 
-	// TakesTurns changes the order while more than [FewDelayed] events wait for a time. They then come in the order in which they became due,
-	// and new events get half of the claim. It has no effect with Ordered or Alone.
+	// TakesTurns changes the order while more than [FewDelayed] events wait for a time. They then come in the order in
+	// which they became due, and new events get half of the claim. It has no effect with Ordered or Alone.
 	TakesTurns bool
 
 	// OpenFirst gives new events no share of the claim, but only the places that open events leave.
@@ -116,7 +125,8 @@ type Claimed struct {
 	Behind []Range
 	// Blocked has the open events that are due and wait behind others with the same key, as far as the claim has looked.
 	Blocked []Range
-	// ChangedRows is true if package waiting has changed the rows. If Moved is not 0, it has moved so many events and has more to do.
+	// ChangedRows is true if package waiting has changed the rows. If Moved is not 0, it has moved so many events from
+	// the ledger into rows, or sorted them, and has more to do: fetch again at once.
 	ChangedRows bool
 	Moved       int64
 	// KeyWaits is true if an event could be leased if no other with its key were in the way.
@@ -145,10 +155,13 @@ func (l *Ledger) Claim(c Claim) Claimed {
 	return l.claimEvents(c, nil)
 }
 
+// claimEvents leases the open events that are due, and then new ones. If t is not nil, it says which delayed events may
+// be leased, and how many places stay free for new events.
 func (l *Ledger) claimEvents(c Claim, t *turns) Claimed {
 	f := fetch{Claim: c, left: int64(c.Max), deadLeft: MaxDeadPerClaim, horizon: c.Now, turns: t, floor: l.rowFloor()}
 	if c.Alone {
-		f.left, f.horizon = min(f.left, 1), c.Now+SuspectDelay
+		f.left = min(f.left, 1)
+		f.horizon = c.Now + SuspectDelay
 	}
 	if f.left <= 0 || c.Ordered && l.runs.hasInFlight(c.Now) {
 		return Claimed{}
@@ -165,23 +178,28 @@ func (l *Ledger) claimEvents(c Claim, t *turns) Claimed {
 	f.left -= f.reserved
 	newMayFollow := f.redeliverDue(&l.runs)
 	newMayFollow = newMayFollow && (!c.Ordered || l.rows.Count == 0)
-	if f.left += f.reserved; newMayFollow && f.left > 0 && !c.Alone {
+	f.left += f.reserved
+	if newMayFollow && f.left > 0 && !c.Alone {
 		f.offerNewEvents(l)
 	}
 	f.KeyUnknown = f.keys != nil && f.keys.blind
 	return f.Claimed
 }
 
-// A fetch is a claim under way.
+// fetch is the working state of one call of [Ledger.Claim]: the request, what is left of its limits, and the result so
+// far.
 type fetch struct {
 	Claim
 	left     int64 // sequences that may still be leased
 	deadLeft int64 // sequences that may still be rejected
-	horizon  int64 // events that are due later are ignored
+	// horizon is the latest due time that the claim accepts. It is Now, except when the claim asks for a suspect, which
+	// an earlier fetch has hidden for [SuspectDelay].
+	horizon  int64
 	reserved int64 // places that only new events may have
-	floor    int64 // an ordered claim stops here, because the event is in a row
-	turns    *turns
-	keys     *keyCount
+	// floor is the lowest sequence that waits in a row outside the ledger. An ordered claim must not go past it.
+	floor int64
+	turns *turns
+	keys  *keyCount
 	// onlyOpens makes new events available, in place of leasing them.
 	onlyOpens bool
 	Claimed
@@ -207,6 +225,7 @@ func (f *fetch) redeliverDue(runs *runList) bool {
 	return newMayFollow
 }
 
+// takeDue leases due events in the order of their sequences, for a group without order.
 func (f *fetch) takeDue(e *editor) {
 	for f.left > 0 && e.nextDue(f.horizon) {
 		if last, ok := f.turnThrough(&e.cur); !ok || f.takeRun(e, last) == untouched {
@@ -215,7 +234,8 @@ func (f *fetch) takeDue(e *editor) {
 	}
 }
 
-// takeInOrder reports whether it got to the end of the open runs.
+// takeInOrder leases open events until it meets one that must wait, for a group that handles the partition in order. It
+// reports whether it got to the end of the open runs.
 func (f *fetch) takeInOrder(e *editor) bool {
 	for e.next() {
 		if f.left == 0 || e.cur.At > f.horizon || e.cur.From > f.floor || f.takeRun(e, e.cur.To) == untouched || f.Suspect {
@@ -245,7 +265,8 @@ func (f *fetch) takeRun(e *editor, last int64) takeResult {
 		}
 		run = run.afterExpiry()
 	}
-	switch isSuspect := run.Strikes >= suspectStrikes; {
+	isSuspect := run.Strikes >= suspectStrikes
+	switch {
 	case run.IsGivenUp():
 		return f.rejectRun(e, &run, ReasonGivenUp)
 	case run.Strikes >= MaxStrikes:
@@ -282,6 +303,7 @@ func (r *Run) afterExpiry() Run {
 	}
 }
 
+// rejectRun makes dead letters of the run, or of as many of its events as MaxDeadPerClaim still allows.
 func (f *fetch) rejectRun(e *editor, run *Run, reason string) takeResult {
 	if f.deadLeft == 0 {
 		return untouched
@@ -311,6 +333,7 @@ func (f *fetch) offerNewEvents(l *Ledger) {
 	}
 }
 
+// canOffer reports whether the claim may take another new event: it has a place left, and the ledger has room.
 func (f *fetch) canOffer(l *Ledger) bool {
 	return f.left > 0 && (f.MaxRuns < 1 || l.runs.n < f.MaxRuns) && (f.keys == nil || f.keys.canLookFurther())
 }
@@ -352,6 +375,7 @@ func (f *fetch) offerRange(l *Ledger, r Range) {
 	f.offerAll(l, r)
 }
 
+// offerAll leases new events from the beginning of the range, without looking at their keys.
 func (f *fetch) offerAll(l *Ledger, r Range) {
 	span := Span{From: r.From, To: r.From + min(r.To-r.From+1, f.left) - 1, Attempt: 1}
 	l.cursor = span.To

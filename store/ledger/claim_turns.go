@@ -43,7 +43,7 @@ func (l *Ledger) planTurns(c *Claim) *turns {
 		}
 		n := min(d.To-d.From+1, left)
 		t.chosen = append(t.chosen, Range{d.From, d.From + n - 1})
-		left = left - n
+		left -= n
 	}
 	slices.SortFunc(t.chosen, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
 	return t

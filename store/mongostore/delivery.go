@@ -73,7 +73,8 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 		load = g.loadForRepair
 	}
 	for pause := (retryPause{}); ; {
-		if s, err = load(ctx, q); !errors.Is(err, errPageDeleted) {
+		s, err = load(ctx, q)
+		if !errors.Is(err, errPageDeleted) {
 			return s, err
 		}
 		if err := pause.wait(ctx); err != nil {
@@ -84,7 +85,8 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 
 // readDocuments reads the ledgers of the partitions, in this order, and what a snapshot has besides its rows.
 func (g *groupStorage) readDocuments(ctx context.Context, q *delivery.Query, partitions []int) (s delivery.Snapshot, documents []*ledgerDocument, err error) {
-	if documents, err = g.readLedgers(ctx, g.group, partitions, q.Notes...); err != nil || !q.WithConfig {
+	documents, err = g.readLedgers(ctx, g.group, partitions, q.Notes...)
+	if err != nil || !q.WithConfig {
 		return s, documents, err
 	}
 	s.Config = *g.config.Load()
@@ -176,12 +178,14 @@ func (g *groupStorage) chooseDue(ctx context.Context, q *delivery.Query, empty d
 			return empty, err
 		}
 		rows[i] = g.newRow(d)
-		rows[i].Ledger, hasMissed = l, hasMissed || d.Cursor < rows[i].First-1
+		rows[i].Ledger = l
+		hasMissed = hasMissed || d.Cursor < rows[i].First-1
 	}
 	choose := func() delivery.Snapshot {
 		s := empty
 		for _, r := range rows {
-			r.First, r.Last = g.group.stream.first(r.Partition), g.group.stream.last(r.Partition)
+			r.First = g.group.stream.first(r.Partition)
+			r.Last = g.group.stream.last(r.Partition)
 			if q.Wants(r.Ledger, r.Last, s.Now) && !s.Add(q, r) {
 				break
 			}
@@ -189,7 +193,8 @@ func (g *groupStorage) chooseDue(ctx context.Context, q *delivery.Query, empty d
 		return s
 	}
 	var err error
-	switch known := choose(); {
+	known := choose()
+	switch {
 	case len(rows) == 0 || q.Due.Ahead > 0:
 		return known, nil
 	case hasMissed:
@@ -219,7 +224,8 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 			continue
 		}
 		u := newLedgerUpdate(d, c.Ledger)
-		u.new.Version, u.rows = c.NewVersion, c.Waiting
+		u.new.Version = c.NewVersion
+		u.rows = c.Waiting
 		if len(c.Revived) > 0 {
 			if err := g.loadDeadLetters(ctx, u, c.Revived); errors.Is(err, errPageDeleted) {
 				continue
@@ -229,7 +235,8 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 			u.removeDeadLetters(c.Revived)
 		}
 		u.addDeadLetters(c.Rejected, now)
-		updates, changes = append(updates, u), append(changes, c)
+		updates = append(updates, u)
+		changes = append(changes, c)
 	}
 	if err := g.writeLedgers(ctx, updates); err != nil {
 		return err
@@ -238,7 +245,8 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	for i, u := range updates {
 		if u.written {
 			written = append(written, changes[i].Row)
-			changes[i].Written, changes[i].Own = true, u.new
+			changes[i].Written = true
+			changes[i].Own = u.new
 			g.deletePages(ctx, u.oldPages)
 		}
 	}

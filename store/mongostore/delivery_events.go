@@ -38,7 +38,7 @@ func (g *groupStorage) readAhead(ctx context.Context, rows []delivery.Row, limit
 		for run := range r.Ledger.All() {
 			if n := min(run.To-run.From+1, again); run.At <= now.UnixMicro() && n > 0 {
 				ranges = append(ranges, eventRange{r.Partition, run.From, run.From + n - 1})
-				again = again - n
+				again -= n
 			}
 		}
 	}
@@ -83,7 +83,7 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 			for sequence := part.From; sequence <= part.To && hasRoom; sequence++ {
 				if entry := &found.Events[sequence-found.First]; entry.At != 0 || entry.Payload != "" { // an erased event still has its time
 					e := found.eventAt(sequence)
-					missing = missing - 1
+					missing--
 					hasRoom = r.Receive(&e)
 				}
 			}

@@ -119,7 +119,8 @@ func New(database *mongo.Database, options *Options) *Store {
 		m.err = fmt.Errorf("%w: the database must not be nil", rheo.ErrInvalid)
 	}
 	if m.err == nil {
-		m.database, m.collections = database, collectionsOf(database, m.options.Prefix)
+		m.database = database
+		m.collections = collectionsOf(database, m.options.Prefix)
 	}
 	m.clock.Override = m.options.Clock
 	m.settings = storekit.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}

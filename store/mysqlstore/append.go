@@ -23,7 +23,7 @@ type appendCall struct {
 	events  []*rheo.Event // copies, because the append may go on after the context of the caller has ended
 	// steps run in the transaction of the append, after it has locked the partitions. They run even if all events are duplicates.
 	steps  []step
-	yields bool       // if the stream has staged events, the append ends with errPending
+	yields bool       // if the stream has staged events, the append ends with errStagedFirst
 	stored eventsByID // the result; calls that run together share it
 }
 
@@ -97,7 +97,7 @@ func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*append
 	for _, c := range calls {
 		all.events = append(all.events, c.events...)
 	}
-	if err := m.appendAfterPending(ctx, s, all); err != nil {
+	if err := m.appendAfterStaged(ctx, s, all); err != nil {
 		return err
 	}
 	for _, c := range calls {
@@ -128,14 +128,14 @@ func (m *mysqlStore) chooseForm(ctx context.Context, s *stream, c *appendCall) (
 // repeats is the number of appends that expect staged events or duplicates after one has met some. A program often goes on as it began.
 const repeats = 32
 
-// appendAfterPending adds the events to the log, after those of all transactions that have committed before.
-func (m *mysqlStore) appendAfterPending(ctx context.Context, s *stream, c *appendCall) error {
-	c.yields = s.movePendingFirst.Add(-1) < 0 && totalSize(c.events) <= maxScriptBytes // large events are too expensive to send twice
+// appendAfterStaged adds the events to the log, after those of all transactions that have committed before.
+func (m *mysqlStore) appendAfterStaged(ctx context.Context, s *stream, c *appendCall) error {
+	c.yields = s.moveStagedFirst.Add(-1) < 0 && totalSize(c.events) <= maxScriptBytes // large events are too expensive to send twice
 	if c.yields {
-		if err := m.appendMissing(ctx, s, c); !errors.Is(err, errPending) {
+		if err := m.appendMissing(ctx, s, c); !errors.Is(err, errStagedFirst) {
 			return err
 		}
-		s.movePendingFirst.Store(repeats)
+		s.moveStagedFirst.Store(repeats)
 		c.yields = false
 	}
 	if err := s.mover.MoveAll(ctx); err != nil {
@@ -154,7 +154,7 @@ func (m *mysqlStore) appendMissing(ctx context.Context, s *stream, c *appendCall
 	}
 	mayCommit := func() error { return nil }
 	if c.yields && form == oneByOne {
-		mayCommit = m.lookForPending(ctx, s)
+		mayCommit = m.lookForStaged(ctx, s)
 		defer func() { _ = mayCommit() }() // waits for its goroutine
 	}
 	looks := s.checkDuplicatesFirst.Add(-1) >= 0

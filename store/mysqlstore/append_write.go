@@ -27,7 +27,7 @@ func (s *stream) writeAtOnce(ctx context.Context, q *session, form scriptForm, c
 	m := q.store
 	sc := script{level: c.level()}
 	if c.yields {
-		sc.before = []step{newCheck(m.newStatement("any-pending", s.id), 0, errPending)}
+		sc.before = []step{newCheck(m.newStatement("any-pending", s.id), 0, errStagedFirst)}
 	}
 	first := append([]step{m.newLock(s, partitionsOf(c.events), "")}, m.listChecks(s, c, added)...)
 	if len(added) == 0 {
@@ -134,7 +134,7 @@ func (m *mysqlStore) newExtension(s *stream, counts map[int]int) step {
 
 // stageEvents sends events that are too large for a script to the table of staged events, which needs no lock. The same transaction moves
 // them to the log, so nobody else ever sees them there.
-func (q *session) stageEvents(ctx context.Context, events []*rheo.Event) ([]pendingRow, error) {
+func (q *session) stageEvents(ctx context.Context, events []*rheo.Event) ([]stagedRow, error) {
 	for _, e := range events {
 		e.Sequence = 0
 	}
@@ -142,7 +142,7 @@ func (q *session) stageEvents(ctx context.Context, events []*rheo.Event) ([]pend
 	if err := unused.insertEvents(ctx, q, "insert-pending", events); err != nil {
 		return nil, err
 	}
-	return queryRows(ctx, q, scanPendingRow, "all-pending", unused.id)
+	return queryRows(ctx, q, scanStagedRow, "all-pending", unused.id)
 }
 
 // writeOneByOne is writeAtOnce for a server that takes one statement at a time. It needs fewer statements than a script, because it reads their

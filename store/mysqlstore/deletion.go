@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// To delete a stream with a billion events in one transaction would take hours, and block others. So a deletion has two
+// parts. One short transaction removes the row of the stream, and records its ID as deleted. Then the rows with that ID
+// are removed, 2,000 at a time. If that is interrupted, any later deletion or Trim continues.
+
 // DeleteStream implements [rheo.Store]. One transaction deletes the rows that other calls need. Then DeleteStream removes the events and
 // dead letters in small steps.
 func (m *mysqlStore) DeleteStream(ctx context.Context, name string) error {
@@ -116,7 +120,7 @@ func (m *mysqlStore) removeDeleted(ctx context.Context, steps int) error {
 	if err != nil || len(arrivals) == 0 {
 		return err
 	}
-	return m.runTransaction(ctx, readCommitted, func(q *session) error { return q.removePending(ctx, arrivals) })
+	return m.runTransaction(ctx, readCommitted, func(q *session) error { return q.removeStaged(ctx, arrivals) })
 }
 
 // removeRows removes the events and dead letters of deleted streams and groups, in at most so many steps.

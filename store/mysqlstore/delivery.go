@@ -52,8 +52,8 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Sn
 		condition = m.newStatement("is-due", m.nowInSQL(), q.Due.Ahead)
 		maxBytes = maxSent
 	}
-	s, hasPending, err := g.group.readSnapshot(ctx, g.session, q, condition, maxBytes)
-	if err == nil && hasPending {
+	s, hasStaged, err := g.group.readSnapshot(ctx, g.session, q, condition, maxBytes)
+	if err == nil && hasStaged {
 		var again bool
 		again, err = g.stream.mover.MoveForRead(store.AllowPending(ctx))
 		if again && err == nil {
@@ -66,7 +66,7 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Sn
 // readSnapshot reads the rows of the query that meet a condition, without a lock. It omits ledgers of more than maxBytes.
 func (g *group) readSnapshot(
 	ctx context.Context, from *session, q *delivery.Query, condition clause, maxBytes int,
-) (s delivery.Snapshot, hasPending bool, err error) {
+) (s delivery.Snapshot, hasStaged bool, err error) {
 	type row struct {
 		delivery.Row
 		isSelected bool
@@ -75,7 +75,7 @@ func (g *group) readSnapshot(
 	}
 	sent := time.Now()
 	rows, err := queryRows(ctx, from, func(rows *sql.Rows, r *row) error {
-		return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.isSelected, &r.now, &r.config, &hasPending)
+		return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.isSelected, &r.now, &r.config, &hasStaged)
 	}, "due-ledgers", g.stream.id, g.id, from.store.nowInSQL(), condition, maxBytes)
 	for i := range rows {
 		r := &rows[i]
@@ -91,7 +91,7 @@ func (g *group) readSnapshot(
 	if err != nil || s.Config == "" {
 		return s, false, cmp.Or(err, storekit.ErrNoGroup)
 	}
-	return s, hasPending, nil
+	return s, hasStaged, nil
 }
 
 // Lock implements [delivery.Locker]. If events become open again, it locks the stream, so that Trim does not remove them.
@@ -263,7 +263,7 @@ func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 		if hasRoom {
 			err = s.stream.scanEvent(rows, &e)
 			if err == nil {
-				missing = missing - 1
+				missing--
 				hasRoom = r.Receive(&e)
 			}
 		}

@@ -16,6 +16,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file creates, changes and describes groups. The settings of a group are one JSON document in its row, which
+// package settings edits while the stream is locked. A group's progress is in its ledgers, one row for each partition,
+// from which Groups computes the figures.
+
 // group has what the calls of this process share of a group.
 type group struct {
 	id       int64
@@ -234,9 +238,11 @@ func (m *mysqlStore) FindDue(ctx context.Context, groups []store.GroupName) ([]s
 
 // listNames returns the names of the streams, and the pairs of stream and group.
 func listNames(groups []store.GroupName) (streams, pairs list) {
-	names, rows := make([]string, len(groups)), make([]clause, len(groups))
+	names := make([]string, len(groups))
+	rows := make([]clause, len(groups))
 	for i, g := range groups {
-		names[i], rows[i] = g.Stream, newRow(g.Stream, g.Group)
+		names[i] = g.Stream
+		rows[i] = newRow(g.Stream, g.Group)
 	}
 	slices.Sort(names)
 	return commaList(slices.Compact(names)), commaList(rows)

@@ -34,6 +34,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file has the Store and its options. A good order to read the package is statements.go, conn.go, append.go,
+// delivery.go, and then tx.go for your transactions. All SQL is in the folder queries, with a name above each
+// statement.
+
 // Options configures a [Store].
 type Options struct {
 	// Prefix begins the name of every table. It has up to 40 lowercase letters, digits and underscores. Default: "rheo_".
@@ -87,7 +91,8 @@ type backend interface {
 // By default, database/sql keeps only two connections open between calls. Raise that with db.SetMaxIdleConns.
 func New(db *sql.DB, options *Options) *Store {
 	m := &mysqlStore{db: db, options: options.withDefaults()}
-	m.Engine, m.pool = delivery.New(m.findDelivery), &session{store: m}
+	m.Engine = delivery.New(m.findDelivery)
+	m.pool = &session{store: m}
 	m.settings = storekit.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
 	m.clock.Override = m.options.Clock
 	m.statements = loadStatements(m.options.Prefix)

@@ -34,17 +34,17 @@ type stream struct {
 	appended     []atomic.Int64                    // see [delivery.Options]
 	// checkDuplicatesFirst is the number of appends that look for duplicates before they write.
 	checkDuplicatesFirst atomic.Int64
-	movePendingFirst     atomic.Int64          // the number of appends that move staged events before they write
+	moveStagedFirst      atomic.Int64          // the number of appends that move staged events before they write
 	appendsAlone         atomic.Int64          // how many appends in a row have found no events of others before their own
 	lastKept             atomic.Pointer[place] // after which removeKept continues
 }
 
 // streamRow is a stream as the database has it.
 type streamRow struct {
-	id         int64
-	createdAt  int64
-	config     settings.Stream
-	hasPending bool
+	id        int64
+	createdAt int64
+	config    settings.Stream
+	hasStaged bool
 }
 
 func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, error) {
@@ -57,7 +57,7 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 	}
 	var document string
 	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *streamRow) error {
-		return rows.Scan(&r.id, &r.createdAt, &document, &r.hasPending)
+		return rows.Scan(&r.id, &r.createdAt, &document, &r.hasStaged)
 	}, statement, name)
 	if err != nil || len(rows) == 0 {
 		return streamRow{}, cmp.Or(err, storekit.ErrNoStream)
@@ -85,7 +85,7 @@ func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, erro
 		return nil, err
 	}
 	s := m.cacheStream(name, row)
-	if row.hasPending {
+	if row.hasStaged {
 		_, err = s.mover.MoveForRead(ctx)
 	}
 	return s, err
@@ -237,10 +237,10 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 		name                       string
 		config                     []byte
 		id, createdAt, first, last int64
-		hasPending                 bool
+		hasStaged                  bool
 	}
 	rows, err := queryRows(ctx, m.pool, func(rows *sql.Rows, r *row) error {
-		return rows.Scan(&r.id, &r.name, &r.config, &r.createdAt, &r.first, &r.last, &r.hasPending)
+		return rows.Scan(&r.id, &r.name, &r.config, &r.createdAt, &r.first, &r.last, &r.hasStaged)
 	}, "streams", matchNames(names))
 	if err != nil {
 		return nil, nil, err
@@ -260,7 +260,7 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 		info.First = append(info.First, r.first)
 		info.Last = append(info.Last, r.last)
 		info.Events += r.last - r.first + 1
-		if r.hasPending {
+		if r.hasStaged {
 			pending = append(pending, r.name)
 		}
 	}

@@ -18,8 +18,8 @@ import (
 // locks their partitions, checks that they are all still there, copies them with their sequences, and deletes them. If
 // another process was faster, the check fails, and the step plans again.
 
-// pendingMove moves the events that committed transactions have appended to one stream. Its mover makes one step at a time.
-type pendingMove struct {
+// stagedMove moves the events that committed transactions have appended to one stream. Its mover makes one step at a time.
+type stagedMove struct {
 	store  *mysqlStore
 	stream *stream
 	// limit is the number of events that the next step looks at. The server reads a payload to tell its size, so there are few while they are
@@ -28,21 +28,21 @@ type pendingMove struct {
 }
 
 func (m *mysqlStore) newMover(s *stream) *storekit.Mover {
-	move := &pendingMove{store: m, stream: s, limit: 128}
+	move := &stagedMove{store: m, stream: s, limit: 128}
 	return storekit.NewMover(&m.life, m.watcher.hubs.Stream(s.name), move.step)
 }
 
-var errPending = errors.New("the stream may have pending events")
+var errStagedFirst = errors.New("the stream may have pending events")
 
-// lookForPending asks whether the stream has staged events, and returns a function that waits for the answer: nil or errPending. Call it at least
-// once. The question has a connection before lookForPending returns, so you can wait for the answer while you hold another one.
+// lookForStaged asks whether the stream has staged events, and returns a function that waits for the answer: nil or errStagedFirst. Call it at least
+// once. The question has a connection before lookForStaged returns, so you can wait for the answer while you hold another one.
 //
 // So an append that sends one statement at a time need not wait for the answer before it writes. Its own statements cannot ask, because they
 // would wait for open transactions.
-func (m *mysqlStore) lookForPending(ctx context.Context, s *stream) func() error {
+func (m *mysqlStore) lookForStaged(ctx context.Context, s *stream) func() error {
 	conn, err := m.db.Conn(ctx)
 	if err != nil {
-		return func() error { return errPending } // the mover gets the error, too
+		return func() error { return errStagedFirst } // the mover gets the error, too
 	}
 	answer := make(chan error, 1)
 	go func() {
@@ -54,29 +54,29 @@ func (m *mysqlStore) lookForPending(ctx context.Context, s *stream) func() error
 			return err
 		})
 		if err != nil || len(found) > 0 {
-			err = errPending
+			err = errStagedFirst
 		}
 		answer <- err
 	}()
 	return sync.OnceValue(func() error { return <-answer })
 }
 
-// pendingRow is an event in the table of staged events.
-type pendingRow struct {
+// stagedRow is an event in the table of staged events.
+type stagedRow struct {
 	arrival   int64
 	partition int
 }
 
-func scanPendingRow(rows *sql.Rows, r *pendingRow) error { return rows.Scan(&r.arrival, &r.partition) }
+func scanStagedRow(rows *sql.Rows, r *stagedRow) error { return rows.Scan(&r.arrival, &r.partition) }
 
-// pendingBatch is the oldest staged events of a stream.
-type pendingBatch struct {
-	rows   []pendingRow // by arrival
-	newest int64        // see [storekit.Moved]
+// stagedBatch is the oldest staged events of a stream.
+type stagedBatch struct {
+	rows   []stagedRow // by arrival
+	newest int64       // see [storekit.Moved]
 }
 
 // step is a [storekit.MoveStep]. It is safe to repeat, so an interrupted call counts as reading.
-func (p *pendingMove) step(ctx context.Context, wait bool) (storekit.Moved, error) {
+func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error) {
 	m := p.store
 	s := p.stream
 	batch, err := p.chooseBatch(ctx)
@@ -102,9 +102,9 @@ func (p *pendingMove) step(ctx context.Context, wait bool) (storekit.Moved, erro
 }
 
 // chooseBatch locks nothing. If another process moves some of the events meanwhile, the others are still the next ones.
-func (p *pendingMove) chooseBatch(ctx context.Context) (batch pendingBatch, err error) {
+func (p *stagedMove) chooseBatch(ctx context.Context) (batch stagedBatch, err error) {
 	type row struct {
-		pendingRow
+		stagedRow
 		bytes int
 	}
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.arrival, &r.partition, &r.bytes) }
@@ -113,7 +113,7 @@ func (p *pendingMove) chooseBatch(ctx context.Context) (batch pendingBatch, err 
 		return batch, err
 	}
 	for i, bytes := 0, 0; i < len(rows) && bytes < storekit.MaxMovedBytes; i++ {
-		batch.rows = append(batch.rows, rows[i].pendingRow)
+		batch.rows = append(batch.rows, rows[i].stagedRow)
 		batch.newest = rows[i].arrival
 		bytes += rows[i].bytes
 	}
@@ -131,7 +131,7 @@ var errTakenMeanwhile = errors.New("another transaction has taken some of the ev
 // moveRows moves the events that are still pending. It drops events whose ID the log has, and returns those with another content.
 //
 // It plans without a lock, and its script fails if the plan no longer fits. Each new plan has fewer events to add, so it comes to an end.
-func (p *pendingMove) moveRows(ctx context.Context, rows []pendingRow, wait bool) (dropped []*rheo.Event, err error) {
+func (p *stagedMove) moveRows(ctx context.Context, rows []stagedRow, wait bool) (dropped []*rheo.Event, err error) {
 	m := p.store
 	s := p.stream
 	option := "SKIP LOCKED"
@@ -145,7 +145,7 @@ func (p *pendingMove) moveRows(ctx context.Context, rows []pendingRow, wait bool
 		before := len(added)
 		switch {
 		case errors.Is(failure, errTakenMeanwhile):
-			rows, err = queryRows(ctx, m.pool, scanPendingRow, "still-pending", among)
+			rows, err = queryRows(ctx, m.pool, scanStagedRow, "still-pending", among)
 			added = rows
 			dropped = nil
 		case errorCode(failure) == codeDuplicate:
@@ -164,7 +164,7 @@ func (p *pendingMove) moveRows(ctx context.Context, rows []pendingRow, wait bool
 }
 
 // findNew returns the rows whose IDs are new to the log, and the events that differ from the first one with their ID.
-func (p *pendingMove) findNew(ctx context.Context, rows []pendingRow) (added []pendingRow, dropped []*rheo.Event, err error) {
+func (p *stagedMove) findNew(ctx context.Context, rows []stagedRow) (added []stagedRow, dropped []*rheo.Event, err error) {
 	q := p.store.pool
 	s := p.stream
 	pending, err := queryRows(ctx, q, s.scanEvent, "read-pending", commaList(arrivalsOf(rows)))
@@ -178,13 +178,13 @@ func (p *pendingMove) findNew(ctx context.Context, rows []pendingRow) (added []p
 	}
 	events, dropped, _ = known.addNew(events) // it is too late to refuse them
 	for _, e := range events {
-		added = append(added, pendingRow{arrival: e.Sequence, partition: e.Partition}) // the statement returns the arrival in this column
+		added = append(added, stagedRow{arrival: e.Sequence, partition: e.Partition}) // the statement returns the arrival in this column
 	}
 	return added, dropped, nil
 }
 
 // listMoves returns steps that remove rows from the table of staged events, and add some of them to their partitions, which must be locked.
-func (m *mysqlStore) listMoves(s *stream, removed, added []pendingRow) (steps []step) {
+func (m *mysqlStore) listMoves(s *stream, removed, added []stagedRow) (steps []step) {
 	counts := make(map[int]int)
 	for some := range slices.Chunk(added, maxListed) {
 		places := make([]clause, len(some))
@@ -216,12 +216,12 @@ func (m *mysqlStore) newRemoval(arrivals []int64) clause {
 	return m.newStatement("remove-pending", joinList(" UNION ALL ", rows))
 }
 
-func (q *session) removePending(ctx context.Context, arrivals []int64) error {
+func (q *session) removeStaged(ctx context.Context, arrivals []int64) error {
 	_, err := q.execStatement(ctx, q.store.newRemoval(arrivals))
 	return err
 }
 
-func arrivalsOf(rows []pendingRow) []int64 {
+func arrivalsOf(rows []stagedRow) []int64 {
 	arrivals := make([]int64, len(rows))
 	for i, r := range rows {
 		arrivals[i] = r.arrival
@@ -230,7 +230,7 @@ func arrivalsOf(rows []pendingRow) []int64 {
 }
 
 // partitionsOfRows returns the partitions of the rows, ascending.
-func partitionsOfRows(rows []pendingRow) []int {
+func partitionsOfRows(rows []stagedRow) []int {
 	partitions := make([]int, len(rows))
 	for i, r := range rows {
 		partitions[i] = r.partition

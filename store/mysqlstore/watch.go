@@ -104,20 +104,20 @@ func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the network may have lost the connection without a word
 	defer cancel()
 	type row struct {
-		stream     string
-		counter    int64
-		hasPending bool
+		stream    string
+		counter   int64
+		hasStaged bool
 	}
 	rows, err := queryRows(ctx, m.pool, func(rows *sql.Rows, r *row) error {
-		return rows.Scan(&r.stream, &r.counter, &r.hasPending)
+		return rows.Scan(&r.stream, &r.counter, &r.hasStaged)
 	}, "count-changes", commaList(streams))
 	for _, r := range rows {
 		s := m.cachedStream(r.stream)
-		if r.hasPending && s != nil {
+		if r.hasStaged && s != nil {
 			s.mover.Hint()
 		}
-		hasChanged = hasChanged || r.hasPending
-		if r.hasPending && s == nil || r.counter != counters[r.stream] {
+		hasChanged = hasChanged || r.hasStaged
+		if r.hasStaged && s == nil || r.counter != counters[r.stream] {
 			counters[r.stream] = r.counter
 			hasChanged = true
 			m.watcher.wakeStream(r.stream)

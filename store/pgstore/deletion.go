@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// To delete a stream with a billion events in one transaction would take hours, and block others. So a deletion has two
+// parts. One short transaction takes the name away, and from then on the stream is gone for every call. Then its rows
+// are removed, 2,000 at a time. If that is interrupted, any later deletion or Trim continues.
+
 // DeleteStream implements [rheo.Store]. In one step the stream and its groups lose their names and everything that other calls need. Then
 // DeleteStream removes the other rows, which nobody uses any more, in small steps.
 func (p *pgStore) DeleteStream(ctx context.Context, name string) error {
@@ -115,7 +119,8 @@ func (p *pgStore) removeDeleted(ctx context.Context, stream *int64, steps int) e
 		}
 	}
 	for _, id := range streams {
-		if steps, err = p.removeRest(ctx, id, steps, p.sql("deleted_stream"), p.sql("deleted_kept"), p.sql("deleted_events")); err != nil || steps == 0 {
+		steps, err = p.removeRest(ctx, id, steps, p.sql("deleted_stream"), p.sql("deleted_kept"), p.sql("deleted_events"))
+		if err != nil || steps == 0 {
 			return err
 		}
 	}
@@ -125,7 +130,8 @@ func (p *pgStore) removeDeleted(ctx context.Context, stream *int64, steps int) e
 // removeRest removes the rows of one deleted stream or group, and at last the row that describes it. It returns how many steps are left.
 func (p *pgStore) removeRest(ctx context.Context, id int64, steps int, last string, statements ...string) (left int, err error) {
 	for _, statement := range statements {
-		if steps, err = p.removeRows(ctx, statement, id, steps); err != nil || steps == 0 {
+		steps, err = p.removeRows(ctx, statement, id, steps)
+		if err != nil || steps == 0 {
 			return steps, err
 		}
 	}

@@ -15,6 +15,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file creates, changes and describes groups. The settings of a group are one JSON document in its row, which
+// package settings edits. A change needs no lock: it replaces the document only if that is still the one that was read,
+// and otherwise begins again.
+
 // group has what never changes of a group, and what this process knows about its progress.
 type group struct {
 	id       int64
@@ -194,7 +198,8 @@ func (p *pgStore) FindDue(ctx context.Context, groups []store.GroupName) (due []
 
 func splitNames(groups []store.GroupName) (streams, names []string) {
 	for _, g := range groups {
-		streams, names = append(streams, g.Stream), append(names, g.Group)
+		streams = append(streams, g.Stream)
+		names = append(names, g.Group)
 	}
 	return streams, names
 }

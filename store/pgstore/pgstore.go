@@ -36,6 +36,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file has the Store and its options. A good order to read the package is conn.go, append.go, delivery.go, and
+// then tx*.go for your transactions. All SQL is in the folder sql, one statement in a file: p.sql("append") is
+// sql/append.sql.
+
 // Options configures a [Store].
 type Options struct {
 	// Prefix begins the name of every table. It may name a schema: "events.rheo_". Default: "rheo_".

@@ -12,6 +12,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Whether Redis keeps an event depends on how the server is set up, and a server that is set up as a cache loses events
+// without a word.
+//
+// This file reads the server's settings and puts the dangerous ones into sentences:
+//
+//	maxmemory-policy is allkeys-lru: Redis may delete events or their IDs when memory runs short; set noeviction
+
 // Advise looks at the settings of the server, or of each master of a cluster, and says which of them can lose events. Call it
 // when your program starts, and log what it returns. If all is well, it returns nothing.
 //

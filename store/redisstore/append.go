@@ -10,6 +10,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// An append runs append.lua once for each partition that gets events. The script numbers the events and recognizes IDs
+// that the partition has already. This file splits the request, and fills in the sequences from the replies.
+//
+//	request:  a (partition 0), b (partition 1), c (partition 0)
+//	scripts:  partition 0 gets a, c and replies "my last sequence was 41"; partition 1 gets b and replies 7
+//	result:   a is 0:42, b is 1:8, c is 0:43
+//
+// Each script is atomic, but the two together are not. If only one succeeds, the caller gets rheo.ErrAmbiguous and
+// repeats the call.
+
 var appendScript = loadScript("append", "find_ids", "key_index")
 
 // partitionAppend is the part of an append that goes to one partition.

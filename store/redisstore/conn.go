@@ -18,6 +18,17 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Every change in Redis is a Lua script from the directory lua, because Redis runs a script as one atomic step.
+//
+// This file puts the scripts together from their parts and sends them: first by their hash, and with their text if the
+// server lacks them.
+//
+// It also makes up for three habits of go-redis:
+//
+//   - It repeats a command whose reply was lost, which would run a change twice. See command.
+//   - It does not return when the context ends. See runUntilDone.
+//   - It keeps connections that are dead, or that lead to a former master. See renewConnections and leaveReplica.
+
 //go:embed lua
 var luaFiles embed.FS
 
@@ -264,9 +275,9 @@ func (rs *redisStore) leaveReplica() {
 func (rs *redisStore) closeReplicaConnections(client *redis.Client, times int) {
 	ctx := rs.life.Context()
 	rs.life.Go(func() {
-		for pause := time.Duration(0); times > 0; times, pause = times-1, time.Second {
+		for delay := time.Duration(0); times > 0; times, delay = times-1, time.Second {
 			select {
-			case <-time.After(pause):
+			case <-time.After(delay):
 				sendOnIdleConnections(ctx, client, "hdel", rs.streamsKey(), "") // no stream has this name
 			case <-ctx.Done():
 				return

@@ -7,6 +7,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// Some questions concern many partitions, such as "which of these 1,000 groups have something due?". One command for
+// each partition would keep the server busy. So one run of a script handles up to 4,000 items, unless a cluster has the
+// partitions in different slots.
+
 // scriptItem is the work that a script does in one partition.
 type scriptItem struct {
 	slot string // the base of the partition's keys

@@ -15,6 +15,13 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The dead letters of a group in a partition are a sorted set, with the sequence as the score. A member has no copy of
+// the event:
+//
+//	17:5:1767225600000:card declined     event 17 failed 5 times, last at this time, for this reason
+//
+// So listing dead letters takes two steps: read the members, then read their events from the log.
+
 // DeadLetters implements [rheo.Store].
 func (rs *redisStore) DeadLetters(
 	ctx context.Context, stream, group string, after *rheo.DeadLetter, limit int,

@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A process with many idle groups must not fetch from each of them all the time. The two calls here ask about many
+// groups with one command: which have an event that is due, and which have nothing unfinished at all.
+
 var (
 	findDueScript   = loadScript("find_due")
 	findQuietScript = loadScript("find_quiet")

@@ -14,6 +14,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The caller of a store must learn from an error what it can do next. This file sorts the errors of Redis and of
+// go-redis accordingly:
+//
+//	LOADING, OOM, no connection        rheo.ErrUnavailable   nothing has changed; try again later
+//	NOPERM, WRONGTYPE                  rheo.ErrRefused       nothing has changed; somebody must correct the setup
+//	no reply to a script that writes   rheo.ErrAmbiguous     it may have worked; repeat the call
+
 // effect says whether a call can change something. If its reply is lost, the caller must know.
 type effect int
 

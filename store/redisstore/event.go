@@ -11,6 +11,11 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file turns an event into an entry of a Redis Stream and back. Event 42 of a partition is the entry with the ID
+// "42-0".
+//
+// Other programs can write to the same keys, so the functions that read expect entries that are not Rheo's.
+
 // An entry of a partition's Redis Stream holds one event in the field "e": its timestamp in microseconds, ID, key, type, metadata
 // as a JSON object, and payload, separated by NULs. It is a single field, because each field costs as much time as an event.
 //

@@ -12,6 +12,18 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A fetch leases events by running fetch.lua on one partition after the other, until it has enough. The script has the
+// rules of delivery.
+//
+// This file chooses the partitions and turns the replies into deliveries.
+//
+//	a fetch of 10 events from 16 partitions; it begins at another partition each time
+//	round trips 1 and 2   fetch.lua on partitions 5 and 6 leases 3 events
+//	round trip 3          may_fetch.lua on the other 14 partitions finds that only 9 has work
+//	round trip 4          fetch.lua on partition 9 leases 7 events
+//
+// A script cannot apply a filter. For a group with a filter, select.go does that between two runs of the script.
+
 var (
 	fetchScript    = loadScript("fetch", "lanes", "key_digest", "fetch_due", "fetch_keys", "fetch_lanes")
 	mayFetchScript = loadScript("may_fetch")
@@ -42,10 +54,11 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 		r.Max = 1
 	}
 	f := fetch{redisStore: rs, group: g, request: r, token: newToken()}
-	order := storekit.NewFetch(r, storekit.Group{Partitions: len(g.keys)}, time.Time{}).Order(g.turn.Add(1))
+	order := storekit.NewFetch(r, storekit.Group{Partitions: len(g.keys)}, time.Time{}).Order(g.fetchCount.Add(1))
 	if len(order) > 2*maxSequential {
 		err = f.fetchFrom(ctx, order[:maxSequential])
-		if order = order[maxSequential:]; err == nil && !f.isFull() {
+		order = order[maxSequential:]
+		if err == nil && !f.isFull() {
 			order, err = f.findPartitions(ctx, order)
 		}
 	}
@@ -85,7 +98,8 @@ func (f *fetch) fetchFrom(ctx context.Context, partitions []int) error {
 		next, err := f.leaseEvents(ctx, p, nil)
 		for err == nil && next != nil && !f.isFull() {
 			var s *selection
-			if s, err = f.selectEvents(ctx, p, next); err == nil {
+			s, err = f.selectEvents(ctx, p, next)
+			if err == nil {
 				next, err = f.leaseEvents(ctx, p, s)
 			}
 		}
@@ -226,7 +240,8 @@ func (f *fetch) addToReport(partition int, dead []int64, n *fetchNumbers) {
 	f.report.Deleted += n.deleted
 	f.report.KeyWaits = f.report.KeyWaits || n.keyWaits
 	for event := range slices.Chunk(dead, 3) {
-		sequence, attempts := event[0], int(event[1])
+		sequence := event[0]
+		attempts := int(event[1])
 		reason := ledger.ReasonProcessEnded
 		if event[2] == 1 {
 			reason = ledger.ReasonGivenUp
@@ -258,7 +273,9 @@ type partitionDeliveries struct {
 func (p *partitionDeliveries) add(sequence int64, event any, attempt int, lastError, mark string) {
 	p.all = append(p.all, rheo.Delivery{Group: p.request.Group, Attempt: attempt, LastError: lastError})
 	d := &p.all[len(p.all)-1]
-	d.Stream, d.Partition, d.Sequence = p.request.Stream, p.partition, sequence
+	d.Stream = p.request.Stream
+	d.Partition = p.partition
+	d.Sequence = sequence
 	d.Lease = store.Lease{Partition: p.partition, Sequence: sequence, ExpiresAt: p.expires, Alone: p.request.Alone}
 	d.Lease.WasHeld = mark != ""
 	d.Lease.WasWoken = mark == "woken"

@@ -20,6 +20,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A group has a record in the stream's hash of groups, with its configuration, and a state in each partition, with its
+// progress.
+//
+// In a cluster these can be on different servers, so no script can change them together. Instead, each change takes its
+// steps in an order that the next call can complete if the process dies in between:
+//
+//	create   add the record, create the state in each partition, mark the record as ready
+//	change   write the settings to each partition, then replace the record if nobody else has
+
 var (
 	createGroupScript   = loadScript("create_group")
 	describeGroupScript = loadScript("describe_group", "lanes")
@@ -30,14 +39,14 @@ var (
 
 // group is a cached group. Only the record can change: it is as it was when the group was read.
 type group struct {
-	stream   *stream
-	name     string
-	identity string
-	record   groupRecord
-	filter   string // digest of the filter in the record
-	where    []store.Predicate
-	keys     []groupKeys // by partition
-	turn     *atomic.Uint64
+	stream     *stream
+	name       string
+	identity   string
+	record     groupRecord
+	filter     string // digest of the filter in the record
+	where      []store.Predicate
+	keys       []groupKeys // by partition
+	fetchCount *atomic.Uint64
 }
 
 type groupName struct{ stream, group string }
@@ -85,7 +94,8 @@ func (rs *redisStore) decodeGroupRecord(ctx context.Context, s *stream, encoded 
 		for i, p := range old.Partitions {
 			starts[p] = record.Starts[i]
 		}
-		record.Starts, record.Ready = starts, false
+		record.Starts = starts
+		record.Ready = false
 	}
 	record.Config, err = settings.DecodeGroup(string(rheo.JSON(rheo.GroupConfig{MaxAttempts: old.MaxAttempts, Ordering: old.Ordering})))
 	return record, err
@@ -147,15 +157,16 @@ func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, rec
 	if record.Deletion != "" {
 		return nil, storekit.ErrNoGroup
 	}
-	g := &group{stream: s, name: name, record: record, keys: make([]groupKeys, len(s.partitions)), turn: new(atomic.Uint64)}
-	g.identity, g.filter = identityOf(record.CreatedAt), digestFilter(&record.Config.Filter)
+	g := &group{stream: s, name: name, record: record, keys: make([]groupKeys, len(s.partitions)), fetchCount: new(atomic.Uint64)}
+	g.identity = identityOf(record.CreatedAt)
+	g.filter = digestFilter(&record.Config.Filter)
 	var err error
 	if g.where, err = record.Config.Filter.Predicates(); err != nil {
 		return nil, err
 	}
-	g.turn.Store(rand.Uint64N(1 << 32)) // so that processes which start together begin at different partitions
+	g.fetchCount.Store(rand.Uint64N(1 << 32)) // so that processes which start together begin at different partitions
 	if cached, ok := rs.groups.Load(groupName{s.name, name}); ok {
-		g.turn = cached.(*group).turn
+		g.fetchCount = cached.(*group).fetchCount
 	}
 	for p := range g.keys {
 		g.keys[p] = s.partitions[p].forGroup(name)
@@ -248,7 +259,9 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 	if err != nil {
 		return err
 	}
-	changes, hasLost := 0, false // changes that were made so far
+	// changes that were made so far
+	changes := 0
+	hasLost := false
 	for {
 		var isNew bool
 		record, encoded, err := rs.readGroup(ctx, s, name)
@@ -492,8 +505,14 @@ func (rs *redisStore) describePartition(
 	if len(n) != 13 || len(list) != 18 {
 		return info, describeGroupScript.unexpectedReply()
 	}
-	last, position, cursor, frontier := n[0], n[1], n[2], n[3]
-	pending, waiting, expired, counted := n[4], n[5], n[6], n[7]
+	last := n[0]
+	position := n[1]
+	cursor := n[2]
+	frontier := n[3]
+	pending := n[4]
+	waiting := n[5]
+	expired := n[6]
+	counted := n[7]
 	for counted > 0 {
 		keys := []string{g.keys[partition].log}
 		reply, err := rs.runScript(ctx, readOnly, countExpiredScript, keys, g.name, testTime, formatInt(counted))
@@ -504,7 +523,8 @@ func (rs *redisStore) describePartition(
 		if len(more) != 2 {
 			return info, countExpiredScript.unexpectedReply()
 		}
-		expired, counted = expired+more[0], more[1]
+		expired += more[0]
+		counted = more[1]
 	}
 	replayed := max(0, min(cursor, last)-position) // by a replay that has moved the position back
 	info = rheo.PartitionInfo{

@@ -5,6 +5,15 @@ import (
 	"strings"
 )
 
+// This file has the names of the keys in Redis. With the prefix "rheo", the stream "orders" and its group "mailer",
+// some of them are:
+//
+//	rheo:streams                  the records of all streams
+//	rheo:{orders}:groups          the records of the stream's groups
+//	rheo:{orders:0}:log           the events of partition 0
+//	rheo:{orders:0}:g:mailer      the progress of the group in partition 0
+//	rheo:{orders:0}:dead:mailer   its dead letters there
+
 // escapeName makes a name usable as a part of a key: it replaces the characters that separate parts or have a meaning in a
 // cluster.
 var escapeName = strings.NewReplacer("%", "%25", "{", "%7B", "}", "%7D", ":", "%3A").Replace

@@ -13,6 +13,14 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A settle or a renewal must prove that it comes from the fetch that has the event now. So the ID of a lease has a
+// token, which the scripts compare with the one in Redis:
+//
+//	0a41f09c3-2-117     token 0a41f09c3, partition 2, sequence 117
+//
+// This file makes these IDs and reads them. It also joins neighbors into runs, so that 100 acknowledgements in a row
+// reach the script as one.
+
 // All leases of a fetch have the same token. It is random and not counted: a server that loses its last writes in a crash would
 // count to the same number again. Together with the number of attempts it fits into the 53 bits that a Lua script has for
 // integers.

@@ -15,6 +15,10 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
+// A rate or a throttle must hold for all processes together, so Redis keeps what has been used of it. This file reads
+// these records and replaces one only if it still has the version that the caller has read. The caller does the
+// arithmetic; see [store.LimitKeeper].
+
 var (
 	limitsScript   = loadScript("limits")
 	openKeysScript = loadScript("open_keys", "lanes")

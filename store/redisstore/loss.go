@@ -8,6 +8,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Keys can vanish from Redis: through eviction, a restart without persistence, or somebody's DEL. A script that misses
+// a key does not know why. This file finds out, so that a loss never looks like an empty stream:
+//
+//	the stream or the group was deleted through Rheo     rheo.ErrNotFound
+//	only the Redis consumer group is gone                it is created again, with a warning
+//	the events or the progress of a group are gone       rheo.ErrRefused, with the name of the key
+
 var (
 	restoreGroupScript = loadScript("restore_group")
 	moveForeignScript  = loadScript("move_foreign")

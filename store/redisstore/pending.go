@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Pending lists the events that a group has begun and not finished, with their attempts and their last error, for
+// people who look for the cause of a delay. It asks one partition after the other until the page is full.
+
 var listPendingScript = loadScript("list_pending", "lanes")
 
 // Pending implements [rheo.Store].

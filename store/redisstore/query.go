@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Read and Query return events without any group, with plain XRANGE commands. Redis cannot filter entries, so a query
+// reads pages and compares the events in this process. It begins with a small page, because many queries want only the
+// last few events.
+
 // Read implements [rheo.Store].
 func (rs *redisStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	s, err := rs.findStream(ctx, r.Stream)

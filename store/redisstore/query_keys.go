@@ -13,6 +13,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A query for one key would have to read the whole stream. With StreamConfig.IndexKeys, each partition has a sorted set
+// whose members are a key and a sequence, so the events of a key are neighbors:
+//
+//	order-7 0000000000000003
+//	order-7 0000000000000250
+//	order-8 0000000000000004
+//
+// The query takes the sequences from there, and reads only those events.
+
 // errNoIndex means that Redis has lost the index by key of a partition, or that the stream was deleted.
 var errNoIndex = errors.New("there is no index by key")
 

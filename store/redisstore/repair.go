@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Repair and Seek are the changes that people make to a group: replay, redrive, discard, give up, move. Redis serves
+// nobody else while a script runs. So each run does a bounded part of the work and replies which sequences are left,
+// and this file runs it until none are.
+
 var (
 	replayScript        = loadScript("replay", "lanes")
 	discardScript       = loadScript("discard")
@@ -50,7 +54,8 @@ func (rs *redisStore) Repair(ctx context.Context, r store.RepairRequest) (int64,
 			}
 		}
 		succeeded, err := rs.runOnGroup(ctx, mayChange, g, partitions, calls...)
-		if changed += succeeded; succeeded > 0 {
+		changed += succeeded
+		if succeeded > 0 {
 			rs.hubs.Stream(r.Stream).Wake()
 		}
 		if err != nil {
@@ -62,7 +67,8 @@ func (rs *redisStore) Repair(ctx context.Context, r store.RepairRequest) (int64,
 				return 0, calls[i].script.unexpectedReply()
 			}
 			count += reply[0]
-			if left[p] = clipRanges(left[p], reply[1], reply[2]); len(left[p]) == 0 {
+			left[p] = clipRanges(left[p], reply[1], reply[2])
+			if len(left[p]) == 0 {
 				delete(left, p)
 			}
 		}
@@ -73,7 +79,8 @@ func (rs *redisStore) Repair(ctx context.Context, r store.RepairRequest) (int64,
 // newRepairCall returns a call for some of the ranges of a partition: the last ones for a replay, and else the first.
 func (rs *redisStore) newRepairCall(g *group, partition int, action store.RepairAction, ranges []store.Range) (*call, error) {
 	const most = 2000
-	first, last := ranges[:min(most, len(ranges))], ranges[max(0, len(ranges)-most):]
+	first := ranges[:min(most, len(ranges))]
+	last := ranges[max(0, len(ranges)-most):]
 	keys := &g.keys[partition]
 	switch action {
 	case store.Replay, store.Redrive:
@@ -98,7 +105,9 @@ func appendRanges(ranges []store.Range, args ...any) []any {
 func clipRanges(ranges []store.Range, from, to int64) []store.Range {
 	clipped := ranges[:0]
 	for _, r := range ranges {
-		if r.From, r.To = max(r.From, from), min(r.To, to); r.From <= r.To {
+		r.From = max(r.From, from)
+		r.To = min(r.To, to)
+		if r.From <= r.To {
 			clipped = append(clipped, r)
 		}
 	}

@@ -17,6 +17,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A scheduled event waits outside the log until its time comes. Each partition has a hash with these events by key and
+// name, and a sorted set that orders them by time. When one is due, a single script removes it there and appends it to
+// the log. So it is appended once, even if several processes try at the same moment.
+
 // The file scheduled.lua explains how scheduled events are kept.
 var (
 	scheduleScript        = loadScript("schedule", "scheduled")

@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A search by time skips blocks of events whose timestamps are all outside its range. For that it needs a time mark for
+// each block: its oldest and newest timestamp. This file reads, measures and saves the marks in Redis.
+// docs/design/search.md explains the search itself.
+
 var (
 	readMarksScript   = loadScript("read_marks")
 	measureMarkScript = loadScript("measure_mark")

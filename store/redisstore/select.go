@@ -10,6 +10,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Filters are Go code, so the script that leases events cannot apply them. A fetch of a group with a filter takes three
+// steps:
+//
+//  1. fetch.lua replies which events are new to the group, say 101 to 400.
+//  2. selectEvents reads them and finds that the filter selects 130 and 377.
+//  3. fetch.lua gets this selection, leases the two events, and passes the others.
+
 // newRange says which events of a partition a group has not passed. It has had the events up to cursor before: they are replayed, so its filter
 // does not apply to them.
 type newRange struct {
@@ -70,7 +77,9 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 		f.group = g
 	}
 	const beginningBytes = 64 // enough for the timestamp and a UUID
-	where, wanted, room := storekit.FilterOf(f.request, f.group.where), f.request.CountWantedNew()-len(f.deliveries), f.bytesLeft()
+	where := storekit.FilterOf(f.request, f.group.where)
+	wanted := f.request.CountWantedNew() - len(f.deliveries)
+	room := f.bytesLeft()
 	s := &selection{after: next.after, through: min(next.last, next.after+storekit.MaxSelected)}
 	p := part{f.group.stream, partition}
 	size := newPageSize()
@@ -82,15 +91,19 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 		bytes := 0
 		for _, entry := range entries {
 			sequence, text := splitEntry(entry)
-			if bytes += len(text); sequence == 0 {
+			bytes += len(text)
+			if sequence == 0 {
 				continue
 			}
 			s.noteGapBefore(sequence)
-			s.last, s.beginning = sequence, text[:min(len(text), beginningBytes)]
+			s.last = sequence
+			s.beginning = text[:min(len(text), beginningBytes)]
 			if sequence > next.cursor && !matchesFilter(where, p, sequence, text) {
 				continue
 			}
-			s.sequences, s.texts, s.bytes = append(s.sequences, sequence), append(s.texts, text), s.bytes+len(text)
+			s.sequences = append(s.sequences, sequence)
+			s.texts = append(s.texts, text)
+			s.bytes += len(text)
 			if len(s.sequences) == wanted || room > 0 && s.bytes >= room {
 				s.through = sequence
 				return s, nil

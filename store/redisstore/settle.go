@@ -10,6 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Settle records how attempts have ended, and Renew extends leases. Both run one script for each partition that has
+// some of the leases.
+//
+// The script checks each lease by itself, so one that has been lost does not fail the others.
+
 var (
 	settleScript = loadScript("settle")
 	renewScript  = loadScript("renew")

@@ -18,6 +18,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A stream has a record in the hash of all streams, with its configuration, and a set of keys for each partition.
+//
+// This file creates, reads and describes streams. A process caches each record, so that an append needs only one round
+// trip.
+//
+// identity.go explains how it notices that a cached stream was deleted and created again.
+
 var (
 	checkServerScript     = loadScript("check_server")
 	createPartitionScript = loadScript("create_partition")

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A dashboard or a metric describes all groups of all streams. One call for each group would take a round trip each.
+//
+// The calls here take the same few round trips for any number of groups.
+
 // GroupsOf implements [rheo.Surveyor].
 func (rs *redisStore) GroupsOf(ctx context.Context, names ...string) (infos []rheo.GroupInfo, err error) {
 	groups, err := rs.readGroupsOf(ctx, names)

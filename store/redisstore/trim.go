@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Trim removes the oldest events of each partition, and Erase removes the content of chosen events. Both affect every
+// group that has not finished these events, and a script can only use keys that it was given. So they pass the keys of
+// all groups; see runWithGroups.
+
 var (
 	trimScript  = loadScript("trim", "groups", "key_index")
 	eraseScript = loadScript("erase", "groups", "key_index", "lanes")

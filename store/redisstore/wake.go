@@ -8,6 +8,12 @@ import (
 	"slices"
 )
 
+// A handler can hold an event until something happens to its key, such as the payment of an order. Waking ends that
+// wait early.
+//
+// Redis finds the waiting events of a key by a digest of the key, which digestKey and key_digest.lua must compute
+// alike.
+
 var wakeKeysScript = loadScript("wake_keys", "lanes", "key_digest", "end_waits")
 
 // wakeKeys makes the held events of some keys due. Its work grows with the events of these keys, and not with the others that wait.

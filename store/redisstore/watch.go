@@ -15,6 +15,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A consumer should hear of an event from another process at once, and not at its next poll. So the store keeps a
+// blocking XREAD open on the partitions that consumers wait for. When it returns, the store wakes them, and they fetch.
+//
+// It is only a hint: if the connection is lost, the consumers still poll, and no event is missed.
+
 // listener knows the streams whose new events consumers of this process wait for. It waits for events of other processes with
 // blocking reads, on connections of its own.
 type listener struct {
@@ -218,7 +223,7 @@ func (rs *redisStore) newBlockingClient(connections int) redis.UniversalClient {
 
 // run sends hints about new events until the connection is lost or a stream is a new one.
 func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.UniversalClient) error {
-	const pause, foreignPause = 5 * time.Millisecond, time.Second
+	const hintDelay, foreignDelay = 5 * time.Millisecond, time.Second
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	checkedAt := time.Now()
@@ -241,9 +246,9 @@ func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.Uni
 		if err != nil {
 			return err
 		}
-		next := foreignPause // if somebody else has added an entry, Redis reports it until the next append
+		next := foreignDelay // if somebody else has added an entry, Redis reports it until the next append
 		if hasGrown {
-			next = pause // a busy stream does not need a hint for each event
+			next = hintDelay // a busy stream does not need a hint for each event
 		}
 		timer.Reset(next)
 		select {

@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file has the document of a group. Each call that changes it is a GroupEdit: a function from the stored document
+// to the next one. A store runs it under a lock, or again after it has lost a race, and needs to know none of the
+// fields.
+
 // Group is the document of a group, and the fields of it that this release knows. A store may keep the pause in another place.
 type Group struct {
 	rheo.GroupConfig

@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// While one transaction writes, all other writers wait, yours too. So a deletion works in short steps. The first takes
+// the name away, and from then on the stream or group is gone for every call. The others remove its rows, 250 at a
+// time. If that is interrupted, any later deletion or Trim continues.
+
 // DeleteStream implements [rheo.Store]. Its first step frees the name, and removes the partitions and the progress of the groups, which is
 // little data. All calls notice that. The other steps remove the events and the dead letters.
 func (s *sqliteStore) DeleteStream(ctx context.Context, name string) error {

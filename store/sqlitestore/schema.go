@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file creates and migrates the tables. All missing migrations run in one write transaction, so of several
+// processes that start together, one applies them and the others find them done.
+
 //go:embed migrations/0001_log_and_groups.sql
 var migration1 string
 
@@ -118,7 +121,8 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 // readVersion returns the version of the schema, or 0 if there is none.
 func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version storekit.SchemaVersion, err error) {
 	var tables int
-	if _, err = from.queryRow(ctx, "count-tables", []any{&tables}, s.options.Prefix+"schema"); err != nil || tables == 0 {
+	_, err = from.queryRow(ctx, "count-tables", []any{&tables}, s.options.Prefix+"schema")
+	if err != nil || tables == 0 {
 		return version, err
 	}
 	_, err = from.queryRow(ctx, "schema-version", []any{&version.Latest, &version.Required})

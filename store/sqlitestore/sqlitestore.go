@@ -49,6 +49,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file has the Store and its options. A good order to read the package is streams.go for the keys of events,
+// writer.go and transaction.go for how changes are made, and then append.go and delivery.go. All SQL is in the folder
+// queries, with a name above each statement.
+
 // Options configures a [Store].
 type Options struct {
 	// Prefix begins the name of every table. Default: "rheo_".
@@ -114,7 +118,8 @@ func New(db *sql.DB, options *Options) *Store {
 	if db == nil {
 		err = fmt.Errorf("%w: the *sql.DB must not be nil", rheo.ErrInvalid)
 	}
-	texts, life := newStatements(o.Prefix), new(storekit.Lifetime)
+	texts := newStatements(o.Prefix)
+	life := new(storekit.Lifetime)
 	files := new(databaseFiles)
 	s := &sqliteStore{
 		options: o,

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// The statements are in the folder queries, each below a line such as "-- name: insert-events". This file loads them,
+// and puts the prefix into the names of tables: {events} becomes "rheo_events".
+
 //go:embed queries/groups.sql
 var groupQueries string
 

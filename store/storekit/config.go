@@ -10,13 +10,18 @@ import (
 	"github.com/rheo-go/rheo/internal/match"
 )
 
+// Programs call EnsureStream and EnsureGroup at each start, often with only a few fields set. This file decides what
+// the settings are afterwards, for all stores. For example, a group has MaxAttempts 5 and MaxPerKey 2, and the call has
+// only MaxAttempts 10. The result has MaxAttempts 10 and MaxPerKey 2.
+
 // MergeStreamConfig returns the configuration of a stream after EnsureStream. Existing is nil if the stream is new. Fields of wanted that are
 // zero keep their value, and all do if its Revision is not higher than the existing one. It returns [rheo.ErrConflict] if wanted has another
 // number of partitions, or an index that the stream lacks.
 func MergeStreamConfig(existing *rheo.StreamConfig, wanted rheo.StreamConfig) (rheo.StreamConfig, error) {
 	var merged rheo.StreamConfig
 	if existing == nil {
-		merged.Partitions, merged.IndexKeys = cmp.Or(wanted.Partitions, 1), wanted.IndexKeys
+		merged.Partitions = cmp.Or(wanted.Partitions, 1)
+		merged.IndexKeys = wanted.IndexKeys
 	} else {
 		merged = *existing
 		if err := keepSetting("Partitions", existing.Partitions, wanted.Partitions); err != nil {
@@ -105,7 +110,8 @@ func isOtherFilter(existing, wanted *rheo.Filter) bool {
 
 // WithOrdering returns the configuration of a group after SetOrdering.
 func WithOrdering(c rheo.GroupConfig, ordering rheo.Ordering) rheo.GroupConfig {
-	if c.Ordering = ordering; ordering != rheo.OrderingNone {
+	c.Ordering = ordering
+	if ordering != rheo.OrderingNone {
 		c.MaxPerKey = 0
 	}
 	return c

@@ -10,6 +10,19 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// This file translates between a fetch as Rheo asks for it and a claim as a ledger understands it. A store with its own
+// procedure does this:
+//
+//	f := NewFetch(request, group, now)
+//	for _, p := range f.Order(count) { // until f.Done()
+//		claimed := f.Apply(ledgerOf(p), logOf(p))
+//		// write the ledger, if claimed.Changed()
+//		f.Took(p, claimed)
+//		deliveries = f.Deliveries(deliveries, p, claimed.Spans, load)
+//	}
+//
+// Most stores leave that to package delivery.
+
 // Fetch is the plan of a fetch. Apply it to one partition after the other until it is Done.
 type Fetch struct {
 	request store.FetchRequest
@@ -28,9 +41,9 @@ func NewFetch(r store.FetchRequest, g Group, now time.Time) *Fetch {
 	return &Fetch{request: r, group: g, claim: newClaim(), now: now.Truncate(time.Microsecond), missing: r.Max}
 }
 
-// Order returns the partitions in the order in which to try them. Increase turn by one with every fetch of the group: each fetch
-// then starts at another partition, so a busy partition cannot starve the others.
-func (f *Fetch) Order(turn uint64) []int {
+// Order returns the partitions in the order in which to try them. Increase count by one with every fetch of the group:
+// each fetch then starts at another partition, so a busy partition cannot starve the others.
+func (f *Fetch) Order(count uint64) []int {
 	partitions := f.request.Partitions
 	if len(partitions) == 0 {
 		partitions = make([]int, f.group.Partitions)
@@ -41,7 +54,7 @@ func (f *Fetch) Order(turn uint64) []int {
 	if len(partitions) == 1 {
 		return partitions
 	}
-	start := int(turn % uint64(len(partitions)))
+	start := int(count % uint64(len(partitions)))
 	order := make([]int, 0, len(partitions))
 	return append(append(order, partitions[start:]...), partitions[:start]...)
 }
@@ -77,8 +90,8 @@ type PartitionLog struct {
 	Selection *ledger.Selection
 	// Keys has the keys of the events that the claim looks at, if the group needs them.
 	Keys *KeyMemory
-	// LateKeys is true if the store learns the keys of new events only after the claim, when it reads the events. It must then call
-	// [ReleaseBlocked].
+	// LateKeys is true if the store learns the keys of new events only after the claim, when it reads the events. It
+	// must then release each event for which [ledger.LateKeys.MayKeep] is false. Package delivery does that.
 	LateKeys bool
 	// Skim is how many more keys of new events to read than the fetch wants events; see [waiting.Memory.Skim].
 	Skim int64
@@ -158,13 +171,15 @@ func (f *Fetch) Deliveries(
 	deliveries := make([]rheo.Delivery, n)
 	ids, ends := f.leaseIDs(partition, spans, n)
 	expires := f.Expires().UTC()
-	i, start := 0, 0
+	i := 0
+	start := 0
 	for _, span := range spans {
 		for sequence := span.From; sequence <= span.To; sequence++ {
 			d := &deliveries[i]
 			load(sequence, &d.Event)
 			d.Group = f.request.Group
-			d.Attempt, d.LastError = span.Attempt, span.Reason
+			d.Attempt = span.Attempt
+			d.LastError = span.Reason
 			id := ids[start:ends[i]]
 			d.Lease = store.Lease{
 				ID: id, Receipt: id[claimDigits+1:], Partition: partition, Sequence: sequence, ExpiresAt: expires,

@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// A group with a filter gets only some events. The store compares new events with the filter before it locks the
+// ledger, and passes the result as a selection, such as "of 101..200, only 105 and 150..152". The claim leases these
+// four, and moves the cursor past the other 96 without a lease.
+
 // FilterOf returns the filter that counts for a fetch. Stored has the predicates of the filter that the store has for the group now. The
 // caller may know an older one, and would pass events that the group wants.
 func FilterOf(r store.FetchRequest, stored []store.Predicate) []store.Predicate {
@@ -52,7 +56,8 @@ func Select(where []store.Predicate, after, through int64, wanted int, events it
 		if e.Payload == nil || !Match(where, e) {
 			continue
 		}
-		if selected = append(selected, e.Sequence); len(selected) >= wanted {
+		selected = append(selected, e.Sequence)
+		if len(selected) >= wanted {
 			through = e.Sequence
 			break
 		}

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// Each function of this file is the counterpart of one that knows only a ledger, for a store that also keeps waiting
+// events in rows; see package waiting.
+
 // NeedsRows reports whether a store with waiting rows must call [Fetch.ApplyWithRows] in place of [Fetch.Apply].
 func (f *Fetch) NeedsRows(l *ledger.Ledger) bool {
 	return f.takesTurns() || waiting.IsNeeded(l, f.group.Ordered, f.group.NeedsKeys())
@@ -34,7 +37,8 @@ func RepairWithRows(
 	}
 	var done []store.Range
 	w, rest, readErr := waiting.Edit(ctx, l, source, LedgerRanges(ranges), func(part []ledger.Range) {
-		if done = storeRanges(part); action == store.Replay {
+		done = storeRanges(part)
+		if action == store.Replay {
 			l.Finish(part) // reopened, they are few runs, and stay in the ledger
 		} else {
 			repaired, err = Repair(l, action, done, last)
@@ -43,7 +47,8 @@ func RepairWithRows(
 	if readErr == nil && action == store.Replay {
 		repaired, err = Repair(l, action, done, last)
 	}
-	repaired.Waiting, repaired.Rest = w, storeRanges(rest)
+	repaired.Waiting = w
+	repaired.Rest = storeRanges(rest)
 	return repaired, cmp.Or(readErr, err)
 }
 
@@ -58,8 +63,10 @@ func storeRanges(ranges []ledger.Range) (converted []store.Range) {
 func PendingWithRows(
 	ctx context.Context, page []store.PendingEvent, r store.PendingRequest, partition int, l *ledger.Ledger, source waiting.Source, now time.Time,
 ) ([]store.PendingEvent, error) {
-	sum, room := l.Rows(), r.Limit-len(page)
-	if page = PendingEvents(page, r, partition, l, now); sum.Count == 0 || room == 0 || partition < r.AfterPartition {
+	sum := l.Rows()
+	room := r.Limit - len(page)
+	page = PendingEvents(page, r, partition, l, now)
+	if sum.Count == 0 || room == 0 || partition < r.AfterPartition {
 		return page, nil
 	}
 	from := sum.Floor

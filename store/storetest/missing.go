@@ -71,8 +71,8 @@ func deletedEventsAreMissed(s *subject) {
 				break
 			}
 			ids = append(ids, deliveredIDs(deliveries)...)
-			missed = missed + report.Missed
-			deleted = deleted + report.Deleted
+			missed += report.Missed
+			deleted += report.Deleted
 			s.ack(deliveries...)
 		}
 		equalList(s, "events of "+group, ids, []string{"0-2", "0-4", "0-6"})

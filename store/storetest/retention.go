@@ -92,8 +92,8 @@ func lateGroupCountsMissed(s *subject) {
 	var missed, skipped int64
 	for {
 		deliveries, report := s.fetchReport("g", store.FetchRequest{Max: 100})
-		missed = missed + report.Missed
-		skipped = skipped + report.Skipped
+		missed += report.Missed
+		skipped += report.Skipped
 		if len(deliveries) == 0 && report.Skipped == 0 {
 			break
 		}

@@ -36,7 +36,7 @@ func (f *fetch) claimFromLanes(ctx context.Context) (*Write, error) {
 	f.claimed.Missed += opened.Missed
 	f.claimed.Unselected += opened.Unselected
 	f.markServed()
-	f.putBack()
+	f.parkLoaded()
 	w, err := f.commit(ctx)
 	hasOtherLanes := f.hasClosed && len(f.claimed.Spans) == 0 && f.ledger.Rows().Due <= f.now // behind those that it has closed
 	if hasMore || hasOtherLanes {
@@ -97,12 +97,12 @@ func OpenLanes(ctx context.Context, l *ledger.Ledger, source Source, ids []int64
 	c := newChange(l, source, now)
 	var heads []Row
 	switch {
-	case c.sum.Count == 0:
+	case c.summary.Count == 0:
 		return nil, 0, 0, nil
 	case len(ids) > 0:
-		heads, err = source.Lanes(ctx, c.sum.Set, ids, 1)
+		heads, err = source.Lanes(ctx, c.summary.Set, ids, 1)
 	default:
-		heads, err = source.Heads(ctx, c.sum.Set, max(from, now+1), pageRows)
+		heads, err = source.Heads(ctx, c.summary.Set, max(from, now+1), pageRows)
 	}
 	if err != nil {
 		return nil, 0, 0, err

@@ -9,34 +9,53 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// Every operation on waiting rows has the same three steps, and a change carries their state:
+//
+//  1. Read the few rows that matter, and load their events into the ledger.
+//  2. Let the ledger do the work, such as a claim or a repair.
+//  3. Park what still waits. Then commit compares the lanes with the rows that were read, and returns the difference.
+//
+// For example, a fetch leases 101..105 from the row 101..900. The write removes that row and adds the row 106..900.
+//
+// A lane may have a million rows, so a change knows only its beginning. It must always know the head, because that row
+// carries the lane's turn. If it has used up the rows that it has read, findHeads reads more.
+
 // change moves events between a ledger and its rows. It works on the few rows that it has read, and finds the write at its end.
 type change struct {
 	ledger *ledger.Ledger
 	source Source
-	sum    ledger.Rows // as it is stored, until commit
-	now    int64       // 0 if the time does not matter
+	// summary is the ledger's summary of the rows as they are stored. Only commit brings it up to date.
+	summary ledger.Rows
+	// now is the time in microseconds. It is 0 for a repair, which serves no lane.
+	now int64
+	// stored has the rows that were read from the store, by their field To.
 	stored map[int64]Row
 	lanes  map[int64]*lane
-	heads  *heads // or nil
-	loaded []Row  // what is in the ledger now
+	// heads has the heads that are next in turn. It is nil if they were not read.
+	heads *heads
+	// loaded has the rows whose events are in the ledger now, ascending.
+	loaded []Row
 	// parksInFront puts events that are due at once before the others of their lane.
 	parksInFront bool
 }
 
 // lane has what a change knows of a lane.
 type lane struct {
-	rows     []Row // sorted by sortRows
+	rows []Row // sorted by sortRows
+	// oldHead is the head as it is stored. It is zero if the lane is new, or the head was not read.
 	oldHead  Row
 	depth    int // how many of the first rows were read
 	lastRead Row // the last of them
-	isWhole  bool
+	// isWhole is true if the lane has no rows that the change has not read.
+	isWhole bool
 
-	isChanged, isServed bool
-	closedUntil         int64 // see Turns.Closed
+	isChanged   bool  // its rows may differ from the stored ones
+	isServed    bool  // the claim has leased one of its events
+	closedUntil int64 // see Turns.Closed
 }
 
 func newChange(l *ledger.Ledger, source Source, now int64) *change {
-	return &change{ledger: l, source: source, sum: l.Rows(), now: now, stored: make(map[int64]Row), lanes: make(map[int64]*lane)}
+	return &change{ledger: l, source: source, summary: l.Rows(), now: now, stored: make(map[int64]Row), lanes: make(map[int64]*lane)}
 }
 
 func (l *lane) sortRows() { slices.SortFunc(l.rows, compareInLane) }
@@ -46,9 +65,15 @@ func (l *lane) knowsHead() bool {
 	return l.isWhole || l.depth > 0 && len(l.rows) > 0 && compareInLane(l.rows[0], l.lastRead) <= 0
 }
 
-// findTurn returns the turn of a lane that has rows. A lane that was served goes to the end of the queue, and others keep their place.
+// findTurn returns the time of the next turn of a lane that has rows. It is never before the head is due, and never 0,
+// because Turn 0 marks a row that is not a head.
+//
+//   - A lane that was served goes to the end of the queue.
+//   - A lane that already stands in the queue keeps its place.
+//   - Any other lane has its turn when its head is due.
 func (l *lane) findTurn(now int64) int64 {
-	due, old := l.rows[0].Due, &l.oldHead
+	due := l.rows[0].Due
+	old := &l.oldHead
 	switch {
 	case l.closedUntil > 0:
 		return max(due, l.closedUntil)
@@ -66,12 +91,13 @@ func (l *lane) findTurn(now int64) int64 {
 func (c *change) findLane(id int64) *lane {
 	l := c.lanes[id]
 	if l == nil {
-		l = &lane{isWhole: c.sum.Count == 0}
+		l = &lane{isWhole: c.summary.Count == 0}
 		c.lanes[id] = l
 	}
 	if l.depth == 0 && c.heads != nil {
 		if head, ok := c.heads.byLane[id]; ok {
-			l.depth, l.lastRead = 1, head
+			l.depth = 1
+			l.lastRead = head
 			c.addStored(l, head)
 			l.sortRows()
 		} else if c.heads.areAll() {
@@ -91,13 +117,14 @@ func (c *change) addStored(l *lane, r Row) {
 	if _, ok := c.stored[r.To]; ok {
 		return
 	}
-	c.stored[r.To], l.rows = r, append(l.rows, r)
+	c.stored[r.To] = r
+	l.rows = append(l.rows, r)
 	if r.Turn != 0 {
 		l.oldHead = r
 	}
 }
 
-// readLanes reads so many more rows of the lanes at least.
+// readLanes reads the beginning of each lane again, with at least so many more rows than before.
 func (c *change) readLanes(ctx context.Context, ids []int64, more int) error {
 	if len(ids) == 0 {
 		return nil
@@ -107,7 +134,7 @@ func (c *change) readLanes(ctx context.Context, ids []int64, more int) error {
 	for _, id := range ids {
 		depth = max(depth, c.lanes[id].depth+more)
 	}
-	rows, err := c.source.Lanes(ctx, c.sum.Set, ids, depth)
+	rows, err := c.source.Lanes(ctx, c.summary.Set, ids, depth)
 	if err != nil {
 		return err
 	}
@@ -121,13 +148,15 @@ func (c *change) readLanes(ctx context.Context, ids []int64, more int) error {
 	}
 	for _, id := range ids {
 		l := c.lanes[id]
-		l.depth, l.isWhole = depth, counts[id] < depth
+		l.depth = depth
+		l.isWhole = counts[id] < depth
 		l.sortRows()
 	}
 	return nil
 }
 
-// findHeads reads until it knows the first row of each lane that the change has met.
+// findHeads reads until it knows the first row of each lane that the change has met. Each round reads eight times as
+// many more rows as the one before, so a long lane needs few round trips.
 func (c *change) findHeads(ctx context.Context) error {
 	for more := 1; ; more *= 8 {
 		var ids []int64
@@ -147,7 +176,7 @@ func (c *change) findHeads(ctx context.Context) error {
 // findRank returns the place of a row in its lane. Events that are due at once queue up behind earlier due events.
 func (c *change) findRank(r *Row) int64 {
 	switch {
-	case c.sum.InOrder && r.Lane != 0:
+	case c.summary.InOrder && r.Lane != 0:
 		return 0
 	case r.Due > 0:
 		return r.Due
@@ -171,11 +200,13 @@ func (c *change) load(rows []Row) {
 
 // loadStored loads whole rows that were read by sequence.
 func (c *change) loadStored(rows []Row) {
-	taken, lanes := make(map[int64]bool, len(rows)), make(map[*lane]bool)
+	taken := make(map[int64]bool, len(rows))
+	lanes := make(map[*lane]bool)
 	for _, r := range rows {
 		l := c.findLane(r.Lane)
 		c.addStored(l, r)
-		taken[r.To], lanes[l] = true, true
+		taken[r.To] = true
+		lanes[l] = true
 	}
 	for l := range lanes {
 		l.rows = slices.DeleteFunc(l.rows, func(r Row) bool { return taken[r.To] })
@@ -187,17 +218,21 @@ func (c *change) loadStored(rows []Row) {
 func (c *change) parkRows(rows []Row) {
 	for _, r := range rows {
 		l := c.findLane(r.Lane)
-		l.rows, l.isChanged = append(l.rows, r), true
+		l.rows = append(l.rows, r)
+		l.isChanged = true
 	}
 	c.ledger.Finish(rangesOf(rows))
 }
 
-// putBack parks the loaded events that still wait.
-func (c *change) putBack() {
+// parkLoaded parks the loaded events that still wait.
+func (c *change) parkLoaded() {
 	var rows []Row
 	for i, run := range waitingIn(c.ledger, rangesOf(c.loaded)) {
 		r := c.loaded[i]
-		r.From, r.To, r.Attempt, r.Reason = run.From, run.To, run.Attempt, run.Reason
+		r.From = run.From
+		r.To = run.To
+		r.Attempt = run.Attempt
+		r.Reason = run.Reason
 		if r.Due != run.At {
 			r.Due = run.At
 			r.Rank = c.findRank(&r)
@@ -207,31 +242,35 @@ func (c *change) putBack() {
 	c.parkRows(rows)
 }
 
-// commit sums up the rows in the ledger. It returns nil if no row has changed.
+// commit brings the ledger's summary of the rows up to date, and returns what the store must write. It returns nil if
+// no row has changed.
 func (c *change) commit(ctx context.Context) (*Write, error) {
 	if err := c.findHeads(ctx); err != nil {
 		return nil, err
 	}
-	w, sum := c.findWrite(), c.sum
-	if due := c.findDue(); w != nil || due > c.now && sum.Due <= c.now {
-		sum.Due = due
+	w := c.findWrite()
+	summary := c.summary
+	if due := c.findDue(); w != nil || due > c.now && summary.Due <= c.now {
+		summary.Due = due
 	}
 	if w != nil {
 		floor, err := c.findFloor(ctx, w)
 		if err != nil {
 			return nil, err
 		}
-		if sum.Set == 0 {
-			sum.Set = randomID()
+		if summary.Set == 0 {
+			summary.Set = randomID()
 		}
-		w.Set, sum.Stamp, sum.Floor = sum.Set, randomID(), floor
-		addCounts(&sum, w.Remove, -1)
-		addCounts(&sum, w.Add, 1)
+		w.Set = summary.Set
+		summary.Stamp = randomID()
+		summary.Floor = floor
+		addCounts(&summary, w.Remove, -1)
+		addCounts(&summary, w.Add, 1)
 	}
-	if sum.Unranked != 0 {
-		sum.Due = 0
+	if summary.Unranked != 0 {
+		summary.Due = 0
 	}
-	c.ledger.SetRows(sum)
+	c.ledger.SetRows(summary)
 	return w, nil
 }
 
@@ -245,10 +284,12 @@ func (c *change) findWrite() *Write {
 		}
 		l.rows = joinRows(l.rows)
 		for i, r := range l.rows {
-			if r.Turn = 0; i == 0 {
+			r.Turn = 0
+			if i == 0 {
 				r.Turn = l.findTurn(c.now)
 			}
-			if r.ID = c.stored[r.To].ID; r == c.stored[r.To] {
+			r.ID = c.stored[r.To].ID
+			if r == c.stored[r.To] {
 				kept[r.To] = true
 			} else {
 				r.ID = randomID()
@@ -296,8 +337,8 @@ func (c *change) findDue() int64 {
 		} else if !c.heads.areAll() {
 			due = rows[len(rows)-1].Turn
 		}
-	} else if c.sum.Count > 0 {
-		due = c.sum.Due
+	} else if c.summary.Count > 0 {
+		due = c.summary.Due
 	}
 	for _, l := range c.lanes {
 		if l.isChanged && len(l.rows) > 0 {
@@ -307,9 +348,11 @@ func (c *change) findDue() int64 {
 	return due
 }
 
-// findFloor returns the lowest sequence that is in a row after the write.
+// findFloor returns the lowest sequence that is in a row after the write. It needs a read only if the write removes the
+// lowest row, and adds none in its place.
 func (c *change) findFloor(ctx context.Context, w *Write) (int64, error) {
-	floor, left := int64(math.MaxInt64), c.sum
+	floor := int64(math.MaxInt64)
+	left := c.summary
 	if len(w.Add) > 0 {
 		floor = w.Add[0].From
 	}
@@ -331,14 +374,15 @@ func (c *change) findFloor(ctx context.Context, w *Write) (int64, error) {
 	return min(floor, left.Floor), err // somebody else has changed the rows, so the write will fail
 }
 
-func addCounts(sum *ledger.Rows, rows []Row, sign int64) {
+// addCounts adds the events of the rows to the summary if sign is 1, and subtracts them if it is -1.
+func addCounts(summary *ledger.Rows, rows []Row, sign int64) {
 	for i := range rows {
 		r := &rows[i]
-		sum.Count += sign * r.len()
+		summary.Count += sign * r.len()
 		if r.Attempt > 0 {
-			sum.Failed += sign * r.len()
+			summary.Failed += sign * r.len()
 		} else if r.Due != 0 {
-			sum.PutOff += sign * r.len()
+			summary.PutOff += sign * r.len()
 		}
 	}
 }

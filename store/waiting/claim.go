@@ -8,6 +8,16 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// This file is the fetch of a ledger that has waiting rows, or should get some. It wraps the ledger's own claim:
+//
+//  1. Park the delayed events that are in the ledger, so that they queue up with those in rows.
+//  2. Load events of the lanes whose turn it is (turns.go).
+//  3. Claim on the ledger.
+//  4. Park the loaded events that were not leased, and the events that wait behind their key if they are many.
+//
+// A healthy group never comes here: IsNeeded is false until more than 64 events wait for a time, or more than 1,000
+// behind their keys.
+
 const (
 	// fewBlocked events may wait behind their keys in a ledger, and fewBlockedWithRows if it has rows. A busy group always has some, for a moment.
 	fewBlocked, fewBlockedWithRows = 1000, 16
@@ -36,6 +46,7 @@ func IsNeeded(l *ledger.Ledger, isOrdered, hasKeys bool) bool {
 	return delayed > ledger.FewDelayed || hasKeys && others > fewBlocked
 }
 
+// countWaiting counts the events of the ledger that could be parked: those that wait for a time, and the others.
 func countWaiting(l *ledger.Ledger) (delayed, others int64) {
 	for run := range l.All() {
 		if mayPark(&run) && run.At != 0 {
@@ -50,14 +61,16 @@ func countWaiting(l *ledger.Ledger) (delayed, others int64) {
 // Claim is [ledger.Ledger.Claim] for a ledger that may have rows. The write is nil if no row has changed. After an error, the ledger is of no use.
 func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage) (claimed ledger.Claimed, w *Write, err error) {
 	f := &fetch{change: newChange(l, s.Source, claim.Now), claim: claim, storage: s}
-	before, inOrder := f.sum, claim.Keys != nil && claim.Keys.Limit == 0
-	if !claim.Ordered && f.sum.InOrder != inOrder {
-		f.sum.InOrder, f.sum.Unranked = inOrder, f.sum.Floor
+	before := f.summary
+	inOrder := claim.Keys != nil && claim.Keys.Limit == 0
+	if !claim.Ordered && f.summary.InOrder != inOrder {
+		f.summary.InOrder = inOrder
+		f.summary.Unranked = f.summary.Floor
 	}
 	switch {
 	case claim.Ordered:
 		w, err = f.claimInOrder(ctx)
-	case f.sum.Unranked != 0:
+	case f.summary.Unranked != 0:
 		w, err = f.rankPage(ctx)
 	case s.Turns != nil:
 		w, err = f.claimFromLanes(ctx)
@@ -75,8 +88,8 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 		return w, nil
 	}
 	f := &fetch{change: newChange(l, s.Source, now), storage: s}
-	if f.sum.Count == 0 {
-		f.sum.InOrder = inOrder
+	if f.summary.Count == 0 {
+		f.summary.InOrder = inOrder
 	}
 	if err := f.parkRuns(ctx, firstWaiting(l, func(*ledger.Run) bool { return true })); err != nil {
 		return nil, err
@@ -90,13 +103,14 @@ func firstWaiting(l *ledger.Ledger, isSelected func(*ledger.Run) bool) (runs []l
 	for run := range l.All() {
 		if mayPark(&run) && isSelected(&run) && left > 0 {
 			run.To = min(run.To, run.From+left-1)
-			runs, left = append(runs, run), left-(run.To-run.From+1)
+			runs = append(runs, run)
+			left -= run.To - run.From + 1
 		}
 	}
 	return runs
 }
 
-// fetch is a claim under way.
+// fetch is the working state of one call of [Claim].
 type fetch struct {
 	*change
 	claim   ledger.Claim
@@ -108,30 +122,33 @@ type fetch struct {
 	hasClosed             bool // it has put off the turn of a lane
 }
 
-// claimInOrder is for a group that has had another ordering before. It loads the rows by sequence, and parks nothing.
+// claimInOrder is for a group with OrderingPartition, which has rows only if it had another ordering before. It loads
+// the rows by sequence, and parks nothing.
 func (f *fetch) claimInOrder(ctx context.Context) (w *Write, err error) {
-	if f.sum.Count > 0 && f.ledger.Count(f.now).InFlight == 0 && f.ledger.Held() <= f.now {
+	if f.summary.Count > 0 && f.ledger.Count(f.now).InFlight == 0 && f.ledger.Held() <= f.now {
 		below := int64(0)
-		for _, run := range waitingIn(f.ledger, []ledger.Range{{From: 1, To: f.sum.Floor}}) {
+		for _, run := range waitingIn(f.ledger, []ledger.Range{{From: 1, To: f.summary.Floor}}) {
 			below += run.To - run.From + 1
 		}
 		if wanted := int64(f.claim.Max) - below; wanted > 0 {
-			rows, err := f.source.Rows(ctx, f.sum.Set, f.sum.Floor, int(wanted))
+			rows, err := f.source.Rows(ctx, f.summary.Set, f.summary.Floor, int(wanted))
 			if err != nil {
 				return nil, err
 			}
 			f.loadStored(rows)
 		}
 	}
-	if w, err = f.commit(ctx); err == nil {
+	w, err = f.commit(ctx)
+	if err == nil {
 		f.claimed = f.ledger.Claim(f.claim)
 	}
 	return w, err
 }
 
-// rankPage ranks some rows by a new ordering. Until all are, no event is leased.
+// rankPage sorts the next page of rows again, after the ordering of the group has changed: with OrderingKey a lane is
+// sorted by sequence, and otherwise by due time. Until all rows are done, no event is leased.
 func (f *fetch) rankPage(ctx context.Context) (*Write, error) {
-	rows, err := f.source.Rows(ctx, f.sum.Set, f.sum.Unranked, pageRows)
+	rows, err := f.source.Rows(ctx, f.summary.Set, f.summary.Unranked, pageRows)
 	if err != nil {
 		return nil, err
 	}
@@ -140,14 +157,16 @@ func (f *fetch) rankPage(ctx context.Context) (*Write, error) {
 		rows[i].Rank = f.findRank(&rows[i])
 	}
 	f.parkRows(rows)
-	f.sum.Due, f.sum.Unranked, f.claimed.Moved = 0, 0, max(int64(len(rows)), 1)
+	f.summary.Due = 0
+	f.summary.Unranked = 0
+	f.claimed.Moved = max(int64(len(rows)), 1)
 	if len(rows) == pageRows {
-		f.sum.Unranked = rows[pageRows-1].To + 1
+		f.summary.Unranked = rows[pageRows-1].To + 1
 	}
 	return f.commit(ctx)
 }
 
-// claimInTurns parks the delayed events first, so that they queue up with the others.
+// claimInTurns is the usual claim, with the four steps that the top of this file lists.
 func (f *fetch) claimInTurns(ctx context.Context) (*Write, error) {
 	if !f.claim.Alone {
 		if err := f.parkDelayed(ctx); err != nil {
@@ -165,7 +184,7 @@ func (f *fetch) claimInTurns(ctx context.Context) (*Write, error) {
 	f.claimed = f.ledger.Claim(f.claim)
 	f.claimed.KeyWaits = f.claimed.KeyWaits || f.keyWaits
 	f.markServed()
-	f.putBack()
+	f.parkLoaded()
 	if blocked := slices.Concat(f.claimed.Blocked, f.claimed.Behind); !f.claim.Alone && (len(blocked) > 0 || f.ledger.Cursor() > cursor) {
 		if err := f.parkBlocked(ctx, blocked); err != nil {
 			return nil, err
@@ -177,20 +196,24 @@ func (f *fetch) claimInTurns(ctx context.Context) (*Write, error) {
 	return f.commit(ctx)
 }
 
+// parkDelayed parks the events that wait for a time, unless they are few and there are no rows yet.
 func (f *fetch) parkDelayed(ctx context.Context) error {
-	if delayed, _ := countWaiting(f.ledger); f.sum.Count == 0 && delayed <= ledger.FewDelayed {
+	if delayed, _ := countWaiting(f.ledger); f.summary.Count == 0 && delayed <= ledger.FewDelayed {
 		return nil
 	}
 	return f.parkRuns(ctx, firstWaiting(f.ledger, func(run *ledger.Run) bool { return run.At != 0 }))
 }
 
+// parkBlocked parks the events that wait behind their keys, if they are many or if one of them waits behind a row. It
+// then asks the next fetch to look at four times as many new events, so that it soon gets past a flood of one key.
 func (f *fetch) parkBlocked(ctx context.Context, blocked []ledger.Range) error {
 	var runs []ledger.Run
 	n := int64(0)
 	for _, run := range waitingIn(f.ledger, blocked) {
-		runs, n = append(runs, run), n+run.To-run.From+1
+		runs = append(runs, run)
+		n = n + run.To - run.From + 1
 	}
-	if hasRows := f.sum.Count+f.moved > 0; n > fewBlocked || hasRows && n > fewBlockedWithRows || f.isBehindRow {
+	if hasRows := f.summary.Count+f.moved > 0; n > fewBlocked || hasRows && n > fewBlockedWithRows || f.isBehindRow {
 		f.storage.Memory.skim.Store(min(4*n, maxSkimmed))
 		return f.parkRuns(ctx, runs)
 	}
@@ -222,7 +245,8 @@ func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run) error {
 	for _, run := range runs {
 		for sequence := run.From; sequence <= run.To; sequence++ {
 			r := Row{From: sequence, To: sequence, Lane: laneOf(keys[sequence]), Due: run.At, Attempt: run.Attempt, Reason: run.Reason}
-			if r.Rank = f.findRank(&r); sequence > run.From && rows[len(rows)-1].Lane == r.Lane {
+			r.Rank = f.findRank(&r)
+			if sequence > run.From && rows[len(rows)-1].Lane == r.Lane {
 				rows[len(rows)-1].To = sequence
 			} else {
 				rows = append(rows, r)
@@ -234,7 +258,7 @@ func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run) error {
 	return nil
 }
 
-// laneOf relies on keys of 63 bits.
+// laneOf returns the lane of a key. The hash of a key has 63 bits, so a lane is never negative.
 func laneOf(key uint64) int64 { return int64(key) }
 
 // markServed notes the lanes of which the claim has leased an event.
@@ -252,7 +276,9 @@ func (f *fetch) completeKeys(ctx context.Context) error {
 	if f.claim.Keys == nil {
 		return nil
 	}
-	keys, known, loaded := *f.claim.Keys, f.claim.Keys.Of, rangesOf(f.loaded)
+	keys := *f.claim.Keys
+	known := f.claim.Keys.Of
+	loaded := rangesOf(f.loaded)
 	f.claim.Keys = &keys
 	keys.Of = func(sequence int64) (uint64, bool) {
 		if rest := rangesFrom(loaded, sequence); len(rest) > 0 && rest[0].From <= sequence {
@@ -260,7 +286,7 @@ func (f *fetch) completeKeys(ctx context.Context) error {
 		}
 		return known(sequence)
 	}
-	if !f.sum.InOrder {
+	if !f.summary.InOrder {
 		return nil
 	}
 	keys.Waits = func(sequence int64, key uint64) bool {
@@ -272,15 +298,16 @@ func (f *fetch) completeKeys(ctx context.Context) error {
 		f.isBehindRow = f.isBehindRow || waits
 		return waits
 	}
-	if f.sum.Count > 0 && (f.heads == nil || !f.heads.areAll()) {
+	if f.summary.Count > 0 && (f.heads == nil || !f.heads.areAll()) {
 		keys.Late = false
-		f.meetKeys(known)
+		f.addLanesOfCandidates(known)
 	}
 	return f.findHeads(ctx)
 }
 
-// meetKeys adds the lanes of the events that the claim may lease.
-func (f *fetch) meetKeys(keyOf func(int64) (uint64, bool)) {
+// addLanesOfCandidates adds a lane for each event that the claim may lease. Then findHeads can read all their heads in one round
+// trip, and the claim knows which events wait behind a row.
+func (f *fetch) addLanesOfCandidates(keyOf func(int64) (uint64, bool)) {
 	meet := func(from, to int64) {
 		for sequence := from; sequence <= to; sequence++ {
 			key, ok := keyOf(sequence)

@@ -25,7 +25,7 @@ func Edit(
 		return nil, nil, err
 	}
 	edit(part)
-	c.putBack()
+	c.parkLoaded()
 	w, err = c.commit(ctx)
 	return w, rest, err
 }
@@ -42,7 +42,7 @@ func Finish(ctx context.Context, l *ledger.Ledger, source Source, ranges []ledge
 		}
 	}
 	changed = l.Finish(ranges)
-	c.putBack()
+	c.parkLoaded()
 	w, err = c.commit(ctx)
 	return w, changed, err
 }
@@ -55,8 +55,8 @@ func (c *change) loadPage(ctx context.Context, ranges []ledger.Range) (part, res
 // loadPageOf reads one page of rows from the beginning of the ranges, and loads the selected ones. Part has the
 // sequences that the page covers, and rest the others.
 func (c *change) loadPageOf(ctx context.Context, ranges []ledger.Range, isSelected func(*Row) bool) (part, rest []ledger.Range, err error) {
-	ahead := rangesFrom(ranges, c.sum.Floor)
-	if c.sum.Count == 0 || len(ahead) == 0 {
+	ahead := rangesFrom(ranges, c.summary.Floor)
+	if c.summary.Count == 0 || len(ahead) == 0 {
 		return ranges, nil, nil
 	}
 	// One range of n events has at most n rows, so a small repair needs no full page.
@@ -69,7 +69,7 @@ func (c *change) loadPageOf(ctx context.Context, ranges []ledger.Range, isSelect
 	if len(ahead) > 1 {
 		limit = min(16*limit, pageRows)
 	}
-	rows, err := c.source.Rows(ctx, c.sum.Set, max(ahead[0].From, c.sum.Floor), int(limit))
+	rows, err := c.source.Rows(ctx, c.summary.Set, max(ahead[0].From, c.summary.Floor), int(limit))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -101,10 +101,10 @@ func splitRanges(ranges []ledger.Range, last int64) (part, rest []ledger.Range) 
 // afterwards that the ledger has the same [ledger.Rows].Stamp.
 func OpenIn(ctx context.Context, l *ledger.Ledger, source Source, first, last int64) ([]int64, error) {
 	open := slices.Collect(l.OpenIn(first, last))
-	sum := l.Rows()
-	for from := max(first, sum.Floor); sum.Count > 0 && from <= last; {
+	summary := l.Rows()
+	for from := max(first, summary.Floor); summary.Count > 0 && from <= last; {
 		limit := int(min(last-from, pageRows-1) + 1)
-		rows, err := source.Rows(ctx, sum.Set, from, limit)
+		rows, err := source.Rows(ctx, summary.Set, from, limit)
 		if err != nil {
 			return nil, err
 		}

@@ -37,7 +37,7 @@ func EditLanes(
 		}
 	}
 	edit(part)
-	c.putBack()
+	c.parkLoaded()
 	w, err = c.commit(ctx)
 	return w, rest, err
 }
@@ -45,11 +45,11 @@ func EditLanes(
 // loadShortLanes loads all rows of the lanes. If a lane has too many for one step, it loads nothing and returns false.
 func (c *change) loadShortLanes(ctx context.Context, lanes []int64) (isLoaded bool, err error) {
 	const leastDepth = 8
-	if c.sum.Count == 0 || len(lanes) == 0 {
+	if c.summary.Count == 0 || len(lanes) == 0 {
 		return true, nil
 	}
 	depth := max(pageRows/len(lanes), leastDepth)
-	rows, err := c.source.Lanes(ctx, c.sum.Set, lanes, depth)
+	rows, err := c.source.Lanes(ctx, c.summary.Set, lanes, depth)
 	if err != nil {
 		return false, err
 	}

@@ -41,21 +41,21 @@ func (m *Memory) Skim(l *ledger.Ledger) int64 {
 // AllowsLateKeys reports whether a fetch may lease new events before it knows their keys; see [ledger.Keys].
 func (m *Memory) AllowsLateKeys(l *ledger.Ledger) bool {
 	h := m.heads.Load()
-	sum := l.Rows()
-	return m.Skim(l) == 0 && (!sum.InOrder || h != nil && h.areAll())
+	summary := l.Rows()
+	return m.Skim(l) == 0 && (!summary.InOrder || h != nil && h.areAll())
 }
 
 // readHeads returns at least so many heads, if there are so many.
-func (m *Memory) readHeads(ctx context.Context, source Source, sum ledger.Rows, n int) (*heads, error) {
+func (m *Memory) readHeads(ctx context.Context, source Source, summary ledger.Rows, n int) (*heads, error) {
 	const spare = 32 // so that the next fetch may want a few more
-	if h := m.heads.Load(); h != nil && h.stamp == sum.Stamp && (h.limit >= n || h.areAll()) {
+	if h := m.heads.Load(); h != nil && h.stamp == summary.Stamp && (h.limit >= n || h.areAll()) {
 		return h, nil
 	}
-	rows, err := source.Heads(ctx, sum.Set, max(sum.Due, 1), n+spare)
+	rows, err := source.Heads(ctx, summary.Set, max(summary.Due, 1), n+spare)
 	if err != nil {
 		return nil, err
 	}
-	h := &heads{stamp: sum.Stamp, limit: n + spare, rows: rows, byLane: make(map[int64]Row, len(rows))}
+	h := &heads{stamp: summary.Stamp, limit: n + spare, rows: rows, byLane: make(map[int64]Row, len(rows))}
 	for _, r := range rows {
 		h.byLane[r.Lane] = r
 	}

@@ -8,7 +8,14 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// busyKey has what the ledger has of a key.
+// This file decides which waiting events a fetch loads. The lanes whose turn has come share its places equally, so a
+// key with 100,000 due events gets no more than a key with ten.
+//
+// For example, 30 places go to three lanes with 500, 500 and 4 due events. The first round gives each lane 10 places.
+// The third lane leaves 6, so a second round gives 3 more to each of the others.
+
+// busyKey describes the events of one key that are in the ledger itself. They can keep the key's lane from being
+// served.
 type busyKey struct {
 	inFlight int64
 	first    int64 // its first event that is not in flight, or 0
@@ -23,13 +30,13 @@ type share struct {
 // loadDue loads events of the lanes that have their turn. New events keep half of the claim, if there are so many.
 func (f *fetch) loadDue(ctx context.Context) (err error) {
 	places := int64(f.claim.Max) - f.ledger.NewShare(&f.claim)
-	isDue := f.sum.Count > 0 && f.sum.Due <= f.now
+	isDue := f.summary.Count > 0 && f.summary.Due <= f.now
 	var busy map[int64]busyKey
 	if isDue || len(f.lanes) > 0 {
 		busy = f.findBusyKeys()
 	}
-	if isDue || f.sum.Count > 0 && f.sum.InOrder { // if these are all heads, the order needs no other read
-		if f.heads, err = f.storage.Memory.readHeads(ctx, f.source, f.sum, int(places)+len(busy)+len(f.lanes)+f.countClosable()+1); err != nil {
+	if isDue || f.summary.Count > 0 && f.summary.InOrder { // if these are all heads, the order needs no other read
+		if f.heads, err = f.storage.Memory.readHeads(ctx, f.source, f.summary, int(places)+len(busy)+len(f.lanes)+f.countClosable()+1); err != nil {
 			return err
 		}
 	}
@@ -50,6 +57,7 @@ func (f *fetch) loadDue(ctx context.Context) (err error) {
 	return f.loadShares(ctx, shares, places)
 }
 
+// findBusyKeys returns what the ledger has of each key, by lane. It returns nil if the group has no limit for keys.
 func (f *fetch) findBusyKeys() map[int64]busyKey {
 	if f.claim.Keys == nil {
 		return nil
@@ -57,7 +65,7 @@ func (f *fetch) findBusyKeys() map[int64]busyKey {
 	busy := make(map[int64]busyKey)
 	for run := range f.ledger.All() {
 		isInFlight := run.State == ledger.Leased && run.At > f.now
-		for sequence := run.From; sequence <= run.To && (isInFlight || f.sum.InOrder); sequence++ {
+		for sequence := run.From; sequence <= run.To && (isInFlight || f.summary.InOrder); sequence++ {
 			key, ok := f.claim.Keys.Of(sequence)
 			if !ok {
 				break // the claim stops here, too
@@ -91,11 +99,12 @@ func (f *fetch) dueHeads() (due []Row) {
 	return due
 }
 
-// findRoom returns how many events of a lane the claim could lease.
+// findRoom returns how many events of a lane the claim could lease: what is left of MaxPerKey, none if an earlier event
+// of an ordered key is in the way, and otherwise any number.
 func (f *fetch) findRoom(head *Row, b busyKey) int64 {
 	switch {
 	case f.claim.Keys == nil || head.Lane == 0:
-	case !f.sum.InOrder:
+	case !f.summary.InOrder:
 		return max(int64(f.claim.Keys.Limit)-b.inFlight, 0)
 	case b.inFlight > 0 || b.first != 0 && b.first < head.From:
 		return 0
@@ -125,7 +134,10 @@ func (f *fetch) loadShares(ctx context.Context, shares []share, places int64) er
 			left := min(each, s.room)
 			for left > 0 && s.knowsHead() && s.isDue(f.now) {
 				r := s.takeFirst(left)
-				rows, left, s.room, places = append(rows, r), left-r.len(), s.room-r.len(), places-r.len()
+				rows = append(rows, r)
+				left -= r.len()
+				s.room -= r.len()
+				places -= r.len()
 			}
 		}
 		shares = slices.DeleteFunc(shares, func(s share) bool { return s.room == 0 || s.knowsHead() && !s.isDue(f.now) })

@@ -344,7 +344,7 @@ func (ap *appender) appendRecords(ctx context.Context, in *input, next func() (r
 }
 
 func (ap *appender) countBatch(b *lineBatch) {
-	ap.read = ap.read + int64(len(b.events))
+	ap.read += int64(len(b.events))
 	ap.last = b.last
 	for i := range b.events {
 		if ap.paths.key != nil && b.events[i].Key == "" {
@@ -390,7 +390,7 @@ func (ap *appender) collectBatch(ctx context.Context, results <-chan readResult)
 			}
 			b.events = append(b.events, e)
 			b.last = r.Place
-			size = size + len(r.JSON)
+			size += len(r.JSON)
 		case <-due:
 			return b
 		case <-ctx.Done():

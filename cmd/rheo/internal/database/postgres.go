@@ -26,12 +26,16 @@ type postgres struct {
 func Postgres(ctx context.Context, config *pgxpool.Config, options *pgstore.Options, wrap WrapConn) (_ Database, err error) {
 	p := &postgres{options: *options}
 	admin := config.Copy()
-	admin.MinConns, admin.MinIdleConns, admin.MaxConns = 0, 0, 2
+	admin.MinConns = 0
+	admin.MinIdleConns = 0
+	admin.MaxConns = 2
 	admin.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
 	if p.admin, err = pgxpool.NewWithConfig(ctx, admin); err != nil {
 		return nil, err
 	}
-	config.MinConns, config.MinIdleConns, config.MaxConns = 0, 0, maxConnections
+	config.MinConns = 0
+	config.MinIdleConns = 0
+	config.MaxConns = maxConnections
 	config.ConnConfig.DialFunc = wrap.wrapDialer(config.ConnConfig.DialFunc)
 	if p.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		p.admin.Close()
@@ -155,7 +159,8 @@ func (p *postgres) listTables() (tables []string) {
 func (p *postgres) listNeededIndexes() (needed []neededIndex) {
 	for _, i := range postgresIndexes {
 		i.Table = p.addPrefix(i.Table).Sanitize()
-		name, kind := p.addPrefix(i.name), "INDEX"
+		name := p.addPrefix(i.name)
+		kind := "INDEX"
 		if i.Unique {
 			kind = "UNIQUE INDEX"
 		}
@@ -200,7 +205,8 @@ func (p *postgres) Sandbox(name SandboxName) Sandbox {
 		},
 		Open: func(clock Clock) rheo.Store {
 			options := p.options
-			options.Prefix, options.Clock = schema+".rheo_", clock
+			options.Prefix = schema + ".rheo_"
+			options.Clock = clock
 			return pgstore.New(p.pool, &options)
 		},
 	}
