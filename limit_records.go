@@ -18,6 +18,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// All processes of a group share its rates, so the state of each key is a record in the store. This file reads and
+// writes these records. There is no lock: a write names the version that was read, and fails if another process has
+// written since. The caller then reads and decides again.
+
 // limitRecords reads and writes the states of package rates in the store: one record for each key that has one.
 type limitRecords struct {
 	client *Client

@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A handler returns Throttle when a service says "come back in a minute". From then on, no event of that key may begin,
+// in any process. The settler writes the time into the key's record, where the other processes find it. This process
+// may have further events of the key that have passed the check already, so it also remembers the throttle itself.
+
 // throttles remembers the keys that the handlers of this run have just throttled. The events that wait here for a handler were checked before,
 // so only this keeps them from beginning.
 type throttles struct {

@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// This file times one subject: callers append prepared batches while consumers take the events, until all are done or
+// the time is up. Every subject runs in this same code, so that their figures can be compared.
+
 // Workload configures one measurement. It ends when all events are done or the time is up. The rate counts the events that
 // are done by then.
 type Workload struct {

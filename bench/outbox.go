@@ -17,6 +17,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This benchmark does what a service does: each transaction inserts an order and publishes one event, while a consumer
+// handles the events. It measures orders a second, and the time from a commit to its handler. outbox_postgres.go and
+// outbox_sql.go have the subjects.
+
 // OutboxSubject is a way to commit an order together with an event, and to handle the event afterwards.
 type OutboxSubject struct {
 	Database, Name string

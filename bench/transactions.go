@@ -16,6 +16,9 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
+// This benchmark measures handlers that write to the database and finish their event in the same transaction. Such a
+// transaction stays open while the handler works, so the figure shows whether handlers hold each other up.
+
 // TxWorkload says what handlers do: each works for some time and changes a row, in the transaction that finishes its event.
 type TxWorkload struct {
 	Work     time.Duration

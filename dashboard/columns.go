@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/internal/jsonscan"
 )
 
+// A list of events shows the beginning of each payload, which often lacks what a person looks for. So people can choose
+// fields as columns, such as "customer.name, total". This file reads that choice, and fills the cells.
+
 // maxColumns is how many fields the list of events can show.
 const maxColumns = 6
 

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// The picture of a partition marks each event in flight with its consumer, and has room for one letter. This file gives
+// the consumers of a group the letters A, B, C and so on, and keeps them the same from one update to the next.
+
 // consumerLetters gives each consumer of a group a letter, because the names of processes are too long for the pictures.
 type consumerLetters struct {
 	mu      sync.Mutex

@@ -6,6 +6,10 @@ import (
 	"net/url"
 )
 
+// The page of dead letters answers "why do events fail?". It shows one entry for each reason, and not one for each
+// event, because thousands of dead letters usually have two or three causes. letters.go has the page that lists them
+// one by one.
+
 // deadLettersPage has the events that groups have given up on, by reason.
 type deadLettersPage struct {
 	Title, Text string

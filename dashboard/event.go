@@ -15,6 +15,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Several pages show one event in detail: its payload and metadata, what each group has done with it, and which events
+// have caused it or follow from it. This file collects that. Each part has a limit, because a payload can be huge and a
+// stream endless.
+
 // eventView shows one event in detail. It is a part of several pages.
 type eventView struct {
 	rheo.Event

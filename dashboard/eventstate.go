@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// No call of a store says what a group has done with one event. This file concludes it from what a store does say: how
+// far the group is, which events are pending, and which are dead letters.
+
 // eventState is what has become of an event in a group.
 type eventState struct {
 	groupID

@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
+// This file reads the events that a group could not handle: its dead letters, and the pending events that wait for a
+// retry. Both become values of the type failure, so that the pages can sort them by reason in the same way; see
+// reasons.go.
+
 const (
 	// maxFailures is how many pending events of a group the pages read.
 	maxFailures = 10_000

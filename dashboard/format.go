@@ -8,6 +8,9 @@ import (
 	"unicode"
 )
 
+// This file turns numbers, times and texts into what people read on the pages, such as "1,204 events". Texts from
+// events pass formatLine or showControls, because a stranger may have chosen them.
+
 // formatNumber returns n with a comma before each three digits.
 func formatNumber[N int | int64](n N) string {
 	s := strconv.FormatInt(int64(n), 10)

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A store knows only how far a group is now. For rates and charts, the dashboard keeps samples of the last hour in
+// memory. If a group had finished 1,200 events a minute ago and 1,800 now, it handles 10 a second.
+
 const (
 	sampleInterval = time.Minute
 	// minSpan is the time over which the number of events a second is measured, at least.

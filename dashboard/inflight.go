@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A handler that hangs makes no error, so no other part of the pages would show it. This file lists the events that
+// have been in flight for the longest time, and has the action that stops the work on one.
+
 const giveUpInFlight = "give-up-in-flight"
 
 var giveUpInFlightAction = action{

@@ -4,6 +4,9 @@ import (
 	"strings"
 )
 
+// This file formats payloads for the pages. It works on the text, and stops at a limit, so that the cost of showing a
+// payload does not depend on its size.
+
 // formatJSON returns valid JSON with one field in a line, but only the first limit bytes or a few more. Json.Indent would format all of it,
 // and make a payload of brackets a thousand times longer.
 func formatJSON(document []byte, limit int) (text string, complete bool) {

@@ -10,6 +10,13 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file draws a partition as a strip, from the frontier to the last event. Neighbors in the same state are one run:
+//
+//	| done | retry | 40 done | A | B | 5,000 new |
+//	       ^ the frontier: event 101 keeps failing; consumers A and B have events in flight
+//
+// The pages read no ledger for this. The runs follow from the group's pending events.
+
 // strip is the picture of a partition: what a group has done, and what not. Everything before the frontier is done.
 type strip struct {
 	rheo.PartitionInfo

@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// An open page stays up to date without a reload. Once a second the server renders it again, and sends it if it differs
+// from the last version. So all logic is in Go, and the script only puts the new HTML in place.
+
 const (
 	updateInterval = time.Second
 	// quietInterval is how long an update may be missing before the browser gets a sign that the connection works. Proxies end silent ones.

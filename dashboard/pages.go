@@ -20,6 +20,10 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
+// Each page has a template and a function that loads its data. This file lists the pages, and does what they all need:
+// it makes the view for a request, calls the function, and renders the result or the error. To add a page, add
+// NAME.html and an entry to pages.
+
 // page is a page that people can look at. The template NAME.html has its text.
 type page struct {
 	name   string

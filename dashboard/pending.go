@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The store lists the pending events of a group, but does not say why each one waits. This file finds that out. For
+// example, if event 7 with the key "ann" has failed, and the group keeps the order of keys, it marks the later events
+// of "ann" as held up by event 7.
+
 // pendingEvent is an event that a group has begun and not finished, without its payload.
 type pendingEvent struct {
 	rheo.PendingEvent

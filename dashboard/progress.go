@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Almost every page needs to know how far the groups are. This file reads that for all streams at once, and the pages
+// share the result; see reads.go.
+
 // progress says how far all groups are.
 type progress struct {
 	At      time.Time // when the store said so

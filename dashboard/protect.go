@@ -10,6 +10,10 @@ import (
 	"strings"
 )
 
+// The pages show payloads and keys that strangers have written, to people who may change things. This file has the two
+// defenses that apply to every request: headers that forbid foreign scripts, and a check that the request has not come
+// from another website.
+
 // setSecurityHeaders makes the browser ignore everything in a page that is not from this package, if a payload ever got there as HTML.
 func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; "+

@@ -6,10 +6,13 @@ import (
 	"time"
 )
 
+// Ten people who watch a page must not put ten times the load on the store, least of all during an outage. So each read
+// has a key, and pages share its result while it is fresh. A read that took 300ms is fresh for 2.7s.
+
 const (
-	readTimeout = 10 * time.Second
-	minPause    = time.Second // between two equal reads
-	unusedAfter = 2 * sampleInterval
+	readTimeout  = 10 * time.Second
+	minFreshTime = time.Second // between two equal reads
+	unusedAfter  = 2 * sampleInterval
 )
 
 // reads lets all open pages share what one of them has read from the store.
@@ -20,11 +23,11 @@ type reads struct {
 
 // read is one read of the store, under way or done.
 type read struct {
-	done  chan struct{} // closed when the other fields are set
-	ended time.Time
-	pause time.Duration // for which the value is fresh
-	value any
-	err   error
+	done     chan struct{} // closed when the other fields are set
+	ended    time.Time
+	freshFor time.Duration // for which the value is fresh
+	value    any
+	err      error
 }
 
 func (r *read) isDone() bool {
@@ -58,7 +61,7 @@ func (rs *reads) begin(key string) (r, before *read) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	before = rs.byKey[key]
-	if before != nil && (!before.isDone() || time.Since(before.ended) < before.pause) {
+	if before != nil && (!before.isDone() || time.Since(before.ended) < before.freshFor) {
 		return before, nil
 	}
 	if before == nil {
@@ -87,9 +90,9 @@ func loadInto[T any](ctx context.Context, d *Dashboard, r *read, before any, loa
 	valueBefore, _ := before.(T)
 	r.value, r.err = load(ctx, valueBefore)
 	r.ended = time.Now()
-	r.pause = max(minPause, 9*r.ended.Sub(began))
+	r.freshFor = max(minFreshTime, 9*r.ended.Sub(began))
 	if r.err != nil { // the store may soon answer again
-		r.pause = max(minPause, r.ended.Sub(began))
+		r.freshFor = max(minFreshTime, r.ended.Sub(began))
 	}
 }
 

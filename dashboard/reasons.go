@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
+// This file sorts failures by their cause, and prepares them for the pages. "order 1041 has no address" and thousands
+// like it become one entry, "order … has no address", with buttons that concern all of them. Package reasons decides
+// which errors are alike.
+
 // failure is an event that a group could not handle: a dead letter, or an event that waits for a retry.
 type failure struct {
 	groupID

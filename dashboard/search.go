@@ -13,6 +13,9 @@ import (
 	"github.com/rheo-go/rheo/dashboard/times"
 )
 
+// The search form has the same conditions as the flags of the command line. This file converts a search between its
+// three forms: the query of a URL, the [rheo.Filter] for the store, and the flags of a command to copy.
+
 // search has the fields of the search form, as a person has filled them in.
 type search struct {
 	Type, Key, Since, Before string

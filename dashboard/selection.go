@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
+// Between looking at dead letters and pressing a button, new ones can arrive. An action must concern only those that
+// the person has meant. So the URL of a button carries a selection: single events, or a reason and a search, and the
+// time up to which they count.
+
 // selection says which failures of a group an action concerns. The URL carries it. A selection that names nothing is refused.
 type selection struct {
 	groupID

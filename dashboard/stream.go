@@ -13,6 +13,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The page of a stream shows its newest events, or those that a search finds. It updates once a second, so it remembers
+// up to which sequence it has searched each partition, and reads only what is new.
+
 // streamPage has the newest events of a stream, or the results of a search, and one event in detail.
 type streamPage struct {
 	Title     string

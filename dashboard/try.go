@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Before people redrive a thousand dead letters, they want to know whether their fix works. So they can redrive one,
+// watch on this page what becomes of it, and then redrive the rest.
+
 // tryPage shows what becomes of one dead letter that was redriven, and then offers the rest.
 type tryPage struct {
 	Title, Text, Error string

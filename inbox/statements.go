@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
+// Noting an event is one insert that does nothing if the row exists. The caller must learn which of the two has
+// happened, and the databases differ in that. PostgreSQL and SQLite return the inserted rows. On MySQL the rows get a
+// random token, and a second statement selects those that have it.
+
 var (
 	//go:embed sql/dialect.sql
 	selectDialect string

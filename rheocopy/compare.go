@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// The copy has other sequences, and maybe other partitions, so the two streams cannot be compared place by place.
+// Events are compared in the order in which they were copied. Everything else is a set, such as the dead letters of a
+// group, and is compared by a digest: a sum of hashes, in which the order does not matter.
+
 // Compare reads both sides of a copy, and changes nothing. Call it after [Copy], and before you start your service. It compares each event and
 // its order, the erased IDs, the scheduled events, and the configuration, unfinished events and dead letters of each group. If they differ, it
 // returns [rheo.ErrConflict] with the first difference.

@@ -23,6 +23,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A copy works in rounds of about 10,000 events. Before each round it notes in the journal where the round will end.
+// After a kill, the next run repeats that round, and the IDs of the events keep it from storing any twice. When the
+// events are complete, it adds the erased IDs (erased.go), the scheduled events, and the groups (groups.go).
+
 // Options has the settings of a copy. Pass the same ones to each call for the same copy.
 type Options struct {
 	// As is the name of the new stream. Default: the name of the source.
@@ -318,7 +322,7 @@ func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
 	if err != nil {
 		return err
 	}
-	c.result.Events += int64(len(page)-duplicates)
+	c.result.Events += int64(len(page) - duplicates)
 	c.result.Duplicates += int64(duplicates)
 	if i := slices.IndexFunc(stored, func(e rheo.Event) bool { return e.Payload == nil }); i >= 0 {
 		return fmt.Errorf("%w: the ID %q is erased in the target, and the source has an event with it; %s", rheo.ErrConflict, stored[i].ID, startOver)

@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A stream remembers the ID of an erased event, so that a producer who repeats the append does not bring the content
+// back. The copy must remember these IDs, too, but no store has a call that adds only an ID. So for each one the copy
+// appends an empty event, the stand-in, and erases it at once.
+
 // standInName is the metadata of an event that is appended only to be erased.
 const standInName = "rheo_erased"
 

@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// An export has one JSON object on each line, so that tools such as jq can read it. The events come first, then the
+// scheduled events, then the IDs of erased events. import.go reads it back.
+
 // line is a line of an export: an event, or one of the other fields. They are nested, so that no program takes them for events.
 type line struct {
 	*rheo.Event

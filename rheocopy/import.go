@@ -15,6 +15,9 @@ import (
 	"github.com/rheo-go/rheo/internal/excerpt"
 )
 
+// An import collects lines of the same kind until it has a page, and stores them with one call. Each event keeps its
+// ID, so an import that is repeated stores nothing twice.
+
 // ImportOptions has the settings of [Import].
 type ImportOptions struct {
 	// KeepPartitions appends each event to the partition that it had. Set it if your program chooses partitions itself. Default: the key

@@ -13,6 +13,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A copy can take hours and be killed at any moment. So it notes its progress as events of a small stream, the journal.
+// A step says, for example: "the target has the source's events up to 20,000, and the next round ends at 30,000". With
+// the last step, the next run also finds out whether somebody has used the target, or retention has removed events that
+// were not copied.
+
 // step is an entry of the journal. A copy writes it before it appends anything, and the next run repeats the whole round of the last step.
 // So each step tells which part of the target has which events of the source.
 type step struct {

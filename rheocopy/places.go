@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// An event has another sequence in the target, and maybe another partition. To copy the state of a group, we must know
+// where its events went. This file finds them by their IDs. The journal says in which part of the target to look, so
+// that no search reads the whole stream.
+
 // place is where an event is.
 type place struct {
 	partition int

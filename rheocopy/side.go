@@ -18,6 +18,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The source, the target and the journal are each a stream in some store. This file has what the copy does with any of
+// them: read events in pages of a bounded size, find IDs, and compute digests that tell whether something has changed.
+
 // side is a stream that is read or written.
 type side struct {
 	store     rheo.Store

@@ -8,6 +8,10 @@ import (
 	"syscall"
 )
 
+// A customer can enter any URL for a webhook, also one that leads into your own network. Your process would then send
+// requests there on the customer's behalf. This file decides which addresses are on the internet, and checks each
+// connection just before it is opened.
+
 // ErrAddressRefused means that the host of an endpoint has an address to which [NewWebhooks] must not connect.
 var ErrAddressRefused = errors.New("the address is not allowed")
 

@@ -21,6 +21,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A CloudEvent arrives in one of two modes. In binary mode its attributes are headers such as ce-type, and the body is
+// the data. In structured mode the body is one JSON object with both. This file reads either into a cloudEvent, and
+// turns that into an event of Rheo.
+
 // MetadataEncoding names the metadata that is "base64" if the data of a CloudEvent was neither JSON nor text.
 const MetadataEncoding = "rheo_http_encoding"
 

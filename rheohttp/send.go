@@ -19,6 +19,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file has what NewWebhook and NewWebhooks share: it builds the body of a request, signs it, and posts it. The
+// signature covers the ID, the time and the body, so the receiver can tell that the request is yours and is not an old
+// one.
+
 const (
 	defaultTimeout = 30 * time.Second
 	// maxReply is how many bytes of a reply are read, of its header and of its body.

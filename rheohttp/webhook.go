@@ -31,8 +31,8 @@ type WebhookOptions struct {
 //
 // It is made for your own services: it connects to any address, and shows all about an event. For URLs of customers, use [NewWebhooks].
 //
-// The secret is "whsec_" and 24 to 64 random bytes in base64. To replace a secret without a pause, pass the old and the new one with a space
-// between them.
+// The secret is "whsec_" and 24 to 64 random bytes in base64. To replace a secret without an interruption, pass the old
+// and the new one with a space between them.
 //
 // The body is a JSON object with type, timestamp, data (the payload), id, key, metadata, stream, partition, sequence and attempt. The header
 // webhook-id is the same for each delivery of an event. It is a hash, so no text of the event is in a header.

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A program can ask for the gauges of thousands of groups. One call to the store for each would make a collection too
+// slow. This file sorts the groups by their client, and describes those of a client together.
+
 // selection has the groups and streams of one client for which there are gauges.
 type selection struct {
 	client  *rheo.Client

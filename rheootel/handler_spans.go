@@ -12,6 +12,13 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
+// An event is often handled in another process than the one that has appended it. Its metadata carries the trace, so
+// the handler's span can continue there:
+//
+//	POST /orders
+//	└─ the append      writes traceparent into the event
+//	   └─ the handler  reads it, in another process
+
 // startHandlerSpan starts the span of a handler. A span that ctx has from the call of Run is not its parent, because it did not
 // cause the event.
 func (o *Observer) startHandlerSpan(ctx context.Context, operation observe.Operation) context.Context {

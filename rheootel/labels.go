@@ -7,6 +7,9 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
+// Each measurement needs its set of attributes, such as stream=orders and group=billing. Building that set costs more
+// than the measurement. So this file builds each set once, and keeps it in a cache of limited size.
+
 // outcomeKey is an attribute of metrics and of spans.
 const outcomeKey = attribute.Key("rheo.outcome")
 

@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
+// This file starts and ends spans with the names and attributes that OpenTelemetry's conventions for messaging ask for,
+// so that tools show them like those of any other queue. handler_spans.go connects the span of a handler to its append.
+
 // spanKind is what many spans have in common.
 type spanKind struct{ operation, stream, group string }
 

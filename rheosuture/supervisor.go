@@ -27,7 +27,8 @@ type Options struct {
 	// StopTimeout limits how long Stop, or the end of Serve, waits for a consumer. It should be longer than the consumer's own
 	// StopTimeout. Default: 30s.
 	StopTimeout time.Duration
-	// FailureBackoff is the pause of a consumer that has failed five times in a short time. Default: 15s.
+	// FailureBackoff is the delay before the next start of a consumer that has failed five times in a short time.
+	// Default: 15s.
 	FailureBackoff time.Duration
 }
 
@@ -78,7 +79,7 @@ func (s *Supervisor) Start(consumer *rheo.Consumer) error {
 		return fmt.Errorf("%w: the consumer was started already", rheo.ErrInvalid)
 	}
 	service := &service{consumer: consumer, onEnd: func() { s.removeConsumer(consumer) }}
-	// Each consumer has a supervisor of its own. So if one keeps failing, only this one pauses.
+	// Each consumer has a supervisor of its own. So if one keeps failing, only this one has to wait.
 	health := consumer.Health()
 	own := suture.New(health.Stream+"/"+health.Group, s.newSpec(s.options.StopTimeout))
 	own.Add(service)

@@ -13,6 +13,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A test could call a handler directly, but it would have to build a delivery and interpret the result as a consumer
+// does. The functions here run a real consumer instead, and record what the handler decides in each call.
+
 // Handle calls the handler once with the event, as a consumer would, and returns what it decided. It does not wait for a retry.
 //
 // The event is in a stream of its own, whose name is event.Stream, or else "events". The name of the group is "test". The stream is in

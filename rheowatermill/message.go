@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A handler of Watermill gets only a message, and can only acknowledge or nack it. Rheo knows more, such as the
+// attempt, and can do more, such as reject. So the context of each message carries its delivery, and the functions here
+// reach it through the message.
+
 // errNacked is the reason of a nack that gave none.
 var errNacked = errors.New("nacked")
 

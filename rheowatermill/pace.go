@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// A subscription passes one message at a time, so without messages in reserve it would wait for the store after each
+// one. But a message in reserve is leased, and no other subscriber can have it. So the reserve is about what the
+// subscriber handles in 100ms: 100 messages if each takes 1ms, and none if each takes a second.
+
 const (
 	// aheadTime is how long a message should wait in a subscription.
 	aheadTime = 100 * time.Millisecond

@@ -11,6 +11,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The payload of a message is any bytes, and that of an event is JSON. So other payloads are wrapped, and the metadata
+// says how:
+//
+//	{"id":7}          stays as it is
+//	hello             "hello", with the encoding "text"
+//	bytes FF 00       "/wA=", with the encoding "base64"
+
 // MetadataEncoding names the metadata of an event that says how its payload is encoded, if the payload of the message was not JSON or has to
 // come back byte for byte: "text" is a JSON string, "base64" is a JSON string in base64. Messages do not have this metadata.
 const MetadataEncoding = "rheo_watermill_encoding"

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The UUID of a message is the ID of its event, so a repeated Publish stores nothing twice. But Watermill also
+// publishes the same message again on purpose, for example when its requeuer takes it out of the poison queue. That
+// must not be dropped as a duplicate. This file recognizes such a message, and gives its event another ID.
+
 // The metadata of events that messages do not have, beside [MetadataEncoding].
 const (
 	// MetadataUUID has the UUID of the message, if the event has another ID.

@@ -7,8 +7,13 @@ import (
 	"strings"
 )
 
-// splitVariable cuts a line into fixed and variable parts, in turns. The first and the last part are fixed, and may be empty. Variable is
-// what often differs between errors with one cause: quoted text, and words with a digit.
+// To compare errors, this file finds the parts that usually name the event and not the cause:
+//
+//	order 1041 of "ann" was refused with status 402
+//	      ^^^^    ^^^^^ these are variable; the status is fixed, because it names a cause
+
+// splitVariable cuts a line into parts that are alternately fixed and variable. The first and the last part are fixed,
+// and may be empty. Variable is what often differs between errors with one cause: quoted text, and words with a digit.
 func splitVariable(line string) []string {
 	var parts []string
 	fixedFrom := 0

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file lists the calls that are cut off. To test another call, add an entry to calls: a name, what it needs
+// before, and a function that makes the call.
+
 // call is a call that needs more than one write on some store.
 type call struct {
 	name        string

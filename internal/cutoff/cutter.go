@@ -8,6 +8,10 @@ import (
 	"time"
 )
 
+// To cut a call off after its third command, something must count the commands. A Cutter sits in the connection, and
+// takes each round trip for one command. At the chosen one it ends the call's context, and may also throw the answer
+// away. It can let the other process, the rival, act just before.
+
 // Cutter counts the commands of a process, and cuts a call off after one of them. Connect to a server with Dial. For a store without
 // a server, call BeforeCommand and AfterCommand around each commit. The zero value is ready.
 type Cutter struct {
@@ -47,8 +51,8 @@ func (c *Cutter) end() error {
 	return p.rivalErr
 }
 
-// BeforeCommand lets the other process act, if it is its turn. If that waits for a lock of the call, the call goes on after a moment. Each order
-// of the two is right, so the speed of the machine decides only which one is tested.
+// BeforeCommand lets the other process act, if the plan says so. If that waits for a lock of the call, the call goes on
+// after a moment. Each order of the two is right, so the speed of the machine decides only which one is tested.
 func (c *Cutter) BeforeCommand() {
 	const patience = 25 * time.Millisecond
 	if done := c.startRival(); done != nil {
@@ -93,7 +97,7 @@ func (c *Cutter) AfterCommand() error {
 	}
 	p.cancel()
 	if p.losesAnswer {
-		return context.Canceled // after an error of the network, drivers pause before they use the server again
+		return context.Canceled // after an error of the network, drivers wait before they use the server again
 	}
 	return nil
 }

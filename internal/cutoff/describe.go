@@ -10,6 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// The test must decide whether a call that was cut off has left the same state as an undisturbed one. It turns each
+// state into sorted lines of text, so that a difference can be printed:
+//
+//	unexpected: billing has dead 0-first-1 (ada, "ada") after 1 attempts: the card of ada was declined
+
 // describe returns what users can see of the stream, as sorted lines. It leaves out what differs from one setup to the next.
 func (s *setup) describe() []string {
 	s.t.Helper()

@@ -14,6 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A call can only leave half of a change behind if there is something to change. So each try begins with a stream that
+// has events in every state: finished, leased, waiting, dead and new.
+
 // setup is a new stream for one call. It has two partitions, and a group with events in every state. So many wait in the first partition
 // that they are in rows.
 type setup struct {

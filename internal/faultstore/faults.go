@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has the ready faults. There are two kinds, because a caller must cope with both: the call does not reach
+// the store (Fail, Hold), or it does and the reply is lost or late (LoseReply, HoldReply).
+
 // Next makes the call that a fault received.
 type Next func(ctx context.Context, c *Call) error
 

@@ -9,6 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Each method here records its call, and passes it through the injected faults to the inner store.
+
 // callForResult makes a call that returns a value. If a fault makes it fail, it returns nothing, as a store does.
 func callForResult[R any](ctx context.Context, s *Store, op Op, call func(context.Context) (R, error)) (R, error) {
 	var result R

@@ -6,6 +6,11 @@ import (
 	"strconv"
 )
 
+// A filter such as payload.customer.id = 7 runs on every event, so decoding each payload would be too slow. Lookup
+// skips through the text and returns only the bytes of the one value:
+//
+//	Lookup(`{"customer":{"id":7},"total":12}`, ["customer", "id"]) → `7`
+
 // Lookup returns the raw value at path in a text that [Validate] accepts. A
 // segment names an object's key or, where the value is an array, an index. If a
 // key is repeated, the last one counts, as in every JSON database.

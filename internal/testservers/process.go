@@ -17,6 +17,9 @@ import (
 	"time"
 )
 
+// This file has what all servers need: a user that is not root, a directory, and the shell that ends the server when
+// the tests end, even if they are killed.
+
 // skipOrFail ends a test that cannot have its server: by a skip, unless servers
 // are required.
 func skipOrFail(tb testing.TB, err error) {

@@ -12,6 +12,13 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// All writes go through one goroutine, the committer, so an append does as much as it can before:
+//
+//  1. The caller's goroutine looks for duplicates among the events on disk, and encodes the new events.
+//  2. The committer checks that no event with one of the IDs has come meanwhile, and gives the events their sequences.
+//     They are now staged: part of the next commit, and not yet visible.
+//  3. The commit writes them as blocks; see block.go.
+
 // Append implements [rheo.Store].
 func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	d, err := f.beginCall(ctx)
@@ -304,7 +311,7 @@ func (b *batch) checkExpected(p *partition, r store.AppendRequest) error {
 // hasStoredID reports whether the partition has an event with one of the IDs, on disk or staged.
 func (part *appendPart) hasStoredID(tx *bbolt.Tx) (bool, error) {
 	p := part.partition
-	if !part.check.pending && part.check.last == p.ids.lastSequence() && part.check.changes == p.ids.changes {
+	if !part.check.hasStaged && part.check.last == p.ids.lastSequence() && part.check.changes == p.ids.changes {
 		return false, nil // nothing has changed since prepareParts
 	}
 	for _, id := range part.ids {

@@ -14,6 +14,10 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// This file is the only one that opens bbolt and begins its transactions. It makes sure that a damaged or vanished
+// file, or a full disk, ends in an error that says what to do, and never in a crash or in a write that is lost without
+// notice.
+
 const dbFile = "rheo.db"
 
 // database is a bbolt database whose damages are returned as errors. bbolt itself trusts its pages: it panics if one of them

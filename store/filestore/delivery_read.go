@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
+// A fetch needs the events of some ranges of sequences. Most are in the log. Those that Trim has removed while a group
+// still needed them are in the bucket of kept events. This file reads from both, in the order of the sequences.
+
 // checkIntact returns an error if the log is damaged in one of the ranges.
 func (s *stream) checkIntact(db *database, ranges []delivery.Range) error {
 	goOn := func(*block, int64, int64) (bool, error) { return true, nil }

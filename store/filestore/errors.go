@@ -9,6 +9,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A person whose file is damaged needs to know which file it is, where the damage is, and what to do. The code that
+// decodes values knows only what is wrong, so its callers add the rest with the functions here:
+//
+//	data/rheo.db is damaged, in stream "orders", partition 0, sequence 17; restore the directory from a backup: wrong checksum
+
 // These errors say what is wrong with stored data. damageError adds where.
 var (
 	errChecksum  = errors.New("wrong checksum")

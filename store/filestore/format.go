@@ -17,6 +17,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// This file creates a new database, and tells which format an existing one has, so that a program never misreads the
+// files of a newer release. It also encodes the definitions of streams and groups. streams.go lists the buckets.
+
 // The file FORMAT is written after the database is complete. If a directory has it, the directory had a database.
 const (
 	formatFile = "FORMAT"

@@ -107,9 +107,9 @@ func (r *recentIDs) dropIndexed() {
 
 // idCheck says which events a search for IDs has covered.
 type idCheck struct {
-	last    int64 // the last event at that time, on disk or staged
-	changes int
-	pending bool // an ID belongs to an event that is not on disk yet
+	last      int64 // the last event at that time, on disk or staged
+	changes   int
+	hasStaged bool // an ID belongs to an event that is not on disk yet
 }
 
 // findStoredIDs returns the sequences of events on disk that have these IDs, or 0.
@@ -128,7 +128,7 @@ func (p *partition) findStoredIDs(db *database, ids []string) (sequences []int64
 		case found && sequence <= last:
 			sequences[i] = sequence
 		case found:
-			check.pending = true
+			check.hasStaged = true
 		case id <= r.greatest && id > string(indexEndKey): // no ID is less than this key
 			older = append(older, i)
 		}

@@ -19,6 +19,14 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Only one process can open a directory, but people want to look into it while their service runs. So a tool sends its
+// calls to the service:
+//
+//	rheo groups ── rheo.sock ──▶ your service ──▶ rheo.db
+//
+// This file is the tool's side: it finds out who owns the directory, and passes each call on. socket_server.go is the
+// owner's side.
+
 // Join returns a store for a tool that runs beside your service, such as the command rheo. If another process uses dir, that
 // process makes the calls: they reach it through a socket in dir. Otherwise the store opens dir itself, like a store from [New].
 // The tool must run on the same machine, as the same user or as root.

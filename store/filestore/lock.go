@@ -13,6 +13,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Two processes that write to the same files would destroy them. So a store locks the file LOCK, and writes into it
+// which process it is. A second process then gets an error that names the first one.
+
 const lockFile = "LOCK"
 
 // errInUse means that another process, or another Store of this one, has the lock.

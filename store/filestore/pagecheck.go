@@ -15,9 +15,9 @@ import (
 
 // This file checks those parts of a bbolt file that bbolt trusts, before bbolt opens it. All other parts have checksums.
 //
-// A bbolt file begins with two meta pages, which are written in turns. The newer one describes the database. If it is damaged,
-// bbolt silently uses the older one, which lacks the last commit. A power loss does not damage a meta page: the part in use fits
-// into one sector of the disk.
+// A bbolt file begins with two meta pages, which are written alternately. The newer one describes the database. If it
+// is damaged, bbolt silently uses the older one, which lacks the last commit. A power loss does not damage a meta page:
+// the part in use fits into one sector of the disk.
 const (
 	metaMagic    = 0xED0CDAED
 	metaVersion  = 2

@@ -13,6 +13,15 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// A query for one key would have to read the whole stream. With StreamConfig.IndexKeys, each partition has a bucket in
+// which the events of a key are neighbors:
+//
+//	order-7, 3
+//	order-7, 250
+//	order-8, 4
+//
+// The commit that adds or removes events also changes their entries.
+
 // encodeKeyEntry returns the entry of an event in the index by key. The entries of a key are neighbours, in the order of the log. Their
 // values have only a checksum.
 func encodeKeyEntry(key string, sequence int64) []byte {

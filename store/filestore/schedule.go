@@ -13,6 +13,10 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// A scheduled event waits outside the log until its time comes. A stream has two buckets for these events: one by time,
+// to find the next one, and one by key and name, to replace or cancel one. When an event is due, one commit removes it
+// there and appends it to the log, so it is appended once.
+
 // schedule has the two buckets with the scheduled events of a stream. They exist from its first scheduled event on, and older versions of
 // Rheo ignore them.
 type schedule struct {

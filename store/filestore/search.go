@@ -11,6 +11,10 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// A search by time skips ranges of events whose timestamps are all outside its range. For that it needs a time mark for
+// each range: its oldest and newest timestamp. This file reads, measures and saves the marks. docs/design/search.md
+// explains the search itself.
+
 // A partition gets a bucket for its time marks with the first one. A key has the last and the first sequence of the mark, and a value has
 // its two timestamps as varints. A damaged mark counts as missing.
 const marksLetter = 'm'

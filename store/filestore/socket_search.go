@@ -8,6 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file is like socket_methods.go, for the methods of a search.
+
 // callSearchLog is callMethod for [rheo.Searcher] and its log.
 func (f *fileStore) callSearchLog(ctx context.Context, r *request) (out reply, err error) {
 	l := searchLog{files: f, name: r.Stream, identity: r.StreamID}

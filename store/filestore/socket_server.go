@@ -13,6 +13,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The process that has opened a directory also makes calls for tools such as the command rheo; join.go explains why.
+// This file accepts their connections, and answers one request on each.
+
 // closeGrace returns how long Close waits for the calls of other processes. A service must stop quickly, and a tool need not.
 func (f *fileStore) closeGrace() time.Duration {
 	if f.isTool {

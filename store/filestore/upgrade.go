@@ -10,6 +10,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// A directory of an older release must open without any step by the user. This file converts its database in one
+// transaction, so a process that ends meanwhile leaves the old format intact.
+
 // upgradeDatabase converts a database that has an older format.
 func upgradeDatabase(db *database, now time.Time) (id storeID, err error) {
 	var version int

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// An append is one transaction. For each event it writes two keys: the event under its sequence, and its sequence under
+// its ID. The second key is how a repeated append recognizes its events.
+
 // Append implements [rheo.Store].
 func (k *kvStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	stored, err = withStream(ctx, k.db.Update, r.Stream, func(s *stream) (result []rheo.Event, err error) {

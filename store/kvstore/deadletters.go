@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Each dead letter is one key, which ends with the partition and the sequence. The keys are sorted, so one scan lists a
+// group's dead letters in order.
+
 // deadLetter is a dead letter as it is stored. Its event stays under the key that it has in the log.
 type deadLetter struct {
 	Partition int

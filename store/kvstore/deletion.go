@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A stream can have more keys than one transaction may delete. So a deletion first removes only the name, and notes the
+// prefix of the other keys under "deleted/". These keys then go in small transactions. If the process ends meanwhile,
+// the next deletion or Trim continues.
+
 // DeleteStream implements [rheo.Store].
 func (k *kvStore) DeleteStream(ctx context.Context, name string) error {
 	_, err := withStream(ctx, k.db.Update, name, func(s *stream) (any, error) {

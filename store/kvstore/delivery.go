@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The rules of fetching and settling are in package delivery, which all stores share. This file runs each of its steps
+// as one transaction: read the ledgers, let package delivery plan a change, and write the result. The transaction is
+// serializable, so it serves as the lock.
+
 // groupStorage is a [delivery.Locker] and a [delivery.WaitingReader]. Each call is one transaction.
 type groupStorage struct {
 	store  *kvStore

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A group is one record with its configuration, and one ledger for each partition with its progress. This file creates,
+// changes and describes groups. format.go lists their keys.
+
 // group is a group in a transaction. The exported fields are stored.
 type group struct {
 	tx        *transaction

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Each record of a rate or a throttle has two keys: one by its ID, to read and replace it, and one by its expiry, to
+// find the records that can be removed. The caller does the arithmetic; see [store.LimitKeeper].
+
 func (g *group) limitKey(id int64) string { return fmt.Sprintf("%slimits/%019d", g.Prefix, id) }
 func (g *group) expiriesPrefix() string   { return g.Prefix + "expiries/" }
 

@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Read and Query return events without any group. The conditions, the order and the pages of a query are the work of
+// storekit. This file only lets it walk through a partition, and find an event by its ID.
+
 // Read implements [rheo.Store].
 func (k *kvStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	return withSameStream(ctx, k.db.View, r.Stream, r.StreamID, func(s *stream) (events []rheo.Event, _ error) {

@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A stream is one record with its configuration, and for each partition a key with its first and last sequence. Most
+// calls of the store begin with withStream, which opens a transaction and reads that record.
+
 // stream is a stream in a transaction. The exported fields are stored.
 type stream struct {
 	tx        *transaction

@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// Trim deletes the oldest events of each partition. If a group still needs one of them, as a dead letter or because it
+// has begun to handle it, its key stays until a later Trim. Erase removes the content of chosen events, and finishes
+// them for all groups.
+
 // Trim implements [rheo.Store].
 func (k *kvStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
 	if err := k.removeDeleted(ctx); err != nil {

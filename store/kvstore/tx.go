@@ -15,6 +15,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Every call of the store reads and writes many keys, and each of these operations can fail. To keep the other files
+// free of error checks, this file wraps the transaction so that it remembers its first error:
+//
+//	b := s.getBounds(p)              // may fail
+//	s.tx.putJSON(s.boundsKey(p), b)  // does nothing after a failure
+//	return nil                       // runTx returns the failure, and rolls back
+
 // pageSize is the number of entries that one scan reads.
 const pageSize = 256
 

@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// A ledger stays small by moving events that wait for long into rows of their own; package waiting explains that. It
+// looks up rows in three orders, and the database has no indexes. So each row is stored under up to three keys; see
+// rowKeys.
+
 // rowSource is a [waiting.Source]. It reads in the transaction of the group, or else in one of its own.
 type rowSource struct {
 	partition int

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// An append first checks everything and only then adds the events, all under the locks of its partitions. So an append
+// that fails has changed nothing, without any need to undo.
+
 // Append implements [rheo.Store]. It holds the locks of all partitions that get events, so that the whole batch appears at once.
 func (m *memStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	s, err := m.findStream(ctx, r.Stream)

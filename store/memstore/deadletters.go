@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The dead letters of a group in a partition are a slice, sorted by sequence. Each has the reason and the number of
+// attempts, but no copy of its event.
+
 // deadLetter is an event that a group has given up on. The event itself is in the log, or among those that the partition has kept.
 type deadLetter struct {
 	sequence int64

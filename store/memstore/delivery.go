@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// The rules of fetching and settling are in package delivery, which all stores share. This file gives it what it needs
+// of a store, in the simplest form: lock the ledgers of some partitions, let it plan a change, and keep the result. It
+// is a good first read if you write a store of your own.
+
 // groupStorage is a [delivery.Locker] and a [delivery.WaitingReader].
 type groupStorage struct {
 	store  *memStore

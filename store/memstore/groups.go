@@ -17,6 +17,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// A group has its configuration, and a ledger with its progress in each partition. This file creates, changes and
+// describes groups. delivery.go connects them to the shared code that fetches and settles.
+
 type group struct {
 	name      string
 	identity  string

@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The records of a group's rates and throttles are a map under the group's lock. The caller does the arithmetic; see
+// [store.LimitKeeper].
+
 // withLimits calls use with the records of a group, under its lock.
 func (m *memStore) withLimits(ctx context.Context, name store.LimitGroup, use func(map[int64]store.LimitRecord)) error {
 	_, g, err := m.findGroup(ctx, name.Stream, name.Group)

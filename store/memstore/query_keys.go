@@ -8,6 +8,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A query for one key would have to look at every event. With StreamConfig.IndexKeys, each partition has a map instead:
+//
+//	"order-7" → 3, 250
+//	"order-8" → 4
+
 // keyIndex has the sequences of each key in a partition, ascending. A nil index stays empty.
 type keyIndex map[string][]int64
 

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A scheduled event waits outside the log until its time comes. A stream has these events twice: in a map, to replace
+// or cancel one by its name, and in a slice sorted by time, to find the next one.
+
 // schedule has the scheduled events of a stream. Take its lock before those of the partitions.
 type schedule struct {
 	mu     sync.Mutex

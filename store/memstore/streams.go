@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The log of a partition is a list of arrays with 1,024 events each, so event 1,030 is the sixth in the second array.
+// Appends only add to the end. A reader takes a view of the list under the lock, and then reads without holding up the
+// appends.
+
 type stream struct {
 	name       string
 	identity   string

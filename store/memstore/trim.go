@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// Trim removes the oldest events of each partition. If a group still needs one of them, as a dead letter or because it
+// has begun to handle it, the partition keeps a copy until no group does. Erase removes the content of chosen events,
+// and finishes them for all groups.
+
 // Trim implements [rheo.Store].
 func (m *memStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
 	s, err := m.findSameStream(ctx, r.Stream, r.StreamID)

@@ -11,6 +11,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// An append becomes one commit, which is one document, for each partition that gets events. This file checks the call
+// and builds its result; append_run.go writes the commits.
+//
+// Only one writer at a time can add a commit to a partition. So the calls of a process wait in a queue for each
+// partition, and those that have waited run together:
+//
+//	call A writes commit 101-103
+//	calls B and C arrive meanwhile, with 2 events each, and share commit 104-107
+
 // maxCommitSize limits the events of one append to one partition, in bytes. MongoDB allows 16 MB for a document.
 const maxCommitSize = 15 << 20
 
@@ -84,7 +93,7 @@ func (m *mongoStore) appendParts(
 			return nil, 0, err
 		}
 		if err != nil {
-			return stored, duplicates, addDoubt(err, true)
+			return stored, duplicates, markAmbiguous(err, true)
 		}
 		for at, i := range parts[partition] {
 			stored[i] = part[at]
@@ -96,7 +105,7 @@ func (m *mongoStore) appendParts(
 }
 
 func (s *stream) chooseQueue(call *appendCall) *storekit.Combiner[*appendCall] {
-	if len(call.events) == 0 || slices.ContainsFunc(call.events, func(e *pendingEvent) bool { return e.partition != call.events[0].partition }) {
+	if len(call.events) == 0 || slices.ContainsFunc(call.events, func(e *stagedEvent) bool { return e.partition != call.events[0].partition }) {
 		return &s.appends[len(s.appends)-1]
 	}
 	return &s.appends[call.events[0].partition]
@@ -125,13 +134,13 @@ func (m *mongoStore) prepareAppend(ctx context.Context, r store.AppendRequest, e
 
 // appendCall has the events of one call of Append. The events of several calls can run together.
 type appendCall struct {
-	events []*pendingEvent // in the order of the call
+	events []*stagedEvent // in the order of the call
 	size   storekit.Size
 }
 
-// pendingEvent is an event on its way into the log. It shares no memory with the event of the caller, because the caller may
+// stagedEvent is an event on its way into the log. It shares no memory with the event of the caller, because the caller may
 // leave before the append has ended.
-type pendingEvent struct {
+type stagedEvent struct {
 	id        string
 	partition int
 	given     entry // as the caller has passed it
@@ -144,7 +153,7 @@ type pendingEvent struct {
 	// content.
 	entry *entry
 	// sameAs is an event with the same ID that goes into the log in place of this one. It can belong to another call.
-	sameAs *pendingEvent
+	sameAs *stagedEvent
 }
 
 // newAppendCall returns an error if the events of a partition do not fit into one document.
@@ -152,13 +161,13 @@ func newAppendCall(events []rheo.Event) (*appendCall, error) {
 	if err := checkCommitSizes(events); err != nil {
 		return nil, err
 	}
-	call := &appendCall{events: make([]*pendingEvent, len(events)), size: storekit.Size{Events: len(events)}}
+	call := &appendCall{events: make([]*stagedEvent, len(events)), size: storekit.Size{Events: len(events)}}
 	for i := range events {
 		e := &events[i]
-		pending := &pendingEvent{id: e.ID, partition: e.Partition, given: newEntry(e)}
-		pending.entry = &pending.given
-		call.events[i] = pending
-		call.size.Bytes += pending.given.countBytes(e.ID)
+		staged := &stagedEvent{id: e.ID, partition: e.Partition, given: newEntry(e)}
+		staged.entry = &staged.given
+		call.events[i] = staged
+		call.size.Bytes += staged.given.countBytes(e.ID)
 	}
 	return call, nil
 }
@@ -180,7 +189,7 @@ func checkCommitSizes(events []rheo.Event) error {
 }
 
 // checkDuplicate returns ErrConflict if another event with the same ID has another content.
-func (e *pendingEvent) checkDuplicate(other *entry) error {
+func (e *stagedEvent) checkDuplicate(other *entry) error {
 	existing := other.toEvent("", e.partition, e.sequence, e.id)
 	given := e.given.toEvent("", e.partition, e.sequence, e.id)
 	return storekit.CheckDuplicate(&existing, &given)
@@ -212,7 +221,7 @@ func (c *appendCall) buildResult(events []rheo.Event, err error) (stored []rheo.
 	case added+duplicates == len(events):
 		return stored, duplicates, nil
 	case added > 0:
-		return stored, duplicates, addDoubt(err, true)
+		return stored, duplicates, markAmbiguous(err, true)
 	}
 	return nil, 0, err
 }

@@ -65,8 +65,8 @@ func (a *appendRun) canMerge(partitions []*partitionAppend) bool {
 }
 
 // untilGapEnds returns how long the writers of a crowded partition must wait. They leave a gap at the beginning of each second, for those who can
-// only insert and would never find a free place: your transactions, very large appends, and processes of earlier versions. The gap has room
-// for their longest pause, and for some round trips.
+// only insert and would never find a free place: your transactions, very large appends, and processes of earlier
+// versions. The gap has room for their longest backoff, and for some round trips.
 func untilGapEnds(now time.Time, roundTrip time.Duration) time.Duration {
 	gap := min(64*time.Millisecond+4*roundTrip, 500*time.Millisecond)
 	return max(0, gap-time.Duration(now.Nanosecond()))

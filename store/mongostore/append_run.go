@@ -16,6 +16,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Events need sequences without gaps, and MongoDB may have no transactions. So a writer takes the next sequences by
+// inserting a commit, and a unique index refuses a second commit that begins at the same sequence:
+//
+//  1. Look: where does the partition end, and does it have one of our IDs? It ends at 100, and has none.
+//  2. Insert a commit that begins at 101.
+//  3. If another writer was faster, or the reply was lost, go back to step 1.
+//
+// Each commit has a random token. By that token, step 1 recognizes a commit whose insert got no reply, so no event is
+// stored twice.
+
 // appendRun puts the events of one or more calls into the log, as one commit for each partition.
 type appendRun struct {
 	store      *mongoStore
@@ -33,8 +43,8 @@ type appendRun struct {
 // partitionAppend has the events for one partition.
 type partitionAppend struct {
 	partition int
-	events    []*pendingEvent // only one with each ID
-	byID      map[string]*pendingEvent
+	events    []*stagedEvent // only one with each ID
+	byID      map[string]*stagedEvent
 	token     int64 // of our commits
 	last      int64 // the sequence of the partition's last event, as far as we know
 	lastFound bool  // the log has this event
@@ -48,7 +58,7 @@ func (m *mongoStore) runAppends(ctx context.Context, s *stream, calls []*appendC
 		return err
 	}
 	err = a.run(ctx)
-	return addDoubt(err, a.unclear || a.mayMergeLater)
+	return markAmbiguous(err, a.unclear || a.mayMergeLater)
 }
 
 // newAppendRun returns ErrConflict if two calls have events with the same ID and another content. Then each call must run alone.
@@ -59,7 +69,7 @@ func (m *mongoStore) newAppendRun(s *stream, calls []*appendCall, r store.Append
 		for _, e := range call.events {
 			p := byPartition[e.partition]
 			if p == nil {
-				p = &partitionAppend{partition: e.partition, byID: make(map[string]*pendingEvent), token: newToken(), last: s.last(e.partition)}
+				p = &partitionAppend{partition: e.partition, byID: make(map[string]*stagedEvent), token: newToken(), last: s.last(e.partition)}
 				byPartition[e.partition] = p
 				a.partitions = append(a.partitions, p)
 			}
@@ -87,7 +97,7 @@ func newToken() int64 {
 
 // run looks which events are new, and adds them after the last event of each partition, until the log has all of them.
 func (a *appendRun) run(ctx context.Context) error {
-	var pause retryPause
+	var delay backoff
 	for lostReplies := 0; ; {
 		missing, err := a.findMissing(ctx)
 		if err != nil || len(missing) == 0 {
@@ -123,7 +133,7 @@ func (a *appendRun) run(ctx context.Context) error {
 			a.unclear = len(missing) > 1 && a.findEvents(ctx, missing) != nil
 			return a.store.writeError(ctx, err)
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return err
 		}
 	}
@@ -132,7 +142,7 @@ func (a *appendRun) run(ctx context.Context) error {
 // mergeUntilPlaced repeats a merge while others take its place within the server. It leaves all other failures to the next look and to an insert, and
 // returns only the error of ctx.
 func (a *appendRun) mergeUntilPlaced(ctx context.Context, missing []*partitionAppend) error {
-	var pause retryPause
+	var delay backoff
 	for {
 		if err := a.awaitGap(ctx, missing); err != nil {
 			return err
@@ -146,7 +156,7 @@ func (a *appendRun) mergeUntilPlaced(ctx context.Context, missing []*partitionAp
 			return nil
 		}
 		a.unclear = len(missing) > 1
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return err
 		}
 	}
@@ -185,8 +195,8 @@ func (a *appendRun) incompletePartitions() []*partitionAppend {
 	return missing
 }
 
-func (p *partitionAppend) missingEvents() []*pendingEvent {
-	var missing []*pendingEvent
+func (p *partitionAppend) missingEvents() []*stagedEvent {
+	var missing []*stagedEvent
 	for _, e := range p.events {
 		if e.sequence == 0 {
 			missing = append(missing, e)
@@ -406,7 +416,7 @@ func (a *appendRun) newCommit(p *partitionAppend, first int64) *commit {
 
 // readDuplicates reads the events that the log had under the same IDs before, and compares their content.
 func (a *appendRun) readDuplicates(ctx context.Context) error {
-	var duplicates []*pendingEvent
+	var duplicates []*stagedEvent
 	var ranges []eventRange
 	for _, p := range a.partitions {
 		for _, e := range p.events {

@@ -6,6 +6,9 @@ import (
 	"sync"
 )
 
+// A consumer usually fetches the events that were just appended, and several groups fetch the same ones. The cache
+// saves the server from sending them each time.
+
 // commitCache keeps the commits that this process has written or read last. Consumers often need them next. When
 // events are erased, [stream.noteErased] removes the commits of their stream. The zero value is ready. It is safe for concurrent use.
 type commitCache struct {

@@ -17,6 +17,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file sets up what every command needs: the collections, with the read and write concerns that the store's
+// promises rest on, and what the server says about itself, such as whether it has transactions.
+
 // collections are the collections of the store. Each write waits until a majority of the servers has it on disk, and each read
 // returns only such data. So what a caller has seen survives the loss of a server.
 type collections struct {

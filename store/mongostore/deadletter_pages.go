@@ -14,6 +14,15 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// An event must leave the ledger and become a dead letter in one atomic step, and MongoDB changes only one document at
+// a time. So new dead letters go into the ledger's own document. A document has at most 16 MB, so they move on to pages
+// when there are 500 ranges:
+//
+//  1. Insert the page. Nobody reads it yet.
+//  2. Replace the ledger by one that names the page and no longer has these dead letters.
+//
+// If step 2 fails, the page is unused, and the dead letters are where they were.
+
 // deadRange has the dead letters of consecutive events that the group has given up on at the same time and for the same reason.
 type deadRange struct {
 	From     int64  `bson:"from"`

@@ -16,6 +16,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file reads dead letters. Some are in the document of a ledger, and the others in its pages; deadletter_pages.go
+// explains why. A redrive can replace a page while we read. Then the read begins again with the new ledger.
+
 // deadLetter is a dead letter without its event.
 type deadLetter struct {
 	partition int
@@ -66,7 +69,7 @@ func (m *mongoStore) findDeadLetters(ctx context.Context, g *group, after *rheo.
 		firstPartition = after.Partition
 		firstSequence = after.Sequence + 1
 	}
-	var pause retryPause
+	var delay backoff
 	for {
 		documents, err := m.readLedgers(ctx, g, g.allPartitions()[min(firstPartition, g.plan.Partitions):])
 		if err != nil {
@@ -88,7 +91,7 @@ func (m *mongoStore) findDeadLetters(ctx context.Context, g *group, after *rheo.
 		if !errors.Is(err, errPageDeleted) {
 			return dead, err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -156,13 +159,13 @@ func (m *mongoStore) LastDeadLetters(ctx context.Context, stream, group string, 
 	if err != nil {
 		return nil, err
 	}
-	var pause retryPause
+	var delay backoff
 	for {
 		letters, err := m.findLastDeadLetters(ctx, g, limit)
 		if !errors.Is(err, errPageDeleted) {
 			return letters, err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -14,6 +14,16 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Deleting a stream removes many documents, which no single command can do, and other processes may still be appending
+// to it. So a deletion takes steps that any process can repeat:
+//
+//  1. Write a document that says what is being deleted.
+//  2. Remove the document of the stream, which frees its name.
+//  3. End each partition with a closing commit, so that nobody can append.
+//  4. Remove the groups and the events.
+//  5. An hour later, when no process has the stream in its cache, remove the closing commits and the document of step
+//     1.
+
 // deletion is a document for a stream or a group that is being deleted. It is written first, so that another process can finish the
 // deletion.
 type deletion struct {
@@ -85,11 +95,11 @@ func (m *mongoStore) deleteFound(ctx context.Context, stream string, notFound er
 		}
 	}
 	if err := m.continueDeletions(ctx, math.MaxInt); err != nil {
-		return addDoubt(err, true)
+		return markAmbiguous(err, true)
 	}
 	m.hubs.Stream(stream).Wake() // so that consumers notice
 	if err := m.removeOrphans(ctx, m.orphans.RemoveAll); err != nil {
-		return addDoubt(err, true)
+		return markAmbiguous(err, true)
 	}
 	return notFound
 }
@@ -212,7 +222,7 @@ func (m *mongoStore) removeStream(ctx context.Context, d *deletion, maxSteps *in
 
 // closePartitions inserts a closing commit after the last one of each partition.
 func (m *mongoStore) closePartitions(ctx context.Context, s *stream) error {
-	var pause retryPause
+	var delay backoff
 	for p := 0; p < len(s.lasts); {
 		err := m.readLast(ctx, s, p)
 		if errors.Is(err, storekit.ErrNoStream) {
@@ -232,7 +242,7 @@ func (m *mongoStore) closePartitions(ctx context.Context, s *stream) error {
 			p++
 			continue
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return err
 		}
 	}

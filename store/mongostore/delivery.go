@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The rules of fetching and settling are in package delivery, which all stores share. This file gives it MongoDB's two
+// operations: load the ledgers of a group, and replace each ledger if it still has the version that was loaded.
+// delivery_events.go reads the events.
+
 // groupStorage is a [delivery.Swapper]. The field Own of its rows is the *ledgerDocument.
 type groupStorage struct {
 	*mongoStore
@@ -72,12 +76,12 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.
 	if q.Reopens {
 		load = g.loadForRepair
 	}
-	for pause := (retryPause{}); ; {
+	for delay := (backoff{}); ; {
 		s, err = load(ctx, q)
 		if !errors.Is(err, errPageDeleted) {
 			return s, err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return s, err
 		}
 	}

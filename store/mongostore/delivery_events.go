@@ -18,6 +18,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file reads events for a fetch. To save a round trip, the fetch reads ahead: the command that finds out whether
+// there are new events also returns them, together with the events that are due for a retry. After the ledgers are
+// swapped, the events are usually in memory already.
+
 // commitReader is a [delivery.Reader] that has the commits which its fetch has just read.
 type commitReader struct {
 	storage *groupStorage

@@ -14,6 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A process with many idle groups must not fetch from each of them all the time. The calls here ask about many groups
+// with two commands: one reads their ledgers, and one looks for commits after their cursors.
+
 // groupPart is a partition of a group.
 type groupPart struct {
 	name      store.GroupName

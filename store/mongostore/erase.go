@@ -45,7 +45,7 @@ func (m *mongoStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 		return 0, err
 	}
 	if err := m.finishErasures(ctx, s, notes); err != nil {
-		return 0, addDoubt(err, true)
+		return 0, markAmbiguous(err, true)
 	}
 	return countContent(commits, r.Ranges), nil
 }
@@ -68,7 +68,7 @@ func (m *mongoStore) Confirm(ctx context.Context, name string) error {
 	if err != nil || len(found.Notes) == 0 {
 		return m.readError(ctx, err)
 	}
-	return addDoubt(m.finishErasures(ctx, s, found.Notes), true)
+	return markAmbiguous(m.finishErasures(ctx, s, found.Notes), true)
 }
 
 // noteErasure returns the notes of all unfinished erasures, with the new one.

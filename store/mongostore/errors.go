@@ -15,6 +15,13 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The caller of a store must learn from an error what it can do next. This file sorts the errors of MongoDB and of its
+// driver accordingly:
+//
+//	no server can be reached                     rheo.ErrUnavailable   nothing has changed; try again later
+//	the user lacks a role                        rheo.ErrRefused       nothing has changed; somebody must correct the setup
+//	a write got no reply, or no majority in time rheo.ErrAmbiguous     it may have worked; repeat the call
+
 // Error codes of the server.
 const (
 	codeUnauthorized         = 13
@@ -145,8 +152,8 @@ func (m *mongoStore) convertServerError(err error, server mongo.ServerError, wri
 	return storekit.UnknownError("MongoDB", write, err)
 }
 
-// addDoubt returns err. If the call may have changed something before it failed, it makes err an ErrAmbiguous.
-func addDoubt(err error, mayHaveChanged bool) error {
+// markAmbiguous returns err. If the call may have changed something before it failed, it makes err an ErrAmbiguous.
+func markAmbiguous(err error, mayHaveChanged bool) error {
 	if err == nil || !mayHaveChanged || errors.Is(err, rheo.ErrAmbiguous) {
 		return err
 	}
@@ -180,11 +187,11 @@ func onlyDuplicates(err error) bool {
 // maxLostReplies is how often a call tries again after it lost the connection.
 const maxLostReplies = 3
 
-// retryPause is the pause before a call tries again because another writer was faster.
-type retryPause struct{ tries int }
+// backoff is the delay before a call tries again because another writer was faster.
+type backoff struct{ tries int }
 
-// wait returns at once the first time, and after a longer pause each further time. It returns an error if ctx ends.
-func (p *retryPause) wait(ctx context.Context) error {
+// wait returns at once the first time, and after a longer delay each further time. It returns an error if ctx ends.
+func (p *backoff) wait(ctx context.Context) error {
 	p.tries++
 	if p.tries == 1 {
 		return nil

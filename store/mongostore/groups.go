@@ -16,6 +16,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A group is one document with its configuration, and one ledger for each partition with its progress. This file
+// creates, changes and describes groups.
+//
+// A fetch reads only ledgers. So whatever a fetch must notice is written into them: a pause of the group, and a hash of
+// the configuration. When the hash differs, the fetch reads the group's document again.
+
 // groupDocument is a group in the database. The group exists as soon as this document does. Its ledgers can follow later.
 type groupDocument struct {
 	Key       string        `bson:"_id"`    // joinID of stream.log and group
@@ -151,7 +157,7 @@ func (m *mongoStore) EnsureGroup(ctx context.Context, stream, name string, wante
 	if err != nil {
 		return err
 	}
-	var pause retryPause
+	var delay backoff
 	for {
 		g, err := m.findGroup(ctx, s, name)
 		done := false
@@ -163,7 +169,7 @@ func (m *mongoStore) EnsureGroup(ctx context.Context, stream, name string, wante
 		if done || err != nil {
 			return err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return err
 		}
 	}
@@ -181,7 +187,7 @@ func (m *mongoStore) changeGroup(ctx context.Context, g *group, wanted rheo.Grou
 // SetOrdering implements [rheo.Reorderer].
 func (m *mongoStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
 	ctx, err := m.begin(ctx)
-	for pause := (retryPause{}); err == nil; err = pause.wait(ctx) {
+	for delay := (backoff{}); err == nil; err = delay.wait(ctx) {
 		g, err := m.readGroup(ctx, stream, name)
 		if err != nil {
 			return err
@@ -218,10 +224,10 @@ func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config string)
 		return true, nil
 	})
 	if err != nil {
-		return true, addDoubt(err, true)
+		return true, markAmbiguous(err, true)
 	}
 	_, err = m.collections.groups.UpdateOne(ctx, withConfig(config), bson.D{{Key: "$unset", Value: bson.D{{Key: "changing", Value: ""}}}})
-	return true, addDoubt(m.writeError(ctx, err), true)
+	return true, markAmbiguous(m.writeError(ctx, err), true)
 }
 
 // createGroup creates a group. It returns false if another process has created it in the meantime.

@@ -20,7 +20,7 @@ func (m *mongoStore) SaveHolds(ctx context.Context, stream, name, consumer strin
 	if err != nil {
 		return err
 	}
-	var pause retryPause
+	var delay backoff
 	for {
 		g, err := m.readGroup(ctx, stream, name)
 		if err != nil {
@@ -35,7 +35,7 @@ func (m *mongoStore) SaveHolds(ctx context.Context, stream, name, consumer strin
 		if err != nil || result.MatchedCount > 0 {
 			return m.writeError(ctx, err)
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return err
 		}
 	}

@@ -20,6 +20,16 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// This file reads and writes ledgers. MongoDB has no locks that a client can hold, so each change is a compare and
+// swap:
+//
+//	read the ledger       it has version 71
+//	change it in memory   it gets the random version 508
+//	replace it            only if it still has version 71; if not, read it again
+//
+// If the reply to the replacement is lost, the writer looks for 508 among the document's versions, and so knows whether
+// it has won.
+
 // ledgerDocument has the progress of a group in one partition, and its dead letters. Each change replaces the whole document, and
 // only if it still has the version that was read. So a change and its dead letters are one atomic step.
 type ledgerDocument struct {
@@ -212,7 +222,7 @@ type ledgerChange func(u *ledgerUpdate) (changed bool, err error)
 // updateLedgers changes the ledgers of the partitions. It reads all of them with one command and writes the changed ones with
 // another one. If another process changes some of them in between, it reads these again.
 func (m *mongoStore) updateLedgers(ctx context.Context, g *group, partitions []int, change ledgerChange) error {
-	var pause retryPause
+	var delay backoff
 	someWritten := false
 	for len(partitions) > 0 {
 		updates, err := m.prepareUpdates(ctx, g, partitions, change)
@@ -231,10 +241,10 @@ func (m *mongoStore) updateLedgers(ctx context.Context, g *group, partitions []i
 			}
 		}
 		if len(partitions) > 0 && (err == nil || errors.Is(err, errPageDeleted)) {
-			err = pause.wait(ctx)
+			err = delay.wait(ctx)
 		}
 		if err != nil {
-			return addDoubt(err, someWritten)
+			return markAmbiguous(err, someWritten)
 		}
 	}
 	return nil
@@ -297,7 +307,7 @@ func (m *mongoStore) swapLedgers(ctx context.Context, updates []*ledgerUpdate) e
 		case err == nil:
 			return m.findWritten(ctx, updates)
 		case !m.mayBeDone(ctx, err):
-			return addDoubt(m.writeError(ctx, err), lostReplies > 0 || len(updates) > 1)
+			return markAmbiguous(m.writeError(ctx, err), lostReplies > 0 || len(updates) > 1)
 		case lostReplies == maxLostReplies || hasConcernError(err):
 			return m.writeError(ctx, err)
 		}
@@ -334,7 +344,7 @@ func (m *mongoStore) findWritten(ctx context.Context, updates []*ledgerUpdate) e
 		err = cursor.All(ctx, &found)
 	}
 	if err != nil {
-		return addDoubt(m.readError(ctx, err), true)
+		return markAmbiguous(m.readError(ctx, err), true)
 	}
 	for i := range found {
 		u := byID[found[i].ID]

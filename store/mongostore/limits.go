@@ -16,6 +16,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A rate or a throttle must hold for all processes together, so the database keeps what has been used of it. This file
+// reads these records, and replaces one only if it still has the version that the caller has read. The caller does the
+// arithmetic; see [store.LimitKeeper].
+
 // limitDocument is a [store.LimitRecord] in the database.
 type limitDocument struct {
 	Key     string        `bson:"_id"`   // limitID
@@ -137,7 +141,7 @@ func (m *mongoStore) AnnounceLimits(ctx context.Context, name store.LimitGroup, 
 	if err != nil {
 		return err
 	}
-	var pause retryPause
+	var delay backoff
 	for {
 		g, err := m.readGroup(ctx, name.Stream, name.Group)
 		if err != nil {
@@ -150,7 +154,7 @@ func (m *mongoStore) AnnounceLimits(ctx context.Context, name store.LimitGroup, 
 		if done, err := m.replaceConfig(ctx, g, edited.Document()); done || err != nil {
 			return err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return err
 		}
 	}

@@ -18,6 +18,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Callers ask for events by sequence, but the log consists of commits, which have several events each. This file finds
+// the commits for ranges of sequences, in the cache or in the database:
+//
+//	commits:  1-3, 4-4, 5-9, 10-12
+//	wanted:   events 3 to 6
+//	read:     the commits 1-3, 4-4 and 5-9
+//
+// It also finds out where each partition ends, which is the last sequence of its last commit.
+
 // eventRange is a range of sequences of one partition. It includes both ends.
 type eventRange struct {
 	partition int

@@ -11,6 +11,13 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The timestamps of commits can overlap, so a query in the order of time cannot simply take the first commits. Suppose
+// it wants the 2 oldest events:
+//
+//	commit A has the times 10, 50   the page is 10, 50
+//	commit B has the times 20, 30   the page is 10, 20
+//	commit C begins at 40           neither it nor a later one can change the page, so the query stops
+
 // byTime fills the page.
 func (q *query) byTime(ctx context.Context) error {
 	const most = 128 // MongoDB merges up to 200 parts of an index. With more, it reads everything and sorts it

@@ -15,6 +15,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A scheduled event waits in a collection of its own until its time comes. Then a process moves it into the log. This
+// file has the calls that add, cancel, list and move such events; scheduledDocument explains why a move happens once
+// even without a transaction.
+
 // scheduledDocument is a scheduled event. Without a transaction, it moves into the log in three steps: it is marked, appended, and
 // deleted. Nobody can cancel or replace a marked event. Whoever meets one finishes its move, and its ID makes a repetition harmless.
 type scheduledDocument struct {
@@ -71,16 +75,16 @@ func (m *mongoStore) Schedule(ctx context.Context, r store.ScheduleRequest, even
 		return err
 	}
 	writes, err := newScheduleWrites(s, events)
-	for pause := (retryPause{}); err == nil; {
+	for delay := (backoff{}); err == nil; {
 		_, err = m.collections.scheduled.BulkWrite(ctx, writes, options.BulkWrite().SetOrdered(false))
 		if !onlyDuplicates(err) {
-			return addDoubt(m.writeError(ctx, err), pause.tries > 0 && len(events) > 1)
+			return markAmbiguous(m.writeError(ctx, err), delay.tries > 0 && len(events) > 1)
 		}
 		_, _, err = m.finishMoves(ctx, s)
 		if err == nil { // they have some of the names
-			err = pause.wait(ctx)
+			err = delay.wait(ctx)
 		}
-		err = addDoubt(err, len(events) > 1)
+		err = markAmbiguous(err, len(events) > 1)
 	}
 	return err
 }
@@ -136,7 +140,7 @@ func (m *mongoStore) Unschedule(ctx context.Context, r store.ScheduleRequest, ev
 	if err == nil && len(ids) < len(events) {
 		_, _, err = m.finishMoves(ctx, s)
 	}
-	return ids, addDoubt(err, len(ids) > 0)
+	return ids, markAmbiguous(err, len(ids) > 0)
 }
 
 // Unschedule implements [rheo.Scheduler].
@@ -176,7 +180,7 @@ func (m *mongoStore) AppendScheduled(ctx context.Context, name string, events []
 		return 0, m.writeError(ctx, err)
 	}
 	n, conflicts, err := m.finishMoves(ctx, s)
-	err = addDoubt(err, marked.MatchedCount > 0) // nobody can cancel them any more, and the next call appends them
+	err = markAmbiguous(err, marked.MatchedCount > 0) // nobody can cancel them any more, and the next call appends them
 	for i := 0; i < len(events) && err == nil; i++ {
 		err = conflicts[events[i].Version]
 	}
@@ -237,7 +241,7 @@ func (m *mongoStore) appendMarked(ctx context.Context, s *stream, marked []rheo.
 	}
 	result, err := m.collections.scheduled.DeleteMany(ctx, selectVersions(s, marked))
 	if err != nil {
-		return 0, addDoubt(m.writeError(ctx, err), true)
+		return 0, markAmbiguous(m.writeError(ctx, err), true)
 	}
 	return int(result.DeletedCount), nil
 }

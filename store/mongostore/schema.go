@@ -16,6 +16,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// MongoDB creates collections by itself, so the schema consists of indexes and a version. Most indexes are for speed.
+// The unique index of the log is for correctness, so a process refuses to append until it has seen that index.
+
 // schemaVersion increases when documents or indexes change so that an older version of this package cannot use them. It
 // stays if a change only adds collections, indexes or fields, so that a rollback works.
 const schemaVersion = 2
@@ -183,17 +186,17 @@ func (m *mongoStore) createIndex(ctx context.Context, index Index) error {
 	if index.Unique {
 		o.SetUnique(true)
 	}
-	var pause retryPause
+	var delay backoff
 	for {
 		_, err := m.findCollection(index.Collection).Indexes().CreateOne(ctx, mongo.IndexModel{Keys: index.Keys, Options: o})
 		if err == nil {
 			return nil
 		}
 		err = m.indexError(ctx, index, err)
-		if !errors.Is(err, rheo.ErrUnavailable) && !errors.Is(err, rheo.ErrAmbiguous) || pause.tries == maxLostReplies {
+		if !errors.Is(err, rheo.ErrUnavailable) && !errors.Is(err, rheo.ErrAmbiguous) || delay.tries == maxLostReplies {
 			return err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return err
 		}
 	}

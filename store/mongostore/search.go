@@ -15,6 +15,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A search by time skips blocks of events whose timestamps are all outside its range. For that it needs a time mark for
+// each block: its oldest and newest timestamp. This file reads, measures and saves the marks in MongoDB.
+// docs/design/search.md explains the search itself.
+
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
 	ctx, err := s.mongo.begin(ctx)

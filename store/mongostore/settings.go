@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Somebody may have created one of the store's collections with options that break a promise without any error. A TTL
+// index, for example, deletes events that a group still needs. This file finds such options, and says what to do.
+
 // Advise returns a sentence for each setting of the store's collections that can break a promise, with the remedy. A new installation is
 // refused with them. Concerns and the read preference do not matter, because the store chooses its own.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {

@@ -18,6 +18,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A stream is one document with its configuration and the first sequence of each partition. Its last sequences are not
+// in there, because each append would have to change them: they follow from the log. A process remembers both ends, and
+// corrects them whenever a command tells it more.
+
 type streamDocument struct {
 	Name       string `bson:"_id"`
 	Log        string `bson:"log,omitempty"` // see stream.log; if it is empty, it is the name
@@ -227,7 +231,7 @@ func (m *mongoStore) EnsureStream(ctx context.Context, name string, wanted rheo.
 	if err != nil {
 		return err
 	}
-	var pause retryPause
+	var delay backoff
 	for {
 		s, err := m.findStream(ctx, name)
 		if errors.Is(err, storekit.ErrNoStream) {
@@ -239,7 +243,7 @@ func (m *mongoStore) EnsureStream(ctx context.Context, name string, wanted rheo.
 		if done, err := m.changeStream(ctx, s, wanted); done || err != nil {
 			return err
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A dashboard or a metric describes all groups of all streams. One call for each group would take several commands
+// each. The calls here take the same few commands for thousands of groups.
+
 // largeBatch makes the server send all documents in its first reply, if they fit. By default that has 101.
 const largeBatch = 1 << 20
 

@@ -14,6 +14,14 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Trim removes the oldest events of each partition. It has no transaction, so its steps come in an order that is safe
+// to interrupt:
+//
+//  1. Copy the events that a group still needs, such as dead letters, to the stream's kept log.
+//  2. Raise the first sequences in the document of the stream. From now on the events count as removed.
+//  3. Delete their commits.
+//  4. Delete the copies that no group needs any longer.
+
 // keptLog returns the value of the field stream for events that Trim has removed from a log, but that a group still needs. Each
 // is a commit of its own.
 func keptLog(log string) string { return log + "\nkept" }
@@ -60,7 +68,7 @@ func (m *mongoStore) Trim(ctx context.Context, r store.TrimRequest) (int64, erro
 	if err == nil && count < r.Limit {
 		err = m.removeOrphans(ctx, m.orphans.RemoveSome)
 	}
-	return count, addDoubt(err, count > 0)
+	return count, markAmbiguous(err, count > 0)
 }
 
 // setFirsts notes that the partitions have lost their events through these sequences.
@@ -137,7 +145,7 @@ func (m *mongoStore) deleteTrimmed(ctx context.Context, s *stream, r store.TrimR
 // editCommit changes the content of a commit in the database. If another process changes it at the same time, editCommit reads it again and
 // calls change once more. It does nothing if the commit no longer exists, or if change returns false.
 func (m *mongoStore) editCommit(ctx context.Context, c *commit, change func(c *commit) bool) error {
-	var pause retryPause
+	var delay backoff
 	for {
 		edit := bson.E{Key: "edit", Value: c.Edit}
 		if c.Edit == 0 {
@@ -160,10 +168,10 @@ func (m *mongoStore) editCommit(ctx context.Context, c *commit, change func(c *c
 		if err == nil && result.MatchedCount > 0 {
 			return nil
 		}
-		if err != nil && (!m.mayBeDone(ctx, err) || pause.tries == maxLostReplies) {
+		if err != nil && (!m.mayBeDone(ctx, err) || delay.tries == maxLostReplies) {
 			return m.writeError(ctx, err)
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := delay.wait(ctx); err != nil {
 			return err
 		}
 		found, err := m.findCommitsWhere(ctx, bson.D{{Key: "_id", Value: c.ID}}, options.Find())

@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// A ledger stays small by moving events that wait for long into rows of their own; package waiting explains that. This
+// file keeps these rows in a collection. The hard part is to change a ledger and its rows together without a
+// transaction; see rowDocument.
+
 // rowDocument is a [waiting.Row]. Rows change together with their ledger, although there is no transaction:
 //
 //  1. The writer inserts new rows without a set, so that no read finds them.
@@ -77,7 +81,7 @@ func (m *mongoStore) finishRows(ctx context.Context, updates []*ledgerUpdate) er
 	for _, u := range updates {
 		if u.written {
 			if err := m.applyRows(ctx, u.new); err != nil {
-				return addDoubt(err, true)
+				return markAmbiguous(err, true)
 			}
 		} else if list := u.new.Waiting; list != nil && len(list.Added) > 0 {
 			_, _ = m.discardRows(ctx, u.old.ID, u.old.Version, list.Added) // removeOrphans finds what stays

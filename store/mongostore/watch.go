@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A consumer should hear of an event from another process at once, and not at its next poll. So the store follows the
+// inserts into the log with a change stream, and wakes the consumers of that stream. It is only a hint: without it, the
+// consumers still poll, and no event is missed.
+
 // Notify implements [store.Notifier]. The first call opens the change stream, through which the store learns of the appends of
 // other processes.
 func (m *mongoStore) Notify(stream string) (hints <-chan struct{}, stop func()) {

@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A rate or a throttle must hold for all processes together, so the database keeps what has been used of it. This file
+// reads these records, and replaces one only if it still has the version that the caller has read. The caller does the
+// arithmetic; see [store.LimitKeeper].
+
 // findLimitGroup returns the cached group only if it has the ID that the caller relies on.
 func (m *mysqlStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
 	g, err := m.findGroup(ctx, name.Stream, name.Group, false, m.readGroup)

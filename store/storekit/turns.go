@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
+// A consumer whose group has limits asks for [store.Turns], which names keys. Package waiting knows only lanes, which
+// are hashes of keys. This file translates between the two.
+
 // describeTurns returns what package waiting needs of [store.FetchRequest].Turns, or nil if keys take no turns in this fetch.
 func (f *Fetch) describeTurns() *waiting.Turns {
 	if !f.takesTurns() {

@@ -14,6 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about what an append promises: a batch stays together, an ID is stored once however often and from
+// wherever it comes, and an append that expects a last sequence fails if another one was first.
+
 func appendCases() []testCase {
 	return []testCase{
 		{name: "a batch keeps its order with nothing in between", run: batchStaysTogether},

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about an append that expects no new event of one key, and does not mind events of other keys; see
+// [store.AppendRequest].OnlyKey.
+
 // tryAppendForKey appends an event with the key to partition 0, if the key has none after seen.
 func (s *subject) tryAppendForKey(key, id string, seen int64) (sequence int64, err error) {
 	r := store.AppendRequest{Stream: s.stream.Name(), Expected: map[int]int64{0: seen}, OnlyKey: key}

@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Some promises hold for every call: it ends with its context, and it says so if its stream or group does not exist.
+// This file lists all calls with valid arguments, so that one case can check such a promise for all of them.
+
 // call is one call with valid arguments. It succeeds if the stream and the group exist.
 type call struct {
 	name  string // begins with "Store." if the call goes to the store without the client

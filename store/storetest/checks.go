@@ -11,6 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has the assertions that all cases use.
+
 func (s *subject) noError(err error) {
 	s.Helper()
 	if err != nil {

@@ -9,6 +9,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Most cases play a consumer by hand, so that they decide when an event is fetched and how its lease ends. This file
+// has these steps:
+//
+//	deliveries := s.fetchNext("g", 1, 2)   // the group must get exactly the events 1 and 2
+//	s.ack(deliveries[0])
+//	s.expireLeases()                       // as if the process of event 2 had ended
+
 // tryFetch fetches once. Fields of the request that are zero get a default.
 func (s *subject) tryFetch(from rheo.Store, group string, r store.FetchRequest) ([]*rheo.Delivery, error) {
 	deliveries, _, err := s.tryFetchReport(from, group, r)

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about contexts and about Close. A call whose context has ended changes nothing, and one whose context
+// ends in the middle can be repeated.
+
 func contextCases() []testCase {
 	return []testCase{
 		{name: "a call with a cancelled context changes nothing", run: cancelledContext},

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file has the calls of crowdedStore that concern groups. They make the crowd wait in each new group, and leave it
+// out of every result. crowded.go explains why.
+
 func (c crowdedStore) EnsureGroup(ctx context.Context, stream, name string, config rheo.GroupConfig, after []int64) error {
 	existing, err := c.Store.Groups(ctx, stream, name)
 	if err != nil {

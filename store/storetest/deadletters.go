@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about dead letters: they keep their event and their reason, can be read page by page, and go away by
+// a redrive or a discard.
+
 func deadLetterCases() []testCase {
 	return []testCase{
 		{name: "a dead letter has the whole event", run: deadLetterHasEvent},

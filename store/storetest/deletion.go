@@ -5,6 +5,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about deleting streams and groups. Nothing of a deleted one may show in a new one with the same name,
+// also not through the cache of another process.
+
 func deletionCases() []testCase {
 	return []testCase{
 		{name: "a deleted stream is gone for every call", run: deletedStreamIsGone},

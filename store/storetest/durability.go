@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// These cases close the store and open it again, as a new process would. Whatever a call has confirmed must still be
+// there.
+
 func durabilityCases() []testCase {
 	return addNeed(durable, []testCase{
 		{name: "events are there after a restart", run: eventsAfterRestart},

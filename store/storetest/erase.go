@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about Erase. An erased event loses its content everywhere, also in dead letters. It keeps its place
+// and its ID, so that a repeated append cannot bring it back.
+
 func eraseCases() []testCase {
 	return []testCase{
 		{name: "erased events have no content, and keep their place", run: erasedEventsKeepPlace},

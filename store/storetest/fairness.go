@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A store may choose which of the due events a fetch returns. These cases set the limits of that freedom: no partition
+// waits forever because another has a backlog, retries and new events both get a share, and an empty fetch means that
+// nothing is due.
+
 func fairnessCases() []testCase {
 	return []testCase{
 		{name: "a large backlog does not hold up other partitions", run: backlogHoldsUpNobody},

@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A process can stall for longer than its lease, and then go on as if nothing had happened. These cases check that the
+// store refuses such a lease once the event has been delivered again, and that the refusal changes nothing.
+
 func fencingCases() []testCase {
 	return []testCase{
 		{name: "a lease is refused after the event was delivered again", run: leaseAfterRedelivery},

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A store may keep the leases of one fetch as a single record. These cases take some events out of such a batch, and
+// check that exactly their leases are lost.
+
 // loss is something that ends the leases of some events. A batch on the events 1 to 8 was fetched before.
 type loss struct {
 	name string

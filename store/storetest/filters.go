@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about groups with a filter. The group gets exactly the selected events, and passes the others without
+// a delivery.
+
 func filterCases() []testCase {
 	return []testCase{
 		{name: "a fetch leases only events that the filter selects", run: filterSelects},

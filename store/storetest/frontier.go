@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// The frontier is the sequence up to which a group has finished every event. If 1, 2 and 4 are finished, it is 2. These
+// cases check it, and the counts in the description of a group.
+
 func frontierCases() []testCase {
 	return []testCase{
 		{name: "an unfinished event holds the frontier", run: unfinishedHoldsFrontier},

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about EnsureGroup for a group that exists: what it keeps, what it changes, and what it refuses to
+// change.
+
 func ensureGroupKeepsExisting(s *subject) {
 	s.createStream(1)
 	config := rheo.GroupConfig{Ordering: rheo.OrderingPartition, MaxAttempts: 7, MinRetryDelay: time.Minute, MaxRetryDelay: 2 * time.Hour}

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about groups as such: each gets every event, its consumers share the events, and it begins where it
+// was told to.
+
 func groupCases() []testCase {
 	return []testCase{
 		{name: "the groups of many streams are described at once", run: groupsOfManyStreams},

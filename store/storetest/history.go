@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// If calls run at the same time, there is no single right result to compare with. So the workload records each call
+// with the moments at which it began and ended, and history_check.go judges the record afterwards. This file has the
+// record.
+
 // span says when a call ran: by a counter that every call increases, and by the clock. If one span ends before another begins,
 // the calls ran one after the other. Otherwise the store may have run them in any order.
 type span struct {

@@ -9,6 +9,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file looks for what no order of the recorded calls can explain. For example, a fetch has returned event 7,
+// although another consumer's lease on it was valid from before the fetch began until after it ended. Where calls
+// overlap, either order counts as right.
+
 // idInLog returns the ID of an event after the log was read.
 func (h *history) idInLog(partition int, sequence int64) string {
 	if log := h.logs[partition]; sequence <= int64(len(log)) {

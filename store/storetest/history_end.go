@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file goes on from history_check.go. It checks the order of deliveries, what each event has become in the end,
+// and that no description of a group has claimed more progress than there can have been.
+
 // mayBeFinished reports whether the event may have been finished before a time of the counter.
 func (c *historyCheck) mayBeFinished(at place, until int64) bool {
 	maxAttempts := c.groupHistory.config.MaxAttempts

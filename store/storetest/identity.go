@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A stream or group can be deleted and created again with the same name, while another process still has the old one in
+// its cache. These cases check that this process never mixes the two: its readers end, its old requests fail, and its
+// new calls find the new stream.
+
 func (s *subject) hasIDs() bool {
 	s.Helper()
 	s.createStream(1)

@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases pass invalid input to each call. The error must name the field, nothing may change, and no store may
+// accept what another refuses.
+
 func inputCases() []testCase {
 	return []testCase{
 		{name: "an invalid stream is refused", run: invalidStream},

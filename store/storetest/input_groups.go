@@ -12,6 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has more cases of input.go: for queries, groups, positions and options.
+
 func invalidQuery(s *subject) {
 	s.createStream(2, "g")
 	s.fillPartition(0, 3)

@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Databases like to normalize JSON: they round numbers, or refuse some characters. These cases check that each payload
+// comes back with the same value.
+
 func jsonCases() []testCase {
 	return []testCase{
 		{name: "every kind of value comes back", run: valuesComeBack},

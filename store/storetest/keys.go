@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about groups that keep the order of each key. An event waits while an earlier one with its key is
+// unfinished, and the events of other keys go on.
+
 func keyCases() []testCase {
 	return []testCase{
 		{name: "one fetch at a time has the events of a key", run: oneFetchPerKey},

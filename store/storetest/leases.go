@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases follow one lease: it expires, is renewed, or is settled in one of four ways. They check when the event
+// comes again, and which of these endings count as an attempt.
+
 func leaseCases() []testCase {
 	return []testCase{
 		{name: "a delivery has the whole event and a lease", run: deliveryHasEvent},

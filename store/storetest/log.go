@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about the log itself. Sequences count from 1 without gaps, also for a reader that follows several
+// writers, and each event comes back as it was appended.
+
 func logCases() []testCase {
 	return []testCase{
 		{name: "sequences count from one", run: sequencesCountFromOne},

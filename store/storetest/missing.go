@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Events can be missing from a log: Trim has removed them, or somebody has deleted their rows. These cases check that
+// groups and readers go on, and that the loss is counted.
+
 func missingCases() []testCase {
 	return addNeed(removableRows, []testCase{
 		{name: "a group skips events that are missing", run: groupSkipsMissing},

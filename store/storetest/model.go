@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Cases check what somebody has thought of. The model finds the rest: it keeps the state of each event in plain maps,
+// makes thousands of random calls on both the store and itself, and compares the results. This file has its state. The
+// files model_NAME.go have its steps.
+
 // RunModel makes random calls and checks their results. First it makes one call at a time and compares each result with a simple
 // model of a stream and its groups. Then several goroutines make calls at the same time, and afterwards it checks that there is an
 // order of the calls that explains all results.

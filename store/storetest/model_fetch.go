@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A store has some freedom in what a fetch returns, so the model cannot predict one result. It computes which events
+// are due, and checks that the fetch has returned only those, and in an allowed order.
+
 // findable has what an ordinary fetch can find in a partition, in the order in which it must come.
 type findable struct {
 	due      []int64

@@ -9,6 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// These steps of the model redrive, discard, retry and give up events, and compare the list of pending events.
+
 // repairSome redrives, discards, retries or gives up the events in some range of each partition, or all of them.
 func (m *model) repairSome(g *modelGroup) {
 	m.Helper()

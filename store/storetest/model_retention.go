@@ -7,6 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These steps of the model remove things: they trim, erase, and delete groups and streams.
+
 // modelLog has the expected events of a partition.
 type modelLog struct {
 	first, last int64

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These steps of the model append, settle, renew, replay and seek. They pick from all deliveries so far, so they also
+// use leases that were lost long ago.
+
 func (m *model) appendSome() {
 	m.Helper()
 	p := m.rng.IntN(len(m.logs))

@@ -7,6 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This part of the model follows strikes and suspects; strikes.go explains them.
+
 // strikesAt returns the strikes of the event, with that of a lease that has expired.
 func (e *modelEvent) strikesAt(now time.Time) int {
 	switch {

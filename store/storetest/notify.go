@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about the optional ways in which a store spares consumers their polls: hints after a change, and one
+// call that finds the groups with due events.
+
 func notifyCases() []testCase {
 	return addNeed(notifier, []testCase{
 		{name: "a hint comes after an append", run: hintAfterAppend},

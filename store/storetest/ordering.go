@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about groups that keep the order of each partition. Only one batch of a partition is in flight at a
+// time, and an event that waits holds up all later ones.
+
 func orderingCases() []testCase {
 	return []testCase{
 		{name: "an ordered partition has one batch in flight", run: oneBatchInFlight},

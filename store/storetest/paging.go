@@ -10,6 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases read results page by page. Together the pages must have each event once, also while others append.
+
 func pagingCases() []testCase {
 	return []testCase{
 		{name: "pages of every size have the same events as the whole result", run: pagesAgree},

@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about the pause of a group: no process gets events, and the pause outlasts restarts and changes of
+// the configuration.
+
 func pauseCases() []testCase {
 	return []testCase{
 		{name: "a paused group gets no events until it is resumed", run: pausedGroupGetsNothing},

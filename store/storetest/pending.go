@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// These cases are about the events that a group has begun and not finished: how they are listed, and how a person
+// retries them or gives them up.
+
 func pendingCases() []testCase {
 	return []testCase{
 		{name: "Pending has events in flight and events that wait", run: pendingStates},

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Each database compares values in its own way. These cases check that a condition selects the same events on every
+// store: the number 1 does not equal the text "1", and texts compare by their bytes.
+
 func queryCases() []testCase {
 	return []testCase{
 		{name: "a number does not equal a text", run: equalityIsTyped},

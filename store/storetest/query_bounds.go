@@ -9,6 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has more cases of query.go: for bounds of time and sequence, for the order, and for the limit.
+
 // checkQuery fails the test unless the query returns exactly these events. Their IDs are separated by spaces.
 func (s *subject) checkQuery(what string, filter rheo.Filter, options rheo.QueryOptions, ids string) {
 	s.Helper()

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases change the ordering of a group while it has events in flight and waiting. The group must keep its
+// progress, and follow the new ordering from the next fetch on.
+
 func reorderingCases() []testCase {
 	return addNeed(reorderer, []testCase{
 		{name: "a new ordering keeps the progress and waits for what is in flight", run: reorderingKeepsProgress},

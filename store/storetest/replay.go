@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// These cases check which events a replay delivers again: exactly the selected ones that the group has had.
+// replay_effects.go checks what it does to their state.
+
 func replayCases() []testCase {
 	return []testCase{
 		{name: "finished events are delivered again", run: replayFromSequence},

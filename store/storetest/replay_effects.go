@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// These cases check what a replay does to an event: it ends its lease or its delay, removes its dead letter, and begins
+// again with attempt 1.
+
 // The events are finished, dead and in flight when they are replayed.
 func replayRestartsAttempts(s *subject) {
 	s.createStream(1)

@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// After a failover or a restore, the database has lost its latest changes, but running processes still remember them.
+// These cases check that such a process neither skips new events nor delivers those that are gone.
+
 func restoreCases() []testCase {
 	return addNeed(restorable, []testCase{
 		{name: "the database goes back in time", run: databaseGoesBack},

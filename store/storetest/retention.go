@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about Trim and the limits of a stream. Old events go, but never one that a group has begun and not
+// finished, and a dead letter keeps its event.
+
 func retentionCases() []testCase {
 	return []testCase{
 		{name: "Trim removes the oldest events of each partition", run: trimRemovesOldest},

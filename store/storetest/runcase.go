@@ -14,6 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// The command rheo prove runs the cases on a user's database, where there is no [testing.T]. This file stands in for
+// it: it runs one case, and returns its outcome as an error.
+
 // Target tells [RunCase] how to open a store.
 type Target struct {
 	// Open returns a store that uses the clock. Each call must open the same data, which has no streams when the case begins.

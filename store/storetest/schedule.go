@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about scheduled events. Each is appended once and never early, or else it is cancelled, also if both
+// happen at the same moment.
+
 func scheduleCases() []testCase {
 	return addNeed(scheduler, []testCase{
 		{name: "a scheduled event is appended once, and never early", run: scheduledIsNeverEarly},

@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// These cases move a group to another position. Afterwards it gets exactly the events after that position, and its
+// earlier leases are lost.
+
 func seekCases() []testCase {
 	return []testCase{
 		{name: "a group can start over", run: seekToBeginning},

@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases are about changes to the settings of streams and groups: which revision wins when processes start
+// together, and that a release keeps the settings that it does not know.
+
 var recordsChanges = ability{"RecordsChanges", func(s *subject) bool { return s.store.Capabilities().RecordsChanges }}
 
 func settingsCases() []testCase {

@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// One call settles many leases. These cases check that each gets its own outcome and its own result, whatever happens
+// to the others.
+
 func settleCases() []testCase {
 	return []testCase{
 		{name: "a batch can have every outcome", run: batchWithEveryOutcome},

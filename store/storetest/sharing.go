@@ -10,6 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases open the same data several times, as several processes would.
+
 func sharingCases() []testCase {
 	return addNeed(shared, []testCase{
 		{name: "the next fetch of another process sees a pause", run: othersSeePause},

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has the steps with which cases create streams, append events and look at the result. Each fails the test if
+// its call fails, so a case reads as a list of steps. consume.go has the steps of a consumer.
+
 // leaseDuration is the duration of all leases, unless a case chooses another.
 const leaseDuration = 30 * time.Second
 

@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// An event may kill each process that handles it, and all that the store sees is a lease that expires. So each expiry
+// is a strike. After two, the event is a suspect, which a process must fetch alone. If it expires twice more that way,
+// it becomes a dead letter. These cases check that, and that the events beside it come to no harm.
+
 func strikeCases() []testCase {
 	return []testCase{
 		{name: "an event becomes a dead letter after its process has ended four times", run: fourEndingsMakeDeadLetter},

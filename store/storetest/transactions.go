@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// These cases append and acknowledge events in a transaction of the user. Either takes effect if and only if the
+// transaction commits.
+
 func transactionCases() []testCase {
 	return addNeed(transactions, []testCase{
 		{name: "events are in the log if the transaction commits", run: appendInTransaction},

@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file makes the random calls of several goroutines at once. history.go records them, and history_check.go judges
+// them.
+
 // runWorkload lets six workers make random calls on four groups, finishes the groups, and checks the history of all calls.
 func runWorkload(s *subject) {
 	rng := s.newRandom()

@@ -7,6 +7,11 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
+// A group with a rate per key must not let one key's backlog hide the others. If "acme" has appended 5,000 events and
+// then "bob" one, the order of the log would make bob wait for hours. So the claim in this file first parks the new
+// events in the lanes of their keys, and then serves the lanes in turn. A lane whose key must wait is closed: its turn
+// is put off until that time.
+
 // Turns has the fields of a store.Turns, with lanes in place of keys. A claim that has it leases no new event directly. It parks them all, so a
 // key with one event gets its turn as soon as a key with a million.
 type Turns struct {

@@ -15,6 +15,9 @@ import (
 	"github.com/rheo-go/rheo/store/filestore"
 )
 
+// This chapter of the tour shows that a crash loses no event. It starts a second process that consumes, kills it while
+// it holds leases, and then handles what that process has left.
+
 // killAfter is the number of events after which the consumer is killed.
 const killAfter = 600
 

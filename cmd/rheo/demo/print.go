@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+// This file prints the parts of a chapter: its title, its text, the command that does the same, and the result.
+
 // printTitle begins a chapter.
 func (t *tour) printTitle(text string) {
 	t.chapters++

@@ -10,12 +10,15 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// These chapters of the tour show what happens when an event fails: it becomes a dead letter, is redriven, and can be
+// found and replayed later.
+
 // failEvent appends an event that the handler cannot handle.
 func (t *tour) failEvent(ctx context.Context) error {
 	const id = "us-broken-1"
 	t.printTitle("An event that nobody can handle")
 	t.printText("A sensor reports the magnitude \"strong\" instead of a number, and the handler\n"+
-		"of alarms fails on it. It is tried %d times, with longer and longer pauses.\n"+
+		"of alarms fails on it. It is tried %d times, with longer and longer delays.\n"+
 		"Then it becomes a dead letter, with the reason. It holds nobody up.", maxAttempts)
 	t.printCommand("rheo append quakes broken.ndjson ...\nrheo dead-letters quakes alarms",
 		"alarms.DeadLetters(ctx, rheo.Filter{})")

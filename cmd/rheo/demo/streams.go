@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// These are the first chapters of the tour: create a store, append the same events twice without duplicates, and read
+// them with two groups.
+
 // The settings of the group alarms.
 const (
 	maxAttempts   = 3

@@ -8,6 +8,8 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file has what the buttons of the page do. They all run in the one goroutine of the world, so they need no locks.
+
 // action is a click on a button. Consumer is empty unless the button is on the card of a consumer.
 type action struct{ name, consumer string }
 

@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Visitors can crash a consumer, but all consumers run in this process. So each has its own wrapper around the store.
+// After a crash the wrapper refuses renewals and settles, and the store sees what it would see of a killed process: a
+// lease that expires.
+
 const (
 	leaseDuration  = 6 * time.Second
 	warningTime    = time.Second

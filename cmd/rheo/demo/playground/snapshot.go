@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Ten times a second the world asks the store for the state of each event on the page, and sends all open pages the
+// result. So the picture shows what the store says, and not what the playground expects.
+
 // snapshot has everything that the page draws.
 type snapshot struct {
 	Day          string              `json:"day"`

@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The world is the playground's state. One goroutine runs it: it appends the next earthquake, carries out clicks, and
+// publishes snapshots. The consumers run beside it, as they would in a service.
+
 const (
 	partitions      = 4
 	pastQuakes      = 160 // are in the log when the page opens

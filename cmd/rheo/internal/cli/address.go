@@ -7,6 +7,14 @@ import (
 	"strings"
 )
 
+// People copy the address of their database from wherever they have it, and that is often no URL. This file finds out
+// which store is meant:
+//
+//	postgres://app@db/shop         a URL
+//	host=db user=app               PostgreSQL's own form
+//	app:secret@tcp(db:3306)/shop   the form of the MySQL driver
+//	shop.db                        a SQLite file
+
 var (
 	urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+]*:`)
 	// postgresSettings matches the start of "host=db user=app", and mysqlDataSource "app:secret@tcp(db:3306)/shop".

@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
 )
 
+// With a typing error in --key, all events would be stored without their key, and events cannot be edited. But a single
+// line may rightly lack the path. So nothing is appended until some line has each of the paths. A file is read twice
+// for that; the lines of a pipe are held back.
+
 // pathSearch looks for the paths that some lines may lack. If all lines lack one, it is a typing error, and events cannot be edited.
 type pathSearch struct {
 	missing []flagPath

@@ -26,7 +26,7 @@ that stay there. The rows:
 
 Each row ends after --events events or after --time. ALLOCS are the allocations
 for each event. P50 and P99 are milliseconds from the append to the handler. In
-a cycle, most of that is waiting, because the callers append without a pause.
+a cycle, most of that is waiting, because the callers append without a break.
 
 With --processes, it shows whether more processes do more work on your server.
 Each simulated process has its own connections. Run it where your service runs,

@@ -127,7 +127,7 @@ func (f *fleet) measure(ctx context.Context) (r benchResult, err error) {
 	return r, errors.Join(err, ctx.Err())
 }
 
-// measureAppends lets the callers of all processes append without a pause.
+// measureAppends lets the callers of all processes append without a break.
 func (f *fleet) measureAppends(ctx context.Context) (benchResult, error) {
 	o := f.options
 	m := &measurement{options: o}

@@ -15,6 +15,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file measures one row of rheo bench. Each kind of row has a method whose name begins with measure. bench.go has
+// the flags and prints the table.
+
 // measurement measures one row of the benchmark.
 type measurement struct {
 	benchRow

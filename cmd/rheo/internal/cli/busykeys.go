@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
+// In a group that keeps the order of keys, one failing event can hold up thousands. The store reports only that they
+// wait. This file finds the events behind which they wait, so that people know which one to repair.
+
 // busyKeys finds out which events hold up later ones with the same key.
 type busyKeys map[string]*busyKey
 

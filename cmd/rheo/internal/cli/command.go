@@ -16,6 +16,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// With rheo consume --exec, a shell command is the handler. This file runs it for an event, turns its exit code into
+// the outcome, and makes sure that it does not outlive this process, which holds its lease.
+
 // exitReject is the exit code with which a command rejects its event. It is EX_DATAERR of sysexits.h.
 const exitReject = 65
 

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file reads the conditions of --where. It refuses what a person has probably meant otherwise, such as two
+// conditions joined by "and", because commands also erase and replay what a condition selects.
+
 // parseCondition reads 'FIELD OP VALUE'. There may be spaces around OP:
 //
 //	payload.properties.mag >= 5

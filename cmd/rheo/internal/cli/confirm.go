@@ -12,6 +12,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A command that destroys something says first what that is, and asks. A script has nobody to ask, so it must pass
+// --confirm.
+
 var errNotConfirmed = errors.New("nothing has changed")
 
 func addConfirm(cmd *cobra.Command, to *bool) {

@@ -11,6 +11,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// This file turns the error of a command into a message and an exit code. A message should tell people what to do next:
+// after a name that does not exist, for example, it suggests the nearest one that does.
+
 // usageError means that the command line is wrong.
 type usageError struct{ text string }
 

@@ -14,6 +14,11 @@ import (
 	"github.com/rheo-go/rheo/dashboard/times"
 )
 
+// Flags such as --key customer.id say where a line of input has the fields of its event. This file follows these paths,
+// and makes the event:
+//
+//	{"customer":{"id":7},"total":12}   with --key customer.id   gets the key "7"
+
 // fieldPaths says where a line of input has the fields of its event. An empty path means nowhere.
 type fieldPaths struct {
 	id, key, eventType, time, name path

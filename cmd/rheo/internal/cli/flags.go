@@ -17,6 +17,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has the kinds of flags that several commands share. Each checks its value while the command line is read,
+// so that a wrong one ends the command before it has opened a store.
+
 // intFlag is a whole number within limits.
 type intFlag struct {
 	to        *int

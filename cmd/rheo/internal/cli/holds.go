@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
+// When the events of one key or type keep failing, consumers hold the others of that kind back; see [rheo.Hold]. From
+// outside, such a group only looks slow. This file tells people what is held back, and what to do.
+
 // describeHolds says in one sentence, without its end, what the consumers of a group hold back. There must be a hold.
 func describeHolds(holds reasons.Holds) string {
 	return fmt.Sprintf("holds back %s since %s", holds.Subject(), formatTime(holds.Since()))

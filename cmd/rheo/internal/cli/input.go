@@ -14,6 +14,9 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
 )
 
+// This file opens what rheo append and rheo import read: a file, or standard input. Package records splits it into JSON
+// values.
+
 const (
 	maxPayload = 1 << 20 // the limit of rheo.Options.MaxPayload
 	// maxLine limits the memory that a line of input can take. A payload that is a little too large is still read, so that the

@@ -10,6 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file finds the name that a person has meant, for messages that suggest "orders" after "ordres".
+
 // findNearest returns the name that was probably meant: about one character in three may be wrong, or the end may be missing.
 func findNearest(typed string, names []string) (nearest string, ok bool) {
 	if len(typed) > store.MaxNameBytes { // the work grows with the square of the length

@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A filter that selects nothing looks the same whether no event matches or the person has made a mistake. This file
+// tries the usual mistakes. If payload.id = "7" finds nothing, it counts the events with payload.id = 7, and says so.
+
 // mostCounted limits the work for a hint.
 const mostCounted = 1000
 

@@ -17,6 +17,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// This file prints results, for people or with --json for programs. Keys, payloads and errors come from strangers and
+// can have sequences that control a terminal. So these texts pass formatText or escapeControls.
+
 // sharedWriter is an output that several goroutines write to: events, the log, the progress, the commands of consume --exec.
 type sharedWriter struct {
 	mu sync.Mutex

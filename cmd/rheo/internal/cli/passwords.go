@@ -9,6 +9,10 @@ import (
 	"strings"
 )
 
+// Drivers repeat the address of a store in their errors, and people paste errors into tickets. So messages pass
+// hidePasswords, which replaces the passwords by xxxxx. That must also work for an address that is broken, because
+// those cause the errors.
+
 const hidden = "xxxxx"
 
 // hidePasswords removes passwords from a text: those of the store, and those of everything on the command line that looks like the

@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
+// Thousands of failures usually have two or three causes. This file counts failures by their reason, and joins errors
+// that differ only in an ID or a number. It uses the same package for that as the dashboard.
+
 // reasonCount has the events that have failed for the same reason.
 type reasonCount struct {
 	Reason string

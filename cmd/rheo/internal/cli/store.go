@@ -17,6 +17,9 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
+// This file opens the store that the command line names. storeKinds has an entry for each scheme of a URL, and the
+// files store_NAME.go have the code for each database.
+
 const defaultStore = "file:./rheo-data"
 
 // storeKind says how to use the stores whose URL begins with one scheme.

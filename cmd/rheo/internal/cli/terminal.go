@@ -11,6 +11,9 @@ import (
 	"golang.org/x/term"
 )
 
+// Output for a person is cut or wrapped to fit the terminal. Output into a pipe stays as it is, so that grep sees whole
+// lines. This file finds out which of the two an output is.
+
 // terminalWidth is the width that everybody's terminal has.
 const terminalWidth = 80
 

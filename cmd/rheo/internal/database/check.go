@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// A check looks at one subject, such as durability, and returns findings with advice. This file has these types, and
+// the checks that are alike for several databases. Each database has a file with its own checks and its sandbox.
+
 // Level says how serious a finding is.
 type Level string
 

@@ -10,6 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
+// This file has the checks and the sandboxes of the stores without a server: memory and files.
+
 type memory struct{}
 
 // Memory returns the database of a memstore.

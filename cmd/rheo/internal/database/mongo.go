@@ -21,6 +21,8 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
+// This file has the checks of a MongoDB server for rheo doctor, and the sandbox in which rheo prove works.
+
 type mongo struct {
 	db      *driver.Database
 	options mongostore.Options

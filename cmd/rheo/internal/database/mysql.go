@@ -18,6 +18,8 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
+// This file has the checks of a MySQL or MariaDB server for rheo doctor, and the sandbox in which rheo prove works.
+
 type mysql struct {
 	db      *sql.DB
 	options mysqlstore.Options

@@ -16,6 +16,8 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
+// This file has the checks of a PostgreSQL server for rheo doctor, and the sandbox in which rheo prove works.
+
 type postgres struct {
 	pool    *pgxpool.Pool // with the user's settings
 	admin   *pgxpool.Pool // prepares no statements, so it works through every pooler

@@ -17,6 +17,8 @@ import (
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 
+// This file has the checks of a Redis server or cluster for rheo doctor, and the sandbox in which rheo prove works.
+
 type redis struct {
 	client  driver.UniversalClient
 	options redisstore.Options

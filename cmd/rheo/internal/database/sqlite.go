@@ -14,6 +14,8 @@ import (
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
+// This file has the checks of a SQLite file for rheo doctor, and the sandbox in which rheo prove works.
+
 type sqlite struct {
 	file       string
 	db         *sql.DB // nil if the file does not exist

@@ -7,6 +7,9 @@ import (
 	"syscall"
 )
 
+// A proof may run in production, so it must not disturb the server or the network. It makes its faults inside this
+// process instead: it wraps its own connections, and closes one in the middle of a request.
+
 const (
 	// wantedCuts is the number of connections that a campaign cuts.
 	wantedCuts = 30

@@ -6,6 +6,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// After a campaign, three lists must agree: what Append has confirmed, what the handlers got, and what the log has.
+// This file compares them. Each way in which they can differ is a broken promise: a lost event, a duplicate, a gap, or
+// a wrong order.
+
 // history records the events of a campaign.
 type history struct {
 	confirmed   []rheo.Event // as Append has returned them

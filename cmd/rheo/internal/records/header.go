@@ -7,6 +7,13 @@ import (
 	"strings"
 )
 
+// The first row of a table is not always its header. A spreadsheet may have a title above it, and a wrong guess would
+// store events with useless names. This file finds the header:
+//
+//	Orders of March           a title: it fills one of three columns
+//	id,customer,total         the header
+//	1041,ann,12.50
+
 var (
 	// dataCell matches a number or a date, which are no names of columns. A year may be one.
 	dataCell = regexp.MustCompile(`^[+-]?\d[\d.,]*$|^\d{4}-\d\d-\d\d|^\d\d?[./]\d\d?[./]\d{4}`)

@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// This file splits a text into JSON values without decoding them. It follows brackets and strings, so it finds the end
+// of a value that has many lines, and the elements of an array that is larger than the memory.
+
 // nesting follows the brackets and strings of JSON. It does not check them.
 type nesting struct {
 	depth               int

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// People write the same number as 1,234.5 or as 1.234,5. This file turns both into the JSON number 1234.5. A cell such
+// as 1,234 could mean two numbers, so it is refused unless the options say which mark is the decimal one.
+
 // These match the sign, the whole part with its groups of thousands, the fraction and the exponent of a number.
 var (
 	withPoint = regexp.MustCompile(`^([+−-]?)([1-9]\d{0,2}(?:[,'’\p{Zs}]\d{3})+|\d+)(?:\.(\d+))?([eE][+-]?\d+)?$`)

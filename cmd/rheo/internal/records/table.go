@@ -12,6 +12,12 @@ import (
 	"unicode/utf8"
 )
 
+// This file turns the rows of CSV and TSV into JSON objects. It first reads a few rows, to find the separator and the
+// header:
+//
+//	id,total
+//	1041,12.50   →   {"id":"1041","total":"12.50"}
+
 // TableOptions says how to read CSV and TSV.
 type TableOptions struct {
 	// Separator is a text for which [IsSeparator] holds. Default: the content decides.

@@ -14,6 +14,10 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 )
 
+// Before a file can be split into records, it must be text in UTF-8. This file unpacks gzip, converts other encodings,
+// and names the kinds of files that it cannot read. It never replaces a byte that is not valid, because the damage
+// would be stored for good.
+
 const (
 	bufferSize    = 64 << 10
 	byteOrderMark = "\ufeff"
