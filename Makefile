@@ -15,13 +15,17 @@ BIN  := $(CURDIR)/.bin
 export RHEO_TEST_REQUIRE := 1
 
 # The compiler, the linter and the tests spend less time on garbage if they may use more memory. Benchmarks keep the default.
-test lint api: export GOGC ?= 300
+test test-rest lint api: export GOGC ?= 300
 
 # The suite's random calls are the same in each run of `make test`. Plain `go test` tries new ones.
-test: export RHEO_TEST_SEED ?= 1
+test test-rest: export RHEO_TEST_SEED ?= 1
+
+# Without this, each process with the race detector sleeps for a second before it ends, and some tests start dozens.
+test test-rest: export GORACE ?= atexit_sleep_ms=0
 
 # How many modules are tested at a time. Many tests wait for a lease or a server, so this is more than two cores suggest.
-JOBS      ?= 4
+export JOBS ?= 4
+
 FUZZTIME  ?= 10s
 BENCH     ?= .
 BENCHTIME ?= 1s
@@ -36,12 +40,21 @@ help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | awk -F'\t' '{printf "  make %-15s %s\n", $$1, $$2}'
 
 .PHONY: test
-test: testgate servers browser ## run all tests; V=1 shows those that pass, RACE=1 uses the race detector for the libraries
-	@$(EACH) -j $(JOBS) bash $(CURDIR)/.ci/test-module $(TESTFLAGS); status=$$?; bash .ci/servers report; exit $$status
+test: ## test the core, the command line, and each store on its server; V=1 shows all output, TIMES=1 what takes long
+	@$(MAKE) -j2 servers compile
+	@bash .ci/test basic $(TESTFLAGS); status=$$?; bash .ci/servers report; exit $$status
+
+.PHONY: test-all
+test-all: ## make test, and then other drivers, poolers, faults, browsers, campaigns, peers and guides; RACE=1 adds the race detector
+	@status=0; $(MAKE) test || status=1; $(MAKE) test-rest || status=1; exit $$status
+
+.PHONY: test-rest
+test-rest: testgate servers browser ## run only what test-all adds to test
+	@bash .ci/test rest $(TESTFLAGS); status=$$?; bash .ci/servers report; exit $$status
 
 .PHONY: race
 race: ## run the tests of libraries and programs with the race detector
-	@$(MAKE) test RACE=all
+	@$(MAKE) test-all RACE=all
 
 .PHONY: test-newest
 test-newest: testgate servers ## run the conformance suite on the newest servers; SERVERS='postgres mysql redis valkey mongo'
@@ -143,6 +156,11 @@ servers:
 .PHONY: browser
 browser:
 	@bash .ci/browser
+
+# What several modules need. Otherwise each of those that are tested side by side would compile it.
+.PHONY: compile
+compile: testgate
+	@go build ./cmd/rheo/... ./internal/testservers go.uber.org/goleak
 
 .PHONY: testgate
 testgate:

@@ -2,5 +2,5 @@
 // depend on the library that drives the browser.
 //
 // The tests need Debian's chromium-headless-shell, or the path of a Chrome in RHEO_TEST_CHROMIUM. They also need axe-core, which `npm ci`
-// installs in this directory. `make test` installs both. `make screenshots` saves a picture of every page.
+// installs in this directory. `make test-all` installs both. `make screenshots` saves a picture of every page.
 package browsertest

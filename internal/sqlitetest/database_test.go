@@ -14,8 +14,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/sqlitestore"
-
-	_ "github.com/mattn/go-sqlite3"
 )
 
 // setting is a way to open a database.

@@ -6,8 +6,6 @@ import (
 	"database/sql/driver"
 	"sync/atomic"
 	"testing"
-
-	"github.com/mattn/go-sqlite3"
 )
 
 // faultyDriver connects to one database, and lets a test decide which statements fail.
@@ -20,11 +18,9 @@ type faultyDriver struct {
 // statementObserver is called before each statement, and again after it ran. If it returns an error, the statement fails with it.
 type statementObserver func(query string, ran bool) error
 
-var errBrokenDisk = sqlite3.Error{Code: sqlite3.ErrIoErr, ExtendedCode: sqlite3.ErrIoErrFsync}
-
 func openFaulty(t *testing.T, path string) (*sql.DB, *faultyDriver) {
 	t.Helper()
-	faults := &faultyDriver{Driver: &sqlite3.SQLiteDriver{}, dataSourceName: mattnWAL.dataSourceName(path)}
+	faults := &faultyDriver{Driver: mattnDriver, dataSourceName: mattnWAL.dataSourceName(path)}
 	db := sql.OpenDB(faultyConnector{faults})
 	t.Cleanup(func() { _ = db.Close() })
 	return db, faults

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // event is a line of `go test -json`: what `go doc test2json` and `go help buildjson` describe.
@@ -19,6 +20,7 @@ type event struct {
 	ImportPath string // in place of Package, for the actions of a build
 	Test       string
 	Output     string
+	Elapsed    float64 // in seconds
 }
 
 // testKey names a test; Test is empty for what the package itself prints.
@@ -26,9 +28,11 @@ type testKey struct{ Package, Test string }
 
 // gate shows a test run and judges it.
 type gate struct {
-	out     io.Writer
-	allowed []allowedSkip
-	verbose bool
+	out        io.Writer
+	allowed    []allowedSkip
+	verbose    bool
+	showsTimes bool
+	began      time.Time
 
 	output   map[testKey]*strings.Builder // of tests and packages that have not ended yet
 	packages map[string]bool              // that were started or named, and whether they have ended
@@ -40,7 +44,7 @@ type gate struct {
 
 func newGate(out io.Writer, allowed []allowedSkip, verbose bool) *gate {
 	return &gate{
-		out: out, allowed: allowed, verbose: verbose,
+		out: out, allowed: allowed, verbose: verbose, began: time.Now(),
 		output: map[testKey]*strings.Builder{}, packages: map[string]bool{},
 	}
 }
@@ -74,6 +78,8 @@ func (g *gate) handleEvent(e event) {
 		g.packages[e.Package] = g.packages[e.Package] || e.Test == "" && isFinalAction(e.Action)
 	}
 	switch e.Action {
+	case "start": // a later call of go test may run the package again
+		g.packages[e.Package] = false
 	case "build-output":
 		fmt.Fprint(g.out, e.Output)
 	case "build-fail":
@@ -85,6 +91,7 @@ func (g *gate) handleEvent(e event) {
 			g.endPackage(e)
 		} else {
 			g.endTest(key, e.Action)
+			g.showIfSlow(e)
 		}
 	}
 }
@@ -119,14 +126,20 @@ func (g *gate) endTest(key testKey, action string) {
 	}
 }
 
-// endPackage shows a package's closing line, and everything it printed if it failed.
+// showIfSlow shows the time of a slow test that is no subtest.
+func (g *gate) showIfSlow(e event) {
+	const slow = 10 // seconds
+	if g.showsTimes && e.Elapsed >= slow && !strings.Contains(e.Test, "/") {
+		fmt.Fprintf(g.out, "     %4.0fs %s %s\n", e.Elapsed, e.Package, e.Test)
+	}
+}
+
+// endPackage shows everything that a package has printed, if it failed.
 func (g *gate) endPackage(e event) {
 	text := g.takeOutput(testKey{e.Package, ""})
 	if e.Action != "fail" {
-		for line := range strings.Lines(text) {
-			if strings.HasPrefix(line, "ok") || strings.HasPrefix(line, "?") {
-				g.printOutput(line)
-			}
+		if g.showsTimes && e.Elapsed >= 1 {
+			fmt.Fprintf(g.out, "     %4.0fs %s\n", e.Elapsed, e.Package)
 		}
 		return
 	}
@@ -154,9 +167,7 @@ const noMongo = "MongoDB is not installed"
 func (g *gate) judgeSkip(key testKey, reason string) {
 	named := key.Package + " " + key.Test
 	for i := range g.allowed {
-		if a := &g.allowed[i]; a.allows(key.Package, key.Test) {
-			a.seen = true
-			g.printOutput(fmt.Sprintf("skipped, as allowed: %s (%s)\n", named, reason))
+		if g.allowed[i].allows(key.Package, key.Test) {
 			return
 		}
 	}
@@ -205,7 +216,7 @@ func (g *gate) printOutput(text string) {
 }
 
 // printSummary prints the result of the whole run, and reports whether it has passed.
-func (g *gate) printSummary() bool {
+func (g *gate) printSummary(name string) bool {
 	var cut []string
 	for pkg, ended := range g.packages {
 		if !ended {
@@ -220,21 +231,13 @@ func (g *gate) printSummary() bool {
 	for _, skip := range g.unexpected {
 		fmt.Fprintf(g.out, "unexpected skip: %s; allow it in .ci/allowed-skips with a reason, or make it run\n", skip)
 	}
-	for _, a := range g.allowed {
-		if !a.seen && g.ranPackageOf(a) {
-			fmt.Fprintf(g.out, "note: no test was skipped that %q allows\n", a.Package+" "+a.Test)
-		}
+	hasPassed := g.failed == 0 && !g.broken && len(cut) == 0 && len(g.unexpected) == 0
+	verdict := "ok"
+	if !hasPassed {
+		verdict = "FAIL"
 	}
-	fmt.Fprintf(g.out, "%d passed, %d failed, %d skipped\n", g.passed, g.failed, g.skipped)
-	return g.failed == 0 && !g.broken && len(cut) == 0 && len(g.unexpected) == 0
-}
-
-// ranPackageOf says whether the run had a package that the line of the list is about.
-func (g *gate) ranPackageOf(a allowedSkip) bool {
-	for pkg := range g.packages {
-		if a.packages.MatchString(pkg) {
-			return true
-		}
-	}
-	return false
+	// .ci/test adds up these lines.
+	fmt.Fprintf(g.out, "%-4s %-24s %5d passed, %d failed, %3d skipped, %4.0fs\n",
+		verdict, name, g.passed, g.failed, g.skipped, time.Since(g.began).Seconds())
+	return hasPassed
 }

@@ -63,12 +63,12 @@ func TestGate(t *testing.T) {
 	}{
 		"pass": {
 			run: passingRun, status: 0, hidden: "chatter",
-			want: []string{"ok  \ttoy/a\t0.003s", "1 passed, 0 failed, 0 skipped"},
+			want: []string{"ok   tests", "1 passed, 0 failed,   0 skipped"},
 		},
-		"no test files": {run: untestedRun, status: 0, want: []string{"no test files", "0 passed, 0 failed, 0 skipped"}},
+		"no test files": {run: untestedRun, status: 0, want: []string{"0 passed, 0 failed,   0 skipped"}},
 		"test fails": {
 			run: failingRun, status: 1, hidden: "=== RUN",
-			want: []string{"boom", "FAIL\ttoy/b\t0.005s", "0 passed, 1 failed, 0 skipped"},
+			want: []string{"boom", "FAIL tests", "FAIL\ttoy/b\t0.005s", "0 passed, 1 failed,   0 skipped"},
 		},
 		"package fails without a failed test": {run: exitingRun, status: 1, want: []string{"about to exit", "FAIL\ttoy/b"}},
 		"build fails":                         {run: unbuiltRun, status: 1, want: []string{"c.go:3: undefined: x"}},
@@ -76,20 +76,17 @@ func TestGate(t *testing.T) {
 		"lines that are no events":            {run: "go: warning\n" + passingRun, status: 0, want: []string{"go: warning"}},
 		"unexpected skip": {
 			run: skippingRun, status: 1,
-			want: []string{"unexpected skip: toy/a TestSkip/sub (a_test.go:4: no server)", "0 passed, 0 failed, 1 skipped"},
+			want: []string{"unexpected skip: toy/a TestSkip/sub (a_test.go:4: no server)", "0 passed, 0 failed,   1 skipped"},
 		},
 		"allowed skip": {
 			run: skippingRun, skips: "toy/* TestSkip/* # a reason\n", status: 0,
-			want: []string{"skipped, as allowed: toy/a TestSkip/sub (a_test.go:4: no server)"},
+			want: []string{"1 skipped"}, hidden: "TestSkip",
 		},
 		"no MongoDB": {run: strings.ReplaceAll(skippingRun, "no server", noMongo), status: 0, want: []string{"1 skipped"}},
 		"skip allowed in another package": {
 			run: skippingRun, skips: "toy/b TestSkip/sub # a reason\n", status: 1, want: []string{"unexpected skip"},
 		},
-		"a line that allows nothing": {
-			run: passingRun, skips: "toy/a TestGone # a reason\n", status: 0,
-			want: []string{`note: no test was skipped that "toy/a TestGone" allows`},
-		},
+		"second run breaks off": {run: passingRun + brokenOffRun, status: 1, want: []string{"the run broke off in toy/a"}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -111,6 +108,20 @@ func TestGate(t *testing.T) {
 				t.Errorf("the output shows %q:\n%s", tt.hidden, &out)
 			}
 		})
+	}
+}
+
+func TestTimes(t *testing.T) {
+	t.Parallel()
+	const slowRun = `{"Action":"pass","Package":"toy/a","Test":"TestQuick","Elapsed":0.2}
+{"Action":"pass","Package":"toy/a","Test":"TestSlow/sub","Elapsed":12}
+{"Action":"pass","Package":"toy/a","Test":"TestSlow","Elapsed":12}
+{"Action":"pass","Package":"toy/a","Elapsed":13}
+`
+	var out strings.Builder
+	run([]string{"-times"}, strings.NewReader(slowRun), &out, &out)
+	if want := "       12s toy/a TestSlow\n       13s toy/a\nok "; !strings.HasPrefix(out.String(), want) {
+		t.Errorf("the output is\n%s\nwant\n%s", &out, want)
 	}
 }
 

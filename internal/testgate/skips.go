@@ -10,7 +10,6 @@ import (
 type allowedSkip struct {
 	Package, Test, Reason string
 	packages, tests       *regexp.Regexp
-	seen                  bool
 }
 
 // parseAllowedSkips reads lines of the form "PACKAGE TEST # REASON". In PACKAGE (an import path) and TEST (a name with
