@@ -64,6 +64,9 @@ type StreamInfo struct {
 	// most of them back. Only [Stream.Info] sets these fields.
 	Overdue int64  `json:"overdue,omitempty"`
 	HeldBy  string `json:"held_by,omitempty"`
+	// Removable is the number of events that [Stream.Trim] would remove now. While consumers run, these are the events of a few seconds. Only
+	// [Stream.Info] sets it.
+	Removable int64 `json:"removable,omitempty"`
 }
 
 // Name returns the name of the stream.

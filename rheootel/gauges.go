@@ -38,6 +38,7 @@ type gauges struct {
 	behind, putOff, groupHolds                                          metric.Int64ObservableGauge
 	oldestUnfinished, oldestHold                                        metric.Float64ObservableGauge
 
+	trimBacklog   metric.Int64ObservableGauge
 	scheduled     metric.Int64ObservableGauge
 	scheduledLate metric.Float64ObservableGauge
 }
@@ -58,6 +59,7 @@ func newGauges(meter metric.Meter) gauges {
 		lag:               m.newGauge("rheo.group.lag", "{event}", "Distance from the group's frontier to the end of the stream"),
 		blockedPartitions: m.newGauge("rheo.group.blocked_partitions", "{partition}", "Partitions without new events for the group"),
 		oldestUnfinished:  m.newSecondsGauge("rheo.group.oldest_unfinished", "Age of the oldest event that is not finished"),
+		trimBacklog:       m.newGauge("rheo.stream.trim_backlog", "{event}", "Old events that this process has not managed to remove yet"),
 		scheduled:         m.newGauge("rheo.stream.scheduled", "{event}", "Scheduled events that wait"),
 		scheduledLate:     m.newSecondsGauge("rheo.stream.scheduled_late", "Time for which the oldest scheduled event has been due"),
 	}
@@ -66,7 +68,7 @@ func newGauges(meter metric.Meter) gauges {
 func (g *gauges) listInstruments() []metric.Observable {
 	return []metric.Observable{
 		g.consumerInFlight, g.unfinished, g.inFlight, g.retrying, g.deadLetters, g.lag, g.blockedPartitions, g.oldestUnfinished,
-		g.holds, g.behind, g.putOff, g.groupHolds, g.oldestHold, g.scheduled, g.scheduledLate,
+		g.holds, g.behind, g.putOff, g.groupHolds, g.oldestHold, g.scheduled, g.scheduledLate, g.trimBacklog,
 	}
 }
 
@@ -95,6 +97,9 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 	registration, err := o.meter.RegisterCallback(func(ctx context.Context, to metric.Observer) error {
 		o.observeConsumers(to, &g, client)
 		o.observeHolds(to, &g, client, with.NameHolds)
+		for stream, events := range client.TrimBacklog() {
+			to.ObserveInt64(g.trimBacklog, events, o.labelOptions(labels{stream: stream}).observe...)
+		}
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		for _, selected := range selections {

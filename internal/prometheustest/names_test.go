@@ -75,7 +75,7 @@ func serveMetrics(t *testing.T) (names []string) {
 		must(t, err)
 		observer := rheootel.New(&rheootel.Options{MeterProvider: metric.NewMeterProvider(metric.WithReader(exporter))})
 		rheoClient := rheo.New(memstore.New(nil), &rheo.Options{Observer: observer, Logger: slog.New(slog.DiscardHandler)})
-		orders, err := rheoClient.EnsureStream(t.Context(), "orders", nil)
+		orders, err := rheoClient.EnsureStream(t.Context(), "orders", &rheo.StreamConfig{MaxAge: time.Hour})
 		must(t, err)
 		billing, err := orders.EnsureGroup(t.Context(), "billing", nil)
 		must(t, err)

@@ -17,13 +17,15 @@ import (
 
 // The limits at which doctor reports something. The guide docs/guides/doctor.md names them.
 const (
-	unreadAfter   = 10 * time.Minute // running consumers tell the store of themselves more often
-	lateAfter     = time.Hour
-	recentLetters = 24 * time.Hour
-	largeStream   = 1_000_000
-	hotFactor     = 3    // times the average of the other partitions
-	hotEvents     = 1000 // with fewer in the partition, it may be chance
-	sampledEvents = 200
+	unreadAfter    = 10 * time.Minute // running consumers tell the store of themselves more often
+	lateAfter      = time.Hour
+	recentLetters  = 24 * time.Hour
+	manyRemovable  = 10_000
+	retentionGrace = 2 * time.Second
+	largeStream    = 1_000_000
+	hotFactor      = 3    // times the average of the other partitions
+	hotEvents      = 1000 // with fewer in the partition, it may be chance
+	sampledEvents  = 200
 )
 
 // streamState is a stream and its groups at one moment.
@@ -96,9 +98,14 @@ func (d *doctor) commandFor(command string, g *rheo.GroupInfo) string {
 	return d.app.formatCommand(command, quoteWord(g.Stream), quoteWord(g.Name))
 }
 
-func (d *doctor) checkRetention(_ context.Context, found *database.Findings) error {
+func (d *doctor) checkRetention(ctx context.Context, found *database.Findings) error {
+	isBehind, err := d.findRetentionBehind(ctx)
+	if err != nil {
+		return err
+	}
 	for _, s := range d.streams {
 		name := quoteWord(s.Name)
+		hasConsumers := slices.ContainsFunc(s.groups, func(g rheo.GroupInfo) bool { return g.Idle < unreadAfter })
 		switch {
 		case s.Config.MaxAge <= 0 && s.Config.MaxEvents <= 0:
 			level := database.Note
@@ -107,17 +114,56 @@ func (d *doctor) checkRetention(_ context.Context, found *database.Findings) err
 			}
 			found.Addf(level, "%s has %s and no limit, so it grows forever.", name, countOf(s.Events, "event")).
 				Advise("If you do not need old events, set a limit:", d.app.formatCommand("stream set", name, "--max-age 30d"))
+		case isBehind[s.Name] && s.Removable > s.Overdue:
+			found.Addf(database.Warning, "%s keeps %s beyond its limit that no group needs, so retention is behind.", name, countOf(s.Removable, "event")).
+				Advise("If you have just lowered the limit, wait. Otherwise check that its consumers run, and look for errors in their log "+
+					"and for load on the database. To remove the events now:", d.app.formatCommand("trim", name))
 		case s.Overdue > 0:
 			found.Addf(database.Warning, "%s keeps %s beyond its limit, because the group %s is behind.",
 				name, countOf(s.Overdue, "event"), quoteWord(s.HeldBy)).
 				Advise("Let the group catch up, or delete it. See what is left:", d.app.formatCommand("lag", name, quoteWord(s.HeldBy)))
-		case s.Events > 0 && !slices.ContainsFunc(s.groups, func(g rheo.GroupInfo) bool { return g.Idle < unreadAfter }):
+		case s.Events > 0 && !hasConsumers:
 			found.Addf(database.Note, "%s has a limit, but no consumer that would remove old events.", name).
 				Advise("Run this regularly:", d.app.formatCommand("trim", name))
 		}
 	}
 	found.Otherwisef("Every stream has a limit, and no group holds it back.")
 	return nil
+}
+
+// findRetentionBehind returns the streams that have many removable events. A busy stream always has those of the last seconds. So it waits
+// a moment, and leaves out the streams that have lost them meanwhile.
+func (d *doctor) findRetentionBehind(ctx context.Context) (map[string]bool, error) {
+	suspects := make(map[string]*streamState)
+	for i := range d.streams {
+		s := &d.streams[i]
+		if s.Removable >= max(manyRemovable, s.Events/10) {
+			suspects[s.Name] = s
+		}
+	}
+	if len(suspects) == 0 {
+		return nil, nil
+	}
+	select {
+	case <-time.After(retentionGrace):
+	case <-ctx.Done():
+	}
+	later, err := d.conn.Streams(ctx)
+	isBehind := make(map[string]bool)
+	for i := range later {
+		s, isSuspect := suspects[later[i].Name]
+		if isSuspect {
+			isBehind[s.Name] = sumOf(later[i].First)-sumOf(s.First) < s.Removable
+		}
+	}
+	return isBehind, err
+}
+
+func sumOf(sequences []int64) (sum int64) {
+	for _, n := range sequences {
+		sum += n
+	}
+	return sum
 }
 
 func (d *doctor) checkGroups(_ context.Context, found *database.Findings) error {
@@ -208,10 +254,7 @@ func (d *doctor) checkDeadLetters(ctx context.Context, found *database.Findings)
 // checkPartitions compares how many events the partitions have ever got. Their present size says less, because MaxEvents evens it out.
 func (d *doctor) checkPartitions(ctx context.Context, found *database.Findings) error {
 	for _, s := range d.streams {
-		var total int64
-		for _, last := range s.Last {
-			total += last
-		}
+		total := sumOf(s.Last)
 		most := slices.Max(s.Last)
 		others := int64(len(s.Last) - 1)
 		if most < hotEvents || most*others <= hotFactor*(total-most) {

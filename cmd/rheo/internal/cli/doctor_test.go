@@ -92,6 +92,18 @@ func TestDoctor(t *testing.T) {
 	})
 }
 
+func TestDoctorSeesThatRetentionIsBehind(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.ok("stream", "create", "orders", "--max-events", "100")
+	s.stdin = strings.Repeat("{}\n", manyRemovable+100)
+	s.ok("append", "orders")
+	behind := s.runDoctor().expect(database.Warning, "retention", "orders keeps 10,000 events beyond its limit that no group needs")
+	contains(t, behind.Command, "trim orders")
+	s.ok("trim", "orders")
+	s.runDoctor().expect(database.Note, "retention", "no consumer")
+}
+
 // These states take hours, or a million events, to come about.
 func TestDoctorOnOldStreams(t *testing.T) {
 	t.Parallel()
