@@ -10,9 +10,12 @@ import (
 
 // The layout of the chart, in pixels.
 const (
-	panelLeft, panelWidth      = 70, 680
-	panelTop, panelHeight      = 70, 130
-	panelDistance, rightMargin = 180, 70
+	panelLeft     = 70
+	panelWidth    = 680
+	panelTop      = 70
+	panelHeight   = 130
+	panelDistance = 180
+	rightMargin   = 70
 )
 
 // The chart has its own background, because a page can be dark although the browser prefers light.
@@ -26,7 +29,8 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328 } .bold { font-weight: 60
 
 // drawChart returns an SVG with throughput, delay and size over time.
 func drawChart(curves []curve) []byte {
-	const width, height = panelLeft + panelWidth + rightMargin, panelTop + 3*panelDistance - 10
+	const width = panelLeft + panelWidth + rightMargin
+	const height = panelTop + 3*panelDistance - 10
 	title := fmt.Sprintf("PostgreSQL for %s, while events are removed after %s", formatTime(*duration), formatTime(*keep))
 	var svg bytes.Buffer
 	fmt.Fprintf(&svg, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img">`+"\n", width, height)
@@ -34,9 +38,9 @@ func drawChart(curves []curve) []byte {
 	fmt.Fprintln(&svg, `<rect width="100%" height="100%" rx="6" class="paper"/>`)
 	fmt.Fprintf(&svg, `<text x="16" y="26" class="bold">%s</text>`+"\n", title)
 	for i, p := range []panel{
-		{title: "Events handled a second", value: func(s sample) float64 { return s.perSecond }},
-		{title: "Delay of 99 % of them, in ms", value: func(s sample) float64 { return s.delay.Seconds() * 1000 }},
-		{title: "Size of the database, in MB", value: func(s sample) float64 { return s.megabytes }},
+		{title: "Events handled a second", value: func(s sample) float64 { return s.PerSecond }},
+		{title: "Delay of 99 % of them, in ms", value: func(s sample) float64 { return s.Delay.Seconds() * 1000 }},
+		{title: "Size of the database, in MB", value: func(s sample) float64 { return s.Megabytes }},
 	} {
 		p.svg = &svg
 		p.top = panelTop + i*panelDistance
@@ -73,7 +77,7 @@ func (p *panel) write(x, y int, class, text string) {
 func (p *panel) draw(curves []curve) {
 	p.most = 2
 	for _, c := range curves {
-		for _, s := range c.samples {
+		for _, s := range c.Samples {
 			p.most = max(p.most, p.value(s))
 		}
 	}
@@ -84,25 +88,26 @@ func (p *panel) draw(curves []curve) {
 		fmt.Fprintf(p.svg, `<line x1="%d" x2="%d" y1="%[3]d" y2="%[3]d"/>`+"\n", panelLeft, panelLeft+panelWidth, p.y(value))
 		p.write(panelLeft-8, p.y(value)+4, "note end", fmt.Sprintf("%g", value))
 	}
-	for quarter := range time.Duration(4) {
-		at := *duration * (quarter + 1) / 4
+	for quarter := range 4 {
+		at := time.Duration(quarter+1) * (*duration / 4)
 		p.write(p.x(at), p.y(0)+16, "note end", formatTime(at))
 	}
 	const labelHeight = 14
 	previousLabel := math.MinInt / 2
 	for _, c := range curves {
-		var points string
-		for _, s := range c.samples {
-			points += fmt.Sprintf("%d,%d ", p.x(s.at), p.y(p.value(s)))
+		var points strings.Builder
+		for _, s := range c.Samples {
+			fmt.Fprintf(&points, "%d,%d ", p.x(s.At), p.y(p.value(s)))
 		}
-		fmt.Fprintf(p.svg, `<polyline class="%s" points="%s"/>`+"\n", strings.ToLower(c.name), points)
-		label := p.y(p.value(c.samples[len(c.samples)-1])) + 4
-		if distance := label - previousLabel; distance >= 0 && distance < labelHeight {
+		fmt.Fprintf(p.svg, `<polyline class="%s" points="%s"/>`+"\n", strings.ToLower(c.Name), points.String())
+		label := p.y(p.value(c.Samples[len(c.Samples)-1])) + 4
+		distance := label - previousLabel
+		if distance >= 0 && distance < labelHeight {
 			label = previousLabel + labelHeight
 		} else if distance < 0 && distance > -labelHeight {
 			label = previousLabel - labelHeight
 		}
-		p.write(panelLeft+panelWidth+8, label, "", c.name)
+		p.write(panelLeft+panelWidth+8, label, "", c.Name)
 		previousLabel = label
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,11 +17,11 @@ import (
 )
 
 var (
-	duration  = flag.Duration("duration", 20*time.Minute, "how long each system runs")
+	duration  = flag.Duration("duration", 20*time.Minute, "how long the run takes")
 	keep      = flag.Duration("keep", time.Minute, "how long events are kept")
-	rheoRate  = flag.Int("rheo-rate", 0, "events a second for Rheo; 0 means as many as it handles")
-	riverRate = flag.Int("river-rate", 0, "events a second for River; 0 means as many as it handles")
-	chartFile = flag.String("chart", "", "write a chart to this SVG file")
+	fixedRate = flag.Int("rate", 0, "events a second; 0 means that a trial finds the rate")
+	trialTime = flag.Duration("trial", 90*time.Second, "how long the trial takes")
+	results   = flag.String("results", "", "a folder for the samples and the chart")
 )
 
 const (
@@ -34,32 +33,38 @@ const (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testservers.Main(m)) }
 
-// sample describes one interval of a run.
-type sample struct {
-	at        time.Duration // the end of the interval, since the start
-	perSecond float64       // events that were handled
-	delay     time.Duration // from the append to the handler; 99 % of the events had less
-	megabytes float64       // of the database
+func BenchmarkRheo(b *testing.B)  { runSystem(b, "Rheo", startRheo) }
+func BenchmarkRiver(b *testing.B) { runSystem(b, "River", startRiver) }
+
+// load describes a run or a trial.
+type load struct {
+	duration time.Duration
+	keep     time.Duration
+	rate     int // events a second; 0 means as many as the handlers follow
 }
 
-// curve is the run of one system.
-type curve struct {
-	name    string
-	samples []sample
-}
-
-func BenchmarkRetention(b *testing.B) {
-	var curves []curve
-	for _, s := range []system{{"Rheo", *rheoRate, startRheo}, {"River", *riverRate, startRiver}} {
-		b.Run(s.name, func(b *testing.B) {
-			c := curve{s.name, measure(b, s)}
-			c.print()
-			curves = append(curves, c)
+func runSystem(b *testing.B, name string, start startSystem) {
+	b.Helper()
+	rate := *fixedRate
+	if rate == 0 {
+		b.Run("trial", func(b *testing.B) {
+			trial := measure(b, start, load{duration: *trialTime, keep: 10 * time.Second})
+			highest := summarize(trial[samples/4:]).PerSecond // in the first quarter, nothing is removed yet
+			rate = max(batchSize, int(highest*4/5)/batchSize*batchSize)
+			fmt.Printf("\n%s has handled %.0f events a second in the trial.\n", name, highest)
 		})
 	}
-	if *chartFile != "" {
-		check(b, os.WriteFile(*chartFile, drawChart(curves), 0o644))
+	if b.Failed() {
+		return
 	}
+	b.Run("run", func(b *testing.B) {
+		c := curve{Name: name, Rate: rate}
+		c.Samples = measure(b, start, load{duration: *duration, keep: *keep, rate: rate})
+		c.print()
+		if *results != "" {
+			check(b, saveCurve(*results, c))
+		}
+	})
 }
 
 func check(b *testing.B, err error) {
@@ -71,7 +76,8 @@ func check(b *testing.B, err error) {
 
 // meter counts the events of a run.
 type meter struct {
-	appended, handled atomic.Int64
+	appended atomic.Int64
+	handled  atomic.Int64
 
 	mu     sync.Mutex
 	delays []time.Duration // since the last sample
@@ -92,7 +98,7 @@ func (m *meter) takeDelays() []time.Duration {
 	return delays
 }
 
-func measure(b *testing.B, s system) (all []sample) {
+func measure(b *testing.B, start startSystem, l load) (all []sample) {
 	b.Helper()
 	config, err := pgxpool.ParseConfig(testservers.OwnPostgres(b, "fsync=on", "autovacuum_naptime=1min").Database(b))
 	check(b, err)
@@ -101,7 +107,7 @@ func measure(b *testing.B, s system) (all []sample) {
 	check(b, err)
 	b.Cleanup(pool.Close)
 	m := new(meter)
-	appendBatch := s.start(b, pool, m)
+	appendBatch := start(b, pool, l.keep, m)
 
 	ctx, stop := context.WithCancel(b.Context())
 	var running sync.WaitGroup
@@ -110,7 +116,7 @@ func measure(b *testing.B, s system) (all []sample) {
 	began := time.Now()
 	for range writers {
 		running.Go(func() {
-			for m.waitForTurn(ctx, began, s.rate) {
+			for m.waitForTurn(ctx, began, l.rate) {
 				if err := appendBatch(ctx); err != nil && ctx.Err() == nil {
 					b.Error(err)
 					return
@@ -118,21 +124,21 @@ func measure(b *testing.B, s system) (all []sample) {
 			}
 		})
 	}
-	tick := time.NewTicker(*duration / samples)
+	tick := time.NewTicker(l.duration / samples)
 	defer tick.Stop()
 	previous := time.Duration(0)
 	for range samples {
 		<-tick.C
 		delays := m.takeDelays()
-		next := sample{at: time.Since(began)}
-		next.perSecond = float64(len(delays)) / (next.at - previous).Seconds()
+		next := sample{At: time.Since(began)}
+		next.PerSecond = float64(len(delays)) / (next.At - previous).Seconds()
 		if len(delays) > 0 {
 			slices.Sort(delays)
-			next.delay = delays[len(delays)*99/100]
+			next.Delay = delays[len(delays)*99/100]
 		}
-		check(b, pool.QueryRow(ctx, "SELECT pg_database_size(current_database()) / 1e6::float8").Scan(&next.megabytes))
+		check(b, pool.QueryRow(ctx, "SELECT pg_database_size(current_database()) / 1e6::float8").Scan(&next.Megabytes))
 		all = append(all, next)
-		previous = next.at
+		previous = next.At
 	}
 	return all
 }
@@ -152,22 +158,4 @@ func (m *meter) waitForTurn(ctx context.Context, began time.Time, rate int) bool
 		}
 	}
 	return false
-}
-
-// print prints a line for each quarter of the run.
-func (c curve) print() {
-	fmt.Printf("\n%-6s %8s %10s %14s %8s\n", c.name, "until", "events/s", "worst p99", "MB")
-	var rates []float64
-	for quarter := range slices.Chunk(c.samples, samples/4) {
-		var rate float64
-		var delay time.Duration
-		for _, s := range quarter {
-			rate += s.perSecond / float64(len(quarter))
-			delay = max(delay, s.delay)
-		}
-		last := quarter[len(quarter)-1]
-		fmt.Printf("%-6s %8v %10.0f %14v %8.0f\n", "", last.at.Round(time.Second), rate, delay.Round(time.Millisecond), last.megabytes)
-		rates = append(rates, rate)
-	}
-	fmt.Printf("The last quarter has %.2f of the throughput of the first.\n\n", rates[len(rates)-1]/rates[0])
 }

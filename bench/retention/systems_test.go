@@ -16,23 +16,18 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// system is Rheo or River.
-type system struct {
-	name string
-	rate int
-	// start starts to handle events and to remove old ones, until the benchmark ends.
-	start func(b *testing.B, pool *pgxpool.Pool, m *meter) (appendBatch func(context.Context) error)
-}
+// startSystem starts to handle events and to remove those that are older than keep, until the benchmark ends.
+type startSystem func(b *testing.B, pool *pgxpool.Pool, keep time.Duration, m *meter) (appendBatch func(context.Context) error)
 
 var text = strings.Repeat("x", 200)
 
-func startRheo(b *testing.B, pool *pgxpool.Pool, m *meter) func(context.Context) error {
+func startRheo(b *testing.B, pool *pgxpool.Pool, keep time.Duration, m *meter) func(context.Context) error {
 	b.Helper()
 	store := pgstore.New(pool, nil)
 	b.Cleanup(func() { check(b, store.Close()) })
 	check(b, store.EnsureSchema(b.Context()))
 	client := rheo.New(store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
-	stream, err := client.EnsureStream(b.Context(), "events", &rheo.StreamConfig{MaxAge: *keep})
+	stream, err := client.EnsureStream(b.Context(), "events", &rheo.StreamConfig{MaxAge: keep})
 	check(b, err)
 	group, err := stream.EnsureGroup(b.Context(), "handlers", nil)
 	check(b, err)
@@ -61,7 +56,7 @@ type riverArgs struct {
 func (riverArgs) Kind() string { return "event" }
 
 // startRiver uses as many workers and as short intervals as the other comparisons with River.
-func startRiver(b *testing.B, pool *pgxpool.Pool, m *meter) func(context.Context) error {
+func startRiver(b *testing.B, pool *pgxpool.Pool, keep time.Duration, m *meter) func(context.Context) error {
 	b.Helper()
 	logger := slog.New(slog.DiscardHandler)
 	migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: logger})
@@ -76,7 +71,7 @@ func startRiver(b *testing.B, pool *pgxpool.Pool, m *meter) func(context.Context
 	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
 		Logger: logger, Workers: workers, FetchCooldown: 2 * time.Millisecond, FetchPollInterval: 20 * time.Millisecond,
 		Queues:                      map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 1000}},
-		CompletedJobRetentionPeriod: *keep,
+		CompletedJobRetentionPeriod: keep,
 	})
 	check(b, err)
 	lasting := context.WithoutCancel(b.Context())
