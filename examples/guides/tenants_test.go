@@ -71,6 +71,27 @@ func TestASlowTenantLeavesHandlersFree(t *testing.T) {
 	})
 }
 
+func TestQuotaOfATenant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, mails := t.Context(), newMails(t)
+		mailer, err := mails.EnsureGroup(ctx, "mailer", &rheo.GroupConfig{
+			Rate:       rheo.Rate{Events: 10, Per: time.Second},  // what the mail service allows you
+			RatePerKey: rheo.Rate{Events: 100, Per: time.Minute}, // what you allow each tenant
+		})
+		must(t, err)
+		var calls atomic.Int64
+		defer startConsumer(t, mailer, func(context.Context, *rheo.Delivery) error {
+			calls.Add(1)
+			return nil
+		})()
+		must(t, mailer.Wait(endAfter(t, 2*time.Second), rheo.Event{Key: "t-2", ID: "t-2/o-1/placed/mail"}))
+		time.Sleep(30 * time.Second)
+		if n := calls.Load(); n < 45 || n > 56 {
+			t.Errorf("%d calls in half a minute, want about 50", n)
+		}
+	})
+}
+
 func eraseTenant(ctx context.Context, tenant string, streams ...*rheo.Stream) error {
 	ofTenant := rheo.Filter{Where: []rheo.Condition{{Field: "metadata.tenant", Op: "=", Value: tenant}}}
 	for _, stream := range streams {

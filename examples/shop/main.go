@@ -43,6 +43,7 @@ var schema string
 type config struct {
 	lists       []string      // the versions of the order list to keep; requests read the first
 	patience    time.Duration // how long a request waits for a group
+	quota       rheo.Rate     // of receipts, for each tenant
 	sendReceipt func(ctx context.Context, d *rheo.Delivery, order OrderName) error
 }
 
@@ -83,6 +84,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	s, err := newShop(ctx, client, pool, config{
 		lists:       strings.Split(*lists, ","),
 		patience:    2 * time.Second,
+		quota:       rheo.Rate{Events: 100, Per: time.Minute},
 		sendReceipt: printReceipt(log.New(out, "", 0)),
 	})
 	if err != nil {

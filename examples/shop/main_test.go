@@ -58,6 +58,7 @@ func (d *testDatabase) newShop(t *testing.T, lists ...string) *shop {
 	s, err := newShop(t.Context(), d.client, d.pool, config{
 		lists:    lists,
 		patience: 5 * time.Minute,
+		quota:    rheo.Rate{Events: 1, Per: 24 * time.Hour},
 		sendReceipt: func(_ context.Context, _ *rheo.Delivery, order OrderName) error {
 			d.sent <- order
 			return nil
@@ -146,6 +147,27 @@ func TestTimeoutWithGroupsThatAreBehind(t *testing.T) {
 		expect(t, listOrders(t, s, "acme"), "[in-time 1 paid late 1 needs refund never 1 expired]")
 		expect(t, rheotest.Payloads(t, s.receipts, ReceiptDue), "[{acme in-time}]")
 	}
+}
+
+func TestATenantThatHasUsedItsQuotaDelaysNoOther(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	s := d.newShop(t, "v1")
+	stop := start(t, s)
+	buy := func(path string) {
+		expect(t, request(t, s, "PUT", path, `{"cents": 1}`), "201")
+		expect(t, request(t, s, "PUT", path+"/payment", ""), "200 paid")
+	}
+	for i := range 4 {
+		buy(fmt.Sprint("/acme/orders/o-", i))
+	}
+	expect(t, (<-d.sent).Tenant, "acme")
+	buy("/globex/orders/o-1")
+	expect(t, (<-d.sent).Tenant, "globex")
+	stop()
+	info, err := s.receipts.Group("mailer").Info(t.Context())
+	must(t, err)
+	expect(t, fmt.Sprint(len(d.sent), " more sent, ", info.Unfinished, " waiting"), "0 more sent, 3 waiting")
 }
 
 func TestRebuildTheList(t *testing.T) {

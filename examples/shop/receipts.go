@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// The mail service allows each tenant only two calls at a time. The limit counts by key, so receipts have a stream of their own, whose key is the tenant.
+// The mail service allows each tenant only so many calls in a minute. A rate counts by key, so receipts have a stream of their own, whose key is the tenant.
 
 func (s *shop) requestReceipt(ctx context.Context, tx pgx.Tx, order OrderName) error {
 	return s.receipts.AppendTx(ctx, pgstore.PgxTx(tx), ReceiptDue.New(order.Tenant, order))
@@ -18,7 +18,7 @@ func (s *shop) requestReceipt(ctx context.Context, tx pgx.Tx, order OrderName) e
 
 // addMailer adds the group that sends receipts. All processes together keep the quota, and a tenant that has used it up delays no other.
 func (s *shop) addMailer(ctx context.Context) error {
-	mailer, err := s.receipts.EnsureGroup(ctx, "mailer", &rheo.GroupConfig{MaxPerKey: 2})
+	mailer, err := s.receipts.EnsureGroup(ctx, "mailer", &rheo.GroupConfig{RatePerKey: s.quota})
 	if err != nil {
 		return err
 	}

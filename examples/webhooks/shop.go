@@ -53,7 +53,8 @@ func newShop(ctx context.Context, db *sql.DB, client *rheo.Client, out io.Writer
 		return nil, err
 	}
 	s.sender, err = s.webhooks.EnsureGroup(ctx, "sender", &rheo.GroupConfig{
-		Ordering: rheo.OrderingKey,
+		Ordering:   rheo.OrderingKey,
+		RatePerKey: rheo.Rate{Events: 20, Per: time.Second},
 	})
 	return s, err
 }
