@@ -126,7 +126,7 @@ const (
 	LimitPause LimitKind = "pause"
 	// LimitThrottle comes from a handler that has returned [Throttle].
 	LimitThrottle LimitKind = "throttle"
-	// LimitRate means that [GroupConfig].Rate or RatePerKey is used up. It does not say whether an event waits for it.
+	// LimitRate means that [GroupConfig].Rate or RatePerKey is used up, while events of the group wait. They need not have this key.
 	LimitRate LimitKind = "rate"
 )
 
@@ -162,6 +162,9 @@ func (g *Group) readLimits(ctx context.Context, keys int) ([]Limit, error) {
 	})
 	latest = slices.DeleteFunc(latest, func(r store.LimitRecord) bool { return r.ID == recordID(rates.Group) })
 	rule := rates.Rule{Rate: store.Rate(info.Config.Rate), PerKey: store.Rate(info.Config.RatePerKey)}
+	if info.Unfinished <= info.InFlight { // no event waits for a rate
+		rule = rates.Rule{}
+	}
 	limits := appendLimit(nil, rule, group.states[rates.Group], group.now)
 	for i := range min(len(latest), keys) {
 		state, err := decodeState(&latest[i])

@@ -50,12 +50,18 @@ func TestBadLimitsAreRefused(t *testing.T) {
 	group := stream.Group("g")
 	plain := rheo.New(struct{ rheo.Store }{memory}, nil).Stream("s")
 	_, limitsErr := group.Limits(ctx, 0)
+	_, retryErr := group.RetryKeyNow(ctx, "")
+	_, giveUpErr := group.GiveUpKey(ctx, "")
+	_, plainRetryErr := plain.Group("g").RetryKeyNow(ctx, "ann")
 	for name, test := range map[string]struct{ err, want error }{
 		"no period":           {ensure(stream, rheo.GroupConfig{Rate: rheo.Rate{Events: 10}}), rheo.ErrInvalid},
 		"no events":           {ensure(stream, rheo.GroupConfig{RatePerKey: rheo.Rate{Per: time.Second}}), rheo.ErrInvalid},
 		"no key":              {group.PauseKey(ctx, "", "unpaid", time.Time{}), rheo.ErrInvalid},
 		"no reason":           {group.PauseKey(ctx, "ann", "", time.Time{}), rheo.ErrInvalid},
 		"no key to resume":    {group.ResumeKey(ctx, ""), rheo.ErrInvalid},
+		"no key to retry":     {retryErr, rheo.ErrInvalid},
+		"no key to give up":   {giveUpErr, rheo.ErrInvalid},
+		"retry, other store":  {plainRetryErr, nil},
 		"no keys to list":     {limitsErr, rheo.ErrInvalid},
 		"no group":            {stream.Group("other").PauseKey(ctx, "ann", "unpaid", time.Time{}), rheo.ErrNotFound},
 		"a rate, other store": {ensure(plain, rheo.GroupConfig{Rate: rheo.Rate{Events: 1, Per: time.Second}}), rheo.ErrUnsupported},

@@ -193,6 +193,8 @@ func (o *waitObstacle) String() string {
 		return fmt.Sprintf("%s; consumers hold events back, because they fail: %s", text, info.Holds[0].Reason)
 	case !info.HasConsumers && info.InFlight == 0:
 		return text + "; no consumer of the group has reported that it runs"
+	case info.HasLimits:
+		return text + "; the group has a rate, or a key that is throttled or paused"
 	}
 	return text
 }

@@ -76,6 +76,10 @@ var actions = map[string]action{
 		},
 	},
 	giveUpInFlight: giveUpInFlightAction,
+	pauseKey:       pauseKeyAction,
+	resumeKey:      resumeKeyAction,
+	retryKey:       retryKeyAction,
+	giveUpKey:      giveUpKeyAction,
 
 	replay: {Name: replay, Verb: "Replay", Past: "will be delivered again", Thing: "event"},
 	pause: {
@@ -197,7 +201,8 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 	}
 	d.options.Logger.LogAttrs(r.Context(), slog.LevelInfo, "somebody has changed events in the dashboard", slog.String("user", v.User),
 		slog.String("action", a.Name), slog.String("stream", s.Stream), slog.String("group", s.Group), slog.Int("events", n),
-		slog.String("reason", s.Reason), slog.String("name", v.Query.Get("name")), slog.String("search", formatCommand(s.Search.flags()...)))
+		slog.String("reason", s.Reason), slog.String("key", r.Form.Get("key")),
+		slog.String("name", v.Query.Get("name")), slog.String("search", formatCommand(s.Search.flags()...)))
 	next, q := s.returnPage(a)
 	if a.Name == redrive && len(s.Events) == 1 {
 		next = "try"
@@ -217,6 +222,9 @@ func (v *view) runAction(ctx context.Context, a action, s selection, form url.Va
 		return v.runCancel(ctx, &s)
 	case pause, resume:
 		return v.runPause(ctx, a, s.groupID, form)
+	case pauseKey, resumeKey, retryKey, giveUpKey:
+		n, err := v.runKeyAction(ctx, a, s.groupID, form)
+		return int(n), err
 	}
 	if a.concerns == nil {
 		return a.run(v.group(s.groupID), ctx, nil)
@@ -241,6 +249,9 @@ func (v *view) Done() string {
 	}
 	if a.Name == cancel && n == 0 {
 		return "Nothing was cancelled. The event has been appended, or somebody has cancelled it before."
+	}
+	if a.Name == pauseKey || a.Name == resumeKey {
+		return "You have " + a.Past + " the key."
 	}
 	if a.Thing == "" {
 		return "You have " + a.Past + " the group."

@@ -14,6 +14,7 @@ type confirmPage struct {
 	Command     string
 	IsFinal     bool
 	IsPause     bool // the page asks why, and for how long
+	AsksForKey  bool
 	Back        string
 	Dismiss     string // the text of the link back, if "Cancel" would mislead
 	TryOne      string // the URL that redrives only the first event
@@ -28,6 +29,9 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	}
 	if a.Name == pause || a.Name == resume {
 		return v.confirmPause(ctx, a, s.groupID)
+	}
+	if _, ok := keyActions[a.Name]; ok {
+		return v.confirmKeyAction(a, s.groupID)
 	}
 	if a.Name == cancel {
 		return v.confirmCancel(a, &s), nil

@@ -21,6 +21,7 @@ type groupPage struct {
 	Failed      int64   // events that wait for a retry
 	HeldUp      int64   // events that wait for an earlier one with the same key
 	Failing     []failingRow
+	Limits      []limitRow
 	Waiting     int64 // events that wait for a consumer
 	BusyKeys    []*pendingEvent
 	HandlerTime time.Duration // in this process; 0 if it has no consumer of the group
@@ -66,6 +67,10 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	retries := retriesOf(id, pending)
 	page.BusyKeys, page.HeldUp = findBusyKeys(pending)
 	page.Failing = v.listFailing(g, pending)
+	page.Limits, err = v.listLimits(ctx, g)
+	if err != nil {
+		return nil, err
+	}
 	page.Failed = int64(len(retries))
 	if len(pending) == maxFailures { // there are more, which only the store has counted
 		page.Failed = max(page.Failed, g.Retrying-max(g.Behind, page.HeldUp)-g.PutOff)
@@ -82,7 +87,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 		}
 		page.Event.MaxAttempts = max(0, g.Config.MaxAttempts)
 	}
-	page.Actions = append(page.Actions, v.offerPause(g), offer{
+	page.Actions = append(page.Actions, v.offerPause(g), v.offerPauseOfKey(id), offer{
 		Label: "Replay…", URL: "replay?" + id.query().Encode(), Why: "To deliver events again, for example those of the last hour",
 		Command: v.Command("replay", []string{id.Stream, id.Group}, "--since", "1h"), CanClick: true, IsPage: true,
 	})
@@ -131,6 +136,7 @@ func describeSettings(g *rheo.GroupInfo) string {
 	if c.MaxPerKey > 0 {
 		text += " Each key has at most " + countOf(c.MaxPerKey, "event") + " in flight."
 	}
+	text += describeRates(c)
 	if filter := string(rheo.JSON(c.Filter)); filter != "{}" {
 		text += " The group gets only events that meet " + formatLine(shorten(filter, 1000)) + "."
 	}

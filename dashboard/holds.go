@@ -36,13 +36,14 @@ type failingRow struct {
 	Field, Value string // Field is "key" or "type". Without a Value, it names the events
 	Reason       string
 	HeldSince    time.Time // zero unless a consumer holds it back
+	Offers       []offer
 }
 
 // listFailing returns the holds of a group, and then other keys that fail.
-func (d *Dashboard) listFailing(g *rheo.GroupInfo, pending []pendingEvent) []failingRow {
+func (v *view) listFailing(g *rheo.GroupInfo, pending []pendingEvent) []failingRow {
 	const most = 10
 	var rows []failingRow
-	holds := d.mergeHolds(g).List
+	holds := v.mergeHolds(g).List
 	for i := range holds {
 		h := &holds[i]
 		row := failingRow{Field: string(h.Kind), Value: h.Key + h.Type, Reason: h.Reason, HeldSince: h.Since}
@@ -62,5 +63,11 @@ func (d *Dashboard) listFailing(g *rheo.GroupInfo, pending []pendingEvent) []fai
 			rows = append(rows, failingRow{Field: "key", Value: key.Key, Reason: key.Reason})
 		}
 	}
-	return rows[:min(len(rows), most)]
+	rows = rows[:min(len(rows), most)]
+	for i := range rows {
+		if rows[i].Field == "key" {
+			rows[i].Offers = v.offerForKey(groupID{g.Stream, g.Name}, rows[i].Value, retryKey, pauseKey, giveUpKey)
+		}
+	}
+	return rows
 }

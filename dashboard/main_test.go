@@ -36,7 +36,8 @@ func withDashboard(t *testing.T, test func(b *testbed)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := &testbed{T: t, store: &countingStore{Store: memstore.New(nil)}}
+		memory := memstore.New(nil)
+		b := &testbed{T: t, store: &countingStore{Store: memory, LimitKeeper: memory}}
 		logger := slog.New(slog.NewTextHandler(&b.log, nil))
 		b.client = rheo.New(b.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler), ProcessName: "worker-1"})
 		b.dashboard = New(b.client, &Options{
@@ -51,6 +52,7 @@ func withDashboard(t *testing.T, test func(b *testbed)) {
 // countingStore counts the calls that pages make. It fails while err is set.
 type countingStore struct {
 	rheo.Store
+	store.LimitKeeper
 	calls  atomic.Int64
 	isDown atomic.Bool
 }

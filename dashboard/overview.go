@@ -47,7 +47,7 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 			}
 			if len(problems) > 0 {
 				troubled++
-				if problems[0].Kind == "paused" {
+				if s.Groups[j].Paused != "" {
 					problems[0].Resume = v.offerPause(&s.Groups[j])
 				}
 			}

@@ -13,14 +13,18 @@ import (
 
 // offerPause returns the button that pauses a group, or the one that resumes it.
 func (v *view) offerPause(g *rheo.GroupInfo) offer {
-	a := actions[pause]
+	id := groupID{g.Stream, g.Name}
 	if g.Paused != "" {
-		a = actions[resume]
+		return v.offerPauseAction(actions[resume], id)
 	}
-	q := groupID{g.Stream, g.Name}.query()
+	return v.offerPauseAction(actions[pause], id)
+}
+
+func (v *view) offerPauseAction(a action, id groupID) offer {
+	q := id.query()
 	q.Set("action", a.Name)
 	return offer{
-		Label: a.Verb + "…", URL: "confirm?" + q.Encode(), Why: a.Verb + " the group", Command: v.Command("group "+a.Name, []string{g.Stream, g.Name}),
+		Label: a.Verb + "…", URL: "confirm?" + q.Encode(), Why: a.Verb + " the group", Command: v.Command("group "+a.Name, []string{id.Stream, id.Group}),
 		IsMain: a.Name == resume, CanClick: v.User != "",
 	}
 }
@@ -47,19 +51,27 @@ func (v *view) runPause(ctx context.Context, a action, id groupID, form url.Valu
 	if a.Name == resume {
 		return int(g.Unfinished), v.group(id).Resume(ctx)
 	}
-	var until time.Time
+	reason, until, err := v.parsePause(form)
+	if err != nil {
+		return 0, err
+	}
+	return int(g.Unfinished), v.group(id).Pause(ctx, reason, until)
+}
+
+// parsePause reads the form that asks why a pause begins, and for how long.
+func (v *view) parsePause(form url.Values) (reason string, until time.Time, err error) {
 	if text := form.Get("for"); text != "" {
 		length, err := times.ParseDuration(text)
 		if err != nil || length <= 0 {
-			return 0, fmt.Errorf("%w: cannot pause for %q; write a duration such as 1h", rheo.ErrInvalid, text)
+			return "", until, fmt.Errorf("%w: cannot pause for %q; write a duration such as 1h", rheo.ErrInvalid, text)
 		}
 		until = time.Now().Add(length)
 	}
-	reason := "paused by " + v.User
+	reason = "paused by " + v.User
 	if why := strings.TrimSpace(form.Get("why")); why != "" {
 		reason = why + " (" + v.User + ")"
 	}
-	return int(g.Unfinished), v.group(id).Pause(ctx, formatLine(reason), until)
+	return formatLine(reason), until, nil
 }
 
 // describePause returns the entry of a paused group in the list of what needs attention.

@@ -40,6 +40,7 @@ const (
 // more than these, even if thousands of groups are in trouble.
 type lookups struct {
 	retries     int
+	limits      int
 	deadLetters int // of groups that have recent ones
 	oldLetters  int // of groups whose last ones are old
 }
@@ -66,6 +67,9 @@ func (d *Dashboard) findProblems(ctx context.Context, g *rheo.GroupInfo, done *l
 		if err := add(d.findRetries(ctx, g, done)); err != nil {
 			return nil, err
 		}
+	}
+	if err := add(d.findLimits(ctx, g, done)); err != nil {
+		return nil, err
 	}
 	isAgeExplained := len(problems) > 0
 	if g.DeadLetters > 0 {

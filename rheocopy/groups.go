@@ -66,7 +66,10 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	if err := g.replayEvents(ctx, g.open); err != nil {
 		return err
 	}
-	if err := to.EnsureGroup(ctx, stream, name, g.group.Config, position); err != nil || g.group.Paused == "" {
+	if err := to.EnsureGroup(ctx, stream, name, g.group.Config, position); err != nil {
+		return err
+	}
+	if err := g.copyLimits(ctx); err != nil || g.group.Paused == "" {
 		return err
 	}
 	return to.PauseGroup(ctx, stream, name, g.group.Paused, g.group.PausedUntil)
@@ -240,7 +243,7 @@ func (g *groupCopier) failInPartition(ctx context.Context, partition int, ranges
 		if err := cmp.Or(err, g.settleLeases(ctx, wanted)); err != nil {
 			return err
 		}
-		r.Max = r.Max - len(wanted)
+		r.Max -= len(wanted)
 		isPast = isPast || len(deliveries) == 0 && report.Skipped == 0
 	}
 	return g.settleLeases(ctx, others)

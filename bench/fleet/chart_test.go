@@ -67,14 +67,14 @@ func (p panel) drawAxes(title string) {
 }
 
 func (p panel) drawLine(name string, s scene, results map[scene][]result) {
-	var points string
+	var points bytes.Buffer
 	var last float64
 	for s.processes = 1; s.processes <= mostProcesses; s.processes++ {
 		if len(results[s]) > 0 {
 			last = quantile(valuesOf(results[s]), 0.5)
-			points += fmt.Sprintf("%d,%d ", p.x(s.processes), p.y(last))
+			fmt.Fprintf(&points, "%d,%d ", p.x(s.processes), p.y(last))
 		}
 	}
-	fmt.Fprintf(p.svg, `<polyline class="%s" points="%s"/>`+"\n", s.system, points)
+	fmt.Fprintf(p.svg, `<polyline class="%s" points="%s"/>`+"\n", s.system, points.String())
 	p.write(p.x(mostProcesses)+6, p.y(last)+4, "", fmt.Sprintf("%s %.0f", name, last))
 }

@@ -35,6 +35,7 @@ type assignment struct {
 	Schedules         bool   // the process runs only runScheduling
 	KeepsIDs          bool   // in that campaign, the stream has no limit
 	HasEffects        bool   // the process runs only runWithEffects
+	LogsCalls         bool   // the process runs only runLoggingCalls
 	Deadline          time.Time
 }
 
@@ -107,6 +108,9 @@ func (a *assignment) run(ctx context.Context) (isFinished bool, err error) {
 	}
 	if a.Schedules {
 		return false, a.runScheduling(ctx, s, j)
+	}
+	if a.LogsCalls {
+		return false, runLoggingCalls(ctx, s)
 	}
 	if a.HasEffects {
 		return a.runWithEffects(ctx, s)

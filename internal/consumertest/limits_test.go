@@ -189,7 +189,9 @@ func TestProcessesShareRates(t *testing.T) {
 						}
 					}
 					most, all := b.countReleases()
-					t.Logf("%d calls of %d, %d events given back, one of them %d times", len(handled.times("*")), test.allowed, all, most)
+					if all > test.allowed {
+						t.Errorf("%d events were given back for %d calls, one of them %d times", all, test.allowed, most)
+					}
 				})
 			})
 		}
@@ -463,6 +465,34 @@ func TestResumeEndsThrottle(t *testing.T) {
 			run.stop()
 		})
 	}
+}
+
+func TestRetryKeyNowEndsThrottleButNoPause(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		var hasThrottled atomic.Bool
+		run := b.start(func(context.Context, *rheo.Delivery) error {
+			if !hasThrottled.Swap(true) {
+				return rheo.Throttle(24 * time.Hour)
+			}
+			return nil
+		}, &rheo.ConsumerOptions{Concurrency: 1})
+		b.must(b.direct.PauseKey(b.t.Context(), "paused", "unpaid", time.Time{}))
+		b.appendFor(10, "busy", "paused")
+		b.pass(time.Minute)
+		for key, want := range map[string]int64{"busy": 10, "paused": 0} {
+			retried, err := b.direct.RetryKeyNow(b.t.Context(), key)
+			b.must(err)
+			if retried != want {
+				t.Errorf("%d events of the key %q were retried, want %d", retried, key, want)
+			}
+		}
+		b.pass(2 * time.Second)
+		if left := b.info().Unfinished; left != 10 {
+			t.Errorf("%d events are unfinished, want those of the paused key", left)
+		}
+		run.stop()
+	})
 }
 
 func TestThrottleDelaysItsEventIfItCannotBeStored(t *testing.T) {

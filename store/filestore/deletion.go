@@ -211,6 +211,11 @@ func (b *batch) removeGroupData(number uint32, left *int) error {
 	if err := removeEntries(b.tx, ledgersBucket, prefix, false, left); err != nil {
 		return err
 	}
+	if b.tx.Bucket(limitsBucket) != nil {
+		if err := removeEntries(b.tx, limitsBucket, prefix, false, left); err != nil {
+			return err
+		}
+	}
 	return removeEntries(b.tx, deadLettersBucket, prefix, true, left)
 }
 

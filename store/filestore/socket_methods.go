@@ -68,7 +68,7 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 	return out, err
 }
 
-// callScheduler is callMethod for the methods of [rheo.Scheduler].
+// callScheduler is callMethod for the methods of [rheo.Scheduler], and for those that follow.
 func (f *fileStore) callScheduler(ctx context.Context, r *request) (out reply, err error) {
 	switch r.Method {
 	case "Schedule":
@@ -87,6 +87,8 @@ func (f *fileStore) callScheduler(ctx context.Context, r *request) (out reply, e
 		out.Count, err = f.CountScheduled(ctx, r.Stream)
 	case "FindIDs":
 		out.Events, err = f.FindIDs(ctx, r.Stream, r.IDs)
+	case "ReadLimits", "SwapLimits", "RemoveLimits", "AnnounceLimits":
+		return f.callLimitKeeper(ctx, r)
 	default:
 		return f.callSearchLog(ctx, r)
 	}

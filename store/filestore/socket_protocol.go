@@ -69,6 +69,7 @@ type request struct {
 	Consumer string        `json:",omitzero"`
 	Holds    []rheo.Hold   `json:",omitzero"`
 	KeepFor  time.Duration `json:",omitzero"`
+	Limits   limitRequest  `json:",omitzero"`
 
 	Schedule      store.ScheduleRequest  `json:",omitzero"`
 	ScheduledPage store.ScheduledRequest `json:",omitzero"`
@@ -84,7 +85,7 @@ type request struct {
 func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{
 		"Streams", "Groups", "Read", "ReadErased", "Query", "Pending", "DeadLetters", "LastDeadLetters",
-		"Scheduled", "NextScheduled", "CountScheduled", "FindIDs",
+		"Scheduled", "NextScheduled", "CountScheduled", "FindIDs", "ReadLimits",
 		"OpenLog", "HasIndexFor", "Search", "ReadMarks", "MeasureMarks",
 	}, r.Method)
 }
@@ -112,6 +113,9 @@ type reply struct {
 	StreamID string           `json:",omitzero"`
 	HasIndex bool             `json:",omitzero"`
 	Marks    []store.TimeMark `json:",omitzero"`
+
+	Limits []store.LimitRecord `json:",omitzero"`
+	Stored []bool              `json:",omitzero"`
 }
 
 // message is a request or a reply.

@@ -67,6 +67,7 @@ func (p *process) tryRequest(r store.AppendRequest, events []rheo.Event) ([]rheo
 
 func TestNoAppendHoldsItsPartitionAcrossTheNetwork(t *testing.T) {
 	forEachForm(t, oneTripForms, func(t *testing.T, dsn string) {
+		t.Helper()
 		direct := newProcess(t, dsn, nil)
 		p, proxy := newProxiedProcess(t, dsn)
 		check := func(what string, call func() error) {
@@ -106,6 +107,7 @@ func TestNoAppendHoldsItsPartitionAcrossTheNetwork(t *testing.T) {
 
 func TestLargeAppend(t *testing.T) {
 	forEachForm(t, allForms, func(t *testing.T, dsn string) {
+		t.Helper()
 		p := newProcess(t, dsn, nil)
 		p.useStream("indexed", true)
 		events := newLargeEvents()
@@ -129,6 +131,7 @@ func TestLargeAppend(t *testing.T) {
 // Each process commits an event and then appends one, so that all of them move pending events at the same time. Some events occur twice.
 func TestProcessesMoveTheSameEvents(t *testing.T) {
 	forEachForm(t, allForms, func(t *testing.T, dsn string) {
+		t.Helper()
 		const processes, rounds = 4, 10
 		var all sync.WaitGroup
 		var p *process

@@ -51,6 +51,7 @@ func TestAStepMovesFewLargeEvents(t *testing.T) {
 func TestAppendYieldsToPendingEvents(t *testing.T) {
 	for _, conns := range []int{1, 2} {
 		forEachForm(t, allForms, func(t *testing.T, dsn string) {
+			t.Helper()
 			p := newProcess(t, dsn, nil)
 			p.db.SetMaxOpenConns(conns)
 			for round := range int64(2) { // the second append expects them
@@ -65,6 +66,7 @@ func TestAppendYieldsToPendingEvents(t *testing.T) {
 
 func TestAppendStoresNothingIfItCannotLookForPendingEvents(t *testing.T) {
 	forEachForm(t, allForms, func(t *testing.T, dsn string) {
+		t.Helper()
 		p := newProcess(t, dsn, nil)
 		execSQL(t, p.db, "DROP TABLE rheo_pending")
 		_, err := p.tryAppend(t.Context(), 0)

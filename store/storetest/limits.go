@@ -29,6 +29,7 @@ func limitCases() []testCase {
 		{name: "a fetch for no event of a key leases nothing", run: fetchOnlyQueues},
 		{name: "keys take turns among the events of a filter", run: turnsFollowFilter},
 		{name: "many closed keys can be opened", run: manyKeysAreOpened},
+		{name: "the events of one key can be retried and given up", run: keyIsRepaired},
 		{name: "consumers share the rates", run: consumersShareRates},
 	}
 	for _, config := range []rheo.GroupConfig{{Ordering: rheo.OrderingNone}, {Ordering: rheo.OrderingKey}, {Ordering: rheo.OrderingNone, MaxPerKey: 5}} {
@@ -362,6 +363,28 @@ func turnsFollowFilter(s *subject) {
 	equalList(s, "sequences", sequencesOf(deliveries), []int64{1, 601})
 	s.ack(deliveries...)
 	equal(s, "unfinished events", s.groupInfo("g").Unfinished, 299)
+}
+
+func keyIsRepaired(s *subject) {
+	s.createStream(1, "g")
+	group := s.stream.Group("g")
+	s.appendFor("ann", "bob", "ann", "ann", "bob")
+	r := store.SettleRequest{Stream: s.stream.Name(), Group: "g"}
+	for _, d := range s.fetchEvents("g", 2) {
+		r.Settlements = append(r.Settlements, store.Settlement{Lease: d.Lease, Outcome: store.Retry, Delay: time.Hour, Reason: "down"})
+	}
+	_, err := s.store.Settle(s.Context(), r)
+	s.noError(err)
+	s.queueAll()
+
+	retried, err := group.RetryKeyNow(s.Context(), "bob")
+	s.noError(err)
+	equal(s, "retried events", retried, 1)
+	givenUp, err := group.GiveUpKey(s.Context(), "ann")
+	s.noError(err)
+	equal(s, "events that were given up", givenUp, 3)
+	equal(s, "dead letters", s.groupInfo("g").DeadLetters, 3)
+	equalList(s, "the events that are left", sequencesOf(s.fetchInTurn(10, 10, nil)), []int64{2, 5})
 }
 
 // The clock of the store stands still, so the number of calls does not depend on the speed of the machine.

@@ -37,7 +37,10 @@ const groupSettingsHelp = `With --type, --key and --where, the group gets only e
 them. Others cost it next to nothing. "rheo query --help" explains conditions.
 
 If a handler fails, the event is delivered again after the retry delay, which
-doubles each time. After --max-attempts it becomes a dead letter.`
+doubles each time. After --max-attempts it becomes a dead letter.
+
+--rate and --rate-per-key count retries, too. Under a rate, keys take turns. A
+change holds within seconds, and "none" removes a rate.`
 
 func (a *app) newGroupCreateCommand() *cobra.Command {
 	var config rheo.GroupConfig
@@ -78,6 +81,8 @@ func addGroupSettings(cmd *cobra.Command, config *rheo.GroupConfig, ordering *st
 		"handle the events of each key or each partition one after the other (default none)")
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxPerKey, 1, mostPerKey}, func() { config.MaxPerKey = -1 }}, "max-per-key",
 		"handle at most so many events of a key at the same time, in any order (default no limit)")
+	cmd.Flags().Var(rateFlag{&config.Rate}, "rate", "handle at most so many events in all processes together, such as 10/s (default no limit)")
+	cmd.Flags().Var(rateFlag{&config.RatePerKey}, "rate-per-key", "handle at most so many events of each key, such as 100/m (default no limit)")
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxAttempts, 1, mostAttempts}, func() { config.MaxAttempts = -1 }}, "max-attempts",
 		"make an event a dead letter after so many attempts (default 25)")
 	cmd.Flags().StringArrayVar(&config.Filter.Types, "type", nil, "deliver only events of this `TYPE`; can be repeated")
@@ -153,7 +158,7 @@ func (a *app) newGroupListCommand() *cobra.Command {
 				t.add(g.Name, formatNumber(g.Unfinished), formatNumber(g.InFlight), formatNumber(g.Retrying), formatNumber(g.DeadLetters),
 					formatTime(g.CreatedAt))
 			}
-			return errors.Join(a.printTable(t), a.printPauses(groups...), a.printHoldLines(groups...))
+			return errors.Join(a.printTable(t), a.printPauses(groups...), a.printHoldLines(groups...), a.printLimitLines(ctx, c, groups...))
 		})
 	})
 }
@@ -167,13 +172,14 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 				return err
 			}
 			if a.json {
-				return writeJSON(a.stdout, info)
+				return a.writeGroupJSON(ctx, c, &info)
 			}
 			waiting, err := readWaiting(ctx, group, &info)
 			if err != nil {
 				return err
 			}
-			if err := errors.Join(a.describeGroup(&info, waiting), a.printHolds(&info), a.printWaiting(&info, waiting, args)); err != nil {
+			err = errors.Join(a.describeGroup(&info, waiting), a.printLimits(ctx, c, &info), a.printHolds(&info), a.printWaiting(&info, waiting, args))
+			if err != nil {
 				return err
 			}
 			if info.DeadLetters > 0 {
@@ -207,7 +213,7 @@ func (a *app) describeGroup(g *rheo.GroupInfo, waiting *waitingEvents) error {
 			return err
 		}
 	}
-	if err := a.printPauses(*g); err != nil {
+	if err := errors.Join(a.printRates(&g.Config), a.printPauses(*g)); err != nil {
 		return err
 	}
 	if g.Missed > 0 {

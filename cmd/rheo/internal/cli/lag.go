@@ -15,7 +15,8 @@ each partition of one group.
 
   UNFINISHED  how many events are left
   IN FLIGHT   how many of them consumers work on now
-  RETRYING    how many of them wait for the next attempt; see "rheo pending"
+  RETRYING    how many of them wait for the next attempt, or for their turn
+              under a rate; see "rheo pending"
   OLDEST      how long ago the oldest of them happened
   LAG         how far the oldest is from the end of its partition. One event
               that fails keeps it high, also if all later ones are finished.`
@@ -25,7 +26,7 @@ func (a *app) newLagCommand() *cobra.Command {
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
 				if len(args) == 2 {
-					return a.printGroupLag(ctx, c.Stream(args[0]).Group(args[1]))
+					return a.printGroupLag(ctx, c, c.Stream(args[0]).Group(args[1]))
 				}
 				groups, err := listGroups(ctx, c, args)
 				if err != nil {
@@ -44,7 +45,7 @@ func (a *app) newLagCommand() *cobra.Command {
 					t.add(g.Stream, g.Name, formatNumber(g.Unfinished), formatNumber(g.InFlight), formatNumber(g.Retrying),
 						formatAge(g.OldestUnfinished), formatNumber(g.Lag), formatNumber(g.DeadLetters))
 				}
-				return errors.Join(a.printTable(t), a.printPauses(groups...), a.printHoldLines(groups...))
+				return errors.Join(a.printTable(t), a.printPauses(groups...), a.printHoldLines(groups...), a.printLimitLines(ctx, c, groups...))
 			})
 		})
 	cmd.Long = lagHelp
@@ -59,7 +60,7 @@ func listGroups(ctx context.Context, c *connection, names []string) ([]rheo.Grou
 	return c.Stream(names[0]).Groups(ctx)
 }
 
-func (a *app) printGroupLag(ctx context.Context, group *rheo.Group) error {
+func (a *app) printGroupLag(ctx context.Context, c *connection, group *rheo.Group) error {
 	info, err := group.Info(ctx)
 	if err != nil {
 		return err
@@ -75,5 +76,5 @@ func (a *app) printGroupLag(ctx context.Context, group *rheo.Group) error {
 	}
 	t.add("all", formatNumber(info.Unfinished), formatNumber(info.InFlight), formatNumber(info.Retrying),
 		formatAge(info.OldestUnfinished), formatNumber(info.Lag))
-	return errors.Join(a.printTable(t), a.printPauses(info), a.printHoldLines(info))
+	return errors.Join(a.printTable(t), a.printPauses(info), a.printHoldLines(info), a.printLimitLines(ctx, c, info))
 }

@@ -12,29 +12,75 @@ import (
 
 const pauseHelp = `Stops the delivery of events to a group, in all processes. Consumers keep
 running, and finish the events that they have already. New events wait in the
-stream until the time is over, or until you run "rheo group resume".`
+stream until the time is over, or until you run "rheo group resume".
+
+With --key, only the events with that key wait, and the others go on. With the
+ordering partition, the events behind them wait, too.`
 
 func (a *app) newGroupPauseCommand() *cobra.Command {
 	var reason string
+	var keys []string
 	var length time.Duration
-	cmd := a.newCommand("pause STREAM GROUP [flags]", "Stop the delivery of events to a group", cobra.ExactArgs(2),
+	cmd := a.newCommand("pause STREAM GROUP [flags]", "Stop the delivery of events to a group, or of one key", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			var until time.Time
 			if length > 0 {
 				until = time.Now().Add(length)
 			}
-			return a.changePause(ctx, args, func(g *rheo.Group) error { return g.Pause(ctx, reason, until) })
+			if len(keys) == 0 {
+				return a.changePause(ctx, args, func(g *rheo.Group) error { return g.Pause(ctx, reason, until) })
+			}
+			return a.changeKeys(ctx, args, keys, describePauseEnd(reason, until), func(g *rheo.Group, key string) error {
+				return g.PauseKey(ctx, key, reason, until)
+			})
 		})
 	cmd.Long = pauseHelp
-	cmd.Example = `  rheo group pause orders billing --reason 'the bank is down' --for 2h`
+	cmd.Example = `  rheo group pause orders billing --reason 'the bank is down' --for 2h
+  rheo group pause orders billing --key acme --reason 'has not paid'`
 	cmd.Flags().StringVar(&reason, "reason", "no reason given", "a `TEXT` for people who look at the group")
 	cmd.Flags().Var(durationFlag{&length, time.Second, maxAge}, "for", "end the pause after this time (default never)")
-	return cmd
+	cmd.Flags().StringArrayVar(&keys, "key", nil, "pause only this `KEY`; you can repeat it")
+	return a.refuseEmptyFlags(cmd)
 }
 
+const resumeHelp = `Ends the pause of a group, and a wait of the whole group that a handler has
+asked for. Paused keys stay paused. With --key, it does the same for that key.`
+
 func (a *app) newGroupResumeCommand() *cobra.Command {
-	return a.newCommand("resume STREAM GROUP", "End the pause of a group", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
-		return a.changePause(ctx, args, func(g *rheo.Group) error { return g.Resume(ctx) })
+	var keys []string
+	cmd := a.newCommand("resume STREAM GROUP [flags]", "End the pause of a group, or of one key", cobra.ExactArgs(2),
+		func(ctx context.Context, args []string) error {
+			if len(keys) == 0 {
+				return a.changePause(ctx, args, func(g *rheo.Group) error { return g.Resume(ctx) })
+			}
+			return a.changeKeys(ctx, args, keys, "is not paused", func(g *rheo.Group, key string) error { return g.ResumeKey(ctx, key) })
+		})
+	cmd.Long = resumeHelp
+	cmd.Flags().StringArrayVar(&keys, "key", nil, "resume only this `KEY`; you can repeat it")
+	return a.refuseEmptyFlags(cmd)
+}
+
+// changeKeys pauses or resumes keys of the group that args names. State says what a key is afterwards.
+func (a *app) changeKeys(ctx context.Context, args, keys []string, state string, change func(g *rheo.Group, key string) error) error {
+	return a.withStore(ctx, func(c *connection) error {
+		group := c.Stream(args[0]).Group(args[1])
+		for _, key := range keys {
+			err := change(group, key)
+			if err == nil && !a.json {
+				err = a.printText("key %q of group %s of stream %s %s", key, args[1], args[0], state)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		info, err := group.Info(ctx)
+		if err != nil {
+			return err
+		}
+		if a.json {
+			return a.writeGroupJSON(ctx, c, &info)
+		}
+		return a.printPauses(info)
 	})
 }
 
@@ -69,11 +115,16 @@ func (a *app) printPauses(groups ...rheo.GroupInfo) error {
 
 func describePause(g *rheo.GroupInfo) string {
 	group := fmt.Sprintf("group %s of stream %s", g.Name, g.Stream)
-	switch {
-	case g.Paused == "":
+	if g.Paused == "" {
 		return group + " is not paused"
-	case g.PausedUntil.IsZero():
-		return fmt.Sprintf("%s is paused: %q", group, g.Paused)
 	}
-	return fmt.Sprintf("%s is paused until %s: %q", group, formatTime(g.PausedUntil), g.Paused)
+	return group + " " + describePauseEnd(g.Paused, g.PausedUntil)
+}
+
+// describePauseEnd follows the name of a paused group or key.
+func describePauseEnd(reason string, until time.Time) string {
+	if until.IsZero() {
+		return fmt.Sprintf("is paused: %q", reason)
+	}
+	return fmt.Sprintf("is paused until %s: %q", formatTime(until), reason)
 }

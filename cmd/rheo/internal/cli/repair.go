@@ -179,7 +179,9 @@ func lettersOf(events []rheo.Event) []rheo.DeadLetter {
 
 const retryNowHelp = `Ends the wait of events that have failed, or that consumers hold back, so that
 the next consumer tries them at once. Their attempts stay counted. Use it when
-the cause is fixed. Without flags, it concerns all such events of the group.`
+the cause is fixed. Without flags, it concerns all such events of the group.
+
+With --key alone, it also ends a wait that a handler has asked for that key.`
 
 func (a *app) newRetryNowCommand() *cobra.Command {
 	var filter pendingFilter
@@ -189,6 +191,9 @@ func (a *app) newRetryNowCommand() *cobra.Command {
 		change: func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			if filter.isEmpty() {
 				return group.RetryNow(ctx)
+			}
+			if filter.hasOnlyKeys() {
+				return retryKeysNow(ctx, group, filter.keys)
 			}
 			if len(events) == 0 {
 				return 0, nil
@@ -204,6 +209,19 @@ func (a *app) newRetryNowCommand() *cobra.Command {
 	return cmd
 }
 
+func retryKeysNow(ctx context.Context, group *rheo.Group, keys []string) (retried int64, err error) {
+	for _, key := range keys {
+		n, err := group.RetryKeyNow(ctx, key)
+		retried += n
+		if err != nil {
+			return retried, err
+		}
+	}
+	return retried, nil
+}
+
+func (f *pendingFilter) hasOnlyKeys() bool { return len(f.ids)+len(f.types) == 0 && f.reason == "" }
+
 // rangesOf returns the places of events that are sorted by partition and sequence.
 func rangesOf(events []rheo.Event) map[int][]store.Range {
 	ranges := make(map[int][]store.Range)
@@ -215,9 +233,9 @@ func rangesOf(events []rheo.Event) map[int][]store.Range {
 }
 
 // findDelayed returns the selected events that have failed or are put off. Only the store knows which of the latter are held back. Without a
-// filter it returns none, because the store then needs no list.
+// filter, or with keys alone, it returns none, because the library then needs no list.
 func (f *pendingFilter) findDelayed(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
-	if f.isEmpty() {
+	if f.hasOnlyKeys() {
 		return func(func(rheo.Event, error) bool) {}
 	}
 	return f.findPending(ctx, group, func(e *rheo.PendingEvent) (isWanted bool, whyNot string) {

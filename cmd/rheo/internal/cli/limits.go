@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/reasons"
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file has the flags for the rates of a group, and shows what waits because of a rate, a throttle or the pause of a key.
+
+// rateFlag reads a rate such as 10/s.
+type rateFlag struct{ to *rheo.Rate }
+
+func (rateFlag) Type() string { return "RATE" }
+
+func (f rateFlag) String() string {
+	if f.to.Events == 0 {
+		return ""
+	}
+	return f.to.String()
+}
+
+func (f rateFlag) Set(text string) error {
+	rate, err := rheo.ParseRate(text)
+	if err != nil {
+		return errors.New("must be a number of events and a period, such as 10/s, 100/m, 5000/d or 30/15m, or none")
+	}
+	*f.to = rate
+	return nil
+}
+
+// shownKeys is how many waiting keys a table has. The JSON output has all that one call can return.
+const shownKeys = 20
+
+// readLimits makes no call for a group without limits.
+func readLimits(ctx context.Context, c *connection, g *rheo.GroupInfo, keys int) ([]rheo.Limit, error) {
+	if !g.HasLimits {
+		return nil, nil
+	}
+	limits, err := c.Stream(g.Stream).Group(g.Name).Limits(ctx, keys)
+	if errors.Is(err, rheo.ErrNotFound) { // somebody has just deleted the group
+		return nil, nil
+	}
+	return limits, err
+}
+
+// groupWithLimits is the JSON output for one group.
+type groupWithLimits struct {
+	rheo.GroupInfo
+	Limits []rheo.Limit `json:"limits,omitempty"`
+}
+
+func (a *app) writeGroupJSON(ctx context.Context, c *connection, g *rheo.GroupInfo) error {
+	limits, err := readLimits(ctx, c, g, store.MaxBatch)
+	if err != nil {
+		return err
+	}
+	return writeJSON(a.stdout, groupWithLimits{*g, limits})
+}
+
+// printLimitLines prints a line for each of the groups in which something waits.
+func (a *app) printLimitLines(ctx context.Context, c *connection, groups ...rheo.GroupInfo) error {
+	for i := range groups {
+		g := &groups[i]
+		limits, err := readLimits(ctx, c, g, shownKeys)
+		if err == nil && len(limits) > 0 {
+			err = a.printText("group %s of stream %s %s", g.Name, g.Stream, reasons.DescribeLimits(limits, &g.Config))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// printRates prints the rates of a group, if it has any.
+func (a *app) printRates(c *rheo.GroupConfig) error {
+	var rates []string
+	if c.Rate.Events > 0 {
+		rates = append(rates, c.Rate.String()+" for the group")
+	}
+	if c.RatePerKey.Events > 0 {
+		rates = append(rates, c.RatePerKey.String()+" for each key")
+	}
+	if len(rates) == 0 {
+		return nil
+	}
+	return a.printText("at most %s, in all processes together", strings.Join(rates, " and "))
+}
+
+// printLimits prints what waits in a group, why, and how to end the wait.
+func (a *app) printLimits(ctx context.Context, c *connection, g *rheo.GroupInfo) error {
+	limits, err := readLimits(ctx, c, g, shownKeys+1)
+	if err != nil || len(limits) == 0 {
+		return err
+	}
+	title := "\nwhat gets no events now:"
+	if len(limits) > shownKeys {
+		title = fmt.Sprintf("\nwhat gets no events now (the first %d; --json has more):", shownKeys)
+		limits = limits[:shownKeys]
+	}
+	t := newTable("KEY", "GOES ON", "WHY")
+	for _, limit := range limits {
+		t.add(formatLimitKey(limit), formatLimitEnd(limit), explainLimit(limit, &g.Config))
+	}
+	if err := errors.Join(a.printText("%s", title), a.printTable(t)); err != nil {
+		return err
+	}
+	i := slices.IndexFunc(limits, func(l rheo.Limit) bool { return l.Kind != rheo.LimitRate })
+	args := []string{g.Stream, g.Name}
+	switch {
+	case i < 0:
+	case limits[i].Key == "":
+		a.suggest("to end the wait of the group", "group resume", args)
+	default:
+		a.suggest("to end the wait of a key", "group resume", args, "--key", quoteWord(limits[i].Key))
+	}
+	return nil
+}
+
+func formatLimitKey(limit rheo.Limit) string {
+	if limit.Key == "" {
+		return "(whole group)"
+	}
+	return formatText(limit.Key)
+}
+
+func formatLimitEnd(limit rheo.Limit) string {
+	if limit.Until.IsZero() {
+		return "when resumed"
+	}
+	if wait := time.Until(limit.Until); wait >= time.Second {
+		return "in " + formatDuration(wait)
+	}
+	return "within 1s"
+}
+
+func explainLimit(limit rheo.Limit, config *rheo.GroupConfig) string {
+	if limit.Reason == "" {
+		return reasons.NameLimit(limit, config)
+	}
+	return reasons.NameLimit(limit, config) + ": " + formatText(limit.Reason)
+}

@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/rheo-go/rheo"
+)
+
+func TestRateFlags(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(s *shellOf) {
+		s.ok("stream", "create", "n")
+		s.ok("group", "create", "n", "g", "--rate", "1/h", "--rate-per-key", "1/d")
+		s.stdin = `{"k":"ann"}` + "\n" + `{"k":"ann"}`
+		s.ok("append", "n", "--key", "k")
+		s.ok("consume", "n", "g", "--limit", "1")
+		contains(s.t, s.ok("group", "info", "n", "g"), "at most 1/h for the group and 1/d for each key", "(whole group)", "rate 1/h", "ann", "rate 1/d")
+		for _, command := range [][]string{{"lag"}, {"lag", "n", "g"}, {"group", "list", "n"}} {
+			contains(s.t, s.ok(command...), `group g of stream n waits for its rate of 1/h, and delays the key "ann" (rate 1/d)`)
+		}
+		for _, bad := range []string{"10", "0/s", "ten/s", "10/0s", ""} {
+			if r := s.run("group", "set", "n", "g", "--rate", bad); r.code == 0 || !strings.Contains(r.stderr, "10/s") {
+				s.t.Errorf("--rate %q: %+v", bad, r)
+			}
+		}
+		contains(s.t, s.ok("group", "set", "n", "g", "--rate", "none", "--rate-per-key", "none"), "changed group g")
+		s.ok("consume", "n", "g", "--limit", "1")
+	})
+}
+
+func TestPauseOfOneKey(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(s *shellOf) {
+		s.ok("stream", "create", "n")
+		s.ok("group", "create", "n", "g")
+		s.stdin = `{"k":"ann"}` + "\n" + `{"k":"gone"}` + "\n" + `{"k":"bob"}`
+		s.ok("append", "n", "--key", "k")
+		if r := s.run("group", "pause", "n", "g", "--key", ""); r.code == 0 {
+			s.t.Errorf("an empty key was accepted: %+v", r)
+		}
+		contains(s.t, s.ok("group", "pause", "n", "g", "--key", "ann", "--key", "gone", "--reason", "unpaid"), `key "ann" of group g of stream n is paused: "unpaid"`)
+		contains(s.t, s.ok("consume", "n", "g", "--limit", "1"), "bob")
+		contains(s.t, s.ok("group", "info", "n", "g"), "when resumed", "paused: unpaid")
+		contains(s.t, s.ok("retry-now", "n", "g", "--key", "ann"), "0 events")
+		contains(s.t, s.ok("give-up", "n", "g", "--key", "gone", "--confirm"), "gave up 1 event")
+		contains(s.t, s.ok("group", "resume", "n", "g", "--key", "ann"), "is not paused")
+		contains(s.t, s.ok("consume", "n", "g", "--limit", "1"), "ann")
+		var info groupWithLimits
+		s.json(&info, "group", "info", "n", "g")
+		if want := (rheo.Limit{Key: "gone", Kind: rheo.LimitPause, Reason: "unpaid"}); len(info.Limits) != 1 || info.Limits[0] != want || info.Name != "g" {
+			s.t.Errorf("the JSON has %+v", info)
+		}
+	})
+}

@@ -1,0 +1,191 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/reasons"
+)
+
+// This file shows what waits because of a rate, a throttle or the pause of a key, and has the actions that concern one key.
+
+const (
+	pauseKey  = "pause-key"
+	resumeKey = "resume-key"
+	retryKey  = "retry-key"
+	giveUpKey = "give-up-key"
+)
+
+// keyAction is what an action on one key has besides its [action].
+type keyAction struct {
+	button  string // in a row that has the key
+	command string // of the command line, which takes --key
+}
+
+var keyActions = map[string]keyAction{
+	pauseKey:  {"Pause…", "group pause"},
+	resumeKey: {"Resume…", "group resume"},
+	retryKey:  {"Retry now…", retryNow},
+	giveUpKey: {"Give up…", giveUp},
+}
+
+var (
+	pauseKeyAction = action{
+		Name: pauseKey, Verb: "Pause", Past: "paused",
+		Explain: "The events with this key wait, in all processes of %s, and lose no attempt.",
+	}
+	resumeKeyAction = action{
+		Name: resumeKey, Verb: "Resume", Past: "resumed",
+		Explain: "This ends a pause of the key, and a wait that a handler has asked for. The rates of %s still apply.",
+	}
+	retryKeyAction = action{
+		Name: retryKey, Verb: "Retry", When: " now", Past: "will be tried at once", Thing: "event",
+		Explain: "%s tries the events with this key at once that have failed, are held back or are throttled. Their attempts stay counted.",
+	}
+	giveUpKeyAction = action{
+		Name: giveUpKey, Verb: "Give up on", Past: "given up", Thing: "event", IsFinal: true,
+		Explain: "All events with this key that wait become dead letters of %s, until you redrive them. Other groups do not notice.",
+	}
+)
+
+// maxLimitKeys is how many waiting keys a page shows.
+const maxLimitKeys = 20
+
+// readLimits makes no call for a group without limits.
+func (d *Dashboard) readLimits(ctx context.Context, g *rheo.GroupInfo) ([]rheo.Limit, error) {
+	if !g.HasLimits {
+		return nil, nil
+	}
+	id := groupID{g.Stream, g.Name}
+	return share(ctx, d, "limits "+id.Stream+"\n"+id.Group, func(ctx context.Context, _ []rheo.Limit) ([]rheo.Limit, error) {
+		limits, err := d.group(id).Limits(ctx, maxLimitKeys)
+		if errors.Is(err, rheo.ErrUnsupported) || errors.Is(err, rheo.ErrNotFound) {
+			return nil, nil
+		}
+		return limits, err
+	})
+}
+
+// findLimits returns the problem of a group in which a key is paused, or in which old events wait for a rate or a throttle. Short waits are normal.
+func (d *Dashboard) findLimits(ctx context.Context, g *rheo.GroupInfo, done *lookups) (*problem, error) {
+	const mostLookups = 4 * maxProblems // most groups with limits have no problem
+	if !g.HasLimits || g.Paused != "" || done.limits >= mostLookups {
+		return nil, nil
+	}
+	done.limits++
+	limits, err := d.readLimits(ctx, g)
+	hasPause := slices.ContainsFunc(limits, func(l rheo.Limit) bool { return l.Kind == rheo.LimitPause })
+	if len(limits) == 0 || !hasPause && ageOf(g.OldestUnfinished) <= normalAge {
+		return nil, err
+	}
+	p := &problem{Kind: "paused", Says: reasons.DescribeLimits(limits, &g.Config), Intro: "No event waits."}
+	if g.Unfinished > 0 {
+		p.Intro = countVerb(g.Unfinished, "event", "is", "are") + " unfinished, the oldest from " + formatTime(g.OldestUnfinished) + "."
+	}
+	return p, nil
+}
+
+// limitRow is a key that waits, or the whole group.
+type limitRow struct {
+	rheo.Limit
+	Why, Ends string
+	Offers    []offer
+}
+
+func (v *view) listLimits(ctx context.Context, g *rheo.GroupInfo) ([]limitRow, error) {
+	limits, err := v.readLimits(ctx, g)
+	id := groupID{g.Stream, g.Name}
+	rows := make([]limitRow, len(limits))
+	for i, limit := range limits {
+		row := limitRow{Limit: limit, Why: reasons.NameLimit(limit, &g.Config), Ends: "when resumed"}
+		if !limit.Until.IsZero() {
+			row.Ends = formatWait(limit.Until)
+		}
+		switch {
+		case limit.Key == "" && limit.Kind == rheo.LimitThrottle:
+			row.Offers = []offer{v.offerPauseAction(actions[resume], id)}
+		case limit.Key == "":
+		case limit.Kind == rheo.LimitRate:
+			row.Offers = v.offerForKey(id, limit.Key, pauseKey, giveUpKey)
+		case limit.Kind == rheo.LimitThrottle:
+			row.Offers = v.offerForKey(id, limit.Key, retryKey, giveUpKey)
+		default:
+			row.Offers = v.offerForKey(id, limit.Key, resumeKey, giveUpKey)
+		}
+		rows[i] = row
+	}
+	return rows, err
+}
+
+// offerForKey returns the buttons for a row that has a key. People who can only look get none.
+func (v *view) offerForKey(id groupID, key string, names ...string) []offer {
+	offers := make([]offer, len(names))
+	for i, name := range names {
+		q := id.query()
+		q.Set("action", name)
+		q.Set("key", key)
+		offers[i] = offer{Label: keyActions[name].button, URL: "confirm?" + q.Encode(), CanClick: v.User != ""}
+	}
+	return offers
+}
+
+// offerPauseOfKey returns the button that asks for the key to pause.
+func (v *view) offerPauseOfKey(id groupID) offer {
+	o := v.offerForKey(id, "", pauseKey)[0]
+	o.Label = "Pause a key…"
+	return o
+}
+
+// confirmKeyAction returns the question before an action on one key. A pause may also ask for the key.
+func (v *view) confirmKeyAction(a action, id groupID) (*confirmPage, error) {
+	key := v.Query.Get("key")
+	if key == "" && a.Name != pauseKey {
+		return nil, fmt.Errorf("%w: no key is selected", rheo.ErrInvalid)
+	}
+	q := id.query()
+	title := a.Verb + " a key of " + id.Group + "?"
+	if key != "" {
+		q.Set("key", key)
+		title = fmt.Sprintf("%s the key %.60q%s?", a.Verb, key, a.When)
+	}
+	return &confirmPage{
+		Title: title, Text: fmt.Sprintf(a.Explain, id.Group), Button: a.Verb + " the key" + a.When, URL: a.Name + "?" + q.Encode(),
+		IsFinal: a.IsFinal, IsPause: a.Name == pauseKey, AsksForKey: key == "", Back: selection{groupID: id}.returnURL(a),
+		Command: v.Command(keyActions[a.Name].command, []string{id.Stream, id.Group}, "--key", cmp.Or(key, "KEY")),
+	}, nil
+}
+
+// runKeyAction returns how many events the action has changed.
+func (v *view) runKeyAction(ctx context.Context, a action, id groupID, form url.Values) (int64, error) {
+	group := v.group(id)
+	key := cmp.Or(v.Query.Get("key"), form.Get("key"))
+	switch a.Name {
+	case resumeKey:
+		return 0, group.ResumeKey(ctx, key)
+	case retryKey:
+		return group.RetryKeyNow(ctx, key)
+	case giveUpKey:
+		return group.GiveUpKey(ctx, key)
+	}
+	reason, until, err := v.parsePause(form)
+	if err != nil {
+		return 0, err
+	}
+	return 0, group.PauseKey(ctx, key, reason, until)
+}
+
+// describeRates returns the sentences about the rates of a group, each after a space.
+func describeRates(c *rheo.GroupConfig) (text string) {
+	if c.Rate.Events > 0 {
+		text += " All processes together get at most " + c.Rate.String() + "."
+	}
+	if c.RatePerKey.Events > 0 {
+		text += " Each key gets at most " + c.RatePerKey.String() + "."
+	}
+	return text
+}

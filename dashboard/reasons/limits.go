@@ -1,0 +1,49 @@
+package reasons
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/rheo-go/rheo"
+)
+
+// DescribeLimits sums up a result of [rheo.Group.Limits] that is not empty. The text follows the name of the group, as in:
+//
+//	waits for its rate of 10/s, and delays the keys "ann" (paused) and "bob" (throttled)
+func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
+	const mostKeys = 3
+	var parts, keys []string
+	for _, limit := range limits {
+		switch {
+		case limit.Key != "":
+			keys = append(keys, fmt.Sprintf("%.60q (%s)", limit.Key, NameLimit(limit, config)))
+		case limit.Kind == rheo.LimitRate:
+			parts = append(parts, "waits for its rate of "+config.Rate.String())
+		default:
+			parts = append(parts, "is throttled by a handler")
+		}
+	}
+	if len(keys) > mostKeys {
+		keys = append(keys[:mostKeys], "others")
+	}
+	switch last := len(keys) - 1; {
+	case last == 0:
+		parts = append(parts, "delays the key "+keys[0])
+	case last > 0:
+		parts = append(parts, "delays the keys "+strings.Join(keys[:last], ", ")+" and "+keys[last])
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// NameLimit says in a word or two why a key or a group waits: "paused", "throttled" or "rate 10/s".
+func NameLimit(limit rheo.Limit, config *rheo.GroupConfig) string {
+	switch {
+	case limit.Kind == rheo.LimitPause:
+		return "paused"
+	case limit.Kind == rheo.LimitThrottle:
+		return "throttled"
+	case limit.Key == "":
+		return "rate " + config.Rate.String()
+	}
+	return "rate " + config.RatePerKey.String()
+}

@@ -1,0 +1,52 @@
+package rheocopy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/rates"
+	"github.com/rheo-go/rheo/store"
+)
+
+// copyLimits makes the keys wait in the target that wait in the source. Otherwise a customer who is paused would get events after the move.
+// If there are very many, it leaves out the shortest waits.
+func (g *groupCopier) copyLimits(ctx context.Context) error {
+	const most = 100_000
+	if !g.group.HasLimits {
+		return nil
+	}
+	from, isSourceKeeper := g.from.store.(store.LimitKeeper)
+	to, isTargetKeeper := g.to.store.(store.LimitKeeper)
+	if !isSourceKeeper || !isTargetKeeper {
+		return fmt.Errorf("%w: the group has a rate or keys that wait, so both stores must be a store.LimitKeeper", rheo.ErrUnsupported)
+	}
+	source := store.LimitGroup{Stream: g.from.name, Group: g.group.Name}
+	records, _, err := from.ReadLimits(ctx, store.ReadLimitsRequest{LimitGroup: source, Latest: most})
+	if err != nil {
+		return err
+	}
+	var announcement store.Announcement
+	swaps := make([]store.LimitSwap, len(records))
+	for i, record := range records {
+		swaps[i].LimitRecord = record
+		if record.Expires >= rates.Never {
+			announcement.Pause = record.Version // any random number will do
+		} else {
+			announcement.WaitsUntil = max(announcement.WaitsUntil, record.Expires)
+		}
+	}
+	if len(records) == most && announcement.WaitsUntil == 0 {
+		return fmt.Errorf("%w: the group has %d paused keys or more; resume some, and copy again", rheo.ErrUnsupported, most)
+	}
+	slices.SortFunc(swaps, func(a, b store.LimitSwap) int { return cmp.Compare(a.ID, b.ID) })
+	target := store.LimitGroup{Stream: g.to.name, Group: g.group.Name}
+	for some := range slices.Chunk(swaps, pageEvents) {
+		if _, err := to.SwapLimits(ctx, target, some); err != nil {
+			return err
+		}
+	}
+	return to.AnnounceLimits(ctx, target, announcement)
+}

@@ -1,0 +1,32 @@
+package rheocopy_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheocopy"
+)
+
+func TestCopyKeepsRatesAndPausedKeys(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	from := newSource(t, rheo.StreamConfig{})
+	to := newWorld()
+	rate := rheo.Rate{Events: 10, Per: time.Second}
+	source := must(from.stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{RatePerKey: rate}))
+	from.appendKeys(ctx, "ann", "bob")
+	check(source.PauseKey(ctx, "ann", "unpaid", time.Time{}))
+	check(source.PauseKey(ctx, "bob", "moves", time.Now().Add(time.Hour)))
+	must(rheocopy.Copy(ctx, from, to, "s", nil))
+
+	target := to.stream.Group("g")
+	if got := must(target.Info(ctx)).Config.RatePerKey; got != rate {
+		t.Errorf("the target has the rate %v", got)
+	}
+	must(to.stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{RatePerKey: rheo.Rate{Events: -1}})) // the pauses must not depend on it
+	if got, want := must(target.Limits(ctx, 10)), must(source.Limits(ctx, 10)); len(want) != 2 || !slices.Equal(got, want) {
+		t.Errorf("the target has the limits %+v, want %+v", got, want)
+	}
+}
