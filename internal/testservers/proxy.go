@@ -15,6 +15,7 @@ type Proxy struct {
 	target   atomic.Pointer[string]
 	listener net.Listener
 	trips    atomic.Int64
+	bytes    atomic.Int64
 	delay    atomic.Int64
 	swallow  atomic.Bool
 	refuse   atomic.Bool
@@ -68,6 +69,9 @@ func (p *Proxy) Address() string { return p.listener.Addr().String() }
 // Trips is how often, so far, a client has sent something after it had received
 // something: its round trips.
 func (p *Proxy) Trips() int64 { return p.trips.Load() }
+
+// Bytes is how many bytes the proxy has passed so far, in both directions.
+func (p *Proxy) Bytes() int64 { return p.bytes.Load() }
 
 // BetweenTrips makes the call. Whenever a round trip begins meanwhile, it holds the request back and calls look, on another goroutine. So look
 // sees the server as others do while the messages of the call cross the network.
@@ -230,6 +234,7 @@ func (p *Proxy) forwardBytes(from, to net.Conn, silent *atomic.Bool, pass func()
 			return
 		}
 		if n > 0 {
+			p.bytes.Add(int64(n))
 			if err := out.write(buffer[:n], time.Duration(p.delay.Load())); err != nil {
 				return
 			}
