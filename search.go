@@ -52,6 +52,10 @@ func (s *Stream) choosePages(ctx context.Context, r *store.QueryRequest) (readPa
 		found.budget = firstBudget
 		err = finder.UseMarks(ctx)
 	}
+	wantsOldEvents := times.Newest != marks.AllTimes.Newest || r.ByTime && !r.Descending
+	if err == nil && wantsOldEvents {
+		err = finder.MeasureEnds(ctx)
+	}
 	if r.ByTime {
 		return found.readByTime, err
 	}

@@ -284,6 +284,23 @@ func TestConsumersMakeTimeCheapInAnOldLog(t *testing.T) {
 	})
 }
 
+func TestSearchOfThePastSkipsTheEndsOfPartitions(t *testing.T) {
+	t.Parallel()
+	const partitions, length = 8, 1200
+	s := &searchedStore{Store: memstore.New(nil)}
+	stream, _ := fillLog(t, s, slices.Repeat([]int{length}, partitions), func(i int) int { return i })
+	for range 2 { // the first search makes the marks
+		s.events = 0
+		events, err := rheo.Collect(stream.Query(t.Context(), rheo.Filter{Since: secondOfLog(10), Before: secondOfLog(12)}, nil))
+		if err != nil || len(events) != 2*partitions {
+			t.Fatalf("found %d events, want %d: %v", len(events), 2*partitions, err)
+		}
+	}
+	if most := int64(partitions * 2 * 256); s.events > most {
+		t.Errorf("the search has read %d events, want at most two blocks of each partition: %d", s.events, most)
+	}
+}
+
 func TestSearchWorksInStepsAndReportsThem(t *testing.T) {
 	t.Parallel()
 	s := &searchedStore{Store: memstore.New(nil), timeoutAbove: 20_000}

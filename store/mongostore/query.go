@@ -222,8 +222,11 @@ func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func
 	if q.isLocal {
 		log = log.Clone(options.Collection().SetReadConcern(readconcern.Local()))
 	}
-	cursor, err := log.Find(ctx, filter, options.Find().SetSort(order).
-		SetBatchSize(int32(min(q.Request.Limit, maxBatchSize)+1)).SetProjection(withoutHashes))
+	batchSize := int32(min(q.Request.Limit, maxBatchSize) + 1)
+	if q.Request.ByTime && q.Within != nil { // it needs all commits of the ranges
+		batchSize = maxBatchSize
+	}
+	cursor, err := log.Find(ctx, filter, options.Find().SetSort(order).SetBatchSize(batchSize).SetProjection(withoutHashes))
 	if err != nil {
 		return q.store.readError(ctx, err)
 	}
@@ -242,6 +245,10 @@ func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func
 		q.sawOther = q.sawOther || q.stream.isOther(c.Born)
 		if visit(c) {
 			return nil
+		}
+		if cursor.RemainingBatchLength() == 0 { // few commits have matched, so the page may need many more
+			batchSize = min(8*batchSize, maxBatchSize)
+			cursor.SetBatchSize(batchSize)
 		}
 	}
 	return q.store.readError(ctx, cursor.Err())
