@@ -7,25 +7,34 @@ import "github.com/rheo-go/rheo/store"
 type pageSize struct{ count, most int }
 
 const (
-	firstPageSize = 64
-	maxPageSize   = 500
+	firstPageSize      = 64
+	firstExactPageSize = 16
+	maxPageSize        = 500
 	// maxPageSizeByTime is larger, because such a page reads at least one block of events in each partition.
 	maxPageSizeByTime = 4000
 )
 
 func newPageSize(most int) pageSize { return pageSize{count: firstPageSize, most: most} }
 
-// adaptTo chooses the size of the page after this one. It has at least two events, because Tail reads one of them twice.
+// newExactPageSize is for pages that a store cannot end early. So the first one is even shorter.
+func newExactPageSize(most int) pageSize { return pageSize{count: firstExactPageSize, most: most} }
+
+// adaptTo chooses the size of the page after this one.
 func (p *pageSize) adaptTo(page []Event) {
-	if len(page) == 0 {
-		return
-	}
 	bytes := 0
 	for i := range page {
 		bytes += bytesOf(&page[i])
 	}
-	mean := bytes/len(page) + 1
-	p.count = max(2, min(p.most, 8*p.count, store.MaxPageBytes/mean+1))
+	p.adaptToBytes(len(page), bytes)
+}
+
+// adaptToBytes chooses the size of the page after one with so many events and bytes. It has at least two events, because Tail reads one of
+// them twice.
+func (p *pageSize) adaptToBytes(events, bytes int) {
+	if events > 0 {
+		mean := bytes/events + 1
+		p.count = max(2, min(p.most, 8*p.count, store.MaxPageBytes/mean+1))
+	}
 }
 
 // cutPage ends a page after limit events, or with the event that reaches [store.MaxPageBytes] unless that is the first one. It reports whether

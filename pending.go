@@ -50,20 +50,24 @@ const pendingPage = 500
 func (g *Group) pendingEvents(ctx context.Context, partition int) iter.Seq2[PendingEvent, error] {
 	return func(yield func(PendingEvent, error) bool) {
 		r := store.PendingRequest{Stream: g.stream.name, Group: g.name, AfterPartition: partition, Limit: pendingPage}
+		size := newExactPageSize(pendingPage)
 		err := g.checkCall(ctx)
 		for err == nil {
 			var page []store.PendingEvent
 			page, err = g.stream.client.store.Pending(ctx, r)
 			isLast := len(page) < pendingPage
 			for len(page) > 0 && err == nil {
-				n := countNear(page)
+				n := countNear(page, size.count)
 				var events []PendingEvent
 				events, err = g.readPending(ctx, page[:n])
+				bytes := 0
 				for i := range events {
+					bytes += bytesOf(&events[i].Event)
 					if !yield(events[i], nil) {
 						return
 					}
 				}
+				size.adaptToBytes(len(events), bytes)
 				r.AfterPartition = page[n-1].Partition
 				r.AfterSequence = page[n-1].Sequence
 				page = page[n:]
@@ -76,13 +80,13 @@ func (g *Group) pendingEvents(ctx context.Context, partition int) iter.Seq2[Pend
 	}
 }
 
-// countNear returns how many events at the start are so near each other in the log that one read should get them.
-func countNear(events []store.PendingEvent) int {
+// countNear returns how many events at the start are so near each other in the log that one read of at most limit events should get them.
+func countNear(events []store.PendingEvent, limit int) int {
 	const maxStep = 8
 	n := 1
 	first := &events[0]
 	for ; n < len(events); n++ {
-		if e := &events[n]; e.Partition != first.Partition || e.Sequence > events[n-1].Sequence+maxStep || e.Sequence >= first.Sequence+pendingPage {
+		if e := &events[n]; e.Partition != first.Partition || e.Sequence > events[n-1].Sequence+maxStep || e.Sequence >= first.Sequence+int64(limit) {
 			break
 		}
 	}

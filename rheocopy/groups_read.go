@@ -63,7 +63,7 @@ func (s *side) readPendingEvents(ctx context.Context, pending []store.PendingEve
 
 // readDeadLetters is readPending for dead letters. It leaves out those whose event somebody has deleted from the database.
 func (s *side) readDeadLetters(ctx context.Context, group string, use func([]rheo.DeadLetter) error) error {
-	const limit = 500
+	limit := s.pageSize // it fits the size of the events
 	for last := (*rheo.DeadLetter)(nil); ; {
 		page, err := s.store.DeadLetters(ctx, s.name, group, last, limit)
 		if err != nil || len(page) == 0 {
