@@ -34,6 +34,8 @@ STORES    ?= postgres,mysql,redis
 EVENTS    ?= 100000
 SEED      ?= 0
 RATE      ?= 500
+PROCESSES ?= 5
+DELAY     ?= 0
 
 .PHONY: help
 help: ## list the targets
@@ -93,9 +95,9 @@ test-mysql: servers ## run the whole conformance suite with each connection stri
 	@go test -count=1 -timeout 25m ./store/mysqlstore -args -whole
 
 .PHONY: chaos
-chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards, SEED=1
+chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards, SEED=1, PROCESSES=20, DELAY=10ms
 	@cd internal/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos(Schedule)?$$' . \
-		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED) -failover
+		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED) -processes=$(PROCESSES) -delay=$(DELAY) -failover
 
 .PHONY: rolling-deploy
 rolling-deploy: servers ## replace processes of the last release under load, and check events and waits; STORES=postgres,mysql,redis

@@ -23,6 +23,9 @@ const (
 	meanWork = 100 * time.Millisecond
 )
 
+// passTime is for the work of a handler, and for periods that are measured. Nothing waits for a condition with it.
+func passTime(d time.Duration) { <-time.After(d) }
+
 type result struct {
 	value           float64
 	unit            string
@@ -56,11 +59,11 @@ func (s scene) runBacklog(tb testing.TB, running *servers) result {
 	tb.Helper()
 	const warmUp, measured = 5 * time.Second, 5 * time.Second
 	f := startFleet(tb, s, running, int(1.5*s.possibleRate()*(warmUp+measured).Seconds()))
-	time.Sleep(warmUp)
+	passTime(warmUp)
 	began := time.Now()
 	handledBefore := f.work.count()
 	tripsBefore := f.proxy.Trips()
-	time.Sleep(measured)
+	passTime(measured)
 	handled := float64(f.work.count() - handledBefore)
 	trips := float64(f.proxy.Trips() - tripsBefore)
 	return f.stop(result{value: handled / time.Since(began).Seconds(), unit: "events/s", tripsPerEvent: trips / handled})
@@ -74,7 +77,7 @@ func (s scene) runLive(tb testing.TB, running *servers, size int) result {
 	began := time.Now().Add(500 * time.Millisecond)
 	var tripsBefore int64
 	for n := range appends {
-		time.Sleep(time.Until(began.Add(time.Duration(n)*interval + rand.N(interval))))
+		passTime(time.Until(began.Add(time.Duration(n)*interval + rand.N(interval))))
 		if n == warmUp {
 			tripsBefore = f.proxy.Trips()
 		}
@@ -118,7 +121,7 @@ func (w *work) handle(number int) {
 		duration = 2 * time.Second
 		w.slowSince.CompareAndSwap(nil, &began)
 	}
-	time.Sleep(duration)
+	passTime(duration)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()

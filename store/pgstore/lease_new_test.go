@@ -12,7 +12,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/memstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/storetest"
 )
@@ -58,7 +57,8 @@ func TestSharedPartitionTakesOneTripForEachCall(t *testing.T) {
 	}
 }
 
-// processModel makes the same calls on several stores of one database and on a memory store, which leases and settles in Go alone.
+// processModel makes the same calls on several stores of one database and on a model: one store whose group has a MaxPerKey that is
+// never reached. So Go decides everything there.
 type processModel struct {
 	t         *testing.T
 	random    *rand.Rand
@@ -80,14 +80,15 @@ func TestProcessesAgreeWithModel(t *testing.T) {
 	clock := storetest.NewClock()
 	options := pgstore.Options{WithoutNotify: true, Clock: clock}
 	d := newDatabase(t, options)
+	model := newDatabase(t, options)
 	for seed := range uint64(4) {
 		m := &processModel{
 			t: t, random: rand.New(rand.NewPCG(seed, 0)), clock: clock, stream: fmt.Sprint("seed-", seed),
 			processes: []rheo.Store{d.store, newStore(t, d.pool, options), newStore(t, d.pool, options)},
-			model:     memstore.New(&memstore.Options{Clock: clock}),
+			model:     model.store,
 		}
-		m.createGroup(d.store)
-		m.createGroup(m.model)
+		m.createGroup(d.store, nil)
+		m.createGroup(m.model, &rheo.GroupConfig{MaxPerKey: 1000})
 		for range 250 {
 			m.takeStep()
 		}
@@ -101,10 +102,10 @@ func (m *processModel) check(err error) {
 	}
 }
 
-func (m *processModel) createGroup(s rheo.Store) {
+func (m *processModel) createGroup(s rheo.Store, config *rheo.GroupConfig) {
 	stream, err := rheo.New(s, nil).EnsureStream(m.t.Context(), m.stream, nil)
 	m.check(err)
-	_, err = stream.EnsureGroup(m.t.Context(), "g", nil)
+	_, err = stream.EnsureGroup(m.t.Context(), "g", config)
 	m.check(err)
 	_, err = stream.Append(m.t.Context(), numberedEvents(400)...)
 	m.check(err)
