@@ -11,6 +11,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has the calls with which a person stops one key, lets it go on, and sees which keys wait. A pause takes two
+// writes. The key's record gets the end of the pause. The group gets an announcement, which comes with each fetch, and
+// tells consumers that they must look at the records.
+
 // PauseKey stops the delivery of the events with one key, in all processes. Use it to stop one customer while the others go on. The events wait in
 // the store and lose no attempt. Handlers that work already go on, and consumers may still begin events that they have fetched before. With
 // [OrderingPartition], the events behind one with this key wait, too.

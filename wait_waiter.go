@@ -123,7 +123,7 @@ func (w *waiter) listAwaited(info *GroupInfo) []awaitedEvent {
 	var first []awaitedEvent
 	for partition, sequence := range w.through {
 		p := &info.Partitions[partition]
-		if p.Frontier < sequence && (first == nil || p.Retrying > info.Partitions[first[0].partition].Retrying) {
+		if p.Frontier < sequence && (len(first) == 0 || p.Retrying > info.Partitions[first[0].partition].Retrying) {
 			first = []awaitedEvent{{place: place{partition, p.Frontier + 1}}}
 		}
 	}

@@ -12,6 +12,14 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// An action is a change that a person makes with a button, such as a redrive. It takes three requests:
+//
+//  1. A page offers the button. Its URL says which events it concerns; see selection.go.
+//  2. The button leads to a question that says what will happen; see confirm.go.
+//  3. The answer is a POST request, which carries the action out and leads back to the page.
+//
+// A person who may only look gets the command of the command line in place of the button.
+
 // action changes what becomes of events. Its URL takes only POST requests.
 type action struct {
 	Name string // in URLs and in the log

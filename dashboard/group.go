@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The page of a group answers "is it keeping up, and if not, why?". This file collects its parts: the problems
+// (problems.go), the pictures of the partitions (ledger.go), the consumers, the retries by reason, and the charts.
+
 // groupPage says what a group has done, what not, and why.
 type groupPage struct {
 	rheo.GroupInfo

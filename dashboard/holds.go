@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/dashboard/reasons"
 )
 
+// When the events of one key or type keep failing, consumers hold the others of that kind back; see [rheo.Hold]. From
+// outside, such a group only looks slow. This file tells people what is held back, since when, and why.
+
 // mergeHolds returns what the consumers of a group hold back. If the store has no holds, it takes those of this process.
 func (d *Dashboard) mergeHolds(g *rheo.GroupInfo) reasons.Holds {
 	if len(g.Holds) > 0 {

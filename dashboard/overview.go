@@ -9,6 +9,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// The first page answers "is something wrong?". It begins with the problems of all groups, the most urgent first. Then
+// each stream has a table with its groups.
+
 // overviewPage says what needs attention, and then how far behind each group is.
 type overviewPage struct {
 	Title, Text  string

@@ -8,6 +8,10 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// People should not have to read numbers to find out that something is wrong. This file turns the state of a group into
+// sentences: events keep failing, there are new dead letters, nobody runs the group, it is late, or it is paused. The
+// constants say from when on each counts as a problem.
+
 // problem is something about a group that needs attention.
 type problem struct {
 	groupID

@@ -12,6 +12,13 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// No store has a call that sets the whole state of a group. So the copy builds that state with ordinary calls. Suppose
+// the group has had the events up to 100, event 40 is a dead letter, and event 97 waits for a retry:
+//
+//  1. Create the group after the copy of event 100.
+//  2. Replay the copy of event 40, fetch it, and reject it with the same reason.
+//  3. Replay the copy of event 97, fetch it, and fail it with the delay that is left.
+
 // groupCopier gives a group of the target the state of a group of the source. It needs only what every store can do: it creates the group
 // at a position, replays the unfinished events before it, and fails the dead letters and the waiting events.
 type groupCopier struct {

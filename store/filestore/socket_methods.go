@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
+// Each method of the store appears twice in this file: the tool turns the call into a request, and the owner of the
+// directory turns the request back into the call. A new method needs both, and its fields in socket_protocol.go.
+
 // callMethod makes the call that a request describes.
 func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err error) {
 	switch r.Method {

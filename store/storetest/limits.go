@@ -84,7 +84,8 @@ func recordsAreSwapped(s *subject) {
 	equalList(s, "records", s.readLimits(store.ReadLimitsRequest{IDs: []int64{0, 5, 7, large}}), want)
 	equalList(s, "the latest records", s.readLimits(store.ReadLimitsRequest{Latest: 2}), want[:2])
 
-	keeper, other := s.store.(store.LimitKeeper), s.limitGroup()
+	keeper := s.store.(store.LimitKeeper)
+	other := s.limitGroup()
 	other.Group = "other"
 	records, _, err := keeper.ReadLimits(s.Context(), store.ReadLimitsRequest{LimitGroup: other, Latest: 10})
 	s.noError(err)

@@ -13,6 +13,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// The commands that repair events, such as redrive, discard and give-up, all work the same way: find the events that
+// the flags select, ask if something would be destroyed, change them in steps, and say how many. This file has that
+// procedure, and the commands that need little else.
+
 // repair is a command that changes what becomes of events that have failed.
 type repair struct {
 	thing string // "dead letter" or "event"
@@ -89,7 +93,8 @@ func (a *app) findEvents(ctx context.Context, group *rheo.Group, r *repair) ([]r
 		if err != nil {
 			return nil, err
 		}
-		event.Payload, event.Metadata = nil, nil
+		event.Payload = nil
+		event.Metadata = nil
 		events = append(events, event)
 		found.Add(1)
 	}
