@@ -11,6 +11,15 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// Some work belongs to no single consumer. While at least one consumer or receiver of a client runs, a few goroutines
+// do it for all of them:
+//
+//   - Each minute, tell the store which groups have a consumer.
+//   - Remove the events that retention no longer allows (maintenance_trim.go).
+//   - Make missing time marks (time_marks.go).
+//   - Append the scheduled events that are due (schedule_due.go).
+//   - Ask in one call which of the idle groups have events (maintenance_poll.go).
+
 // maintenance runs while a client has consumers or receivers, once for all of them. It tells the store that their groups are in use, looks for
 // their events, removes old events from their streams, and appends scheduled ones.
 type maintenance struct {

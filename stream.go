@@ -12,6 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file has a stream's settings and description, and the calls that create and delete it. A Stream is only a name:
+// all its state is in the store. Its other calls are in append.go, query.go, tail.go, trim.go, erase.go and
+// schedule.go.
+
 // Stream is a named log of events. It is safe for concurrent use. Get one from [Client.Stream] or [Client.EnsureStream].
 type Stream struct {
 	client *Client

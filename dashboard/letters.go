@@ -8,6 +8,9 @@ import (
 	"strconv"
 )
 
+// The page of dead letters shows only a few events of each reason. This page lists all that a search finds, 50 at a
+// time, so that a person can pick single ones.
+
 // lettersOnPage is how many dead letters a page lists.
 const lettersOnPage = 50
 

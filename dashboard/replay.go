@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// A replay can deliver millions of events again. So this page lets a person narrow them down with a search, and counts
+// them before the person decides.
+
 // replayPage lets people choose which events a group gets again, and says how many these are.
 type replayPage struct {
 	groupID

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Scheduled events are not in the stream yet, so no other page shows them. This page lists them by their time, and
+// warns if events are due and nobody appends them.
+
 // scheduledPage lists the events that a stream will append later.
 type scheduledPage struct {
 	Title, Stream string

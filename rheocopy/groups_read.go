@@ -8,6 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file reads the pending events and the dead letters of a group, a page at a time, so that a copy needs little
+// memory however many there are.
+
 // splitPartitions passes each run of values with the same partition to use.
 func splitPartitions[T any](values []T, partitionOf func(*T) int, use func([]T) error) error {
 	for len(values) > 0 {

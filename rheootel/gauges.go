@@ -14,6 +14,9 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
+// Counters change when something happens in this process. How far a group is behind does not: it also grows while no
+// consumer runs. So these metrics are gauges, which ask the store each time OpenTelemetry collects them.
+
 // GaugeOptions configures [Observer.RegisterGauges].
 type GaugeOptions struct {
 	// Groups are the groups whose progress you want to see. A collection needs only a few round trips, also for thousands. Default: none.

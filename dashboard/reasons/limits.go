@@ -26,7 +26,8 @@ func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
 	if len(keys) > mostKeys {
 		keys = append(keys[:mostKeys], "others")
 	}
-	switch last := len(keys) - 1; {
+	last := len(keys) - 1
+	switch {
 	case last == 0:
 		parts = append(parts, "delays the key "+keys[0])
 	case last > 0:

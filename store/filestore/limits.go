@@ -14,6 +14,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// A rate or a throttle must outlast a restart, so the database keeps what has been used of it. This file reads these
+// records, and replaces one only if it still has the version that the caller has read. The caller does the arithmetic;
+// see [store.LimitKeeper].
+
 // limitsBucket has the records of [store.LimitKeeper]. It exists from the first record on. A key has the number of the group, one of the letters
 // below, and numbers that end with the ID of the record.
 var limitsBucket = []byte("limits")

@@ -16,6 +16,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// Read and Query return events without any group. MongoDB can select only whole commits. So a query asks for the
+// commits that may have a wanted event, and then compares each of their events in this process.
+
 // Read implements [rheo.Store].
 func (m *mongoStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {
 	ctx, err := m.begin(ctx)

@@ -11,6 +11,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
+// A pooler such as PgBouncer can give each transaction another session of the server. Prepared statements may then get
+// lost, and the errors appear only under load. This check finds out in advance whether the connection leads through
+// such a pooler.
+
 // pooler describes how a pooler behaves. No setting tells a client its mode, so probePooler tries it out.
 type pooler struct {
 	sharesSessions  bool // a connection can get another session of the server for each transaction
