@@ -261,7 +261,8 @@ func (d *doctor) checkPartitions(ctx context.Context, found *database.Findings) 
 			continue
 		}
 		hot := slices.Index(s.Last, most)
-		latest, err := d.conn.store.Read(ctx, store.ReadRequest{Stream: s.Name, Partition: hot, After: most - sampledEvents, Limit: sampledEvents})
+		sample := store.ReadRequest{Stream: s.Name, Partition: hot, After: most - sampledEvents, Limit: sampledEvents}
+		latest, err := d.conn.store.Read(store.AllowShortPage(ctx), sample)
 		if err != nil {
 			return err
 		}
