@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -96,7 +97,7 @@ func init() {
 		if d == nil || d.held == nil {
 			return nil, invalidf("delivery", "has no lease; pass a delivery that your handler or Receive got")
 		}
-		return d.held.run.group.stream.client.ownStore, nil
+		return wrapped.Innermost(d.held.run.group.stream.client.ownStore), nil
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/match"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -89,7 +90,16 @@ func (c *Client) bindOwnStore(ctx context.Context, tx Tx) (Store, error) {
 	if tx == nil {
 		return nil, invalidf("transaction", "must not be nil")
 	}
-	return tx.Bind(c.ownStore)
+	// The transactions of our stores accept only their own store, and no wrapper around it.
+	var err error
+	for layer := range wrapped.Layers(c.ownStore) {
+		var bound Store
+		bound, err = tx.Bind(layer)
+		if !errors.Is(err, ErrUnsupported) {
+			return bound, err
+		}
+	}
+	return nil, err
 }
 
 // routeByKey stands for a partition: each event goes where its key belongs.
@@ -334,7 +344,7 @@ func (c *Client) reportDrop(ctx context.Context, e store.DroppedEvent) {
 
 // reportDrops reports events that the store drops after a transaction has appended them.
 func (c *Client) reportDrops() {
-	if notifier, ok := c.ownStore.(store.DropNotifier); ok {
+	if notifier, ok := wrapped.As[store.DropNotifier](c.ownStore); ok {
 		notifier.OnDrop(c.reportDrop)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -23,7 +24,7 @@ func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, 
 	}
 	values := slices.Concat(r.IDs, r.Keys)
 	isUnusual := func(value string) bool { return value == "" || checkText("value", value, store.MaxKeyBytes) != nil }
-	finder, ok := s.client.ownStore.(store.KeptFinder)
+	finder, ok := wrapped.As[store.KeptFinder](s.client.ownStore)
 	if !ok || len(values) == 0 || len(values) > maxValues || slices.ContainsFunc(values, isUnusual) {
 		return nil, false, nil
 	}
@@ -36,7 +37,7 @@ func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, 
 
 // findPlacesByID returns the places of the events with the IDs of the filter, if it has a few.
 func (s *Stream) findPlacesByID(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {
-	if _, ok := s.client.ownStore.(store.KeptFinder); !ok || len(filter.IDs) == 0 || len(filter.IDs) > maxLookups {
+	if _, ok := wrapped.As[store.KeptFinder](s.client.ownStore); !ok || len(filter.IDs) == 0 || len(filter.IDs) > maxLookups {
 		return nil, false, nil
 	}
 	for event, err := range s.query(ctx, Filter{IDs: filter.IDs}, QueryOptions{}) { // first, because Trim moves events from the log to the copies

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 )
 
@@ -41,7 +42,7 @@ const maxRecentLetters = 10_000
 
 func (g *Group) findRecentLetters(ctx context.Context, since time.Time) (recent []DeadLetter, isCut bool, err error) {
 	const firstRead, leastInPartition = 1000, 10
-	reader, ok := g.stream.client.ownStore.(LastDeadLetterReader)
+	reader, ok := wrapped.As[LastDeadLetterReader](g.stream.client.ownStore)
 	if !ok {
 		return g.scanRecentLetters(ctx, since)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/excerpt"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -270,7 +271,7 @@ func (g *Group) storeOrdering(ctx context.Context, ordering Ordering) error {
 		return err
 	}
 	c := g.stream.client
-	reorderer, ok := c.ownStore.(Reorderer)
+	reorderer, ok := wrapped.As[Reorderer](c.ownStore)
 	if !ok {
 		return fmt.Errorf("%w: the store %T cannot change the ordering of a group; create a new group", ErrUnsupported, c.ownStore)
 	}

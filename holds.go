@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/wrapped"
 )
 
 // This file has the public view of holds: what a consumer holds back because it keeps failing, such as the key "acme"
@@ -69,7 +71,7 @@ type HoldKeeper interface {
 // saveHolds does nothing if the store keeps no holds.
 func (g *Group) saveHolds(ctx context.Context, holds []Hold, keepFor time.Duration) error {
 	c := g.stream.client
-	keeper, ok := c.ownStore.(HoldKeeper)
+	keeper, ok := wrapped.As[HoldKeeper](c.ownStore)
 	if !ok {
 		return nil
 	}
@@ -78,7 +80,7 @@ func (g *Group) saveHolds(ctx context.Context, holds []Hold, keepFor time.Durati
 
 // eraseHolds removes the holds of all processes from the store, because they have keys and error texts. Running consumers save theirs again.
 func (g *Group) eraseHolds(ctx context.Context) error {
-	keeper, ok := g.stream.client.ownStore.(HoldKeeper)
+	keeper, ok := wrapped.As[HoldKeeper](g.stream.client.ownStore)
 	if !ok {
 		return nil
 	}

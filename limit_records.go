@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/rates"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -32,13 +33,13 @@ type limitRecords struct {
 // newLimitRecords takes the ID of the group that the caller relies on, or "" for the group that has the name now.
 func (g *Group) newLimitRecords(id string) limitRecords {
 	c := g.stream.client
-	keeper, _ := c.ownStore.(store.LimitKeeper)
+	keeper, _ := wrapped.As[store.LimitKeeper](c.ownStore)
 	return limitRecords{client: c, keeper: keeper, group: store.LimitGroup{Stream: g.stream.name, Group: g.name, GroupID: id}}
 }
 
 func (r limitRecords) checkStore() error {
 	if r.keeper == nil {
-		return fmt.Errorf("%w: the store %T keeps no rates and no pauses of keys; if it wraps another store, forward store.LimitKeeper",
+		return fmt.Errorf("%w: the store %T keeps no rates and no pauses of keys; if it wraps another store, give it a method Unwrap() rheo.Store",
 			ErrUnsupported, r.client.ownStore)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -193,7 +194,8 @@ func (s *observedStore) Settle(ctx context.Context, r store.SettleRequest) ([]er
 func (s *observedStore) FinishTx(ctx context.Context, stream, group string, leases []store.Lease) error {
 	operation := observe.Operation{Name: "store.finish_tx", Stream: stream, Group: group, Count: len(leases)}
 	_, err := observeCall(ctx, s, operation, noResult(func(ctx context.Context) error {
-		return s.Store.(store.TxFinisher).FinishTx(ctx, stream, group, leases)
+		finisher, _ := wrapped.As[store.TxFinisher](s.Store)
+		return finisher.FinishTx(ctx, stream, group, leases)
 	}), nil)
 	return err
 }

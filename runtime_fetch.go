@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -30,7 +31,7 @@ func (r *run) leaseEvents(ctx context.Context, limit int, alone bool) ([][]*held
 	}
 	r.hasWorked.Store(true)
 	r.fetches.recordSuccess(ctx)
-	if _, isLookedFor := r.client.ownStore.(store.DueFinder); len(deliveries) > 0 || !isLookedFor {
+	if _, isLookedFor := wrapped.As[store.DueFinder](r.client.ownStore); len(deliveries) > 0 || !isLookedFor {
 		r.recordLook(ctx, nil)
 	}
 	if len(deliveries) == 0 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rheo-go/rheo/internal/holds"
 	"github.com/rheo-go/rheo/internal/suspects"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -51,7 +52,7 @@ func (r *run) fetchEvents(ctx context.Context, to dispatcher) error {
 	defer r.holds.stop(ctx)
 	defer r.limits.stop()
 	l := &fetchLoop{run: r, to: r.limits.start(to), poll: pollInterval(r.client.store)}
-	if _, ok := r.client.ownStore.(store.DueFinder); ok {
+	if _, ok := wrapped.As[store.DueFinder](r.client.ownStore); ok {
 		l.poll = 24 * time.Hour // the client looks for all groups together
 	}
 	for !r.isStopping() {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -267,7 +268,7 @@ func (s *settler) finishAckedTx(ctx context.Context, batch []queuedSettlement) (
 
 // callFinishTx tells the store that the handlers have returned. Most stores need not know, because the transaction has ended the leases.
 func (s *settler) callFinishTx(ctx context.Context, acked []queuedSettlement) error {
-	if _, ok := s.run.client.ownStore.(store.TxFinisher); !ok {
+	if _, ok := wrapped.As[store.TxFinisher](s.run.client.ownStore); !ok {
 		return nil
 	}
 	leases := make([]store.Lease, len(acked))
@@ -275,7 +276,8 @@ func (s *settler) callFinishTx(ctx context.Context, acked []queuedSettlement) er
 		leases[i] = acked[i].lease.lease
 	}
 	limited, end := s.calls.limitTime(ctx, maxCallTime)
-	err := s.run.client.store.(store.TxFinisher).FinishTx(limited, s.run.group.stream.name, s.run.group.name, leases)
+	finisher, _ := wrapped.As[store.TxFinisher](s.run.client.store) // the observed store, if there is an observer
+	err := finisher.FinishTx(limited, s.run.group.stream.name, s.run.group.name, leases)
 	end()
 	s.recordCall(ctx, []error{err}, false)
 	return err

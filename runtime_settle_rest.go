@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -39,7 +40,7 @@ func (s *settler) chooseRest(wasInTx bool) time.Duration {
 	}
 	keysWait := r.isKeyOrdered() || r.config.Load().MaxPerKey > 0
 	rest := r.pace.restTime(keysWait)
-	_, tidiesUp := r.client.ownStore.(store.TxFinisher)
+	_, tidiesUp := wrapped.As[store.TxFinisher](r.client.ownStore)
 	if wasInTx && tidiesUp && !keysWait {
 		return max(rest, afterTx)
 	}

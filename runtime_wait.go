@@ -3,6 +3,7 @@ package rheo
 import (
 	"time"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -87,7 +88,7 @@ func (r *run) wait(w waitFor, hints <-chan struct{}) wakeReason {
 
 // watchGroup returns the hints of the store for the group of the run. The channel is nil if the store has none.
 func (r *run) watchGroup() (hints <-chan struct{}, stop func()) {
-	notifier, ok := r.client.ownStore.(store.GroupNotifier)
+	notifier, ok := wrapped.As[store.GroupNotifier](r.client.ownStore)
 	if !ok {
 		return r.client.watchStream(r.group.stream.name)
 	}

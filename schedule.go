@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/match"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -384,10 +385,10 @@ func (s *Stream) findScheduler(ctx context.Context, in Store, suffix string) (Sc
 	if err := s.checkCall(ctx); err != nil {
 		return nil, err
 	}
-	scheduler, ok := in.(Scheduler)
+	scheduler, ok := wrapped.As[Scheduler](in)
 	switch {
 	case !ok:
-		return nil, fmt.Errorf("%w: the store %T cannot keep scheduled events; if it wraps another store, it must pass on the methods of rheo.Scheduler",
+		return nil, fmt.Errorf("%w: the store %T cannot keep scheduled events; if it wraps another store, give it a method Unwrap() rheo.Store",
 			ErrUnsupported, s.client.ownStore)
 	case s.client.observer != nil:
 		return &observedScheduler{scheduler, &observedStore{observer: s.client.observer, suffix: suffix}}, nil

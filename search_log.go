@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -35,7 +36,7 @@ type SearchLog interface {
 
 // openLog returns nil if the store is no [Searcher].
 func (s *Stream) openLog(ctx context.Context) (SearchLog, error) {
-	searcher, ok := s.client.ownStore.(Searcher)
+	searcher, ok := wrapped.As[Searcher](s.client.ownStore)
 	if !ok {
 		return nil, nil
 	}

@@ -26,6 +26,9 @@ type Tx interface {
 // not every store has are optional interfaces, such as [Scheduler] and [store.Notifier]. Package storekit has what
 // several stores share, and package storetest checks a store against every promise.
 //
+// A store that wraps another one should have a method Unwrap() Store. Rheo then finds the abilities and the transactions of the inner
+// store. Their calls do not pass through the wrapper, unless it has their methods, too.
+//
 // Rules for all methods:
 //   - They can be called at the same time.
 //   - They return soon after ctx ends.

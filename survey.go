@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
 )
 
@@ -41,7 +42,7 @@ func (c *Client) describeGroups(ctx context.Context, names []string) (all []Grou
 	if err != nil {
 		return nil, err
 	}
-	if surveyor, ok := c.ownStore.(Surveyor); ok {
+	if surveyor, ok := wrapped.As[Surveyor](c.ownStore); ok {
 		return observeOptional(ctx, c, observe.Operation{Name: "store.groups_of"}, func(ctx context.Context) ([]GroupInfo, error) {
 			return surveyor.GroupsOf(ctx, names...)
 		})
@@ -96,7 +97,7 @@ func (c *Client) describeSchedules(ctx context.Context, names []string) (map[str
 }
 
 func (c *Client) countScheduled(ctx context.Context, scheduler Scheduler, names []string) (map[string]int64, error) {
-	if surveyor, ok := c.ownStore.(Surveyor); ok {
+	if surveyor, ok := wrapped.As[Surveyor](c.ownStore); ok {
 		return surveyor.CountScheduledOf(ctx, names...)
 	}
 	counts := make(map[string]int64)

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -246,7 +247,7 @@ func (t *tail) yieldPage(partition int, page []Event) bool {
 // watchStream returns a channel that receives a value when there may be new events in the stream. It is nil if the store has no
 // such hints.
 func (c *Client) watchStream(stream string) (hints <-chan struct{}, stop func()) {
-	if notifier, ok := c.ownStore.(store.Notifier); ok {
+	if notifier, ok := wrapped.As[store.Notifier](c.ownStore); ok {
 		return notifier.Notify(stream)
 	}
 	return nil, func() {}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -223,7 +224,7 @@ func (s *Stream) readByID(ctx context.Context, wanted []eventID) ([]Event, error
 		all = append(all, e.id)
 		byPartition[e.partition] = append(byPartition[e.partition], e.id)
 	}
-	scheduler, ok := s.client.ownStore.(Scheduler)
+	scheduler, ok := wrapped.As[Scheduler](s.client.ownStore)
 	if !ok {
 		return Collect(s.query(ctx, Filter{IDs: all}, QueryOptions{}))
 	}

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -55,7 +56,7 @@ const MaxPayload = 1 << 30
 const pageEvents, pageBytes = 1000, 4 << 20
 
 func newSide(s rheo.Store, name string, logger *slog.Logger) *side {
-	scheduler, _ := s.(rheo.Scheduler)
+	scheduler, _ := wrapped.As[rheo.Scheduler](s)
 	counter := &countingStore{Store: s, Scheduler: scheduler}
 	client := rheo.New(counter, &rheo.Options{Logger: logger, MaxPayload: MaxPayload})
 	return &side{
@@ -116,7 +117,7 @@ func (s *side) findIDs(ctx context.Context, events []rheo.Event, where ...rheo.C
 // readErased passes the erased events up to the last events in info to use. If the store cannot list them, it warns.
 func (s *side) readErased(ctx context.Context, info *rheo.StreamInfo, use func([]rheo.Event) error) error {
 	const window = 50_000
-	reader, ok := s.store.(rheo.ErasedReader)
+	reader, ok := wrapped.As[rheo.ErasedReader](s.store)
 	for p := range info.Last {
 		for after := info.First[p] - 1; ok && after < info.Last[p]; after += window {
 			erased, err := reader.ReadErased(ctx, store.ReadRequest{Stream: s.name, Partition: p, After: after, Limit: int(min(window, info.Last[p]-after))})

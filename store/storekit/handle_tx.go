@@ -17,7 +17,7 @@ import (
 var ErrRolledBack = fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk; "+
 	"roll back and begin again", rheo.ErrUnavailable)
 
-// StoreOf returns the store that a delivery has come from, for a handler that needs it before its transaction begins. If no consumer or
+// StoreOf returns the store that a delivery has come from, without its wrappers, for a handler that needs it before its transaction begins. If no consumer or
 // receiver has got the delivery, the error is [rheo.ErrInvalid].
 func StoreOf(d *rheo.Delivery) (rheo.Store, error) {
 	s, err := storehook.StoreOf(d)
