@@ -82,13 +82,13 @@ func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.
 	}
 	c.Ledger = c.Ledger.Clone()
 	if r.Action == store.OpenKeys {
-		return storekit.OpenKeys(ctx, c.Ledger, rows, r.Keys, ranges, s.now)
+		return openKeys(ctx, c.Ledger, rows, r.Keys, ranges, s.now)
 	}
 	if r.Action == store.Wake && len(r.Keys) > 0 {
-		return storekit.WakeKeys(ctx, c.Ledger, rows, r.Keys, ranges)
+		return wakeKeys(ctx, c.Ledger, rows, r.Keys, ranges)
 	}
 	if r.Action == store.GiveUpInFlight {
-		return storekit.GiveUpInFlight(ctx, c.Ledger, rows, ranges, s.now)
+		return giveUpInFlight(ctx, c.Ledger, rows, ranges, s.now)
 	}
 	if rows != nil && len(ranges) > 0 && (r.Action == store.Replay || r.Action == store.Redrive) {
 		w, err := waiting.MakeRoom(ctx, c.Ledger, m.newRowStorage(s.reader, c.Partition, rows), s.config.settings.KeyOrdered, s.now.UnixMicro())

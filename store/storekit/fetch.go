@@ -43,6 +43,8 @@ func NewFetch(r store.FetchRequest, g Group, now time.Time) *Fetch {
 
 // Order returns the partitions in the order in which to try them. Increase count by one with every fetch of the group:
 // each fetch then starts at another partition, so a busy partition cannot starve the others.
+//
+// Deprecated: Embed the engine of package delivery, which chooses the partitions.
 func (f *Fetch) Order(count uint64) []int {
 	partitions := f.request.Partitions
 	if len(partitions) == 0 {
@@ -76,6 +78,8 @@ func (f *Fetch) Done() bool { return f.missing == 0 }
 
 // DueUntil returns the time until which an event of a ledger must be due to be worth a look; see [ledger.Ledger.Due]. If the
 // request asks for a suspect, new events are not.
+//
+// Deprecated: Embed the engine of package delivery, which says what is due in its query.
 func (f *Fetch) DueUntil() time.Time {
 	if f.request.Alone {
 		return f.now.Add(time.Duration(ledger.SuspectDelay) * time.Microsecond)
@@ -160,7 +164,7 @@ func AddClaimed(report *store.FetchReport, partition int, claimed ledger.Claimed
 func (f *Fetch) Report() store.FetchReport { return f.report }
 
 // Deliveries appends a delivery for each sequence of the spans, in order. The function load fills in the event. If the log no longer has it,
-// load leaves it empty; see [SkipMissing].
+// load leaves it empty.
 func (f *Fetch) Deliveries(
 	dst []*rheo.Delivery, partition int, spans []ledger.Span, load func(sequence int64, e *rheo.Event),
 ) []*rheo.Delivery {

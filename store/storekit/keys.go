@@ -44,6 +44,8 @@ func HashKey(key string) uint64 {
 
 // LearnKeys reads the keys that a claim on the ledger needs and the memory lacks, if the group needs any. Call it before [Fetch.Apply]. Walk
 // yields the events with first <= sequence <= last, also those that the log no longer has but has kept for groups.
+//
+// Deprecated: Embed the engine of package delivery, which reads the keys.
 func (f *Fetch) LearnKeys(
 	m *KeyMemory, l *ledger.Ledger, log PartitionLog, walk func(first, last int64) iter.Seq2[*rheo.Event, error],
 ) error {
@@ -156,6 +158,8 @@ func (f *Fetch) NeedsKeys() bool { return f.group.NeedsKeys() }
 // ReleaseBlocked returns the deliveries that the group may handle now. Those with an event that must wait behind others with its key are
 // released. Only stores with [PartitionLog].LateKeys need it: late has the field LateKeys of what was claimed in each partition. Call it before
 // [SkipMissing], with a function that settles leases.
+//
+// Deprecated: Embed the engine of package delivery, which releases these events.
 func ReleaseBlocked(
 	ctx context.Context, r store.FetchRequest, deliveries []*rheo.Delivery, late map[int]*ledger.LateKeys, report *store.FetchReport,
 	settle func(context.Context, store.SettleRequest) ([]error, error),

@@ -13,6 +13,8 @@ import (
 
 // SkipMissing returns the deliveries whose event has a payload. The log no longer has the others, or they were erased: it acknowledges them. Call
 // it at the end of Fetch, with the method Settle of the store.
+//
+// Deprecated: Embed the engine of package delivery, which finishes an event only if it is surely gone.
 func SkipMissing(
 	ctx context.Context, r store.FetchRequest, deliveries []*rheo.Delivery, report *store.FetchReport,
 	settle func(context.Context, store.SettleRequest) ([]error, error),

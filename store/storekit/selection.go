@@ -36,6 +36,8 @@ func NewSelection(after, through int64, sequences []int64) *ledger.Selection {
 
 // SelectEvents compares new events with the filter of the group, until it has as many as the fetch may claim. Walk yields the events with
 // first <= sequence <= last, in order. If the group has no filter, SelectEvents returns nil.
+//
+// Deprecated: Embed the engine of package delivery, which applies the filter.
 func (f *Fetch) SelectEvents(
 	cursor, last int64, walk func(first, last int64) iter.Seq2[*rheo.Event, error],
 ) (*ledger.Selection, error) {

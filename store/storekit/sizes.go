@@ -48,6 +48,8 @@ func (s *EventSizes) LimitCount(r store.FetchRequest) int {
 }
 
 // CutAtLimit returns the deliveries for which the request has room, and gives the others back with settle. The events of each partition are in order.
+//
+// Deprecated: Embed the engine of package delivery, which keeps the limit.
 func (s *EventSizes) CutAtLimit(
 	ctx context.Context, r store.FetchRequest, deliveries []*rheo.Delivery, settle func(context.Context, store.SettleRequest) ([]error, error),
 ) []*rheo.Delivery {

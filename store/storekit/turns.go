@@ -1,18 +1,6 @@
 package storekit
 
-import (
-	"context"
-	"math"
-	"slices"
-	"time"
-
-	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/waiting"
-)
-
-// A consumer whose group has limits asks for [store.Turns], which names keys. Package waiting knows only lanes, which
-// are hashes of keys. This file translates between the two.
+import "github.com/rheo-go/rheo/store/waiting"
 
 // describeTurns returns what package waiting needs of [store.FetchRequest].Turns, or nil if keys take no turns in this fetch.
 func (f *Fetch) describeTurns() *waiting.Turns {
@@ -45,28 +33,4 @@ func (f *Fetch) countWantedNew() int {
 		return f.request.CountWantedNew()
 	}
 	return f.missing
-}
-
-// OpenKeys is [RepairWithRows] for [store.OpenKeys]. Here the ranges, and Rest of the result, only say where to go on. After an error, the ledger is of
-// no use.
-func OpenKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range, now time.Time) (Repaired, error) {
-	if len(ranges) == 0 {
-		return Repaired{}, nil
-	}
-	w, opened, next, err := waiting.OpenLanes(ctx, l, source, listLanes(keys), ranges[0].From, now.UnixMicro())
-	repaired := Repaired{Count: opened, Waiting: w}
-	if next != 0 {
-		repaired.Rest = []store.Range{{From: next, To: math.MaxInt64}}
-	}
-	return repaired, err
-}
-
-// listLanes returns the lanes of the keys, ascending.
-func listLanes(keys []string) []int64 {
-	lanes := make([]int64, len(keys))
-	for i, key := range keys {
-		lanes[i] = int64(HashKey(key))
-	}
-	slices.Sort(lanes)
-	return slices.Compact(lanes)
 }

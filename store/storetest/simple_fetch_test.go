@@ -27,8 +27,8 @@ func (b *simpleStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.
 	if err != nil || b.has("missing events are delivered") {
 		return deliveries, report, err
 	}
-	deliveries = new(storekit.EventSizes).CutAtLimit(ctx, r, deliveries, b.Settle)
-	deliveries, err = storekit.SkipMissing(ctx, r, deliveries, &report, b.Settle)
+	deliveries = new(storekit.EventSizes).CutAtLimit(ctx, r, deliveries, b.Settle) //nolint:staticcheck // stores of others may use it
+	deliveries, err = storekit.SkipMissing(ctx, r, deliveries, &report, b.Settle)  //nolint:staticcheck // stores of others may use it
 	return deliveries, report, err
 }
 

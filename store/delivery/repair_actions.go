@@ -1,0 +1,70 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/store/waiting"
+)
+
+// This file has the repairs that need more than a ledger and ranges: the time, or keys. For example, a wake of the key "alice" reads
+// only her waiting rows, and not those of all other keys in the range.
+
+// giveUpInFlight is [storekit.RepairWithRows] for the action [store.GiveUpInFlight], which needs the time. After an error, the ledger is of no use.
+func giveUpInFlight(ctx context.Context, l *ledger.Ledger, source waiting.Source, ranges []store.Range, now time.Time) (storekit.Repaired, error) {
+	repaired, err := storekit.RepairWithRows(ctx, l, source, store.GiveUp, ranges, l.Cursor())
+	if err != nil {
+		return storekit.Repaired{}, err
+	}
+	stopping, dead := l.GiveUpLeases(storekit.LedgerRanges(ranges), now.UnixMicro())
+	repaired.Count += stopping
+	for _, d := range dead {
+		repaired.Count += d.To - d.From + 1
+	}
+	repaired.Dead = append(repaired.Dead, dead...)
+	slices.SortFunc(repaired.Dead, func(a, b ledger.Dead) int { return cmp.Compare(a.From, b.From) })
+	return repaired, nil
+}
+
+// wakeKeys is [storekit.RepairWithRows] for a [store.Wake] that names keys. After an error, the ledger is of no use.
+func wakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range) (storekit.Repaired, error) {
+	var woken int64
+	w, rest, err := waiting.EditLanes(ctx, l, source, listLanes(keys), storekit.LedgerRanges(ranges), func(part []ledger.Range) {
+		woken = l.Wake(part)
+	})
+	repaired := storekit.Repaired{Count: woken, Waiting: w}
+	for _, r := range rest {
+		repaired.Rest = append(repaired.Rest, store.Range(r))
+	}
+	return repaired, err
+}
+
+// openKeys is [storekit.RepairWithRows] for [store.OpenKeys]. Here the ranges, and Rest of the result, only say where to go on. After an error, the ledger is of
+// no use.
+func openKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range, now time.Time) (storekit.Repaired, error) {
+	if len(ranges) == 0 {
+		return storekit.Repaired{}, nil
+	}
+	w, opened, next, err := waiting.OpenLanes(ctx, l, source, listLanes(keys), ranges[0].From, now.UnixMicro())
+	repaired := storekit.Repaired{Count: opened, Waiting: w}
+	if next != 0 {
+		repaired.Rest = []store.Range{{From: next, To: math.MaxInt64}}
+	}
+	return repaired, err
+}
+
+// listLanes returns the lanes of the keys, ascending.
+func listLanes(keys []string) []int64 {
+	lanes := make([]int64, len(keys))
+	for i, key := range keys {
+		lanes[i] = int64(storekit.HashKey(key))
+	}
+	slices.Sort(lanes)
+	return slices.Compact(lanes)
+}
