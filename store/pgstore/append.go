@@ -182,7 +182,7 @@ func (p *pgStore) writeEvents(ctx context.Context, s *stream, events []*newEvent
 	if w.columns.bytes > maxStatementBytes || s.checkDuplicatesFirst.Add(-1) >= 0 {
 		return p.appendAfterCheck(ctx, s, events, r, yields)
 	}
-	err := p.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) { p.queueWrite(batch, s, w, yields) })
+	err := p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { p.queueWrite(batch, s, w, yields) })
 	switch {
 	case hasCode(err, codeUnique): // the index of IDs has another name in a table that was rebuilt or partitioned
 		const checks = 32 // a program that repeats one append often repeats the next ones, too

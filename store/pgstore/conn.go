@@ -48,47 +48,12 @@ func sendTransaction(ctx context.Context, conn *pgx.Conn, i intent, queue func(*
 	return commitBatch(ctx, conn, batch, i)
 }
 
-// quickTrip is like roundTrip, for frequent statements that are right at each isolation level, and only fail more often at a higher one. If the
-// connection begins at READ COMMITTED anyway, it leaves out BEGIN and COMMIT: PostgreSQL treats the statements of one batch as a transaction. So
-// they must not use SET LOCAL.
-func (c *poolConn) quickTrip(ctx context.Context, i intent, queue func(*pgx.Batch)) error {
-	const levelKey = "rheo default_transaction_isolation"
-	return c.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
-		known := conn.PgConn().CustomData()
-		level, isKnown := known[levelKey].(string)
-		if level == "read committed" {
-			batch := new(pgx.Batch)
-			queue(batch)
-			again, err = sendLast(ctx, conn, batch, i)
-			if again {
-				delete(known, levelKey) // you may have changed it
-			}
-			return again, err
-		}
-		again, err = sendTransaction(ctx, conn, i, func(batch *pgx.Batch) {
-			if !isKnown {
-				batch.Queue("SHOW default_transaction_isolation").QueryRow(scanRow(&isKnown, &level))
-			}
-			queue(batch)
-		})
-		if isKnown {
-			known[levelKey] = level
-		}
-		return again, err
-	})
-}
-
 // beginStatement overrides the default level of the database. At other levels, a statement that has waited for a row would fail.
 const beginStatement = "BEGIN ISOLATION LEVEL READ COMMITTED"
 
 // commitBatch sends the last statements of a transaction, and its commit.
 func commitBatch(ctx context.Context, conn *pgx.Conn, batch *pgx.Batch, i intent) (again bool, err error) {
 	batch.Queue("COMMIT")
-	return sendLast(ctx, conn, batch, i)
-}
-
-// sendLast sends a batch with which a transaction ends.
-func sendLast(ctx context.Context, conn *pgx.Conn, batch *pgx.Batch, i intent) (again bool, err error) {
 	err = conn.SendBatch(ctx, batch).Close()
 	if err == nil && i == writing {
 		// Your pool may send a cancel request when ctx ends. Then the server stops waiting for its standby, and reports success.

@@ -136,7 +136,7 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	if w.Merges {
 		statement = updateOrMerge
 	}
-	err := g.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) { g.queueWrite(batch, w, statement) })
+	err := g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { g.queueWrite(batch, w, statement) })
 	g.wakeAfter(w, err)
 	return err
 }

@@ -25,7 +25,7 @@ func (g *groupStorage) LoadAndLease(ctx context.Context, q *delivery.Query, n *d
 	var r reply
 	var hasStaged bool
 	send := func() error {
-		return g.pool.quickTrip(ctx, writing, func(batch *pgx.Batch) {
+		return g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 			r = reply{}
 			n.Leased = nil
 			batch.Queue(g.sql("settings"), true, true)

@@ -19,7 +19,7 @@ import (
 func (p *pgStore) readLog(ctx context.Context, s *stream, queue func(batch *pgx.Batch, hasStaged *bool)) error {
 	var hasStaged bool
 	read := func() error {
-		return p.pool.quickTrip(ctx, reading, func(batch *pgx.Batch) { queue(batch, &hasStaged) })
+		return p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) { queue(batch, &hasStaged) })
 	}
 	if err := read(); err != nil || !hasStaged {
 		return err

@@ -195,7 +195,7 @@ func (p *pgStore) notifyOthers() {
 func (p *pgStore) notifyChannel(ctx context.Context, hints map[string]int) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err := p.pool.quickTrip(ctx, reading, func(batch *pgx.Batch) {
+	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		for hint := range hints {
 			p.notifier.sent.Store(hint, nil)
 			batch.Queue(p.sql("notify"), p.names.notifyChannel(), hint)
