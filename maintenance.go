@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -40,10 +41,10 @@ func startMaintenance(ctx context.Context, c *Client) *maintenance {
 	m.done.Go(func() { m.keepGroupsAlive(ctx) })
 	m.done.Go(func() { m.trimmer.run(ctx) })
 	m.done.Go(func() { m.markStreams(ctx) })
-	if finder, ok := c.ownStore.(store.DueFinder); ok {
+	if finder, ok := wrapped.As[store.DueFinder](c.ownStore); ok {
 		m.done.Go(func() { pollIdleGroups(ctx, c, finder) })
 	}
-	if scheduler, ok := c.ownStore.(Scheduler); ok {
+	if scheduler, ok := wrapped.As[Scheduler](c.ownStore); ok {
 		m.done.Go(func() { m.appendDueEvents(ctx, scheduler) })
 	}
 	return m
