@@ -159,6 +159,7 @@ type outcomeError struct {
 	cause      error   // nil only for Release
 	progress   *string // nil except for Continue
 	isThrottle bool    // the whole key must wait for the delay
+	isForGroup bool    // the throttle is for all keys
 }
 
 func (e *outcomeError) Error() string {
@@ -212,6 +213,7 @@ type decision struct {
 	continues  bool // the handler has returned [Continue], with this progress
 	progress   string
 	isThrottle bool // the whole key must wait for the delay, and the store does not know that yet
+	isForGroup bool // the throttle is for all keys
 }
 
 // comesAgain reports whether the event will be delivered again.
@@ -239,6 +241,7 @@ func decisionFor(err error, l *heldLease, retry backoff) decision {
 		d.outcome = asked.outcome
 		d.delay = asked.delay
 		d.isThrottle = asked.isThrottle
+		d.isForGroup = asked.isForGroup
 		return d
 	}
 	d.delay = retry.delay(l.event.Attempt)

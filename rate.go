@@ -114,3 +114,9 @@ func (g *Group) followRateChange(ctx context.Context, before, after Rate) error 
 func Throttle(delay time.Duration) error {
 	return &outcomeError{outcome: store.Release, delay: min(max(delay, 0), store.MaxDelay), isThrottle: true}
 }
+
+// ThrottleGroup is like [Throttle], but the whole group waits, also if the event has a key. Return it if all keys share the service that gets too
+// many requests. To end the wait early, call [Group.Resume].
+func ThrottleGroup(delay time.Duration) error {
+	return &outcomeError{outcome: store.Release, delay: min(max(delay, 0), store.MaxDelay), isThrottle: true, isForGroup: true}
+}

@@ -41,6 +41,14 @@ func (p *queuedSettlement) asksThrottle() bool {
 	return p.decision.isThrottle && p.decision.delay > 0 && p.lease.delivery != nil
 }
 
+// throttledKey returns the key that must wait, or the name for the whole group.
+func (p *queuedSettlement) throttledKey() string {
+	if p.decision.isForGroup {
+		return rates.Group
+	}
+	return p.lease.key
+}
+
 // noteAsked takes results that wait for the settler.
 func (t *throttles) noteAsked(batch []queuedSettlement) {
 	for i := range batch {
@@ -51,7 +59,7 @@ func (t *throttles) noteAsked(batch []queuedSettlement) {
 		if t.keys == nil {
 			t.keys = make(map[string]throttle)
 		}
-		key := batch[i].lease.key
+		key := batch[i].throttledKey()
 		if t.keys[key].save != unsaved {
 			t.unsaved.Add(1)
 		}
@@ -100,7 +108,8 @@ func (m *limiter) saveThrottles(ctx context.Context, batch []queuedSettlement) {
 			if delays == nil {
 				delays = make(map[string]time.Duration)
 			}
-			delays[p.lease.key] = max(delays[p.lease.key], p.decision.delay)
+			key := p.throttledKey()
+			delays[key] = max(delays[key], p.decision.delay)
 		}
 	}
 	if len(delays) == 0 {

@@ -79,8 +79,8 @@ func (e *StatusError) quietTime() time.Duration {
 	return e.RetryAfter
 }
 
-// outcomeOf returns what a handler returns for the result of a request.
-func outcomeOf(err error) error {
+// outcomeOf returns what a handler returns for the result of a request. Throttle makes the events of the endpoint wait.
+func outcomeOf(err error, throttle func(time.Duration) error) error {
 	var status *StatusError
 	switch {
 	case !errors.As(err, &status):
@@ -88,7 +88,7 @@ func outcomeOf(err error) error {
 	case status.Rejects():
 		return rheo.Reject(err)
 	case status.quietTime() > 0:
-		return &quietError{status: status, throttle: rheo.Throttle(status.quietTime())}
+		return &quietError{status: status, throttle: throttle(status.quietTime())}
 	}
 	return err
 }
@@ -107,7 +107,8 @@ func (e *quietError) Unwrap() []error { return []error{e.status, e.throttle} }
 func warnIfGone(ctx context.Context, logger *slog.Logger, d *rheo.Delivery, err error) {
 	var status *StatusError
 	if errors.As(err, &status) && status.Status == http.StatusGone {
-		logger.LogAttrs(ctx, slog.LevelWarn, "the endpoint of a webhook is gone (status 410), so its events wait; change its URL, or disable it",
+		logger.LogAttrs(ctx, slog.LevelWarn, "the endpoint of a webhook is gone (status 410), so its events wait; change its URL or disable it, "+
+			"and end the wait with rheo group resume",
 			slog.String("stream", d.Stream), slog.String("group", d.Group), slog.String("event", d.ID), slog.Duration("retry_in", status.quietTime()))
 	}
 }

@@ -80,12 +80,46 @@ func TestWholeEndpointWaits(t *testing.T) {
 				if n := requests.Load(); n > 3*concurrency || info.DeadLetters > 0 || info.Unfinished > 0 {
 					t.Errorf("status %d, keys %v: %d refused requests, %d dead letters, %d unfinished", status, hasKeys, n, info.DeadLetters, info.Unfinished)
 				}
-				if n := strings.Count(log.String(), "is gone"); (n == 3) != (status == http.StatusGone) {
+				if n := strings.Count(log.String(), "is gone"); (int64(n) == requests.Load()) != (status == http.StatusGone) {
 					t.Errorf("status %d: the log is %q", status, &log)
 				}
 			})
 		}
 	}
+}
+
+// The events have keys. A process that has not seen the reply must wait, too, until an operator ends the wait.
+func TestWaitOfAnEndpointOutlastsItsProcess(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		stream := must(rheo.New(memstore.New(nil), &rheo.Options{Logger: quiet}).EnsureStream(t.Context(), "webhooks", nil))
+		group := must(stream.EnsureGroup(t.Context(), "sender", nil))
+		for i := range 100 {
+			must(stream.Append(t.Context(), rheo.Event{Key: strconv.Itoa(i)}))
+		}
+		sendForAMinute := func(status int) (requests int) {
+			service := transport(func(*http.Request) (*http.Response, error) {
+				requests++
+				return newReply(status, "3600"), nil
+			})
+			send := must(rheohttp.NewWebhook(address, secret, &rheohttp.WebhookOptions{Client: &http.Client{Transport: service}}))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if err := rheo.NewConsumer(group, send, &rheo.ConsumerOptions{Concurrency: 1}).Run(ctx); err != nil {
+				t.Error(err)
+			}
+			return requests
+		}
+		first := sendForAMinute(http.StatusTooManyRequests)
+		second := sendForAMinute(http.StatusOK)
+		if err := group.Resume(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		resumed := sendForAMinute(http.StatusOK)
+		if first != 1 || second != 0 || resumed != 100 {
+			t.Errorf("the processes have sent %d, %d and %d requests, want 1, 0 and 100", first, second, resumed)
+		}
+	})
 }
 
 // Of 100 endpoints, 10 are down, 10 do not answer in time, and 10 answer 429. Each gets an event every second, for a minute.

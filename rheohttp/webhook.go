@@ -3,12 +3,10 @@ package rheohttp
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -37,7 +35,8 @@ type WebhookOptions struct {
 // The body is a JSON object with type, timestamp, data (the payload), id, key, metadata, stream, partition, sequence and attempt. The header
 // webhook-id is the same for each delivery of an event. It is a hash, so no text of the event is in a header.
 //
-// The status of the reply decides what becomes of the event; see [StatusError]. Redirects are not followed.
+// The status of the reply decides what becomes of the event; see [StatusError]. If the service asks for a pause, the whole group waits, in all
+// processes. So give each URL a group of its own. Redirects are not followed.
 func NewWebhook(address, secret string, options *WebhookOptions) (rheo.Handler, error) {
 	var o WebhookOptions
 	if options != nil {
@@ -64,17 +63,10 @@ type webhook struct {
 	sender *sender
 	to     *target
 	logger *slog.Logger
-
-	// All keys share the endpoint, but [rheo.Throttle] makes only one of them wait. So the handler remembers the time for the others.
-	mu         sync.Mutex
-	quietUntil time.Time
 }
 
 // deliver implements [rheo.Handler].
 func (w *webhook) deliver(ctx context.Context, d *rheo.Delivery) error {
-	if left := w.quietTimeLeft(); left > 0 {
-		return rheo.Throttle(left)
-	}
 	body, err := encodeBody(fullBody{
 		publicBody: newPublicBody(&d.Event),
 		Key:        d.Key, Metadata: d.Metadata, Stream: d.Stream, Partition: d.Partition, Sequence: d.Sequence, Attempt: d.Attempt,
@@ -83,26 +75,6 @@ func (w *webhook) deliver(ctx context.Context, d *rheo.Delivery) error {
 		return err
 	}
 	err = w.sender.post(ctx, w.to, messageID(&d.Event), body)
-	var status *StatusError
-	if errors.As(err, &status) && w.beginQuietTime(status.quietTime()) {
-		warnIfGone(ctx, w.logger, d, err)
-	}
-	return outcomeOf(err)
-}
-
-func (w *webhook) quietTimeLeft() time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return time.Until(w.quietUntil)
-}
-
-// beginQuietTime never shortens a quiet time. It returns false if one had begun before.
-func (w *webhook) beginQuietTime(d time.Duration) (isFirst bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	left := time.Until(w.quietUntil)
-	if d > left {
-		w.quietUntil = time.Now().Add(d)
-	}
-	return left <= 0
+	warnIfGone(ctx, w.logger, d, err)
+	return outcomeOf(err, rheo.ThrottleGroup) // all keys share the endpoint
 }

@@ -124,5 +124,5 @@ func (w *webhooks) deliver(ctx context.Context, d *rheo.Delivery) error {
 	}
 	err = w.sender.post(ctx, to, messageID(&d.Event), body)
 	warnIfGone(ctx, w.logger, d, err)
-	return outcomeOf(err)
+	return outcomeOf(err, rheo.Throttle)
 }
