@@ -3,7 +3,9 @@ package storetest
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +19,7 @@ func groupWaitCases() []testCase {
 	return []testCase{
 		{name: "Wait returns when the group has finished the events", run: waitUntilFinished},
 		{name: "Wait passes over other events that fail", run: waitBehindFailures},
+		{name: "Wait passes over a key that is paused", needs: []ability{limitKeeper}, run: waitBesidePausedKey},
 		{name: "Wait finds its events among many that wait", run: waitAmongMany},
 		{name: "Wait returns the reason of a dead letter", run: waitForDeadLetter},
 		{name: "Wait finds an event by its key and ID", run: waitByID},
@@ -132,6 +135,27 @@ func waitBehindFailures(s *subject) {
 	s.clock.Advance(2 * time.Hour)
 	s.finishAll("g")
 	s.noError(s.tryWait(failing[0], later[0]))
+}
+
+// Under limits, fetches put new events into a queue for each key, without a lease. These are neither finished nor in flight.
+func waitBesidePausedKey(s *subject) {
+	s.createStream(1, "g")
+	group := s.stream.Group("g")
+	s.noError(group.PauseKey(s.Context(), "large", "not paid", time.Time{}))
+	backlog := s.appendEvents(slices.Repeat([]rheo.Event{{Key: "large"}}, 300)...)
+	small := s.appendEvents(rheo.Event{ID: "small", Key: "small"})
+
+	ctx, stop := context.WithCancel(s.Context())
+	var consumer sync.WaitGroup
+	defer consumer.Wait()
+	defer stop()
+	consumer.Go(func() {
+		_ = rheo.NewConsumer(group, func(context.Context, *rheo.Delivery) error { return nil }, nil).Run(ctx)
+	})
+	s.noError(s.tryWait(small...))
+	for _, e := range []rheo.Event{backlog[0], backlog[len(backlog)-1]} {
+		s.checkWaits(forEvents(e), e.ID)
+	}
 }
 
 func waitAmongMany(s *subject) {

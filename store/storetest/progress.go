@@ -21,6 +21,7 @@ func progressCases() []testCase {
 		{name: "a replay and a redrive start from the beginning", run: replayForgetsProgress},
 		{name: "an erasure removes the progress", run: eraseRemovesProgress},
 		{name: "the next event of the key waits for the last step", run: keyWaitsForLastStep},
+		{name: "the progress lasts while keys take turns", needs: []ability{limitKeeper}, run: progressOutlastsTurns},
 	})
 }
 
@@ -129,4 +130,16 @@ func keyWaitsForLastStep(s *subject) {
 	s.clock.Advance(2 * time.Minute)
 	equal(s, "progress", s.handleNext(nil).Progress, "page 1")
 	equal(s, "event after the last step", s.handleNext(nil).ID, "mail")
+}
+
+// If a group has limits, its events wait in a queue for each key.
+func progressOutlastsTurns(s *subject) {
+	s.createStream(1, "g")
+	s.noError(s.stream.Group("g").PauseKey(s.Context(), "paused", "not paid", time.Time{}))
+	s.appendEvents(rheo.Event{Key: "paused"}, rheo.Event{Key: "acme"})
+	s.handleNext(rheo.Continue("page 1"))
+	equal(s, "progress after a step", s.handleNext(rheo.Throttle(time.Minute)).Progress, "page 1")
+	s.clock.Advance(2 * time.Minute)
+	equal(s, "progress after a throttle", s.handleNext(rheo.Continue("page 2")).Progress, "page 1")
+	equal(s, "progress after the next step", s.handleNext(nil).Progress, "page 2")
 }
