@@ -29,8 +29,8 @@ func TestPendingReadsNearEventsTogether(t *testing.T) {
 			got = append(got, fmt.Sprint(e.ID, " ", e.Attempts))
 		}
 		expectEqual(t, "pending events", got, want)
-		if reads := b.store.Count(faultstore.Read); reads != 3 {
-			t.Errorf("%d reads for %d events, want 3", reads, len(events))
+		if reads := b.store.Count(faultstore.Read); reads != 4 { // the first one is short, because events may be large
+			t.Errorf("%d reads for %d events, want 4", reads, len(events))
 		}
 	})
 }

@@ -5,6 +5,8 @@ package cli
 import (
 	"context"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -27,7 +29,11 @@ func (s *shellOf) psql(sql string) string {
 		s.t.Fatal(err)
 	}
 	c := testservers.Postgres(s.t)
-	out, err := c.Run(context.WithoutCancel(s.t.Context()), "psql", "-d", c.URL(strings.TrimPrefix(u.Path, "/")), "-XAtq", "-v", "ON_ERROR_STOP=1", "-c", sql)
+	file := filepath.Join(s.t.TempDir(), "script.sql") // all migrations are too long for an argument
+	if err := os.WriteFile(file, []byte(sql), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	out, err := c.Run(context.WithoutCancel(s.t.Context()), "psql", "-d", c.URL(strings.TrimPrefix(u.Path, "/")), "-XAtq", "-v", "ON_ERROR_STOP=1", "-f", file)
 	if err != nil {
 		s.t.Fatalf("%s: %v: %s", sql, err, out)
 	}
