@@ -249,7 +249,8 @@ func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func
 		if visit(c) {
 			return nil
 		}
-		if cursor.RemainingBatchLength() == 0 { // few commits have matched, so the page may need many more
+		isFull := q.page != nil && q.page.HasMore()
+		if cursor.RemainingBatchLength() == 0 && !isFull { // few commits have matched, so the page may need many more
 			batchSize = min(8*batchSize, maxBatchSize)
 			cursor.SetBatchSize(batchSize)
 		}
