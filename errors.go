@@ -109,9 +109,9 @@ func isLost(err error) bool {
 	return false
 }
 
-// addDoubt returns the error of a call that has several steps, such as an erasure. If an earlier step has changed something, that is
+// markAmbiguous returns the error of a call that has several steps, such as an erasure. If an earlier step has changed something, that is
 // [ErrAmbiguous], because all other errors say that nothing was changed.
-func addDoubt(err error, hasChanged bool) error {
+func markAmbiguous(err error, hasChanged bool) error {
 	if err == nil || !hasChanged || errors.Is(err, ErrAmbiguous) {
 		return err
 	}

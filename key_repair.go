@@ -36,7 +36,7 @@ func (g *Group) retryKeyNow(ctx context.Context, key string) (int64, error) {
 	if wasThrottled {
 		retried += undelayed
 	}
-	return retried, addDoubt(err, true)
+	return retried, markAmbiguous(err, true)
 }
 
 // endKeyThrottle ends a [Throttle] of a key, and reports whether there was one.

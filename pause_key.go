@@ -48,7 +48,7 @@ func (g *Group) pauseKey(ctx context.Context, key, reason string, until time.Tim
 	if err == nil && !until.IsZero() { // it may replace a longer pause
 		err = g.openKeys(ctx, []string{key})
 	}
-	return addDoubt(err, true)
+	return markAmbiguous(err, true)
 }
 
 // ResumeKey ends the pause of a key, and a wait that a handler has asked for with [Throttle]. If there is neither, it does nothing. The rates of the
@@ -69,7 +69,7 @@ func (g *Group) resumeKey(ctx context.Context, key string) error {
 	if err == nil {
 		err = records.announceLastResume(ctx)
 	}
-	return addDoubt(err, true)
+	return markAmbiguous(err, true)
 }
 
 func endWaits(_ string, s *rates.State, _ int64) {
@@ -98,7 +98,7 @@ func (g *Group) endThrottle(ctx context.Context) error {
 	if errors.Is(err, ErrUnsupported) {
 		return nil
 	}
-	return addDoubt(err, true)
+	return markAmbiguous(err, true)
 }
 
 func (g *Group) checkKeyCall(ctx context.Context, key string) error {

@@ -28,11 +28,11 @@ func (g *Group) repairInSteps(ctx context.Context, action store.RepairAction, pl
 	report, _ := ctx.Value(progressKey{}).(func(int64))
 	for ranges, err := range splitIntoSteps(action, places) {
 		if err != nil {
-			return changed, addDoubt(err, changed > 0)
+			return changed, markAmbiguous(err, changed > 0)
 		}
 		n, err := g.stream.client.store.Repair(ctx, store.RepairRequest{Stream: g.stream.name, Group: g.name, Action: action, Ranges: ranges})
 		if err != nil {
-			return changed, addDoubt(err, changed > 0)
+			return changed, markAmbiguous(err, changed > 0)
 		}
 		changed += n
 		if report != nil {

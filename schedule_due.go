@@ -25,7 +25,7 @@ func (s *Stream) AppendDue(ctx context.Context) (appended int, err error) {
 	for more := due.hasAny(due.now); more && err == nil; {
 		more, err = due.appendPages(ctx)
 	}
-	return due.appended, s.wrapError("append the due events of", addDoubt(err, due.appended > 0))
+	return due.appended, s.wrapError("append the due events of", markAmbiguous(err, due.appended > 0))
 }
 
 // dueEvents appends the events of a stream that are due at one time of the store's clock. Any number of processes may do so at once: the

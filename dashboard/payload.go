@@ -10,8 +10,8 @@ import (
 )
 
 // With [Options.ShowPayload], a program hides parts of its payloads from the people who use the pages. A search must
-// not give these parts away: whoever may ask the store for payload.iban = "DE02…" learns the value from the answer. So
-// conditions on payloads are applied here, to what people may see.
+// not give these parts away: a person who may ask the store for payload.iban = "DE02…" learns the value from the
+// answer. So conditions on payloads are applied here, to what people may see.
 
 // showPayload returns the payload as people may see it. Each payload passes it before a page shows or searches it.
 func (d *Dashboard) showPayload(e rheo.Event) (shown json.RawMessage) {

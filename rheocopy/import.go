@@ -148,7 +148,7 @@ func (im *importer) appendEvents(ctx context.Context, events []rheo.Event) (err 
 		return err
 	}
 	duplicates := im.to.counter.duplicates - before
-	im.result.Events = im.result.Events + int64(len(events)) - duplicates
+	im.result.Events += int64(len(events)) - duplicates
 	im.result.Duplicates += duplicates
 	return nil
 }

@@ -128,7 +128,8 @@ func (p *stagedMove) chooseBatch(ctx context.Context) (batch stagedBatch, err er
 
 var errTakenMeanwhile = errors.New("another transaction has taken some of the events")
 
-// moveRows moves the events that are still pending. It drops events whose ID the log has, and returns those with another content.
+// moveRows moves the events that are still staged. It drops events whose ID the log has, and returns those with another
+// content.
 //
 // It plans without a lock, and its script fails if the plan no longer fits. Each new plan has fewer events to add, so it comes to an end.
 func (p *stagedMove) moveRows(ctx context.Context, rows []stagedRow, wait bool) (dropped []*rheo.Event, err error) {

@@ -212,8 +212,8 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	return infos, err
 }
 
-// readStreamInfos returns a function that reads the description of a stream from each row. It adds the names of streams with
-// staged events to pending.
+// readStreamInfos returns a function that reads the description of a stream from each row. It adds the names of streams
+// with staged events to the list staged.
 func readStreamInfos(infos *[]rheo.StreamInfo, staged *[]string) func(pgx.Rows) error {
 	*infos = nil
 	*staged = nil

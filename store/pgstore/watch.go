@@ -81,7 +81,7 @@ func (p *pgStore) hear(payload string) {
 	kind, rest, _ := strings.Cut(payload, ":")
 	switch kind + ":" {
 	case stagedHint:
-		p.hearPending(rest)
+		p.hearStaged(rest)
 	case movedHint:
 		p.hearMoved(rest)
 	case servedHint:

@@ -134,8 +134,8 @@ func (p *pgStore) reportMoved(stream string) {
 	}
 }
 
-// hearPending reads what follows stagedHint in a notification.
-func (p *pgStore) hearPending(name string) {
+// hearStaged reads what follows stagedHint in a notification.
+func (p *pgStore) hearStaged(name string) {
 	s, isKnown := p.streams.Load(name)
 	if !isKnown {
 		p.wakeHere(name) // their next call finds the stream and its events

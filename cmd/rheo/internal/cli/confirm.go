@@ -12,8 +12,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// A command that destroys something says first what that is, and asks. A script has nobody to ask, so it must pass
-// --confirm.
+// A command that destroys something names it first, and asks. A script has nobody to ask, so it must pass --confirm.
 
 var errNotConfirmed = errors.New("nothing has changed")
 

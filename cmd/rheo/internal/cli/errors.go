@@ -12,7 +12,7 @@ import (
 )
 
 // This file turns the error of a command into a message and an exit code. A message should tell people what to do next:
-// after a name that does not exist, for example, it suggests the nearest one that does.
+// after a name that does not exist, for example, it suggests the nearest existing name.
 
 // usageError means that the command line is wrong.
 type usageError struct{ text string }
