@@ -11,7 +11,7 @@ import (
 // export. It returns how many events it has given up, and does not wait for their handlers.
 //
 // The context of such a handler ends within five seconds, with the cause [ErrGivenUp], and [AckTx] fails at once. The event becomes a dead letter
-// when the handler has returned, whatever it returns. Until then it stays in flight, so the next event of its key or partition does not begin.
+// when the handler has returned, even if it returns nil. Until then it stays in flight, so the next event of its key or partition does not begin.
 // If its process has ended, the event becomes a dead letter with the first fetch after its lease.
 //
 // A store of your own may not be able to do this. Then the error is [ErrUnsupported].
