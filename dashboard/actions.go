@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -115,8 +116,28 @@ func asDeadLetters(failures []failure) []rheo.DeadLetter {
 }
 
 func (d *Dashboard) searchedLetters(ctx context.Context, s *selection) ([]failure, error) {
+	const fewEvents = 20
+	if len(s.Events) > 0 && len(s.Events) <= fewEvents && s.Search.IsEmpty() {
+		return d.findLettersAt(ctx, s.groupID, s.Events)
+	}
 	found, err := d.deadLetters(ctx, s.groupID, &s.Search)
 	return found.failures, err
+}
+
+// findLettersAt returns the dead letters at the places, each once, and reads no others.
+func (d *Dashboard) findLettersAt(ctx context.Context, id groupID, places []place) (found []failure, err error) {
+	for i, at := range places {
+		if slices.Contains(places[:i], at) {
+			continue
+		}
+		for letter, err := range d.group(id).DeadLetters(ctx, at.filter("=")) {
+			if err != nil {
+				return nil, err
+			}
+			found = append(found, newFailure(id, &letter.Event, letter.Attempts, letter.Reason, letter.FailedAt))
+		}
+	}
+	return found, nil
 }
 
 func (d *Dashboard) retries(ctx context.Context, s *selection) ([]failure, error) {
