@@ -66,6 +66,7 @@ func (p *pgStore) CountScheduledOf(ctx context.Context, names ...string) (map[st
 	}
 	counts := make(map[string]int64)
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("lookups_begin")) // if one stream has all of them, the server would read the whole table for each stream
 		batch.Queue(p.sql("scheduled_counts"), names).Query(func(rows pgx.Rows) error {
 			var name string
 			var n int64
