@@ -59,7 +59,7 @@ race: ## run the tests of libraries and programs with the race detector
 	@$(MAKE) test-all RACE=all
 
 .PHONY: test-newest
-test-newest: testgate servers ## run the conformance suite on the newest servers; SERVERS='postgres mysql redis valkey mongo'
+test-newest: testgate servers ## run the conformance suite and the table of costs on the newest servers; SERVERS='postgres mysql redis valkey mongo'
 	@bash .ci/test-newest $(SERVERS)
 
 .PHONY: lint
