@@ -18,7 +18,7 @@ BEGIN
         version := stored.version;
         cursor := stored.cursor;
         ledger := stored.ledger;
-        IF new_tail IS NULL OR (stored.tail ->> 'version')::bigint IS DISTINCT FROM stored.version THEN
+        IF NOT FOUND OR new_tail IS NULL OR (stored.tail ->> 'version')::bigint IS DISTINCT FROM stored.version THEN
             RETURN;
         END IF;
         later := stored.tail -> 'added';
