@@ -84,7 +84,7 @@ type testCall struct {
 
 func listCalls(t *testing.T, root, module, part, race string) (calls []testCall) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "bash", filepath.Join(root, ".ci/test-module"))
+	cmd := exec.CommandContext(t.Context(), "bash", filepath.Join(root, ".ci", "test-module"))
 	cmd.Dir = filepath.Join(root, module)
 	cmd.Env = append(os.Environ(), "LIST=1", "ROOT="+root, "MODULE="+module, "PART="+part, "RACE="+race)
 	out, err := cmd.Output()

@@ -128,7 +128,7 @@ func TestOneProcessRemovesOldEvents(t *testing.T) {
 		stops := make([]func(), len(stores))
 		for i := range stores {
 			ctx, stop := context.WithCancel(s.Context())
-			defer stop()
+			s.Cleanup(stop)
 			stops[i] = stop
 			_, stores[i] = s.startProcess(ctx, 10*time.Millisecond)
 			time.Sleep(1300 * time.Millisecond)

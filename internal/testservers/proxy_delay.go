@@ -38,7 +38,7 @@ func (w *delayedWriter) write(data []byte, delay time.Duration) error {
 func (w *delayedWriter) writeWhenDue() {
 	for next := range w.queue {
 		time.Sleep(time.Until(next.due)) //nolint:forbidigo // the delay is its purpose
-		_, _ = w.to.Write(next.data) // the other direction notices a lost connection
+		_, _ = w.to.Write(next.data)     // the other direction notices a lost connection
 	}
 }
 

@@ -90,8 +90,8 @@ func (c *condition) addContained(p *store.Predicate) {
 		default: // a number can be written in several ways
 			return
 		}
-		text += " OR instr(" + p.Field + ", ?) > 0"
 	}
+	text += strings.Repeat(" OR instr("+p.Field+", ?) > 0", len(values))
 	c.add(text+")", values...)
 }
 

@@ -43,8 +43,6 @@ func NewFetch(r store.FetchRequest, g Group, now time.Time) *Fetch {
 
 // Order returns the partitions in the order in which to try them. Increase count by one with every fetch of the group:
 // each fetch then starts at another partition, so a busy partition cannot starve the others.
-//
-// Deprecated: Embed the engine of package delivery, which chooses the partitions.
 func (f *Fetch) Order(count uint64) []int {
 	partitions := f.request.Partitions
 	if len(partitions) == 0 {
