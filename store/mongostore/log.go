@@ -293,6 +293,12 @@ func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
 // readAllLasts reads the end of each partition, several at the same time.
 func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
 	const parallel = 8
+	if len(s.lasts) > parallel { // One command reads them all. If it fails, the single reads below find out why.
+		isRead, err := m.readLastsOf(ctx, []string{s.name}, []*stream{s})
+		if err == nil && isRead[s] {
+			return nil
+		}
+	}
 	errs := make([]error, len(s.lasts))
 	var next atomic.Int64
 	var wg sync.WaitGroup

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo/store"
@@ -127,19 +128,65 @@ func (m *mongoStore) deleteTrimmed(ctx context.Context, s *stream, r store.TrimR
 	if len(parts) == 0 {
 		return nil
 	}
-	commits, err := m.findCommitsWhere(ctx, anyOf(parts), options.Find())
+	return m.trimCommits(ctx, anyOf(parts), through)
+}
+
+// trimCommits removes the content of trimmed events from the selected commits. One command does that for all partitions, unless another
+// process changes one of the commits meanwhile.
+func (m *mongoStore) trimCommits(ctx context.Context, filter bson.D, through []int64) error {
+	trim := func(c *commit) bool {
+		c.Trimmed = through[c.Partition]
+		for sequence := c.First; sequence <= min(c.Last, c.Trimmed); sequence++ {
+			c.IDs[sequence-c.First] = ""
+			c.Events[sequence-c.First] = entry{}
+		}
+		return true
+	}
+	commits, err := m.findCommitsWhere(ctx, filter, options.Find().SetBatchSize(store.MaxPartitions+1))
+	if err != nil || len(commits) == 0 {
+		return err
+	}
+	updates := make([]mongo.WriteModel, len(commits))
+	for i, c := range commits {
+		trim(c)
+		updates[i] = mongo.NewUpdateOneModel().SetFilter(selectUnedited(c)).SetUpdate(m.setContent(c))
+	}
+	result, err := m.collections.log.BulkWrite(ctx, updates, options.BulkWrite().SetOrdered(false))
+	if err == nil && result.MatchedCount == int64(len(updates)) {
+		return nil
+	}
+	if err != nil && !m.mayBeDone(ctx, err) {
+		return m.writeError(ctx, err)
+	}
+	commits, err = m.findCommitsWhere(ctx, filter, options.Find()) // it leaves out those that are done
 	for i := 0; i < len(commits) && err == nil; i++ {
-		p := commits[i].Partition
-		err = m.editCommit(ctx, commits[i], func(c *commit) bool {
-			c.Trimmed = through[p]
-			for sequence := c.First; sequence <= min(c.Last, through[p]); sequence++ {
-				c.IDs[sequence-c.First] = ""
-				c.Events[sequence-c.First] = entry{}
-			}
-			return true
-		})
+		err = m.editCommit(ctx, commits[i], trim)
 	}
 	return err
+}
+
+// selectUnedited selects a commit if nobody has changed it since it was read.
+func selectUnedited(c *commit) bson.D {
+	edit := bson.E{Key: "edit", Value: c.Edit}
+	if c.Edit == 0 {
+		edit.Value = nil
+	}
+	return bson.D{{Key: "_id", Value: c.ID}, edit}
+}
+
+// setContent returns the update that saves the changed content of a commit.
+func (m *mongoStore) setContent(c *commit) bson.D {
+	terms := bson.E{Key: "terms", Value: nil} // queries find it all the same
+	if m.schema.hasPayloadIndex.Load() {
+		terms.Value = hashValues(c.Events)
+	}
+	return setFields(
+		bson.E{Key: "ids", Value: c.IDs},
+		bson.E{Key: "events", Value: c.Events},
+		bson.E{Key: "trimmed", Value: c.Trimmed},
+		bson.E{Key: "edit", Value: newToken()},
+		terms,
+	)
 }
 
 // editCommit changes the content of a commit in the database. If another process changes it at the same time, editCommit reads it again and
@@ -147,24 +194,10 @@ func (m *mongoStore) deleteTrimmed(ctx context.Context, s *stream, r store.TrimR
 func (m *mongoStore) editCommit(ctx context.Context, c *commit, change func(c *commit) bool) error {
 	var delay backoff
 	for {
-		edit := bson.E{Key: "edit", Value: c.Edit}
-		if c.Edit == 0 {
-			edit.Value = nil
-		}
 		if !change(c) {
 			return nil
 		}
-		fields := []bson.E{
-			{Key: "ids", Value: c.IDs},
-			{Key: "events", Value: c.Events},
-			{Key: "trimmed", Value: c.Trimmed},
-			{Key: "edit", Value: newToken()},
-			{Key: "terms", Value: nil}, // queries find it all the same
-		}
-		if m.schema.hasPayloadIndex.Load() {
-			fields[4].Value = hashValues(c.Events)
-		}
-		result, err := m.collections.log.UpdateOne(ctx, bson.D{{Key: "_id", Value: c.ID}, edit}, setFields(fields...))
+		result, err := m.collections.log.UpdateOne(ctx, selectUnedited(c), m.setContent(c))
 		if err == nil && result.MatchedCount > 0 {
 			return nil
 		}

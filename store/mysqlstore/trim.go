@@ -80,58 +80,99 @@ func (s *stream) trimEvents(ctx context.Context, q *session, r store.TrimRequest
 
 // findNeeded returns the events of the ranges that are open in a group, or dead letters.
 func (s *stream) findNeeded(ctx context.Context, q *session, among map[int][]store.Range) (map[int][]store.Range, error) {
+	if len(among) == 0 {
+		return nil, nil
+	}
+	groups, err := queryRows(ctx, q, scanNumber, "group-ids", s.id)
+	if err != nil || len(groups) == 0 {
+		return nil, err
+	}
 	needed := make(map[int][]store.Range)
-	for partition, ranges := range among {
-		isNeeded, err := s.readNeeded(ctx, q, partition, ranges[0].From, ranges[len(ranges)-1].To, nil)
+	for partitions := range slices.Chunk(slices.Sorted(maps.Keys(among)), maxListed) {
+		search := neededSearch{groups: groups, partitions: partitions, among: among, sets: make(map[int64]int)}
+		isNeeded, err := search.run(ctx, q)
 		if err != nil {
 			return nil, err
 		}
-		for sequence := range storekit.EachIn(ranges) {
-			if isNeeded[sequence] {
-				needed[partition] = store.ExtendRanges(needed[partition], sequence)
+		for _, partition := range partitions {
+			for sequence := range storekit.EachIn(among[partition]) {
+				if isNeeded[place{partition, sequence}] {
+					needed[partition] = store.ExtendRanges(needed[partition], sequence)
+				}
 			}
 		}
 	}
 	return needed, nil
 }
 
-// readNeeded reads dead letters, ledgers and the waiting rows of the sets with one statement, so that it cannot miss an event that moves
-// between them. If a ledger names another set that matters, it begins again.
-func (s *stream) readNeeded(ctx context.Context, q *session, partition int, first, last int64, sets []int64) (map[int64]bool, error) {
-	type row struct {
-		store.Range // 0 if the row has a ledger
-		ledger      []byte
-	}
-	inSets := make([]clause, len(sets))
-	for i, set := range sets {
-		inSets[i] = q.store.newStatement("and-waiting-events", set, first, last-first+1)
-	}
-	rows, err := queryRows(ctx, q, func(rows *sql.Rows, r *row) error {
-		return rows.Scan(&r.From, &r.To, &r.ledger)
-	}, "needed-events", s.id, partition, first, last, joinList(" ", inSets))
+// neededSearch looks for the events of some partitions that groups need.
+type neededSearch struct {
+	groups     []int64
+	partitions []int
+	among      map[int][]store.Range
+	sets       map[int64]int // the partition of each set of waiting rows that is known to matter
+}
+
+// neededRow has a range of events, or a ledger.
+type neededRow struct {
+	partition int
+	events    store.Range // 0 if the row has a ledger
+	ledger    []byte
+}
+
+// span returns the range from the first to the last event of a partition that the search is about.
+func (n *neededSearch) span(partition int) store.Range {
+	ranges := n.among[partition]
+	return store.Range{From: ranges[0].From, To: ranges[len(ranges)-1].To}
+}
+
+// run begins again if a ledger names another set that matters.
+func (n *neededSearch) run(ctx context.Context, q *session) (map[place]bool, error) {
+	rows, err := n.readRows(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	needed := make(map[int64]bool)
+	knownSets := len(n.sets)
+	needed := make(map[place]bool)
 	for _, r := range rows {
-		for sequence := max(r.From, first); sequence <= min(r.To, last); sequence++ {
-			needed[sequence] = true
+		span := n.span(r.partition)
+		for sequence := max(r.events.From, span.From); sequence <= min(r.events.To, span.To); sequence++ {
+			needed[place{r.partition, sequence}] = true
 		}
-		l, err := storekit.DecodeLedger(r.ledger, 0, partition)
+		l, err := storekit.DecodeLedger(r.ledger, 0, r.partition)
 		if err != nil {
 			return nil, err
 		}
-		for sequence := range l.OpenIn(first, last) {
-			needed[sequence] = true
+		for sequence := range l.OpenIn(span.From, span.To) {
+			needed[place{r.partition, sequence}] = true
 		}
-		if w := l.Rows(); w.Count > 0 && w.Floor <= last && !slices.Contains(sets, w.Set) {
-			sets = append(sets, w.Set)
+		set := l.Rows()
+		if set.Count > 0 && set.Floor <= span.To {
+			n.sets[set.Set] = r.partition
 		}
 	}
-	if len(sets) > len(inSets) {
-		return s.readNeeded(ctx, q, partition, first, last, sets)
+	if len(n.sets) > knownSets {
+		return n.run(ctx, q)
 	}
 	return needed, nil
+}
+
+// readRows reads dead letters, ledgers and the waiting rows of the sets with one statement, so that it cannot miss an event that moves
+// between them.
+func (n *neededSearch) readRows(ctx context.Context, q *session) ([]neededRow, error) {
+	spans := make(map[int][]store.Range)
+	for _, partition := range n.partitions {
+		spans[partition] = []store.Range{n.span(partition)}
+	}
+	lasts := byPartition(n.partitions, func(i int) any { return n.span(n.partitions[i]).To })
+	var inSets []clause
+	for set, partition := range n.sets {
+		span := n.span(partition)
+		inSets = append(inSets, q.store.newStatement("and-waiting-events", set, span.From, span.To-span.From+1, partition))
+	}
+	return queryRows(ctx, q, func(rows *sql.Rows, r *neededRow) error {
+		return rows.Scan(&r.partition, &r.events.From, &r.events.To, &r.ledger)
+	}, "needed-events", commaList(n.groups), matchRanges(spans)[0], commaList(n.partitions), lasts, joinList(" ", inSets))
 }
 
 // removeKept removes copies of events that no group needs any more. It looks at a part of the copies, and the next call at the next part.

@@ -43,8 +43,11 @@ type removal struct {
 	begun bool
 }
 
-// stepSize is the number of rows that a step removes at most. Others wait for the write lock meanwhile.
+// stepSize is the number of rows that a step usually removes at most. Others wait for the write lock meanwhile.
 const stepSize = 250
+
+// usualTrimLimit is the limit of a request while retention keeps up.
+const usualTrimLimit = 1000
 
 func (c *removal) runStep(ctx context.Context, step func(ctx context.Context, tx *transaction) error) error {
 	err := c.store.write(ctx, step)
@@ -61,9 +64,13 @@ func (c *removal) explainError(err error) error {
 }
 
 func (c *removal) trimEvents(ctx context.Context, s *stream, r store.TrimRequest) (removed int64, err error) {
+	size := int64(stepSize)
+	if r.Limit > usualTrimLimit { // Retention is behind. A step shares its transaction with appends, so it must remove more than they add.
+		size = r.Limit / 2
+	}
 	for removed < r.Limit {
 		step := r
-		step.Limit = min(r.Limit-removed, stepSize)
+		step.Limit = min(r.Limit-removed, size)
 		var n int64
 		err := c.runStep(ctx, func(ctx context.Context, tx *transaction) (err error) {
 			n, err = tx.trimEvents(ctx, s, step)

@@ -1,13 +1,16 @@
+-- name: group-ids
+SELECT id FROM {groups} WHERE stream_id = $1;
+
 -- name: needed-events
-SELECT d.seq, d.seq, NULL FROM {groups} g STRAIGHT_JOIN {rejected} d ON d.group_id = g.id
-WHERE g.stream_id = $1 AND d.part = $2 AND d.seq BETWEEN $3 AND $4
+-- $1 lists the groups. A join with their table would use only the first column of the index, and so read all dead letters.
+SELECT part, seq, seq, NULL FROM {rejected} FORCE INDEX (PRIMARY) WHERE group_id IN ($1) AND ($2)
 UNION ALL
-SELECT 0, 0, l.ledger FROM {groups} g STRAIGHT_JOIN {ledgers} l ON l.group_id = g.id
-WHERE g.stream_id = $1 AND l.part = $2 AND l.frontier < $4 AND l.frontier < l.cursor_seq
+SELECT part, 0, 0, ledger FROM {ledgers} FORCE INDEX (PRIMARY)
+WHERE group_id IN ($1) AND part IN ($3) AND frontier < $4 AND frontier < cursor_seq
 $5;
 
 -- name: and-waiting-events
-UNION ALL (SELECT first_seq, last_seq, NULL FROM {waiting} FORCE INDEX (PRIMARY) WHERE set_id = $1 AND last_seq >= $2 ORDER BY last_seq LIMIT $3);
+UNION ALL (SELECT $4, first_seq, last_seq, NULL FROM {waiting} FORCE INDEX (PRIMARY) WHERE set_id = $1 AND last_seq >= $2 ORDER BY last_seq LIMIT $3);
 
 -- name: keep-events
 REPLACE INTO {kept} (stream_id, part, seq, ts, id, event_key, type, metadata, payload)
