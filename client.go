@@ -38,6 +38,7 @@ type Client struct {
 	maintenance *maintenance // nil if nothing runs
 
 	scheduledSoon chan struct{} // receives a value when this process has scheduled an event that is due soon
+	idleCalls     chan struct{} // has a value for each slot that is in use; see runtime_slots.go
 
 	watches groupWatches // of the groups that somebody waits for
 
@@ -75,6 +76,7 @@ func New(store Store, options *Options) *Client {
 		allRuns:    thisProcess,
 
 		scheduledSoon: make(chan struct{}, 1),
+		idleCalls:     make(chan struct{}, idleCallSlots),
 	}
 	if store == nil {
 		c.err = invalidf("store", "must not be nil")

@@ -129,8 +129,9 @@ func (r *run) startLeaseWork(ctx context.Context) (end func()) {
 
 // readConfig reads the configuration of the group. If the store is unreachable, it waits. It returns nil when the run stops.
 func (r *run) readConfig(ctx context.Context) error {
-	for !r.isStopping() {
+	for !r.isStopping() && r.takeSlot() {
 		info, err := r.describeGroup(ctx)
+		r.freeSlot()
 		if r.isStopping() {
 			break // err may be the error of ctx
 		}

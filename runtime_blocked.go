@@ -17,16 +17,23 @@ type blockedPartitions struct {
 
 // lookAtGroup reads the group once a minute: its configuration may have changed, and a fetch does not tell whether a partition is blocked or
 // has no more events.
-func (r *run) lookAtGroup(ctx context.Context) {
+func (l *fetchLoop) lookAtGroup(ctx context.Context) {
 	const interval = time.Minute
-	if time.Since(r.blocked.lookedAt) < interval {
+	if time.Since(l.blocked.lookedAt) < interval {
 		return
 	}
-	r.blocked.lookedAt = time.Now()
-	if info, err := r.describeGroup(ctx); err == nil && info.ID == r.groupID { // otherwise the next fetch reports what is wrong
-		r.config.Store(&info.Config)
-		r.failedEvents.Store(info.Retrying - info.Behind - info.PutOff)
-		r.recordBlocked(ctx, info.Partitions)
+	if !l.hasFoundEvents {
+		if !l.takeSlot() {
+			return
+		}
+		defer l.freeSlot()
+	}
+	l.blocked.lookedAt = time.Now()
+	info, err := l.describeGroup(ctx)
+	if err == nil && info.ID == l.groupID { // otherwise the next fetch reports what is wrong
+		l.config.Store(&info.Config)
+		l.failedEvents.Store(info.Retrying - info.Behind - info.PutOff)
+		l.recordBlocked(ctx, info.Partitions)
 	}
 }
 

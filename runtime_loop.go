@@ -38,6 +38,8 @@ type fetchLoop struct {
 
 	// restUntil is the earliest time of the next fetch, after a failed one or while nothing succeeds.
 	restUntil time.Time
+	// hasFoundEvents is true if the last fetch was not empty. Then the next calls need no slot; see runtime_slots.go.
+	hasFoundEvents bool
 	// emptyAt is when a fetch began that has found nothing. It is zero if there may be events.
 	emptyAt time.Time
 	pollAt  time.Time // when to look again after that
@@ -111,6 +113,12 @@ func (l *fetchLoop) fetchIfDue(ctx context.Context, pace holds.Pace) (*waitFor, 
 		}
 		l.emptyAt = time.Time{}
 	}
+	if !l.hasFoundEvents {
+		if !l.takeSlot() {
+			return nil, nil
+		}
+		defer l.freeSlot()
+	}
 	wanted, err := l.limits.limitFetch(ctx, min(l.to.countWanted(), l.rate.maxFetch()))
 	if err != nil {
 		return nil, err
@@ -140,6 +148,7 @@ func (l *fetchLoop) fetch(ctx context.Context, wanted int, pace holds.Pace) erro
 	l.pace.noteFetch(limit, countLeases(batches), &report, time.Since(began))
 	trySend(l.settler.wake)                             // it may have to end its rest
 	isEmpty := len(batches) == 0 && report.Skipped == 0 // behind skipped events there may be more
+	l.hasFoundEvents = !isEmpty
 	if free := l.holds.keepFree(batches, wanted); len(free) > 0 {
 		l.rate.recordFetch(began, free)
 		l.to.dispatch(free)
