@@ -20,7 +20,7 @@ import (
 // Each script is atomic, but the two together are not. If only one succeeds, the caller gets rheo.ErrAmbiguous and
 // repeats the call.
 
-var appendScript = loadScript("append", "find_ids", "key_index")
+var appendScript = loadScript("append", "entries", "find_ids", "key_index")
 
 // partitionAppend is the part of an append that goes to one partition.
 type partitionAppend struct {

@@ -35,10 +35,10 @@ var luaFiles embed.FS
 // script is a Lua script that runs on the server. It changes one partition in one atomic step.
 type script struct{ name, text, hash string }
 
-// loadScript reads a script and the files with functions that it needs. A name that ends in () makes a function of another script.
+// loadScript reads a script, prelude.lua and the other files with functions that it needs. A name that ends in () makes a function of another script.
 func loadScript(name string, libraries ...string) *script {
 	s := &script{name: name}
-	for _, file := range append(libraries, name) {
+	for _, file := range slices.Concat([]string{"prelude"}, libraries, []string{name}) {
 		file, isFunction := strings.CutSuffix(file, "()")
 		text, err := luaFiles.ReadFile("lua/" + file + ".lua")
 		if err != nil {
@@ -49,30 +49,9 @@ func loadScript(name string, libraries ...string) *script {
 		}
 		s.text += string(text) + "\n"
 	}
-	s.text = addPrelude(s.text)
 	sum := sha1.Sum([]byte(s.text)) //nolint:gosec // Redis names a script by this hash
 	s.hash = hex.EncodeToString(sum[:])
 	return s
-}
-
-// preludeParagraphs has the parts of prelude.lua between its empty lines.
-var preludeParagraphs = func() []string {
-	prelude, _ := luaFiles.ReadFile("lua/prelude.lua") // the file is part of the program
-	return strings.Split(string(prelude), "\n\n")
-}()
-
-// addPrelude puts the paragraphs of prelude.lua before a script, except the functions that it does not use. Redis would create them at each run.
-func addPrelude(text string) string {
-	parts := []string{text} // the last one first
-	for _, paragraph := range slices.Backward(preludeParagraphs) {
-		_, function, isFunction := strings.Cut(paragraph, "local function ")
-		name, _, _ := strings.Cut(function, "(")
-		if !isFunction || slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(part, name) }) {
-			parts = append(parts, paragraph)
-		}
-	}
-	slices.Reverse(parts)
-	return strings.Join(parts, "\n\n")
 }
 
 // unexpectedReply returns the error for a reply that the script never gives.

@@ -30,9 +30,9 @@ import (
 //	change   write the settings to each partition, then replace the record if nobody else has
 
 var (
-	createGroupScript   = loadScript("create_group")
-	describeGroupScript = loadScript("describe_group", "lanes")
-	countExpiredScript  = loadScript("count_expired")
+	createGroupScript   = loadScript("create_group", "group_start")
+	describeGroupScript = loadScript("describe_group", "entries", "expired", "lanes")
+	countExpiredScript  = loadScript("count_expired", "expired")
 	configureScript     = loadScript("configure_group", "key_digest")
 	keepAliveScript     = loadScript("keep_alive")
 )

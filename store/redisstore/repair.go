@@ -18,8 +18,8 @@ import (
 var (
 	replayScript        = loadScript("replay", "lanes")
 	discardScript       = loadScript("discard")
-	changeWaitingScript = loadScript("change_waiting", "lanes", "end_waits")
-	seekGroupScript     = loadScript("seek_group", "lanes", "destroy")
+	changeWaitingScript = loadScript("change_waiting", "given_up", "lanes", "end_waits")
+	seekGroupScript     = loadScript("seek_group", "group_start", "lanes", "destroy")
 )
 
 // Repair implements [rheo.Store]. One run of a script changes a limited number of events, so a large repair needs several runs.

@@ -26,7 +26,7 @@ var (
 	scheduleScript        = loadScript("schedule", "scheduled")
 	unscheduleScript      = loadScript("unschedule", "scheduled")
 	nextScheduledScript   = loadScript("next_scheduled", "scheduled")
-	appendScheduledScript = loadScript("append_scheduled", "scheduled", "find_ids", "key_index", "append()")
+	appendScheduledScript = loadScript("append_scheduled", "entries", "scheduled", "find_ids", "key_index", "append()")
 )
 
 func (p *partitionKeys) scheduled() string       { return p.base + "scheduled" }

@@ -18,8 +18,8 @@ import (
 // docs/design/search.md explains the search itself.
 
 var (
-	readMarksScript   = loadScript("read_marks")
-	measureMarkScript = loadScript("measure_mark")
+	readMarksScript   = loadScript("read_marks", "entries")
+	measureMarkScript = loadScript("measure_mark", "entries")
 	saveMarksScript   = loadScript("save_marks")
 )
 

@@ -16,8 +16,8 @@ import (
 // The script checks each lease by itself, so one that has been lost does not fail the others.
 
 var (
-	settleScript = loadScript("settle")
-	renewScript  = loadScript("renew")
+	settleScript = loadScript("settle", "given_up")
+	renewScript  = loadScript("renew", "given_up")
 )
 
 // Settle implements [rheo.Store].

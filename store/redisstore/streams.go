@@ -27,7 +27,7 @@ import (
 
 var (
 	checkServerScript     = loadScript("check_server")
-	createPartitionScript = loadScript("create_partition")
+	createPartitionScript = loadScript("create_partition", "entries")
 	readEndsScript        = loadScript("read_ends")
 	addFieldScript        = loadScript("add_field")
 	replaceFieldScript    = loadScript("replace_field")

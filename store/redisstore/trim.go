@@ -14,8 +14,8 @@ import (
 // all groups; see runWithGroups.
 
 var (
-	trimScript  = loadScript("trim", "groups", "key_index")
-	eraseScript = loadScript("erase", "groups", "key_index", "lanes")
+	trimScript  = loadScript("trim", "entries", "groups", "key_index")
+	eraseScript = loadScript("erase", "entries", "groups", "key_index", "lanes")
 )
 
 // Trim implements [rheo.Store]. One run of the script removes a limited number of events.

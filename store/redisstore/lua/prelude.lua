@@ -1,5 +1,6 @@
--- What all scripts share. Rheo puts this text before each script, with only the functions that it names, so a function must have no empty
--- line. docs/design/stores.md explains how the pending list of a Redis consumer group holds the leases.
+-- What all scripts share. Rheo puts this text before each script. Lua allows a script 200 local names, and a fetch has nearly as many. So
+-- functions that it does not need are in files of their own, which loadScript adds where they are named.
+-- docs/design/stores.md explains how the pending list of a Redis consumer group holds the leases.
 --
 -- The metadata of a partition is a hash with these fields:
 --   high              last sequence
@@ -101,63 +102,6 @@ end
 -- sequence_of returns the sequence in the ID of an entry, which is "<sequence>-0".
 local function sequence_of(id)
   return tonumber(string.sub(id, 1, string.find(id, '-', 1, true) - 1))
-end
-
-local function timestamp_of(event)
-  return string.match(event, '^-?%d+')
-end
-
-local function id_of(event)
-  return string.match(event, '^-?%d+%z([^%z]*)')
-end
-
--- uuid_time returns the time in a UUIDv7, in ms. It returns nil for all other IDs. That includes UUIDs in upper case, because
--- they do not sort like the others.
-local function uuid_time(id)
-  if #id ~= 36 or string.byte(id, 15) ~= 55 or string.find(id, '[^-0-9a-f]') then
-    return nil
-  end
-  local first, second = string.match(id, '^(%x%x%x%x%x%x%x%x)%-(%x%x%x%x)%-%x%x%x%x%-%x%x%x%x%-%x+$')
-  return first and tonumber(first .. second, 16)
-end
-
--- fields_of returns the event of an entry, and the latest timestamp and the highest UUIDv7 up to this entry. An entry has these
--- two only if they are not those of its own event.
-local function fields_of(entry)
-  local fields = {}
-  for i = 1, #entry[2], 2 do
-    fields[entry[2][i]] = entry[2][i + 1]
-  end
-  return fields.e, fields.mx, fields.mi
-end
-
--- timestamps_of returns the timestamp of an entry's event, and the latest timestamp up to this entry.
-local function timestamps_of(entry)
-  local event, latest = fields_of(entry)
-  local own = event and timestamp_of(event)
-  return own, latest or own
-end
-
--- ids_of returns the ID of an entry's event, and the highest UUIDv7 up to this entry, or '' if there is none.
-local function ids_of(entry)
-  local event, _, highest = fields_of(entry)
-  local own = event and id_of(event) or ''
-  return own, highest or uuid_time(own) and own or ''
-end
-
--- is_before compares timestamps as text. They are in µs, and a Lua number cannot hold all of them exactly.
-local function is_before(a, b)
-  local negative_a, negative_b = string.byte(a) == 45, string.byte(b) == 45
-  if negative_a ~= negative_b then
-    return negative_a
-  end
-  if #a ~= #b then
-    return (#a < #b) ~= negative_a
-  end
-  if negative_a then
-    a, b = b, a
-  end
-  return a < b
 end
 
 -- for_each_page splits a list into parts that fit into one command, and calls f with each of them.
@@ -277,29 +221,12 @@ local function count_strikes(field)
   return tonumber(string.match(field or '0', '^%d+'))
 end
 
--- given_up_token returns the token that a lease has after its event was given up in flight. Tokens are 1 to 2^33 - 1.
-local function given_up_token(token)
-  return token % 8589934591 + 1
-end
-
--- is_given_up returns whether an entry of the pending list was given up in flight while its lease had the token.
-local function is_given_up(strikes, p, token)
-  return floor(p[4] / ATTEMPTS) == given_up_token(token) and count_strikes(call('HGET', strikes, sequence_of(p[1]))) == GIVEN_UP_STRIKES
-end
-
 -- parse_mark returns 'held' and the due time, or 'woken', if a field of the hash of strikes has a mark. The field may be missing.
 local function parse_mark(field)
   local mark, due = string.match(field or '', '^%d+ (%l+) ?(%d*)$')
   if mark == 'held' or mark == 'woken' then
     return mark, tonumber(due)
   end
-end
-
--- start_of returns the position at which a group begins that was moved to this position: after it, or with the first event that the
--- partition has. It returns nil if the partition has no metadata.
-local function start_of(meta, position)
-  local ends = call('HMGET', meta, 'high', 'first')
-  return ends[1] and format_integer(max(tonumber(position), tonumber(ends[2] or 1) - 1))
 end
 
 -- set_position sets the sequence after which Redis sees new events for the group.
@@ -349,14 +276,6 @@ end
 -- has_many_waiting returns whether the next fetch will park the events that wait for a retry.
 local function has_many_waiting(log, group)
   return #redis.pcall('XPENDING', log, group, '-', '+', MOST_WAITING + 1, WAITING) > MOST_WAITING
-end
-
--- count_expired counts expired leases, but only some thousands in one call. It returns the count, and the sequence up to which
--- it has looked, or 0 if it has seen all.
-local function count_expired(log, group, time_from_test, from)
-  local now, server = current_time(time_from_test)
-  local list = list_leases(log, group, TEN_YEARS + server - now, from, 5 * PAGE)
-  return #list, #list == 5 * PAGE and list[#list].sequence or 0
 end
 
 -- missing_key returns an error that tells Rheo which key is missing.

@@ -1,0 +1,58 @@
+-- Reads timestamps and IDs from entries of the log.
+
+local function timestamp_of(event)
+  return string.match(event, '^-?%d+')
+end
+
+local function id_of(event)
+  return string.match(event, '^-?%d+%z([^%z]*)')
+end
+
+-- uuid_time returns the time in a UUIDv7, in ms. It returns nil for all other IDs. That includes UUIDs in upper case, because
+-- they do not sort like the others.
+local function uuid_time(id)
+  if #id ~= 36 or string.byte(id, 15) ~= 55 or string.find(id, '[^-0-9a-f]') then
+    return nil
+  end
+  local first, second = string.match(id, '^(%x%x%x%x%x%x%x%x)%-(%x%x%x%x)%-%x%x%x%x%-%x%x%x%x%-%x+$')
+  return first and tonumber(first .. second, 16)
+end
+
+-- fields_of returns the event of an entry, and the latest timestamp and the highest UUIDv7 up to this entry. An entry has these
+-- two only if they are not those of its own event.
+local function fields_of(entry)
+  local fields = {}
+  for i = 1, #entry[2], 2 do
+    fields[entry[2][i]] = entry[2][i + 1]
+  end
+  return fields.e, fields.mx, fields.mi
+end
+
+-- timestamps_of returns the timestamp of an entry's event, and the latest timestamp up to this entry.
+local function timestamps_of(entry)
+  local event, latest = fields_of(entry)
+  local own = event and timestamp_of(event)
+  return own, latest or own
+end
+
+-- ids_of returns the ID of an entry's event, and the highest UUIDv7 up to this entry, or '' if there is none.
+local function ids_of(entry)
+  local event, _, highest = fields_of(entry)
+  local own = event and id_of(event) or ''
+  return own, highest or uuid_time(own) and own or ''
+end
+
+-- is_before compares timestamps as text. They are in µs, and a Lua number cannot hold all of them exactly.
+local function is_before(a, b)
+  local negative_a, negative_b = string.byte(a) == 45, string.byte(b) == 45
+  if negative_a ~= negative_b then
+    return negative_a
+  end
+  if #a ~= #b then
+    return (#a < #b) ~= negative_a
+  end
+  if negative_a then
+    a, b = b, a
+  end
+  return a < b
+end
