@@ -49,6 +49,7 @@ type limiter struct {
 	restUntil time.Time // the group gets nothing before, or its record is to be read again then
 	wasShut   bool      // at the last look, the group had to wait
 	sweptAt   time.Time
+	checkTime recentTime // from the read of the records until events are passed on
 }
 
 // unchecked has fetched events that no handler may have yet.
@@ -148,7 +149,7 @@ func (m *limiter) restForGroup(read *keyStates) {
 	m.wasShut = until > read.now
 	m.restUntil = time.Time{}
 	if m.wasShut {
-		spread := rand.N(m.rule.StartTime() / 2) // so that not all processes fetch for the same free place
+		spread := rand.N(m.rule.Spread()) // so that not all processes fetch for the same free place
 		m.restUntil = earlierOf(m.toLocal(until).Add(spread), time.Now().Add(lookTime))
 	}
 }
@@ -224,12 +225,13 @@ func (m *limiter) nextStep() time.Time {
 // admit passes on the events that may go, and gives back the others. If the group's rate has a place for them soon, it keeps them for that time.
 func (m *limiter) admit(ctx context.Context, u unchecked) error {
 	const precision = 5000 // of the store's clock, in microseconds
-	granted := permit{throttles: m.throttles.saves.Load()}
+	began := time.Now()
+	validFor := m.checkTime.estimate + m.rule.Lateness() + m.batchWait // a delay that all events have does not bring them together
+	granted := permit{ends: began.Add(validFor), throttles: m.throttles.saves.Load()}
 	rule := m.rule
-	validFor := rule.StartTime()
-	if late := time.Since(u.at); u.reservedAt > 0 && late <= validFor { // otherwise the events need another place
+	if u.reservedAt > 0 && began.Sub(u.at) <= rule.Lateness() { // otherwise the events need another place
 		rule = rates.Rule{}
-		validFor -= late
+		granted.ends = u.at.Add(validFor)
 	}
 	keys := listKeys(u.batches)
 	read, err := m.readStates(ctx, slices.Concat(keys...))
@@ -251,7 +253,7 @@ func (m *limiter) admit(ctx context.Context, u unchecked) error {
 	case d.At > read.now:
 		m.keepReserved(allowed, d.At)
 	default:
-		granted.ends = time.Now().Add(validFor + m.batchWait)
+		m.checkTime.add(time.Since(began))
 		m.passOn(allowed, granted)
 	}
 	return nil

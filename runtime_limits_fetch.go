@@ -32,7 +32,7 @@ func (m *limiter) limitFetch(ctx context.Context, wanted int) (int, error) {
 	}
 	inRow := store.MaxBatch
 	if m.demand != nil {
-		inRow = m.demand.countInRow(m.rule.StartTime() / 2)
+		inRow = m.demand.countInRow(min(m.rule.Lateness()/2, 250*time.Millisecond))
 		wanted = min(wanted, m.demand.countRoom(inRow))
 	}
 	if m.run.isOrdered() {

@@ -282,6 +282,54 @@ func TestRateHoldsAfterHandlersWereStuck(t *testing.T) {
 	})
 }
 
+// An event whose check was slow must not begin together with the next ones.
+func TestRateHoldsAfterSlowCallOfStore(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{Rate: perSecond(10)}, func(b *testbed) {
+		b.appendFor(1000, "ann")
+		var handled keyCalls
+		// In the last second of each four, the reply of a call that follows another one at once waits for the end of that second. That is a swap.
+		began := time.Now()
+		newFault := func() faultstore.Fault {
+			var last atomic.Int64
+			return func(ctx context.Context, c *faultstore.Call, next faultstore.Next) error {
+				now := time.Since(began)
+				if left := 4*time.Second - now%(4*time.Second); last.Swap(int64(now)) == int64(now) && left < time.Second {
+					return faultstore.DelayReply(left)(ctx, c, next)
+				}
+				return next(ctx, c)
+			}
+		}
+		var processes []*process
+		for range 10 {
+			processes = append(processes, b.newProcess(func(p *process) {
+				p.store.Inject(newFault(), faultstore.Limits)
+				p.consume("group", handled.of(finishEvent), nil)
+			}))
+		}
+		b.pass(time.Minute)
+		for _, p := range processes {
+			p.stop()
+		}
+		handled.expectRate(b, "*", perSecond(10))
+		handled.expect(b, "*", 420, 603)
+	})
+}
+
+// A database that is far away must not make every event too late.
+func TestRateWithSlowStore(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{RatePerKey: perSecond(100)}, func(b *testbed) {
+		b.appendFor(2000, "ann")
+		b.store.Inject(faultstore.Delay(60 * time.Millisecond))
+		var handled keyCalls
+		run := b.start(handled.of(finishEvent), nil)
+		b.pass(10 * time.Second)
+		run.stop()
+		handled.expect(b, "*", 300, 1025)
+	})
+}
+
 func TestRateChangesWithinSeconds(t *testing.T) {
 	t.Parallel()
 	hourly, none := rheo.Rate{Events: 1, Per: time.Hour}, rheo.Rate{Events: -1}

@@ -28,6 +28,10 @@ const Never = 253402300800_000_000
 const (
 	// shareTime says how many events may go together: those of this time, and at least one.
 	shareTime = 100 * time.Millisecond
+	// burstTime is the promise of rheo.Rate: a period has at most the events of this time more than the rate says.
+	burstTime = 250 * time.Millisecond
+	// maxLateness keeps a throttle or a pause from taking long to reach the events that wait for a handler.
+	maxLateness = 2 * time.Second
 	// idleTime is how late a key may come and still make up for a part of the delay. Later it counts as idle, which earns no credit. So its
 	// state is no longer needed.
 	idleTime = 2 * time.Second
@@ -74,16 +78,32 @@ func Share(rate store.Rate) int {
 	return int(min(max(share, 1), store.MaxBatch))
 }
 
-// StartTime returns how soon a handler must begin with an event that may go. Otherwise events could pile up behind slow handlers, and all begin
-// at once afterwards.
-func (r Rule) StartTime() time.Duration {
-	most := time.Second.Microseconds()
+// Lateness returns how long after its time an event may still begin. Otherwise events could pile up behind slow handlers or a slow call of the
+// store, and all begin at once afterwards. It is what the credit and the share leave of the burst.
+func (r Rule) Lateness() time.Duration {
+	most := maxLateness.Microseconds()
 	for _, rate := range []store.Rate{r.Rate, r.PerKey} {
 		if rate.Events > 0 {
-			most = min(most, findCredit(rate))
+			most = min(most, findCost(rate, countBurst(rate)-Share(rate)+1)-findCredit(rate))
 		}
 	}
-	return time.Duration(most/2) * time.Microsecond
+	return time.Duration(most) * time.Microsecond
+}
+
+// Spread returns a time over which processes may spread their fetches when the time of the group has come. The credit makes up for it, and
+// for the calls to the store that follow.
+func (r Rule) Spread() time.Duration {
+	const forCalls = 75 * time.Millisecond
+	if r.Rate.Events == 0 {
+		return shareTime - forCalls
+	}
+	return time.Duration(findCredit(r.Rate))*time.Microsecond - forCalls
+}
+
+// countBurst returns how many more events than the rate says a period may have: those of burstTime, rounded up.
+func countBurst(rate store.Rate) int {
+	per := rate.Per.Microseconds()
+	return int((int64(rate.Events)*burstTime.Microseconds() + per - 1) / per)
 }
 
 // findCost returns the time that some events use up.

@@ -67,9 +67,9 @@ func (w *world) takeStep(p *process) {
 		d.KeyChanges = nil
 	case w.now < d.At:
 		p.nextStep = d.At
-	default:
+	default: // each batch begins at once, or as late as it may
 		for i, batch := range p.question.Batches {
-			gone := slices.Repeat([]int64{w.now}, d.Counts[i])
+			gone := slices.Repeat([]int64{max(w.now, d.At+w.random.Int64N(2)*w.rule.Lateness().Microseconds())}, d.Counts[i])
 			w.calls[batch[0]] = append(w.calls[batch[0]], gone...)
 			w.calls[Group] = append(w.calls[Group], gone...)
 		}
@@ -175,6 +175,7 @@ func checkWorld(t *testing.T, rule Rule, count int, random *rand.Rand) {
 		if rate.Events == 0 {
 			continue
 		}
+		slices.Sort(times)
 		if peak := findPeak(times, rate.Per); float64(peak) >= float64(rate.Events)+perSecond(rate)/4+1 {
 			t.Errorf("%s: key %q has had %d events in one period", name, key, peak)
 		}
