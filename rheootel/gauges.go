@@ -19,7 +19,8 @@ import (
 
 // GaugeOptions configures [Observer.RegisterGauges].
 type GaugeOptions struct {
-	// Groups are the groups whose progress you want to see. A collection needs only a few round trips, also for thousands. Default: none.
+	// Groups are the groups whose progress you want to see. A collection needs only a few round trips, also for thousands, and three
+	// for each group with a rate, a throttle or a paused key. Default: none.
 	Groups []*rheo.Group
 	// AllGroups adds all groups of the client's store, also those that are created later. Set it if you have a stream for each tenant.
 	// Default: only Groups.
@@ -29,12 +30,17 @@ type GaugeOptions struct {
 	// NameHolds adds rheo.key or rheo.type to the metric rheo.consumer.holds. Each held key is then a time series. Leave it off if keys
 	// are many, or personal data. Default: the metric only counts.
 	NameHolds bool
+	// NameLimits adds rheo.key to the metric rheo.group.limited_keys. Each key that waits is then a time series, up to 1,000 for a group. Leave it
+	// off if keys are many, or personal data. Default: the metric only counts.
+	NameLimits bool
 	// Timeout limits how long a collection waits for the store. Groups that it has not reached by then have no values. Default: 5s.
 	Timeout time.Duration
 }
 
 // gauges are read at each collection.
 type gauges struct {
+	limited, limitedKeys metric.Int64ObservableGauge
+
 	consumerInFlight, holds metric.Int64ObservableGauge
 
 	unfinished, inFlight, retrying, deadLetters, lag, blockedPartitions metric.Int64ObservableGauge
@@ -58,6 +64,8 @@ func newGauges(meter metric.Meter) gauges {
 		putOff:            m.newGauge("rheo.group.put_off", "{event}", "Retrying events that have not failed, and were given back with a delay"),
 		groupHolds:        m.newGauge("rheo.group.holds", "{hold}", "What the consumers of all processes hold back because it fails, by kind"),
 		oldestHold:        m.newSecondsGauge("rheo.group.oldest_hold", "Time for which consumers of the group have held events back"),
+		limited:           m.newGauge("rheo.group.limited", "{group}", "1 if the whole group waits for its rate or a throttle, by kind"),
+		limitedKeys:       m.newGauge("rheo.group.limited_keys", "{key}", "Keys that wait for their rate, a throttle or the end of a pause, by kind"),
 		deadLetters:       m.newGauge("rheo.group.dead_letters", "{event}", "Events that the group has given up on"),
 		lag:               m.newGauge("rheo.group.lag", "{event}", "Distance from the group's frontier to the end of the stream"),
 		blockedPartitions: m.newGauge("rheo.group.blocked_partitions", "{partition}", "Partitions without new events for the group"),
@@ -70,6 +78,7 @@ func newGauges(meter metric.Meter) gauges {
 
 func (g *gauges) listInstruments() []metric.Observable {
 	return []metric.Observable{
+		g.limited, g.limitedKeys,
 		g.consumerInFlight, g.unfinished, g.inFlight, g.retrying, g.deadLetters, g.lag, g.blockedPartitions, g.oldestUnfinished,
 		g.holds, g.behind, g.putOff, g.groupHolds, g.oldestHold, g.scheduled, g.scheduledLate, g.trimBacklog,
 	}
@@ -111,6 +120,11 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 				o.observeGroup(to, &g, &groups[i])
 			}
 			o.observeScheduled(ctx, to, &g, selected.client, selected.listStreams(groups))
+			for i := range groups {
+				if info := &groups[i]; info.HasLimits && ctx.Err() == nil {
+					o.observeLimits(ctx, to, &g, selected.client.Stream(info.Stream).Group(info.Name), with.NameLimits)
+				}
+			}
 		}
 		return nil // after an error, a periodic reader would export none of the metrics of the process
 	}, g.listInstruments()...)

@@ -122,6 +122,33 @@ func TestHoldsOfOtherProcesses(t *testing.T) {
 	})
 }
 
+func TestLimitGauges(t *testing.T) {
+	t.Parallel()
+	of := func(kind string) string { return "rheo.group=billing,rheo.kind=" + kind + ",rheo.stream=orders" }
+	ofKey := func(key, kind string) string {
+		return "rheo.group=billing,rheo.key=" + key + ",rheo.kind=" + kind + ",rheo.stream=orders"
+	}
+	for hasNames, want := range map[bool]map[string]float64{
+		false: {of("rate"): 1, of("throttle"): 0, of("pause"): 1},
+		true:  {of("rate"): 0, of("throttle"): 0, of("pause"): 0, ofKey("ann", "rate"): 1, ofKey("bob", "pause"): 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newProcess(t, newStore(), rheootel.Options{})
+			hourly := rheo.Rate{Events: 1, Per: time.Hour}
+			p.createGroup(rheo.GroupConfig{Rate: hourly, RatePerKey: hourly})
+			p.must(p.billing.PauseKey(t.Context(), "bob", "unpaid", time.Time{}))
+			_, err := p.orders.Append(t.Context(), rheo.Event{Key: "ann"}, rheo.Event{Key: "ann"})
+			p.must(err)
+			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+			defer stop()
+			p.must(rheo.NewConsumer(p.billing, func(context.Context, *rheo.Delivery) error { return nil }, nil).Run(ctx))
+			_, err = p.observer.RegisterGauges(p.client, &rheootel.GaugeOptions{Groups: []*rheo.Group{p.billing}, NameLimits: hasNames})
+			p.must(err)
+			p.expect(map[string]map[string]float64{"rheo.group.limited": {of("rate"): 1, of("throttle"): 0}, "rheo.group.limited_keys": want})
+		})
+	}
+}
+
 func TestScheduledGauges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

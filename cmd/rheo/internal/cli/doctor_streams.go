@@ -195,9 +195,12 @@ func (d *doctor) checkGroups(_ context.Context, found *database.Findings) error 
 				Advise("See why the events wait:", d.commandFor("pending", g))
 		case !g.OldestUnfinished.IsZero() && time.Since(g.OldestUnfinished) > lateAfter:
 			f := found.Addf(database.Warning, "%s has %s. The oldest happened %s ago.", name, left, formatAge(g.OldestUnfinished))
-			if g.Retrying > 0 {
+			switch {
+			case g.HasLimits:
+				f.Advise("See whether it waits for a rate, a throttle or a paused key:", d.commandFor("group info", g))
+			case g.Retrying > 0:
 				f.Advise("See why events fail:", d.commandFor("pending", g))
-			} else {
+			default:
 				f.Advise("Start more consumers, raise Concurrency, or make the handler faster.", "")
 			}
 		}
