@@ -1,0 +1,51 @@
+package guides
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheotest"
+)
+
+func createCRMGroup(ctx context.Context, orders *rheo.Stream) (*rheo.Group, error) {
+	return orders.EnsureGroup(ctx, "crm", &rheo.GroupConfig{
+		Rate:       rheo.Rate{Events: 10, Per: time.Second},
+		RatePerKey: rheo.Rate{Events: 100, Per: time.Minute},
+	})
+}
+
+type tooManyRequests struct{ retryAfter time.Duration } //nolint:errname // the guide reads better with this name
+
+func (*tooManyRequests) Error() string { return "too many requests" }
+
+// callCRM is busy in the first minute of the simulated time.
+func callCRM(context.Context, string) error {
+	if time.Now().UTC().Minute() == 0 {
+		return &tooManyRequests{retryAfter: time.Minute}
+	}
+	return nil
+}
+
+func syncCustomer(ctx context.Context, d *rheo.Delivery) error {
+	err := callCRM(ctx, d.Key)
+	var busy *tooManyRequests
+	if errors.As(err, &busy) {
+		return rheo.Throttle(busy.retryAfter)
+	}
+	return err
+}
+
+func TestThrottleStopsTheKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		orders := newOrders(t)
+		crm, err := createCRMGroup(t.Context(), orders)
+		must(t, err)
+		_, err = orders.Append(t.Context(), rheo.Event{Key: "acme"}, rheo.Event{Key: "acme"})
+		must(t, err)
+		expect(t, rheotest.Consume(t, crm, syncCustomer), "[release after 1m0s acknowledge acknowledge]")
+	})
+}
