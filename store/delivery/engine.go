@@ -83,6 +83,7 @@ type memory struct {
 	fetchCount atomic.Uint64 // how often the process has fetched
 	isIdle     atomic.Bool   // the last fetch has found nothing
 	isShared   atomic.Bool   // see noteSharing
+	fetching   atomic.Int64  // how many fetches are under way
 	hasQueue   atomic.Bool   // see noteLockWait
 	lastLook   storekit.LastLook
 	sizes      storekit.EventSizes

@@ -54,6 +54,8 @@ type fetch struct {
 	selectedBy string
 	// isOutdated says that a claim lacked a selection or keys, because another call was faster. So there may be more to fetch.
 	isOutdated bool
+	// hasSibling is true if another fetch of this process was under way when this one began.
+	hasSibling bool
 	// lostRaces counts the swaps that have failed, if the database may lease new events instead.
 	lostRaces int
 }
@@ -64,6 +66,8 @@ func (f *fetch) hasFilter(c *config) bool { return len(storekit.FilterOf(f.reque
 
 // leaseEvents tries the partitions, from another one each time, so that a busy partition cannot starve the others.
 func (f *fetch) leaseEvents(ctx context.Context) error {
+	f.hasSibling = f.fetching.Add(1) > 1
+	defer f.fetching.Add(-1)
 	f.request.Max = f.sizes.LimitCount(f.request)
 	partitions := f.all
 	if len(f.request.Partitions) > 0 {

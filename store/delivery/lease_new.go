@@ -73,6 +73,9 @@ func (g *Group) leasesNew() bool {
 
 // mayLeaseNew reports whether the fetch may leave the decision to the database, which knows nothing of the turns of keys.
 func (f *fetch) mayLeaseNew(partitions []int) bool {
+	if f.hasSibling && !f.isShared.Load() {
+		return false // the fetches of one process are faster if they share its cache
+	}
 	if f.request.Turns != nil {
 		return false
 	}
