@@ -22,8 +22,9 @@ type pace struct {
 
 const (
 	// An event may wait in the process for a handler for usualAhead. While others compete, it is liveAhead, because their handlers may be free.
-	// With a backlog it is then the time of aheadFetches fetches, from usualAhead to maxAhead.
+	// With a backlog it is then the time of aheadFetches fetches, from backlogAhead to maxAhead.
 	usualAhead, liveAhead, maxAhead = 100 * time.Millisecond, 20 * time.Millisecond, 3 * time.Second
+	backlogAhead                    = 250 * time.Millisecond
 	aheadFetches                    = 5
 
 	// The settler rests restFactor times as long as its calls take beyond quickCall, and at most for maxRest.
@@ -78,7 +79,7 @@ func (p *pace) aheadTime() time.Duration {
 	case !p.hasBacklog:
 		return liveAhead
 	}
-	return min(max(aheadFetches*p.fetchTime.estimate, usualAhead), maxAhead)
+	return min(max(aheadFetches*p.fetchTime.estimate, backlogAhead), maxAhead)
 }
 
 // patience says when a consumer gives back events that wait for its handlers, because these have become slower.

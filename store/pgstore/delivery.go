@@ -149,8 +149,13 @@ func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
 		g.notifyWatchers(g.group.stream.name)
 	}
 	if len(w.Leased.Ranges) > 0 && slices.ContainsFunc(w.Changes, func(c *delivery.Change) bool { return c.Written }) {
-		g.noteServed()
+		g.noteServed(leavesEvents(w))
 	}
+}
+
+// leavesEvents reports whether a partition of a write has new events that nobody has leased.
+func leavesEvents(w *delivery.Write) bool {
+	return slices.ContainsFunc(w.Changes, func(c *delivery.Change) bool { return c.Ledger.Cursor() < c.Last })
 }
 
 // reply collects what the statements of a query return.
@@ -261,10 +266,8 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, statement
 		batch.Queue(g.sql("settings"), w.FlushLater, isSwap)
 	}
 	written := make(map[int]*bool, len(w.Changes))
-	leavesEvents := false
 	for _, c := range w.Changes {
 		written[c.Partition] = &c.Written
-		leavesEvents = leavesEvents || c.Ledger.Cursor() < c.Last
 		columns := ledgerColumns{isOrdered: w.Ordered, leases: g.group.listLeases(c), withTail: g.LeasesNew() && w.AllowsLeasing(c)}
 		arguments := columns.listArguments(g.group.id, c)
 		switch statement {
@@ -278,7 +281,7 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, statement
 		g.queueBesideLedger(batch, g.group.id, c)
 	}
 	g.queueEvents(batch, w.Leased, func(partition int) bool { return *written[partition] })
-	if len(w.Leased.Ranges) > 0 && !leavesEvents {
+	if len(w.Leased.Ranges) > 0 && !leavesEvents(w) {
 		g.queueServed(batch, w.Changes[0].NewVersion)
 	}
 }

@@ -45,7 +45,7 @@ func (g *groupStorage) LoadAndLease(ctx context.Context, q *delivery.Query, n *d
 		}
 	}
 	if len(n.Leased) > 0 {
-		g.noteServed()
+		g.noteServed(slices.ContainsFunc(n.Leased, func(l delivery.Leased) bool { return l.Cursor < l.Last }))
 		return r.Snapshot, nil
 	}
 	r.More = len(r.Rows) == delivery.MaxDue

@@ -57,7 +57,16 @@ func (s *standby) postpone() bool {
 func (s *standby) doneHere() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.losses = 0
+	s.losses = min(s.losses, 0)
+}
+
+// doneInPart says that this process has done some of the work, and that there was more. So others will do a part of the next work, too, and
+// that is no reason to stand by.
+func (s *standby) doneInPart() {
+	const reports = 40 // that it ignores
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.losses = -reports
 }
 
 // doneElsewhere says that another process has done all the work that earlier hints were about.

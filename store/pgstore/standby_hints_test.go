@@ -32,5 +32,12 @@ func TestStandbyAnswersOnlyIfNobodyElseDoes(t *testing.T) {
 
 		s.hint()
 		expect("at the next hint", lossesToStandBy+2)
+
+		s.doneInPart()
+		for range 10 {
+			s.hint()
+			s.doneElsewhere()
+		}
+		expect("after work that needed several processes", lossesToStandBy+2+10)
 	})
 }

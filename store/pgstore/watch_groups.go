@@ -104,10 +104,15 @@ func (g *groupStorage) queueServed(batch *pgx.Batch, version int64) {
 	batch.Queue(g.sql("notify_served"), s.id, g.group.id, g.clock.NowParameter(), version, g.names.notifyChannel(), payload)
 }
 
-// noteServed notes that this process has fetched events of the group.
-func (g *groupStorage) noteServed() {
+// noteServed notes that this process has fetched events of the group, and whether it has left some for others.
+func (g *groupStorage) noteServed(leavesEvents bool) {
 	for _, w := range g.groupWatchers.inStream(g.group.stream.name) {
-		if w.group == g.group.name {
+		if w.group != g.group.name {
+			continue
+		}
+		if leavesEvents {
+			w.standby.doneInPart()
+		} else {
 			w.standby.doneHere()
 		}
 	}
