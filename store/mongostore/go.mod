@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/mongostore
 go 1.26.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261227044421-bdf85949cf5c
+	github.com/rheo-go/rheo v0.0.0-20261227073640-549d1c4cd6b9
 	go.mongodb.org/mongo-driver/v2 v2.10.0
 	go.uber.org/goleak v1.3.0
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/rheo-go/rheo v0.0.0-20261227044421-bdf85949cf5c
+	github.com/rheo-go/rheo v0.0.0-20261227073640-549d1c4cd6b9
 	go.uber.org/goleak v1.3.0
 )
 
