@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -59,7 +60,7 @@ func openRheo(ctx context.Context, s rheo.Store, partitions int) (*rheoSession, 
 	session := &rheoSession{store: s}
 	err := ensureSchema(ctx, s)
 	if err == nil {
-		session.stream, err = rheo.New(s, nil).EnsureStream(ctx, rheoStream, &rheo.StreamConfig{Partitions: partitions})
+		session.stream, err = rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).EnsureStream(ctx, rheoStream, &rheo.StreamConfig{Partitions: partitions})
 	}
 	if err != nil {
 		return nil, errors.Join(err, session.Close())

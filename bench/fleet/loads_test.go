@@ -102,7 +102,7 @@ func (s scene) runSlow(tb testing.TB, running *servers) result {
 
 const firstSlow = 8000
 
-// work is what the handlers of all processes do. Events are numbered from 0.
+// work has the handler of all processes, and notes its calls. Events are numbered from 0.
 type work struct {
 	turnsSlow bool
 	slowSince atomic.Pointer[time.Time]

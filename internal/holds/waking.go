@@ -7,7 +7,7 @@ import (
 )
 
 // A success says that some held events would work now, but not which. To wake a million events that still fail would cost another pass
-// over all of them. So the consumer wakes those that are most like the success:
+// over all of them. So the consumer wakes the events that are most like the success:
 //
 //   - the events of its key,
 //   - its neighbours in the log: 8 on each side, then 16, 32 and so on, each side until a step brings only failures there. That is the search.

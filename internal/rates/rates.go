@@ -39,7 +39,7 @@ const (
 	reserveTime = 2 * time.Second
 )
 
-// State is what the processes share about one key. The zero value is a key that may go at once.
+// State has the facts about one key that all processes share. The zero value is a key that may go at once.
 type State struct {
 	// Key is only for people to see.
 	Key string `json:"key,omitempty"`

@@ -75,8 +75,8 @@ func (q *lastQuery) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.Trac
 }
 
 func (q *lastQuery) TraceBatchQuery(_ context.Context, _ *pgx.Conn, d pgx.TraceBatchQueryData) {
-	inOneLine := strings.Join(strings.Fields(d.SQL), " ")
-	if strings.Contains(inOneLine, `FROM "rheo_events" e WHERE`) {
+	isByID := strings.Contains(d.SQL, "AS wanted(id)")
+	if isByID || strings.Contains(d.SQL, `FROM "rheo_events" e WHERE`) {
 		q.sql, q.arguments = d.SQL, d.Args
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -73,7 +74,8 @@ func newBenchmark(b *testing.B, open func(b *testing.B) rheo.Store, partitions i
 			b.Fatal(err)
 		}
 	}
-	stream, err := rheo.New(s, nil).EnsureStream(ctx, "benchmark", &rheo.StreamConfig{Partitions: partitions})
+	quiet := &rheo.Options{Logger: slog.New(slog.DiscardHandler)} // a line of the log would break the line of the result
+	stream, err := rheo.New(s, quiet).EnsureStream(ctx, "benchmark", &rheo.StreamConfig{Partitions: partitions})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -23,7 +23,7 @@ Progress goes to stderr every 5 seconds. If --timeout is over, the exit code is
 
 ` + positionHelp
 
-// waitRequest is what a command waits for: the event with an ID, or else a position.
+// waitRequest says what a command waits for: the event with an ID, or else a position.
 type waitRequest struct {
 	id, key  string
 	position rheo.Position
