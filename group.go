@@ -277,12 +277,7 @@ func (g *Group) storeOrdering(ctx context.Context, ordering Ordering) error {
 	}
 	call := func(ctx context.Context) error { return reorderer.SetOrdering(ctx, g.stream.name, g.name, ordering) }
 	_, err := g.changeConfig(ctx, func(ctx context.Context) error {
-		if c.observer == nil {
-			return call(ctx)
-		}
-		operation := observe.Operation{Name: "store.set_ordering", Stream: g.stream.name, Group: g.name}
-		_, err := observeCall(ctx, &observedStore{observer: c.observer}, operation, noResult(call), nil)
-		return err
+		return c.observePlain(ctx, observe.Operation{Name: "store.set_ordering", Stream: g.stream.name, Group: g.name}, call)
 	})
 	return err
 }

@@ -50,12 +50,7 @@ func (r limitRecords) callStore(ctx context.Context, name string, call func(cont
 	if err := r.checkStore(); err != nil {
 		return err
 	}
-	if r.client.observer == nil {
-		return call(ctx)
-	}
-	operation := observe.Operation{Name: name, Stream: r.group.Stream, Group: r.group.Group}
-	_, err := observeCall(ctx, &observedStore{observer: r.client.observer}, operation, noResult(call), nil)
-	return err
+	return r.client.observePlain(ctx, observe.Operation{Name: name, Stream: r.group.Stream, Group: r.group.Group}, call)
 }
 
 // recordID returns the ID of a key's record. It is stored, so it must never change. The hash is strong, because a customer who could

@@ -266,3 +266,20 @@ func (s *observedScheduler) Scheduled(ctx context.Context, r store.ScheduledRequ
 		return s.Scheduler.Scheduled(ctx, r)
 	}, describeCount)
 }
+
+// observeOptional calls a method of an optional interface, and reports that to the observer if there is one.
+func observeOptional[T any](ctx context.Context, c *Client, operation observe.Operation, call func(context.Context) ([]T, error)) ([]T, error) {
+	if c.observer == nil {
+		return call(ctx)
+	}
+	return observeCall(ctx, &observedStore{observer: c.observer}, operation, call, describeCount)
+}
+
+// observePlain is like observeOptional for a call that has no result to count.
+func (c *Client) observePlain(ctx context.Context, operation observe.Operation, call func(context.Context) error) error {
+	if c.observer == nil {
+		return call(ctx)
+	}
+	_, err := observeCall(ctx, &observedStore{observer: c.observer}, operation, noResult(call), nil)
+	return err
+}

@@ -23,7 +23,7 @@ func newExactPageSize(most int) pageSize { return pageSize{count: firstExactPage
 func (p *pageSize) adaptTo(page []Event) {
 	bytes := 0
 	for i := range page {
-		bytes += bytesOf(&page[i])
+		bytes += sizeOf(&page[i])
 	}
 	p.adaptToBytes(len(page), bytes)
 }
@@ -42,19 +42,11 @@ func (p *pageSize) adaptToBytes(events, bytes int) {
 func cutPage(events []Event, limit int) (page []Event, isFull bool) {
 	bytes := 0
 	for i := range events {
-		bytes += bytesOf(&events[i])
+		bytes += sizeOf(&events[i])
 		if i+1 == limit || i > 0 && bytes >= store.MaxPageBytes {
 			clear(events[i+1:]) // the array would keep their payloads
 			return events[:i+1], true
 		}
 	}
 	return events, false
-}
-
-func bytesOf(e *Event) int {
-	n := len(e.Payload) + len(e.Key)
-	for name, value := range e.Metadata {
-		n += len(name) + len(value)
-	}
-	return n
 }

@@ -62,7 +62,7 @@ func (g *Group) pendingEvents(ctx context.Context, partition int) iter.Seq2[Pend
 				events, err = g.readPending(ctx, page[:n])
 				bytes := 0
 				for i := range events {
-					bytes += bytesOf(&events[i].Event)
+					bytes += sizeOf(&events[i].Event)
 					if !yield(events[i], nil) {
 						return
 					}

@@ -120,11 +120,3 @@ func (c *Client) checkStreamNames(ctx context.Context, names []string) ([]string
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names))), c.checkCall(ctx)
 }
-
-// observeOptional calls a method of an optional interface, and reports that to the observer if there is one.
-func observeOptional[T any](ctx context.Context, c *Client, operation observe.Operation, call func(context.Context) ([]T, error)) ([]T, error) {
-	if c.observer == nil {
-		return call(ctx)
-	}
-	return observeCall(ctx, &observedStore{observer: c.observer}, operation, call, describeCount)
-}

@@ -68,8 +68,7 @@ func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
 			}
 		}
 	}
-	slices.SortFunc(places, orderPlaces)
-	look, err := g.readLook(store.AllowPending(ctx), &info, slices.Compact(places))
+	look, err := g.readLook(store.AllowPending(ctx), &info, sortPlaces(places))
 	if err != nil {
 		return err
 	}
@@ -85,10 +84,6 @@ func withoutDone(waiters []*waiter) []*waiter {
 
 func lacksSequences(w *waiter) bool {
 	return slices.ContainsFunc(w.events, func(e awaitedEvent) bool { return e.sequence == 0 })
-}
-
-func orderPlaces(a, b place) int {
-	return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.sequence, b.sequence))
 }
 
 // readLook finds out which of the sorted places are finished, and which of these are dead letters.
@@ -164,7 +159,7 @@ func findInPages[T any](places []place, limit int, readPage func(after place) ([
 		}
 		for i := range page {
 			at := placeOf(&page[i])
-			next, isWanted := slices.BinarySearchFunc(places, at, orderPlaces)
+			next, isWanted := slices.BinarySearchFunc(places, at, comparePlaces)
 			if isWanted {
 				found[at] = page[i]
 				next++
