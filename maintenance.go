@@ -55,7 +55,7 @@ func (m *maintenance) stop() {
 	m.done.Wait()
 }
 
-// keepGroupsAlive tells the store once a minute which groups run. In between it names only those that have just got a consumer, so that
+// keepGroupsAlive tells the store once a minute which groups run. In between it names only groups with a new consumer, so that
 // the start of 2,000 consumers does not write each group many times.
 func (m *maintenance) keepGroupsAlive(ctx context.Context) {
 	failures := failureLog{logger: m.client.logger, message: "cannot tell the store that consumers run; trying again every minute"}

@@ -13,7 +13,7 @@ import (
 // finds the rest: a retry that is due, an expired lease of another process, or an event whose hint was lost or ignored.
 //
 // With a stream for each tenant, even that one call would read thousands of rows each second. So while notifications work, the poller leaves
-// out quiet groups: those that have nothing unfinished, and whose stream has had no hint lately. Only a new event or an operator can give them
+// out quiet groups. Such a group has nothing unfinished, and its stream has had no hint lately. Only a new event or an operator can give them
 // work. Because a hint can be lost, each poll still includes some of them, in turns. For example, of 2,000 quiet groups it includes 34, and so
 // reaches each once a minute.
 type poller struct {
@@ -34,7 +34,7 @@ type polledStream struct {
 	activeUntil time.Time
 }
 
-// polledGroup is what the store has last said about a group.
+// polledGroup has the last answer of the store about a group.
 type polledGroup struct {
 	askedAt time.Time
 	isQuiet bool

@@ -37,7 +37,7 @@ type trimmer struct {
 	backlog map[string]int64 // see [Client.TrimBacklog]
 }
 
-// trimmedStream is what the trimmer remembers of a stream.
+// trimmedStream has the trimmer's state of one stream.
 type trimmedStream struct {
 	id      string
 	config  StreamConfig

@@ -118,7 +118,7 @@ type Limit struct {
 	Kind LimitKind `json:"kind"`
 	// Until is the end of the wait. It is zero for a pause that lasts until [Group.ResumeKey].
 	Until time.Time `json:"until,omitzero"`
-	// Reason is the one that was given to [Group.PauseKey].
+	// Reason is the text that was passed to [Group.PauseKey].
 	Reason string `json:"reason,omitempty"`
 }
 

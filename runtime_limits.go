@@ -241,7 +241,7 @@ func (m *limiter) admit(ctx context.Context, u unchecked) error {
 	}
 	var d rates.Decision
 	if err == nil {
-		d, err = m.charge(ctx, rule, keys, read)
+		d, err = m.chargeRates(ctx, rule, keys, read)
 	}
 	if err != nil {
 		m.run.settler.releaseUnstarted(slices.Concat(u.batches...))
@@ -259,8 +259,8 @@ func (m *limiter) admit(ctx context.Context, u unchecked) error {
 	return nil
 }
 
-// charge decides which events may go, and stores that they use their rates. Afterwards, read has the states that it has last seen or written.
-func (m *limiter) charge(ctx context.Context, rule rates.Rule, keys [][]string, read *keyStates) (rates.Decision, error) {
+// chargeRates decides which events may go, and stores that they use their rates. Afterwards, read has the states that it has last seen or written.
+func (m *limiter) chargeRates(ctx context.Context, rule rates.Rule, keys [][]string, read *keyStates) (rates.Decision, error) {
 	const maxTries = 10
 	for range maxTries {
 		d := rule.Decide(&rates.Question{Batches: keys, States: read.states, Now: read.now})

@@ -69,7 +69,7 @@ func (t *throttles) noteAsked(batch []queuedSettlement) {
 	}
 }
 
-// noteSaved notes that the settler is done with some keys. It forgets those that are older than any permit can be.
+// noteSaved notes that the settler is done with some keys. It forgets throttles that are older than any permit can be.
 func (t *throttles) noteSaved(keys []string, longestPermit time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 // other, so more calls would only make their queue longer. The time that calls take shows how long that queue is.
 //
 // For example, if a fetch takes 60 ms and there is a backlog, the consumer holds what its handlers will begin in 300 ms, and not in 100 ms. If a
-// settlement takes 60 ms, the next one follows 800 ms later. A consumer that is alone, or whose calls take 10 ms or less, changes nothing.
+// settlement takes 60 ms, the next one follows 800 ms later. A consumer that is alone changes nothing.
 type pace struct {
 	mu          sync.Mutex
 	sharedUntil time.Time  // other processes compete until then, unless a fetch meets them again

@@ -39,7 +39,7 @@ func (s *Stream) markAppended(ctx context.Context, stored []Event) {
 const maxMarkTime = time.Second
 
 // markStreams makes the marks that no append has made: those of events from transactions, from SQL, and from earlier releases. It receives
-// the streams whose groups run here. It asks the store only about those that have grown by an interval.
+// the streams whose groups run here. It asks the store only about streams that have grown by an interval.
 func (m *maintenance) markStreams(ctx context.Context) {
 	marked := make(map[string]int64) // the number of intervals, by the name of the stream
 	isFailing := false

@@ -21,7 +21,7 @@ type waiter struct {
 	since    time.Time
 
 	// Only the goroutine of the [groupWatch] uses these fields:
-	events  []awaitedEvent // of Wait: those that are not finished yet
+	events  []awaitedEvent // the events of Wait that are not finished yet
 	through []int64        // of WaitFor: the last sequence of each partition to wait for
 	groupID string         // of the group at the first look
 	isDone  bool

@@ -18,14 +18,14 @@ var giveUpInFlightAction = action{
 	Name: giveUpInFlight, Verb: "Give up on", When: " in flight", Past: "given up", Thing: "event", IsFinal: true,
 	Explain: "The context of the handler ends within five seconds, and its transaction cannot commit. When the handler has returned, " +
 		"the event becomes a dead letter of %s. This does not undo the work that the handler has done so far.",
-	concerns: (*Dashboard).unfinished,
+	concerns: (*Dashboard).listUnfinished,
 	run: func(g *rheo.Group, ctx context.Context, chosen []failure) (int, error) {
 		return g.GiveUpInFlight(ctx, asPendingEvents(chosen)...)
 	},
 }
 
-// unfinished returns all pending events, because the one that a person has seen in flight may have failed or ended a step since.
-func (d *Dashboard) unfinished(ctx context.Context, s *selection) ([]failure, error) {
+// listUnfinished returns all pending events, because the one that a person has seen in flight may have failed or ended a step since.
+func (d *Dashboard) listUnfinished(ctx context.Context, s *selection) ([]failure, error) {
 	if len(s.Events) == 0 {
 		return nil, fmt.Errorf("%w: events in flight can only be selected one by one", rheo.ErrInvalid)
 	}

@@ -21,7 +21,7 @@ const (
 	giveUpKey = "give-up-key"
 )
 
-// keyAction is what an action on one key has besides its [action].
+// keyAction has the further fields of an [action] on one key.
 type keyAction struct {
 	button  string // in a row that has the key
 	command string // of the command line, which takes --key

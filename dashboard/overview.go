@@ -114,7 +114,7 @@ func (t *groupTable) HasRate() bool {
 	return slices.ContainsFunc(t.Rows, func(r groupRow) bool { return r.HasRate })
 }
 
-// urgency sorts streams: first those whose groups are furthest behind, and then those with a pause or dead letters.
+// urgency returns the value by which streams are sorted: first those whose groups are furthest behind, and then those with a pause or dead letters.
 func (t *groupTable) urgency() (most time.Duration) {
 	for i := range t.Rows {
 		r := &t.Rows[i]

@@ -15,7 +15,7 @@ import (
 
 // Noting an event is one insert that does nothing if the row exists. The caller must learn which of the two has
 // happened, and the databases differ in that. PostgreSQL and SQLite return the inserted rows. On MySQL the rows get a
-// random token, and a second statement selects those that have it.
+// random token, and a second statement selects the rows with that token.
 
 var (
 	//go:embed sql/dialect.sql

@@ -109,7 +109,7 @@ func (s *sender) post(ctx context.Context, to *target, id string, body []byte) e
 	return newStatusError(reply, text, to.url)
 }
 
-// describeFailure removes the URL from the error of a request. Its cause may have the URL once more, for example from a reply that is no HTTP.
+// describeFailure removes the URL from the error of a request. Its cause may have the URL once more, for example from a reply that is not HTTP.
 func (t *target) describeFailure(err error) error {
 	var withURL *url.Error
 	if errors.As(err, &withURL) {

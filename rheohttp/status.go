@@ -29,7 +29,7 @@ type StatusError struct {
 	Status int
 	// Reply is the beginning of the body, as one line. Words that come from the path or the query of the URL are replaced by ***.
 	Reply string
-	// RetryAfter is what the header Retry-After asks for, but at least a second and at most a day. It is 0 without the header.
+	// RetryAfter is the wait in the header Retry-After, but at least a second and at most a day. It is 0 without the header.
 	RetryAfter time.Duration
 }
 

@@ -22,7 +22,7 @@ type GaugeOptions struct {
 	// Groups are the groups whose progress you want to see. A collection needs only a few round trips, also for thousands, and three
 	// for each group with a rate, a throttle or a paused key. Default: none.
 	Groups []*rheo.Group
-	// AllGroups adds all groups of the client's store, also those that are created later. Set it if you have a stream for each tenant.
+	// AllGroups adds all groups of the client's store, also groups that are created later. Set it if you have a stream for each tenant.
 	// Default: only Groups.
 	AllGroups bool
 	// Streams are more streams whose scheduled events you want to see. Each collection counts them. Default: only the streams of Groups.

@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// An event is often handled in another process than the one that has appended it. Its metadata carries the trace, so
+// Often one process appends an event, and another handles it. Its metadata carries the trace, so
 // the handler's span can continue there:
 //
 //	POST /orders

@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// This file creates the counters and histograms, and updates them from what the observer is told: the end of an
+// This file creates the counters and histograms, and updates them from what the observer receives: the end of an
 // operation, or a notice. The metrics that ask the store are in gauges.go.
 
 // metrics are the counters and histograms. Gauges has the rest. The guide docs/guides/observability.md explains each of them.

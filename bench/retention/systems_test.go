@@ -16,7 +16,7 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// startSystem starts to handle events and to remove those that are older than keep, until the benchmark ends.
+// startSystem starts to handle events and to remove events that are older than keep, until the benchmark ends.
 type startSystem func(b *testing.B, pool *pgxpool.Pool, keep time.Duration, m *meter) (appendBatch func(context.Context) error)
 
 var text = strings.Repeat("x", 200)

@@ -14,7 +14,7 @@ func (f *Finder) MeasureEnds(ctx context.Context) error {
 	}
 	defer f.dropExcluded()
 	for some := range slices.Chunk(ends, FirstStep/smallestSize) {
-		err := f.measure(ctx, some)
+		err := f.measureTimes(ctx, some)
 		if f.SlowDown(err) {
 			return nil // the search reads the other ends in its smaller steps
 		}

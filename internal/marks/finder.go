@@ -128,7 +128,7 @@ func (f *Finder) Refine(ctx context.Context, isReady func(*Candidate) bool) erro
 			budget -= Size(c.Block)
 		}
 	}
-	if err := f.measure(ctx, toMeasure); err != nil {
+	if err := f.measureTimes(ctx, toMeasure); err != nil {
 		if f.SlowDown(err) && len(toMeasure) > 1 {
 			return nil
 		}
@@ -213,8 +213,8 @@ func (f *Finder) readMarks(ctx context.Context, candidates []*Candidate) error {
 	return nil
 }
 
-// measure gives the candidates the times of their events.
-func (f *Finder) measure(ctx context.Context, candidates []*Candidate) error {
+// measureTimes gives the candidates the times of their events.
+func (f *Finder) measureTimes(ctx context.Context, candidates []*Candidate) error {
 	var found []store.TimeMark
 	for some := range slices.Chunk(candidates, maxBlocks) {
 		more, err := f.log.Marks.MeasureMarks(ctx, listBlocks(some))

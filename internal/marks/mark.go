@@ -45,7 +45,7 @@ func MarkNew(ctx context.Context, stored store.TimeMarks, partition int, last in
 	for first := all.First; first < last; first += size {
 		small = append(small, f.splitLarge(all.newPart(first, first+size-1, true))...)
 	}
-	if err := f.measure(ctx, small); err != nil {
+	if err := f.measureTimes(ctx, small); err != nil {
 		return err
 	}
 	f.save(ctx)

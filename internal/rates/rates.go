@@ -79,7 +79,7 @@ func Share(rate store.Rate) int {
 }
 
 // Lateness returns how long after its time an event may still begin. Otherwise events could pile up behind slow handlers or a slow call of the
-// store, and all begin at once afterwards. It is what the credit and the share leave of the burst.
+// store, and all begin at once afterwards. The time is the part of the burst that the credit and the share leave.
 func (r Rule) Lateness() time.Duration {
 	most := maxLateness.Microseconds()
 	for _, rate := range []store.Rate{r.Rate, r.PerKey} {

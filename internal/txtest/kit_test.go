@@ -36,7 +36,7 @@ var errNegative = errors.New("the sum is negative")
 
 func insertSale(cents int) string { return fmt.Sprintf("INSERT INTO sales (cents) VALUES (%d)", cents) }
 
-// kitStore is what a test has got from the kit.
+// kitStore has the results of the kit for one test.
 type kitStore struct {
 	client *rheo.Client
 	db     *sql.DB

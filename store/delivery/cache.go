@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// Most of the time, the process that changes a ledger is the one that has changed it last. So it keeps the ledger, and
+// Most of the time, the same process changes a ledger twice in a row. So it keeps the ledger, and
 // its next call needs one round trip: "write this, if the row still has version 4711". If another process was faster,
 // the write is refused, and the call reads the ledger.
 //

@@ -55,7 +55,7 @@ type Leased struct {
 	From int64
 }
 
-// takesAllInOrder reports whether a fetch gets new events as they come, whatever they are.
+// takesAllInOrder reports whether a fetch gets new events as they come, without a look at their keys or content.
 func (c *config) takesAllInOrder() bool {
 	return !c.settings.Ordered && !c.settings.NeedsKeys() && len(c.where) == 0
 }

@@ -15,7 +15,7 @@ import (
 // and builds its result; append_run.go writes the commits.
 //
 // Only one writer at a time can add a commit to a partition. So the calls of a process wait in a queue for each
-// partition, and those that have waited run together:
+// partition, and the calls that have waited run together:
 //
 //	call A writes commit 101-103
 //	calls B and C arrive meanwhile, with 2 events each, and share commit 104-107

@@ -64,7 +64,7 @@ func (a *appendRun) canMerge(partitions []*partitionAppend) bool {
 	return bytes <= maxMergedBytes && !slices.ContainsFunc(partitions, func(p *partitionAppend) bool { return !p.lastFound })
 }
 
-// untilGapEnds returns how long the writers of a crowded partition must wait. They leave a gap at the beginning of each second, for those who can
+// untilGapEnds returns how long the writers of a crowded partition must wait. They leave a gap at the beginning of each second, for writers that can
 // only insert and would never find a free place: your transactions, very large appends, and processes of earlier
 // versions. The gap has room for their longest backoff, and for some round trips.
 func untilGapEnds(now time.Time, roundTrip time.Duration) time.Duration {

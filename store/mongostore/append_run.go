@@ -286,7 +286,7 @@ func (a *appendRun) selectFrom(p *partitionAppend) bson.D {
 }
 
 // findCommits reads up to limit commits that have one of the IDs, or the last event that we know of, or later ones. If the request has OnlyKey, it
-// also reads those that have the key after the expected sequence. 0 means no limit.
+// also reads the commits with that key after the expected sequence. 0 means no limit.
 func (a *appendRun) findCommits(ctx context.Context, partitions []*partitionAppend, limit int) ([]foundCommit, error) {
 	var filters bson.A
 	for _, p := range partitions {

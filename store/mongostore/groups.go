@@ -19,7 +19,7 @@ import (
 // A group is one document with its configuration, and one ledger for each partition with its progress. This file
 // creates, changes and describes groups.
 //
-// A fetch reads only ledgers. So whatever a fetch must notice is written into them: a pause of the group, and a hash of
+// A fetch reads only ledgers. So everything that a fetch must notice is written into them: a pause of the group, and a hash of
 // the configuration. When the hash differs, the fetch reads the group's document again.
 
 // groupDocument is a group in the database. The group exists as soon as this document does. Its ledgers can follow later.

@@ -158,7 +158,7 @@ func (m *mongoStore) trimCommits(ctx context.Context, filter bson.D, through []i
 	if err != nil && !m.mayBeDone(ctx, err) {
 		return m.writeError(ctx, err)
 	}
-	commits, err = m.findCommitsWhere(ctx, filter, options.Find()) // it leaves out those that are done
+	commits, err = m.findCommitsWhere(ctx, filter, options.Find()) // it leaves out the commits that are done
 	for i := 0; i < len(commits) && err == nil; i++ {
 		err = m.editCommit(ctx, commits[i], trim)
 	}

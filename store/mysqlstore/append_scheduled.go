@@ -15,7 +15,7 @@ import (
 const skipLocked = "FOR UPDATE SKIP LOCKED"
 
 // AppendScheduled implements [rheo.Scheduler]. It is an append that also removes the events, and fails unless all of them still wait. Then it
-// begins again with those that do. The locks of the partitions make two calls run one after the other.
+// begins again with the events that still wait. The locks of the partitions make two calls run one after the other.
 func (m *mysqlStore) AppendScheduled(ctx context.Context, name string, events []rheo.ScheduledEvent) (int, error) {
 	s, err := m.readStream(ctx, name)
 	if err == nil {

@@ -43,7 +43,7 @@ type savedCount struct {
 	countedAt      int64
 }
 
-// letterState is what a statement can read about the dead letters of a partition without counting them.
+// letterState has the facts about the dead letters of a partition that a statement can read without counting.
 type letterState struct {
 	frontier int64
 	first    int64 // the sequence of the first dead letter, or 0

@@ -67,7 +67,7 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 	return events, more, nil
 }
 
-// queryPage is like queryRows for events. It drops the rows after those that have the bytes of a page, and reports whether it may have done so.
+// queryPage is like queryRows for events. It drops further rows once it has the bytes of a page, and reports whether it may have done so.
 func (s *stream) queryPage(ctx context.Context, q *session, name string, args ...any) (events []rheo.Event, isFull bool, err error) {
 	var size storekit.PageSize
 	var current *sql.Rows // the statement may run again

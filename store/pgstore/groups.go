@@ -16,7 +16,7 @@ import (
 )
 
 // This file creates, changes and describes groups. The settings of a group are one JSON document in its row, which
-// package settings edits. A change needs no lock: it replaces the document only if that is still the one that was read,
+// package settings edits. A change needs no lock: it replaces the document only if that has not changed since the read,
 // and otherwise begins again.
 
 // group has what never changes of a group, and what this process knows about its progress.

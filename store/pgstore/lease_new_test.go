@@ -66,7 +66,7 @@ type processModel struct {
 	stream    string
 	processes []rheo.Store
 	model     rheo.Store
-	leases    []modelLease // also those that have expired
+	leases    []modelLease // expired leases, too
 }
 
 type modelLease struct {

@@ -13,7 +13,7 @@ import (
 // Settle records how attempts have ended, and Renew extends leases. Both run one script for each partition that has
 // some of the leases.
 //
-// The script checks each lease by itself, so one that has been lost does not fail the others.
+// The script checks each lease by itself, so a lost lease does not fail the others.
 
 var (
 	settleScript = loadScript("settle", "given_up")

@@ -170,7 +170,7 @@ func (c *removal) removeKept(ctx context.Context, s *stream) error {
 // keptEvent names an event that Trim has kept, in the order of the index by time.
 type keptEvent struct{ timestamp, place int64 }
 
-// findSomeKept looks at the kept events that follow those of its last call, and returns the places of those that are no dead letters.
+// findSomeKept looks at the next kept events after its last call. It returns the places of the events that are not dead letters.
 func (s *sqliteStore) findSomeKept(ctx context.Context, st *stream) (places []int64, err error) {
 	const limit = 1000
 	after := keptEvent{timestamp: math.MinInt64}

@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These cases are about groups as such: each gets every event, its consumers share the events, and it begins where it
-// was told to.
+// These cases are about groups as such: each gets every event, its consumers share the events, and it begins at the
+// chosen position.
 
 func groupCases() []testCase {
 	return []testCase{

@@ -8,7 +8,7 @@ import (
 )
 
 // After a failover or a restore, the database has lost its latest changes, but running processes still remember them.
-// These cases check that such a process neither skips new events nor delivers those that are gone.
+// These cases check that such a process neither skips new events nor delivers events that are gone.
 
 func restoreCases() []testCase {
 	return addNeed(restorable, []testCase{

@@ -73,7 +73,7 @@ func (a *app) benchFleets(ctx context.Context, o *benchOptions, report func(benc
 		for _, n := range o.processes {
 			bar := a.showProgress(fmt.Sprintf("%s, processes %d", operation, n), 0, nil)
 			f := &fleet{options: o, operation: operation, processes: processes[:n]}
-			r, err := f.measure(ctx)
+			r, err := f.measureThroughput(ctx)
 			bar.stop()
 			if err != nil {
 				return err
@@ -101,7 +101,8 @@ type fleet struct {
 	streams   []*rheo.Stream // the same stream, as each process sees it
 }
 
-func (f *fleet) measure(ctx context.Context) (r benchResult, err error) {
+// measureThroughput runs the processes once, and returns how fast they have appended or handled the events.
+func (f *fleet) measureThroughput(ctx context.Context) (r benchResult, err error) {
 	name := fmt.Sprintf("%s-%s-%d", f.options.streamPrefix, f.operation, len(f.processes))
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second) // also after Ctrl-C

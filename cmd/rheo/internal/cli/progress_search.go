@@ -21,10 +21,11 @@ type searchProgress struct {
 // showSearch returns a context for a call that may search the log. Until the call does, the terminal shows only the time. Call hide at the end.
 func (a *app) showSearch(ctx context.Context, label string) (context.Context, *searchProgress) {
 	s := &searchProgress{app: a, label: label, bar: a.showProgress(label, 0, nil)}
-	return rheo.WithSearchProgress(ctx, s.report), s
+	return rheo.WithSearchProgress(ctx, s.updateBar), s
 }
 
-func (s *searchProgress) report(searched, total int64) {
+// updateBar takes a report of the search. The first one replaces the time by a bar.
+func (s *searchProgress) updateBar(searched, total int64) {
 	s.searched.Store(searched)
 	if s.hasTotal {
 		return

@@ -74,7 +74,7 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 func (a *app) changeInSteps(ctx context.Context, label string, total int64, change func(context.Context) (int64, error)) (int64, error) {
 	var changed atomic.Int64
 	bar := &searchProgress{app: a, label: label, bar: a.showProgress(label, total, changed.Load)}
-	n, err := change(rheo.WithSearchProgress(rheo.WithProgress(ctx, changed.Store), bar.report))
+	n, err := change(rheo.WithSearchProgress(rheo.WithProgress(ctx, changed.Store), bar.updateBar))
 	bar.hide()
 	if err != nil && n > 0 {
 		return n, fmt.Errorf("stopped after %s: %w", countOf(n, "event"), err)
