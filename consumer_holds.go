@@ -99,7 +99,10 @@ func (h *holder) recordResults(batch []queuedSettlement) {
 // recordFailure changes the decision as the rules say. The caller holds the lock.
 func (h *holder) recordFailure(p *queuedSettlement, isRepeat bool, now time.Time) (isNews bool) {
 	d := &p.decision
-	failure := holds.Failure{Event: p.lease.describeForHolds(), Reason: d.reason, Delay: d.delay, IsAsked: !d.isOwnDelay, IsRepeat: isRepeat}
+	failure := holds.Failure{
+		Event: p.lease.describeForHolds(), Reason: d.reason, Took: p.lease.timeSinceBegin(),
+		Delay: d.delay, IsAsked: !d.isOwnDelay, IsRepeat: isRepeat,
+	}
 	verdict := h.rules.Failed(&failure, now)
 	d.delay = verdict.Delay
 	d.isQuiet = verdict.IsExpected
@@ -149,19 +152,17 @@ func (h *holder) keepFree(batches [][]*heldLease, wanted int) (free [][]*heldLea
 	for i, batch := range batches {
 		firsts[i] = batch[0].describeForHolds()
 	}
-	var isFree []bool
-	var giveBack []holds.GiveBack
-	h.change(func(now time.Time) { isFree, giveBack = h.rules.Sort(firsts, now) })
+	var sorted holds.Sorted
+	h.change(func(now time.Time) { sorted = h.rules.Sort(firsts, now) })
 
 	var unwanted []*heldLease
-	h.heldInFetch = 0
-	for i, batch := range batches {
-		if !isFree[i] {
-			h.heldInFetch++
-			batch[0].isTry.Store(true)
-			unwanted = append(unwanted, batch[1:]...) // in the store, they wait behind the first
-			continue
-		}
+	h.heldInFetch = len(sorted.Held)
+	for _, i := range sorted.Held {
+		batches[i][0].isTry.Store(true)
+		unwanted = append(unwanted, batches[i][1:]...) // in the store, they wait behind the first
+	}
+	for _, i := range sorted.Free {
+		batch := batches[i]
 		n := min(len(batch), wanted)
 		wanted -= n
 		if n > 0 {
@@ -169,7 +170,7 @@ func (h *holder) keepFree(batches [][]*heldLease, wanted int) (free [][]*heldLea
 		}
 		unwanted = append(unwanted, batch[n:]...)
 	}
-	h.holdBack(giveBack)
+	h.holdBack(sorted.GiveBack)
 	h.run.settler.releaseUnstarted(unwanted)
 	return free
 }

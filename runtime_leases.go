@@ -94,6 +94,16 @@ func (l *heldLease) beginWork(cancel context.CancelCauseFunc) (ok bool) {
 	return true
 }
 
+// timeSinceBegin returns how long ago a handler or caller got the event, or 0 if none did.
+func (l *heldLease) timeSinceBegin() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.begun.IsZero() {
+		return 0
+	}
+	return time.Since(l.begun)
+}
+
 // decideOutcome notes that a handler or caller has decided how to settle the lease. It returns false if the lease was lost or
 // given back before.
 func (l *heldLease) decideOutcome() (ok bool) {

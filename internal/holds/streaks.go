@@ -18,10 +18,14 @@ import (
 // Threshold is how many different events must fail in a row before a hold begins.
 const Threshold = 20
 
+// slowFailure is the time from which failing calls can keep all handlers busy, as with a service that does not answer.
+const slowFailure = 3 * time.Second
+
 // Failure describes an event whose handler has returned an error.
 type Failure struct {
 	Event
 	Reason string
+	Took   time.Duration // how long the handler has worked
 	// Delay is the time after which the event would come again without a hold. IsAsked says that the handler has chosen it.
 	Delay   time.Duration
 	IsAsked bool
@@ -73,6 +77,9 @@ func (r *Rules) Failed(f *Failure, now time.Time) Verdict {
 	}
 	r.noteTrouble(now)
 	r.trouble.lastReason = f.Reason
+	if f.Took >= slowFailure {
+		r.trouble.waking.missingSuccesses = Threshold
+	}
 	verdict.IsExpected = true
 	if !f.IsAsked {
 		verdict.IsHeld = true
@@ -94,9 +101,13 @@ func (r *Rules) belongsToTrouble(f *Failure) bool {
 		return true
 	case f.WasWoken && r.trouble.waking.failuresInRow >= wokenInRow: // among woken events that work, it would be a single failure
 		return true
+	case !r.InTrouble() || f.IsAsked:
+		return false
+	case f.Took >= slowFailure: // twenty such events would keep ten handlers busy with their first retries
+		return f.Attempt > 1 || !r.isNew(&f.Event)
 	}
 	// An event that keeps failing during a trouble probably belongs to it. Its next retry could come long after the end.
-	return r.InTrouble() && !f.IsAsked && f.Attempt > 1 && f.Delay > time.Minute
+	return f.Attempt > 1 && f.Delay > time.Minute
 }
 
 // countFailure adds a failure that no hold explains to the streaks of its scopes, and begins holds for those that are long enough.

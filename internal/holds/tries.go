@@ -45,14 +45,23 @@ type GiveBack struct {
 	Delay time.Duration
 }
 
-// Sort decides what becomes of fetched events. Those whose isFree is true go to the handlers. The others stay leased, until they are in the
-// result of this or a later call, or [Rules.Next] returns them as tries. If events must be handled in order, pass only the first one.
-func (r *Rules) Sort(fetched []Event, now time.Time) (isFree []bool, giveBack []GiveBack) {
+// Sorted says what becomes of fetched events.
+type Sorted struct {
+	// Free has the indexes of the events for the handlers. New events come first: the handlers may have no room for all, and retries and
+	// woken events are less likely to work.
+	Free []int
+	// Held has the indexes of the others. They stay leased until they are in GiveBack, now or later, or [Rules.Next] returns them as tries.
+	Held     []int
+	GiveBack []GiveBack
+}
+
+// Sort decides what becomes of fetched events. If events must be handled in order, pass only the first one.
+func (r *Rules) Sort(fetched []Event, now time.Time) (sorted Sorted) {
 	t := &r.trouble
 	if r.InTrouble() && slices.ContainsFunc(fetched, func(e Event) bool { return e.WasWoken }) {
 		t.queues.restart()
 	}
-	isFree = make([]bool, len(fetched))
+	var doubtful []int
 	held := slices.Concat(t.tries.newest, t.tries.others)
 	kept := len(held)
 	for i := range fetched {
@@ -62,19 +71,25 @@ func (r *Rules) Sort(fetched []Event, now time.Time) (isFree []bool, giveBack []
 			kept--
 		}
 		blocking := r.findBlocking(e)
-		isFree[i] = blocking == nil && !e.isMarked()
-		if !isFree[i] {
+		switch {
+		case blocking != nil || e.isMarked():
 			r.noteHeld(e, blocking, now)
 			held = append(held, *e)
+			sorted.Held = append(sorted.Held, i)
+		case e.Attempt == 1 && r.isNew(e):
+			sorted.Free = append(sorted.Free, i)
+		default:
+			doubtful = append(doubtful, i)
 		}
 	}
+	sorted.Free = append(sorted.Free, doubtful...)
 	for _, e := range r.keepBest(held) {
 		if r.isNew(&e) {
 			r.noteNewHeld(&e, now)
 		}
-		giveBack = append(giveBack, GiveBack{Place: e.Place, Delay: r.chooseDelay(&e, now)})
+		sorted.GiveBack = append(sorted.GiveBack, GiveBack{Place: e.Place, Delay: r.chooseDelay(&e, now)})
 	}
-	return isFree, giveBack
+	return sorted
 }
 
 // isNew reports whether an event has not been held back before. The mark alone does not tell: a woken event loses it if it is released,

@@ -36,6 +36,9 @@ type Wake struct {
 
 type waking struct {
 	failuresInRow int // of woken events
+	// missingSuccesses is how many woken events must succeed after a slow failure. Until then, the search takes no step while a result of
+	// the last one is missing. Otherwise quick successes would widen it several times before the first failure is known.
+	missingSuccesses int
 
 	keys       []string      // to wake
 	search     *search       // nil if there is none
@@ -114,6 +117,7 @@ func (w *waking) noteWideHold() {
 // noteSuccess notes that a woken event has succeeded.
 func (w *waking) noteSuccess(at Place) {
 	w.failuresInRow = 0
+	w.missingSuccesses = max(w.missingSuccesses-1, 0)
 	if w.search != nil {
 		worked := w.search.sideOf(at)
 		worked.hasSuccess = true
@@ -240,7 +244,7 @@ func (r *Rules) planWake(step *Step, status Status, now time.Time) {
 // continueSearch returns the next step of the search. It returns nil if the search has to wait, or has ended.
 func (r *Rules) continueSearch(step *Step, status Status, now time.Time) *Wake {
 	s := r.trouble.waking.search
-	if s.partitions == nil {
+	if s.partitions == nil || status.HasWoken && r.trouble.waking.missingSuccesses > 0 {
 		return nil
 	}
 	if !s.stepBegan.IsZero() {

@@ -291,28 +291,23 @@ func (w *world) work(c *consumer, pace Pace) {
 }
 
 func (w *world) sortAndHandle(c *consumer, fetched []Event, wanted int) (handled int) {
-	isFree, giveBack := c.rules.Sort(fetched, w.time())
+	sorted := c.rules.Sort(fetched, w.time())
 	w.steps += len(fetched)
-	c.expected = 0
-	for i := range fetched {
-		if !isFree[i] {
-			c.kept[fetched[i].Place] = fetched[i]
-			c.expected++
-		}
+	c.expected = len(sorted.Held)
+	for _, i := range sorted.Held {
+		c.kept[fetched[i].Place] = fetched[i]
 	}
-	for _, back := range giveBack {
+	for _, back := range sorted.GiveBack {
 		delete(c.kept, back.Place)
 		w.giveBack(w.indexOf(back.Place), back.Delay, marked)
 	}
-	for i := range fetched {
-		switch {
-		case !isFree[i]:
-		case handled == wanted || c.rules.MustWait(&fetched[i]):
+	for _, i := range sorted.Free {
+		if handled == wanted || c.rules.MustWait(&fetched[i]) {
 			w.giveBack(w.indexOf(fetched[i].Place), 0, unmarked)
-		default:
-			handled++
-			w.handle(c, &fetched[i])
+			continue
 		}
+		handled++
+		w.handle(c, &fetched[i])
 	}
 	return handled
 }
