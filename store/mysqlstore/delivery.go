@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
-	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -19,8 +17,7 @@ import (
 )
 
 // Package delivery decides what fetches, renewals and settlements do. This file is its storage on MySQL: it reads and
-// writes the ledgers, which are one row for each group and partition. A swap is a single UPDATE with "WHERE version =
-// 4711". If that changes no row, another process was faster.
+// locks the ledgers, which are one row for each group and partition. delivery_write.go writes them.
 
 // groupStorage is a [delivery.Locker] and a [delivery.Swapper]. To swap one ledger without dead letters and waiting rows takes one round trip.
 type groupStorage struct {
@@ -97,15 +94,21 @@ func (g *group) readSnapshot(
 // Lock implements [delivery.Locker]. If events become open again, it locks the stream, so that Trim does not remove them.
 func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
 	m := g.session.store
-	var w *delivery.Write
-	run := func(tx *session) (err error) {
-		w, err = g.group.changeLocked(ctx, tx, q, plan)
+	if q.Reopens {
+		return m.changeStream(ctx, g.stream, func(tx *session) error { return g.group.changeLocked(ctx, tx, q, plan) })
+	}
+	form, err := m.findScriptForm(ctx)
+	if err != nil {
 		return err
 	}
-	if q.Reopens {
-		return m.changeStream(ctx, g.stream, run)
-	}
-	err := m.runTransaction(ctx, anyLevel, run)
+	var w *delivery.Write
+	err = m.runTransaction(ctx, anyLevel, func(tx *session) (err error) {
+		w, err = g.group.planLocked(ctx, tx, q, plan)
+		if w == nil {
+			return err
+		}
+		return g.group.writeLocked(ctx, tx, form, w)
+	})
 	g.wakeAfter(w, err)
 	return err
 }
@@ -117,7 +120,16 @@ func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
 }
 
 // changeLocked locks the rows of the ledgers in a transaction, changes the ledgers, and writes them.
-func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query, plan delivery.Plan) (*delivery.Write, error) {
+func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query, plan delivery.Plan) error {
+	w, err := g.planLocked(ctx, tx, q, plan)
+	if w == nil {
+		return err
+	}
+	return g.writeLocked(ctx, tx, oneByOne, w)
+}
+
+// planLocked locks the rows of the ledgers in a transaction, and returns what the plan wants to write. That may be nil.
+func (g *group) planLocked(ctx context.Context, tx *session, q *delivery.Query, plan delivery.Plan) (*delivery.Write, error) {
 	rows, err := queryRows(ctx, tx, func(rows *sql.Rows, r *delivery.Row) error {
 		return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded)
 	}, "lock-ledgers", g.id, commaList(q.Partitions))
@@ -147,86 +159,7 @@ func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query
 	}
 	s.Rows = rows
 	s.Reader = eventSource{g.stream, tx}
-	w, err := plan(ctx, s)
-	if w == nil {
-		return nil, err
-	}
-	return w, g.writeLedgers(ctx, tx, w, false)
-}
-
-var errOutdated = fmt.Errorf("%w: another process has changed the ledger; try again", rheo.ErrUnavailable)
-
-// Swap implements [delivery.Swapper]. It writes all changes or none.
-func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) (err error) {
-	write := func(q *session) error { return g.group.writeLedgers(ctx, q, w, true) }
-	if len(w.Changes) == 1 && len(w.Changes[0].Rejected) == 0 && w.Changes[0].Waiting == nil {
-		err = write(g.session)
-	} else {
-		err = g.session.store.runTransaction(ctx, anyLevel, write)
-	}
-	if errors.Is(err, errOutdated) {
-		return nil
-	}
-	for _, c := range w.Changes {
-		c.Written = true
-	}
-	g.wakeAfter(w, err)
-	return err
-}
-
-// writeLedgers writes ledgers with their waiting rows and dead letters. If a ledger has another version, it returns errOutdated. If checks is true,
-// that also holds for the configuration and the end of the log.
-func (g *group) writeLedgers(ctx context.Context, q *session, w *delivery.Write, checks bool) error {
-	for _, c := range w.Changes {
-		c.Encoded, _ = c.Ledger.MarshalBinary() // it never fails
-	}
-	for some := range splitBySize(w.Changes, func(c *delivery.Change) int { return len(c.Encoded) }) {
-		partitions := make([]int, len(some))
-		for i, c := range some {
-			partitions[i] = c.Partition
-		}
-		each := func(value func(*delivery.Change) any) any {
-			return byPartition(partitions, func(i int) any { return value(some[i]) })
-		}
-		var heldUntil any = 0
-		if w.Ordered {
-			heldUntil = each(func(c *delivery.Change) any { return c.Ledger.Held() })
-		}
-		isUnchanged := newClause("version = $1", each(func(c *delivery.Change) any { return c.Version }))
-		if checks {
-			isUnchanged = g.addChecks(q.store, isUnchanged, w.Config, some)
-		}
-		n, err := q.exec(ctx, "swap-ledgers", g.id, commaList(partitions), isUnchanged,
-			each(func(c *delivery.Change) any { return c.NewVersion }),
-			each(func(c *delivery.Change) any { return c.Ledger.Cursor() }),
-			each(func(c *delivery.Change) any { return c.Ledger.Frontier() }),
-			each(func(c *delivery.Change) any { return c.Ledger.Due() }),
-			heldUntil,
-			each(func(c *delivery.Change) any { return c.Encoded }))
-		if err != nil || n < int64(len(some)) {
-			return cmp.Or(err, errOutdated)
-		}
-	}
-	if err := g.writeWaiting(ctx, q, w.Changes); err != nil {
-		return err
-	}
-	if err := g.removeDeadLetters(ctx, q, w.Changes); err != nil {
-		return err
-	}
-	return g.addDeadLetters(ctx, q, w.Changes)
-}
-
-// addChecks looks for the last event that a change counts on, because to read the row of the partition would wait for appends.
-func (g *group) addChecks(m *mysqlStore, condition clause, config string, changes []*delivery.Change) clause {
-	if config != "" {
-		condition = m.newStatement("and-has-config", condition, g.id, []byte(config))
-	}
-	for _, c := range changes {
-		if c.Passed > 0 {
-			condition = m.newStatement("and-has-event", condition, g.stream.id, c.Partition, c.Passed)
-		}
-	}
-	return condition
+	return plan(ctx, s)
 }
 
 // Select implements [delivery.Storage].

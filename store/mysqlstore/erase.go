@@ -56,7 +56,7 @@ func (g *group) finishEvents(ctx context.Context, q *session, row *groupRow, ran
 		return nil
 	}
 	query := &delivery.Query{Partitions: slices.Sorted(maps.Keys(ranges))}
-	_, err := g.changeLocked(ctx, q, query, func(ctx context.Context, s delivery.Snapshot) (*delivery.Write, error) {
+	return g.changeLocked(ctx, q, query, func(ctx context.Context, s delivery.Snapshot) (*delivery.Write, error) {
 		w := &delivery.Write{Ordered: row.config.Ordering == rheo.OrderingPartition}
 		for _, r := range s.Rows {
 			c, err := delivery.NewChange(r)
@@ -71,5 +71,4 @@ func (g *group) finishEvents(ctx context.Context, q *session, row *groupRow, ran
 		}
 		return w, nil
 	})
-	return err
 }

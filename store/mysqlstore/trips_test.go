@@ -35,8 +35,8 @@ func TestRoundTrips(t *testing.T) {
 	})
 	checkTrips("settle", 1, func() { p.ackLeases(leases) })
 	checkTrips("append to several partitions", 1, func() { p.appendTo(0, 1) })
-	checkTrips("fetch from several partitions", 5, func() { leases = p.fetchLeases(2) })
-	checkTrips("settle in several partitions", 3, func() { p.ackLeases(leases) })
+	checkTrips("fetch from several partitions", 3, func() { leases = p.fetchLeases(2) })
+	checkTrips("settle in several partitions", 1, func() { p.ackLeases(leases) })
 	checkTrips("look at 100 groups", 1, func() {
 		_, err := p.store.FindDue(t.Context(), slices.Repeat([]store.GroupName{{Stream: "orders", Group: "g"}}, 100))
 		noError(t, err)

@@ -147,8 +147,7 @@ type txStorage struct {
 
 // Lock implements [delivery.Locker].
 func (s *txStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
-	_, err := s.group.changeLocked(ctx, s.tx, q, plan)
-	return err
+	return s.group.changeLocked(ctx, s.tx, q, plan)
 }
 
 func (t *txStore) readGroupInTx(ctx context.Context, streamName, name string) (*group, error) {

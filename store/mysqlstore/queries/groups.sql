@@ -57,6 +57,12 @@ WHERE l.group_id = $2 AND (l.part = 0 OR $4);
 -- name: lock-ledgers
 SELECT part, version, cursor_seq, ledger FROM {ledgers} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE;
 
+-- name: locked-ledgers
+{ledgers} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND part IN ($2) FOR UPDATE;
+
+-- name: versions
+SELECT version FROM $1;
+
 -- name: swap-ledgers
 -- Each row gets a new version. So it counts as affected, with or without clientFoundRows.
 UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = $4, cursor_seq = $5, frontier = $6, due_at = $7, held_until = $8, ledger = $9
