@@ -134,8 +134,9 @@ func (d *demand) countWanted(partitions int) int {
 func (d *demand) countMayHold() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	extra := max(d.pace.aheadTime()-usualAhead, 0) // it counts twice, so that a fetch that happens to be quick gives nothing back
-	return d.countNeeded() + d.countAhead(usualAhead+2*extra)
+	within := d.pace.aheadTime()
+	margin := max(within-usualAhead, 0) // so that a fetch that happens to be quick gives nothing back
+	return d.countNeeded() + d.countAhead(within+margin)
 }
 
 // timePerEvent returns how long the handlers have recently worked on one event, or 0 before the first one has returned.
