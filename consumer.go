@@ -38,7 +38,8 @@ type ConsumerOptions struct {
 	// into the 30s that Kubernetes allows.
 	StopTimeout time.Duration
 	// LeaseDuration is the time after which other processes get the events of this one, if it is killed or cut off. It does not limit
-	// handlers, because the consumer renews its leases. Keep it well above the time of a commit. Default: 15s.
+	// handlers, because the consumer renews its leases. While the store is so slow that this time is less than six calls, leases last
+	// longer, up to a minute. Default: 15s.
 	LeaseDuration time.Duration
 	// RateLimit is the largest number of events that this process handles in a second, retries included. It can be less than 1. The events
 	// of a tenth of a second may come together. For a quota of all processes, set [GroupConfig].Rate instead. Default: no limit.

@@ -33,6 +33,9 @@ type callTime struct {
 	// calls may take twice as long until startEnds.
 	hasCalled bool
 	startEnds time.Time
+	// slowest is the longest time that a recent call has taken without timing out.
+	slowest   time.Duration
+	slowestAt time.Time
 }
 
 const minCallTime, maxCallTime = 3 * time.Second, 30 * time.Second
@@ -66,14 +69,23 @@ func (c *callTime) limitQueuedTime(ctx context.Context, queueTime, most time.Dur
 		if isFirst && took > quickCall && took <= limit/2 {
 			c.startEnds = time.Now().Add(sharedTime)
 		}
-		if took <= limit/2 {
-			return
+		if took > limit/2 {
+			c.slowAt = time.Now()
 		}
-		c.slowAt = time.Now()
 		if took >= limit-limit/10 { // a server that knows the deadline gives up just before it
 			c.timeouts = max(c.timeouts, timeouts+1) // calls that time out together count once
+		} else if took > c.slowest || time.Since(c.slowestAt) > maxCallTime {
+			c.slowest = took
+			c.slowestAt = time.Now()
 		}
 	}
+}
+
+// slowestCall returns the longest time that the store has recently needed for an answer.
+func (c *callTime) slowestCall() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.slowest
 }
 
 // limitTime uses one limit for all operations of the run. If the commits of fetches are slow, so are those of settles.

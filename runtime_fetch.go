@@ -18,6 +18,7 @@ import (
 // bob-1. One worker handles a batch from its beginning to its end.
 
 // leaseEvents fetches events and adds their leases to those that the run holds. The events of each batch must be handled in order.
+// If alone is true, it asks for one suspect.
 func (r *run) leaseEvents(ctx context.Context, limit int, alone bool) ([][]*heldLease, store.FetchReport, error) {
 	if !r.isolation.beginFetch() { // another run has just begun to isolate suspects
 		trySend(r.wakeups.events)
@@ -31,7 +32,8 @@ func (r *run) leaseEvents(ctx context.Context, limit int, alone bool) ([][]*held
 	}
 	r.hasWorked.Store(true)
 	r.fetches.recordSuccess(ctx)
-	if _, isLookedFor := wrapped.As[store.DueFinder](r.client.ownStore); len(deliveries) > 0 || !isLookedFor {
+	_, isPolled := wrapped.As[store.DueFinder](r.client.ownStore)
+	if len(deliveries) > 0 || !isPolled { // an empty fetch must not clear an error of the client's poll from Health
 		r.recordLook(ctx, nil)
 	}
 	if len(deliveries) == 0 {
@@ -72,7 +74,7 @@ func (r *run) fetchDeliveries(ctx context.Context, limit int, alone bool) ([]*De
 	}
 	deliveries, report, err := r.client.store.Fetch(ctx, store.FetchRequest{
 		Stream: r.group.stream.name, Group: r.group.name, GroupID: r.groupID, Consumer: r.client.process,
-		Partitions: r.partitions, Max: limit, LeaseDuration: r.renewer.duration, Alone: alone, Where: where, StoredFilter: true,
+		Partitions: r.partitions, Max: limit, LeaseDuration: r.renewer.leaseTime(), Alone: alone, Where: where, StoredFilter: true,
 		MaxBytes: maxBytes, Turns: r.limits.describeTurns(limit, alone),
 	})
 	if err == nil {
@@ -181,7 +183,7 @@ func divideByKey(leases []*heldLease) (batches [][]*heldLease) {
 	}
 	for _, batch := range batches {
 		if len(batch) > 1 {
-			newOrderedBatch(batch)
+			newOrderedBatch(batch) // links the leases, so that a failure stops the later ones
 		}
 	}
 	return batches

@@ -19,7 +19,7 @@ import (
 // handler. While a handler is slow, it renews at least every slowRenewInterval.
 type renewer struct {
 	run      *run
-	duration time.Duration // of a lease
+	duration time.Duration // of a lease, as the options say; see leaseTime
 	calls    storeCalls
 	now      chan struct{} // makes it renew at once, because one lost lease is often not the only one
 	failing  atomic.Bool   // the last renewal has failed
@@ -30,6 +30,13 @@ func newRenewer(r *run, duration time.Duration) *renewer {
 		run: r, duration: duration, calls: storeCalls{run: r, operation: "store.renew"},
 		now: make(chan struct{}, 1),
 	}
+}
+
+// leaseTime returns how long a new or renewed lease lasts. That is longer than the options say while calls are so slow that a renewal could
+// come too late. Lost leases would cause more calls, which makes the store slower still, and healthy events would be blamed for crashes.
+func (r *renewer) leaseTime() time.Duration {
+	const callsInLease, longest = 6, time.Minute
+	return max(r.duration, min(callsInLease*r.run.outage.callTime.slowestCall(), longest))
 }
 
 // renewRegularly renews until ctx ends.
@@ -124,12 +131,12 @@ func (r *renewer) renewLeases(ctx context.Context, leases []*heldLease) (failure
 func (r *renewer) callStore(ctx context.Context, leases []*heldLease) []error {
 	request := store.RenewRequest{
 		Stream: r.run.group.stream.name, Group: r.run.group.name,
-		Leases: make([]store.Lease, len(leases)), LeaseDuration: r.duration,
+		Leases: make([]store.Lease, len(leases)), LeaseDuration: r.leaseTime(),
 	}
 	for i, l := range leases {
 		request.Leases[i] = l.currentLease()
 	}
-	ctx, end := r.calls.limitTime(ctx, min(maxCallTime, r.duration/2)) // if it hangs, there is time for another before the leases expire
+	ctx, end := r.calls.limitTime(ctx, min(maxCallTime, request.LeaseDuration/2)) // if it hangs, there is time for another before the leases expire
 	defer end()
 	errs, err := r.run.client.store.Renew(ctx, request)
 	if err != nil {

@@ -27,6 +27,7 @@ type entry struct {
 	Partition uint8
 	Sequence  uint32
 	Attempt   uint32 // of leased
+	From      int64  // of leased: when the lease has begun, in microseconds
 	Until     int64  // when the lease ends unless it is renewed, in microseconds; so each delivery of an event has another one
 	At        int64  // when the entry was made, in microseconds
 }

@@ -118,8 +118,7 @@ func (c *campaign) readHistories(journals []string) (map[place][]*delivery, erro
 			case reordered:
 				c.reorderedAt = min(cmp.Or(c.reorderedAt, e.At), e.At)
 			case leased:
-				from := e.Until - c.plan.limits.lease.Microseconds()
-				deliveries[at] = &delivery{journal: number, from: from, until: e.Until, heldFrom: e.At, heldUntil: e.Until, attempt: int(e.Attempt)}
+				deliveries[at] = &delivery{journal: number, from: e.From, until: e.Until, heldFrom: e.At, heldUntil: e.Until, attempt: int(e.Attempt)}
 				histories[at.place] = append(histories[at.place], deliveries[at])
 			default:
 				deliveries[at].add(&e)

@@ -158,11 +158,13 @@ func (p *process) work(ctx context.Context) (isFinished bool, err error) {
 
 // waitForEnd returns true when the groups have finished all events.
 func (p *process) waitForEnd(ctx context.Context) bool {
+	// A look at a large campaign costs more, and the looks of many processes must leave the machine time for their work.
+	interval := max(100*time.Millisecond, time.Duration(p.Events)*2*time.Microsecond, time.Duration(p.Processes-mostProcesses)*200*time.Millisecond)
 	for {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(max(100*time.Millisecond, time.Duration(p.Events)*2*time.Microsecond)): // a look at a large campaign costs more
+		case <-time.After(interval):
 		}
 		stream, err := p.stream.Info(ctx)
 		infos, err2 := p.stream.Groups(ctx)

@@ -150,6 +150,7 @@ func (s *journaledStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rh
 	for i, d := range deliveries {
 		entries[i] = newEntry(leased, d.Group, &d.Lease)
 		entries[i].Attempt = uint32(d.Attempt)
+		entries[i].From = entries[i].Until - r.LeaseDuration.Microseconds()
 	}
 	return deliveries, report, errors.Join(err, s.journal.write(entries...))
 }

@@ -33,6 +33,11 @@ func (s farStore) waitInQueue(ctx context.Context) error {
 	}
 }
 
+// Notify tells idle processes of events that another one has given back. Without it, they would learn that at a poll, up to a second later.
+func (s farStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
+	return s.Store.(store.Notifier).Notify(stream)
+}
+
 func (s farStore) Groups(ctx context.Context, stream string, names ...string) ([]rheo.GroupInfo, error) {
 	passTime(s.holdTime)
 	return s.Store.Groups(ctx, stream, names...)
@@ -67,11 +72,11 @@ func (s farStore) Renew(ctx context.Context, r store.RenewRequest) ([]error, err
 }
 
 // startFleet starts consumers in processes of their own. Each of their calls holds the partition for the given time.
-func (b *testbed) startFleet(processes int, holdTime time.Duration, handler rheo.Handler) (runs []*running, stop func()) {
+func (b *testbed) startFleet(processes int, holdTime time.Duration, handler rheo.Handler, options *rheo.ConsumerOptions) (runs []*running, stop func()) {
 	far := farStore{Store: b.store, queue: make(chan struct{}, 1), holdTime: holdTime, cursor: new(atomic.Int64)}
 	for range processes {
 		client := inOwnProcess(rheo.New(far, &rheo.Options{Logger: slog.New(b.logs)}))
-		runs = append(runs, b.run(rheo.NewConsumer(groupOf(client), handler, nil)))
+		runs = append(runs, b.run(rheo.NewConsumer(groupOf(client), handler, options)))
 	}
 	return runs, func() {
 		var stopping sync.WaitGroup
@@ -90,7 +95,7 @@ func TestCallsBecomeLargerUnderContention(t *testing.T) {
 			b.append(numbered(fmt.Sprint(i, "-"), 8000)...)
 		}
 		seen := newCalls()
-		_, stop := b.startFleet(20, 20*time.Millisecond, seen.of(newBlocked(100*time.Millisecond).handle))
+		_, stop := b.startFleet(20, 20*time.Millisecond, seen.of(newBlocked(100*time.Millisecond).handle), nil)
 		passTime(7 * time.Second)
 		before := len(seen.list())
 		passTime(5 * time.Second)
@@ -110,11 +115,30 @@ func TestProcessesThatStartTogetherDoNotTimeOut(t *testing.T) {
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		b.append(numbered("e", 2000)...)
-		_, stop := b.startFleet(20, 200*time.Millisecond, newBlocked(time.Minute).handle)
+		_, stop := b.startFleet(20, 200*time.Millisecond, newBlocked(time.Minute).handle, nil)
 		passTime(5 * time.Second)
 		expectEqual(b.t, "warnings", b.logs.at(slog.LevelWarn, "error"), nil)
 		passTime(time.Minute)
 		stop()
+	})
+}
+
+// A call waits in the queue for longer than a lease lasts. That is no reason to deliver events again, or to suspect them of crashes.
+func TestLeasesOutlastTheQueue(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		const events = 1000
+		b.append(numbered("e", events)...)
+		seen := newCalls()
+		options := &rheo.ConsumerOptions{LeaseDuration: 2 * time.Second}
+		_, stop := b.startFleet(20, 60*time.Millisecond, seen.of(newBlocked(5*time.Second).handle), options)
+		b.pass(2 * time.Minute)
+		stop()
+		b.expectLag(0)
+		expectEqual(b.t, "dead letters", b.deadLetters(), nil)
+		if calls := len(seen.list()); calls > events+20*10 { // the first leases of a process are short, because it has not yet seen the queue
+			b.t.Errorf("%d calls of the handler for %d events", calls, events)
+		}
 	})
 }
 
@@ -136,7 +160,7 @@ func TestHoardIsGivenBackUnderContention(t *testing.T) {
 			slowCalls.Add(1)
 			passTime(10 * time.Second)
 			return nil
-		})
+		}, nil)
 		<-slowBegins
 		passTime(2900 * time.Millisecond)
 		if slowCalls.Load() != 50 {
