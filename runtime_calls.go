@@ -90,7 +90,13 @@ func (c *callTime) slowestCall() time.Duration {
 
 // limitTime uses one limit for all operations of the run. If the commits of fetches are slow, so are those of settles.
 func (c *storeCalls) limitTime(ctx context.Context, most time.Duration) (limited context.Context, end func()) {
-	return c.run.outage.callTime.limitQueuedTime(ctx, c.run.pace.queueTime(), most)
+	const margin = 4
+	calls := &c.run.outage.callTime
+	if !c.run.pace.isShared() {
+		return calls.limitTime(ctx, most)
+	}
+	// The call may have to wait for those of other processes. That is no sign of a dead connection.
+	return calls.limitQueuedTime(ctx, max(margin*calls.slowestCall(), minCallTime), most)
 }
 
 // recordFailure returns how many failures there were in a row.

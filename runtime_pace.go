@@ -51,7 +51,7 @@ func (p *pace) noteFetch(wanted, leased int, report *store.FetchReport, took tim
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if report.IsShared {
-		p.sharedUntil = time.Now().Add(sharedTime)
+		p.sharedUntil = time.Now().Add(sharedTime + aheadFetches*took)
 	}
 	if found == 0 || report.IsNearEnd {
 		p.hasBacklog = false
@@ -105,17 +105,6 @@ func (p *pace) isShared() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return time.Now().Before(p.sharedUntil)
-}
-
-// queueTime returns how long a call may have to wait for those of other processes. That is no sign of a dead connection.
-func (p *pace) queueTime() time.Duration {
-	const margin = 4
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Now().After(p.sharedUntil) {
-		return 0
-	}
-	return max(margin*max(p.fetchTime.last, p.settleTime.last), minCallTime)
 }
 
 // restTime returns how long the settler may rest after a call. If other events wait for these to be settled, it rests only while there is enough

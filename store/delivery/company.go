@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/store/ledger"
@@ -53,6 +54,24 @@ func (f *fetch) lookAtOpenEvents(s *step, c *claim) {
 func (m *memory) noteLockWait(waited time.Duration) {
 	const longQueue = 100 * time.Millisecond
 	m.hasQueue.Store(waited > longQueue && m.isShared.Load())
+}
+
+// updateInQueue is updateLedgers for a change whose partitions need not be written together. While many processes wait, it locks one partition
+// at a time. If it kept partition 0 while it waits for 1, the queues of all partitions would become one.
+func (g *Group) updateInQueue(ctx context.Context, q Query, apply change) error {
+	for rest := q.Partitions; len(rest) > 0; {
+		part := q
+		part.Partitions = rest
+		if g.hasQueue.Load() {
+			part.Partitions = rest[:1]
+		}
+		part.Notes = slices.DeleteFunc(slices.Clone(q.Notes), func(r Range) bool { return !slices.Contains(part.Partitions, r.Partition) })
+		if err := g.updateLedgers(ctx, part, apply); err != nil {
+			return markAmbiguous(err, len(rest) < len(q.Partitions))
+		}
+		rest = rest[len(part.Partitions):]
+	}
+	return nil
 }
 
 // race counts the tries of a call whose swaps fail because other processes are faster, and spaces them out. The zero

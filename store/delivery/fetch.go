@@ -205,12 +205,17 @@ func (f *fetch) claimRows(ctx context.Context, q *Query, due *Snapshot, config *
 	var contended []int
 	for rows := due.Rows; len(rows) > 0 && !f.hasResult(); {
 		some := Snapshot{Now: due.Now, Reader: due.Reader}
-		for len(some.Rows) < len(rows) && some.Add(q, rows[len(some.Rows)]) {
+		isQueued := f.hasQueue.Load() && !f.mayLeaseNew(q.Partitions)
+		most := len(rows)
+		if isQueued {
+			most = 1 // see updateInQueue
+		}
+		for len(some.Rows) < most && some.Add(q, rows[len(some.Rows)]) {
 			continue
 		}
 		rows = rows[len(some.Rows):]
 		err := f.selectEvents(ctx, config, some.Rows)
-		if err == nil && (f.swapper == nil || f.hasQueue.Load() && !f.mayLeaseNew(q.Partitions)) {
+		if err == nil && (f.swapper == nil || isQueued) {
 			err = f.claimFromStore(ctx, partitionsOf(some.Rows), false)
 		} else if err == nil {
 			var left []int

@@ -121,7 +121,7 @@ func (e *Engine) finishNotes(ctx context.Context, stream, group string, q Query)
 		}
 		defer g.unlockPartitions(q.Partitions)
 		q.WithConfig = g.config.Load().settings.Ordered
-		return g.updateLedgers(ctx, q, func(_ context.Context, s *step) error {
+		return g.updateInQueue(ctx, q, func(_ context.Context, s *step) error {
 			s.write.FlushLater = true // after a crash, the notes are there again
 			return nil
 		})

@@ -53,12 +53,12 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	defer unlockPartitions()
 	q.WithConfig = q.WithConfig || g.config.Load().settings.Ordered // the ordering may have changed, and then the ledger must not be held
 	if q.TakesLeases || g.hasQueue.Load() && !g.leasesNew() {
-		return g.updateLedgers(ctx, q, c.apply)
+		return g.updateInQueue(ctx, q, c.apply)
 	}
 	written, err := g.swapLeases(ctx, c)
 	if err == nil {
 		q.Partitions = without(q.Partitions, written)
-		err = g.updateLedgers(ctx, q, c.apply)
+		err = g.updateInQueue(ctx, q, c.apply)
 	}
 	return markAmbiguous(err, len(written) > 0)
 }
