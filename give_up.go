@@ -14,6 +14,9 @@ import (
 // when the handler has returned, even if it returns nil. Until then it stays in flight, so the next event of its key or partition does not begin.
 // If its process has ended, the event becomes a dead letter with the first fetch after its lease.
 //
+// If the handler has called AckTx already, its commit fails on PostgreSQL. On MySQL, SQLite and MongoDB, GiveUpInFlight waits for that transaction,
+// and does not give up the event if it commits. SQLite has one writer, so there it waits for any transaction that writes.
+//
 // A store of your own may not be able to do this. Then the error is [ErrUnsupported].
 func (g *Group) GiveUpInFlight(ctx context.Context, events ...PendingEvent) (int, error) {
 	const action = "give up events of"

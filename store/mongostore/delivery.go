@@ -216,6 +216,14 @@ func (g *groupStorage) chooseDue(ctx context.Context, q *delivery.Query, empty d
 // Swap implements [delivery.Swapper], with one command unless waiting rows change.
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	ctx = withoutSession(ctx)
+	givenUp := g.listGivenUp(w)
+	if len(givenUp) > 0 {
+		return g.withNotesLocked(ctx, givenUp, func() error { return g.writeChanges(ctx, w) })
+	}
+	return g.writeChanges(ctx, w)
+}
+
+func (g *groupStorage) writeChanges(ctx context.Context, w *delivery.Write) error {
 	now, err := g.now(ctx)
 	if err != nil {
 		return err

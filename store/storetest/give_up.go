@@ -42,7 +42,10 @@ func giveUpCases() []testCase {
 func giveUpTxCases() []testCase {
 	return addNeed(transactions, addNeed(stopper, []testCase{
 		{name: "a transaction cannot acknowledge an event that was given up", run: ackTxOfGivenUp},
-		{name: "an event that is given up before its commit has an effect or a dead letter", run: giveUpBeforeCommit},
+		{name: "an event is given up or its transaction commits, never both", run: func(s *subject) { giveUpAfterAckTx(s, false) }},
+		{name: "an expired event is given up or its transaction commits, never both", run: func(s *subject) { giveUpAfterAckTx(s, true) }},
+		{name: "an event is given up if its transaction rolls back", run: giveUpBeforeRollback},
+		{name: "a transaction that has begun cannot acknowledge an event that is given up", run: giveUpBeforeAckTx},
 	}))
 }
 
@@ -245,19 +248,81 @@ func ackTxOfGivenUp(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// A store may refuse the commit or accept it. Stores that lock the ledger let the person wait for the transaction.
-func giveUpBeforeCommit(s *subject) {
+// beginGiveUp gives up an event beside an open transaction. If the store waits for the transaction, the case goes on after a moment. Each order
+// of the two is right, so the speed of the machine decides only which one is tested.
+func (s *subject) beginGiveUp(d *rheo.Delivery) (await func() (isGivenUp bool)) {
+	const patience = 100 * time.Millisecond
+	var count int
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		count, err = s.stream.Group("g").GiveUpInFlight(s.Context(), rheo.PendingEvent{Event: d.Event})
+	}()
+	s.Cleanup(func() { <-done })
+	select {
+	case <-done:
+	case <-time.After(patience):
+	}
+	return func() bool {
+		s.Helper()
+		<-done
+		s.noError(err)
+		return count > 0
+	}
+}
+
+// checkOneOutcome ends the lease as a consumer does, and checks that the event is either finished or given up.
+func (s *subject) checkOneOutcome(d *rheo.Delivery, hasCommitted, isGivenUp bool) {
+	s.Helper()
+	equal(s, "the event counts as given up", isGivenUp, !hasCommitted)
+	s.settle("g", store.Settlement{Lease: d.Lease, Outcome: store.Release, InTx: true})
+	equal(s, "the event is a dead letter", len(s.deadLetters("g")) == 1, isGivenUp)
+}
+
+// A store may refuse the commit, or let the person wait for it.
+func giveUpAfterAckTx(s *subject, isExpired bool) {
 	s.createStream(1, "g")
 	s.fillPartition(0, 1)
-	d := s.fetchNext("g", 1)
+	d := s.fetchNext("g", 1)[0]
 	tx := s.beginTx()
-	s.noError(s.settleTx(tx, store.Acknowledge, d...)[0])
-	if s.takesOverDuringTx() {
-		s.giveUpInFlight(d...)
+	s.noError(s.settleTx(tx, store.Acknowledge, d)[0])
+	if isExpired {
+		s.expireLeases()
 	}
+	await := s.beginGiveUp(d)
 	hasCommitted := tx.Commit() == nil
-	s.giveUpInFlight(d...)
-	s.settle("g", store.Settlement{Lease: d[0].Lease, Outcome: store.Reject, InTx: true})
-	equal(s, "the event is a dead letter", len(s.deadLetters("g")) == 1, !hasCommitted)
+	isGivenUp := await()
+	equal(s, "events given up the second time", s.giveUpInFlight(d), 0)
+	s.checkOneOutcome(d, hasCommitted, isGivenUp)
 	equal(s, "lag", s.groupLag("g"), 0)
+}
+
+func giveUpBeforeRollback(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	d := s.fetchNext("g", 1)[0]
+	tx := s.beginTx()
+	s.noError(s.settleTx(tx, store.Acknowledge, d)[0])
+	await := s.beginGiveUp(d)
+	s.noError(tx.Rollback())
+	s.checkOneOutcome(d, false, await())
+}
+
+// The transaction has read and written before, as that of a long handler has. So its snapshot still shows the lease.
+func giveUpBeforeAckTx(s *subject) {
+	s.createStream(1, "g")
+	s.fillPartition(0, 1)
+	d := s.fetchNext("g", 1)[0]
+	tx := s.beginTx()
+	s.appendTx(tx, "effect")
+	await := s.beginGiveUp(d)
+	hasCommitted := false
+	if err := s.settleTx(tx, store.Acknowledge, d)[0]; err == nil {
+		hasCommitted = tx.Commit() == nil
+	} else {
+		s.checkError("the acknowledgement", err, rheo.ErrStaleLease)
+		s.noError(tx.Rollback())
+	}
+	s.checkOneOutcome(d, hasCommitted, await())
 }

@@ -16,7 +16,9 @@ failed, for example because consumers hold them back.
 
 With --in-flight, it also concerns events that consumers work on. The context
 of each handler ends within five seconds, and its transaction cannot commit.
-The event becomes a dead letter when the handler has returned.
+The event becomes a dead letter when the handler has returned. The command may
+wait for a transaction that has acknowledged its event, and on SQLite for any
+that writes. If that one commits, its event is finished and not given up.
 
 Use "rheo redrive" if you change your mind.`
 
