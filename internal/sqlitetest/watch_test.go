@@ -1,6 +1,9 @@
 package sqlitetest_test
 
 import (
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,5 +48,27 @@ func TestHintsOfOtherProcesses(t *testing.T) {
 			}
 			expectHint("a retry")
 		})
+	}
+}
+
+// The watcher asks for the version of the database before each look, so the statements between two such questions belong to one look.
+func TestOneStatementWatchesAllStreams(t *testing.T) {
+	t.Parallel()
+	db, faults := openFaulty(t, newPath(t))
+	r := createReader(t, db, rheo.GroupConfig{})
+	var inLook atomic.Int64
+	faults.observe(func(query string, ran bool) error {
+		if strings.Contains(query, "data_version") {
+			inLook.Store(0)
+		} else if !ran && strings.Contains(query, "s.signals") && inLook.Add(1) == 2 {
+			t.Error("a look has several statements")
+		}
+		return nil
+	})
+	defer faults.stop()
+	for i := range 10 {
+		hints, stop := r.store.Notify(fmt.Sprint("tenant-", i))
+		t.Cleanup(stop)
+		<-hints // of the first look
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -151,19 +152,18 @@ func (w *watcher) takeAdded() bool {
 // readChanges sends hints for the streams that other processes have changed.
 func (w *watcher) readChanges(ctx context.Context, s *session) error {
 	w.mu.Lock()
-	ownChanges := make(map[string]int64, len(w.streams))
+	names := make([]string, 0, len(w.streams))
+	ownChanges := make([]int64, 0, len(w.streams))
 	for name, stream := range w.streams {
-		ownChanges[name] = stream.ownChanges
+		names = append(names, name)
+		ownChanges = append(ownChanges, stream.ownChanges)
 	}
 	w.mu.Unlock()
-	for name, own := range ownChanges {
-		var changes int64
-		if _, err := s.queryRow(ctx, "count-changes", []any{&changes}, name); err != nil {
-			return err
-		}
-		w.noteOthers(name, changes-own)
-	}
-	return nil
+	var i, changes int64
+	return s.queryRows(ctx, "count-changes", []any{&i, &changes}, func() error {
+		w.noteOthers(names[i], changes-ownChanges[i])
+		return nil
+	}, string(rheo.JSON(names)))
 }
 
 // noteOthers sends a hint if the part of the change counter that belongs to other processes has changed.

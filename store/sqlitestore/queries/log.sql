@@ -62,7 +62,8 @@ SELECT timestamp FROM {events} WHERE place = ?;
 UPDATE {streams} SET signals = signals + ? WHERE id = ?;
 
 -- name: count-changes
-SELECT coalesce(s.signals + sum(p.high), 0) FROM {streams} s JOIN {partitions} p ON p.stream_id = s.id WHERE s.name = ?;
+SELECT n.key, (SELECT coalesce(s.signals + sum(p.high), 0) FROM {streams} s JOIN {partitions} p ON p.stream_id = s.id WHERE s.name = n.value)
+  FROM json_each(?) n;
 
 -- name: data-version
 PRAGMA data_version;
