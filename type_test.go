@@ -254,6 +254,21 @@ func TestCheckListsAtMostAHundredProblems(t *testing.T) {
 	}
 }
 
+// It must not run in parallel, because it measures the heap of the process.
+func TestCheckNeedsConstantMemory(t *testing.T) {
+	var heaps []int64
+	log := generatedLog{events: 30_000, beforePage: func() {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		heaps = append(heaps, int64(stats.HeapAlloc))
+	}}
+	checkType(t, sold, rheo.New(log, nil).Stream("sales"))
+	if growth := heaps[len(heaps)-1] - heaps[len(heaps)/2]; growth > 256<<10 {
+		t.Errorf("the heap has grown by %d bytes during the second half", growth)
+	}
+}
+
 // BenchmarkCheck checks b.N events, and reports the largest heap. Run it with -benchtime 1000000x.
 func BenchmarkCheck(b *testing.B) {
 	var stats runtime.MemStats

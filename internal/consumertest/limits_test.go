@@ -3,6 +3,7 @@ package consumertest
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -370,10 +371,12 @@ func TestRateChangesWithinSeconds(t *testing.T) {
 	}
 }
 
+var ratedKeys = flag.Int("rated-keys", 5000, "the number of keys in TestKeysWithRateLeaveNothingBehind")
+
 func TestKeysWithRateLeaveNothingBehind(t *testing.T) {
 	t.Parallel()
 	withConfig(t, 2, rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1, Per: time.Minute}}, func(b *testbed) {
-		const keys = 5000
+		keys := *ratedKeys
 		countRecords := func() int {
 			records, _, err := b.inner.ReadLimits(b.t.Context(), store.ReadLimitsRequest{LimitGroup: store.LimitGroup{Stream: "stream", Group: "group"}, Latest: 2 * keys})
 			b.must(err)

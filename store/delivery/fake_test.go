@@ -43,7 +43,7 @@ type database struct {
 	// A fault sets these, for the next call to which they apply.
 	failsBefore, failsAfter, failsRows, isStale bool
 	maxRows                                     int // of each read; 0 means any number
-	keysRead, rowsRead                          int
+	keysRead, rowsRead, rowsAdded               int
 }
 
 var (
@@ -169,6 +169,9 @@ func (d *database) commit(w *delivery.Write) error {
 			r.Version, r.Cursor = c.NewVersion, c.Ledger.Cursor()
 			r.Encoded, _ = c.Ledger.MarshalBinary()
 			d.waiting[c.Partition] = d.waiting[c.Partition].with(c.Waiting)
+			if c.Waiting != nil {
+				d.rowsAdded += len(c.Waiting.Add)
+			}
 			d.dead += len(c.Rejected)
 		}
 	}

@@ -383,6 +383,38 @@ func TestLanesTakeTurns(t *testing.T) {
 	}
 }
 
+// The keys alternate, so each event has a row of its own. After each event, its key is closed for a second, as under a rate.
+func TestEventsOfLimitedKeysAreWrittenThreeTimes(t *testing.T) {
+	t.Parallel()
+	const each = 200
+	for _, config := range orderings[:3] {
+		h := newHistory(t, "both", config, 1)
+		h.db.appendEvents(0, strings.Repeat("ab", each))
+		fetch := func(p process, closed map[string]int64, want int) {
+			deliveries, _, err := p.Fetch(t.Context(), store.FetchRequest{
+				Max: 10, LeaseDuration: longLease, StoredFilter: true, Turns: &store.Turns{New: 2 * each, PerKey: 1, Closed: closed},
+			})
+			h.must(err)
+			if len(deliveries) != want {
+				t.Fatalf("%+v: a fetch has returned %d events, want %d", config, len(deliveries), want)
+			}
+			h.must(p.settle(t.Context(), store.Acknowledge, deliveries))
+		}
+		for range each {
+			fetch(h.processes[0], nil, 2)
+			until := h.db.now.Add(time.Second).UnixMicro()
+			for try := range 4 {
+				h.db.now = h.db.now.Add(time.Millisecond)
+				fetch(h.processes[try%2], map[string]int64{"a": until, "b": until}, 0)
+			}
+			h.db.now = h.db.now.Add(time.Second)
+		}
+		if h.db.rowsAdded == 0 || h.db.rowsAdded > 3*2*each {
+			t.Errorf("%+v: %d rows were written for %d events", config, h.db.rowsAdded, 2*each)
+		}
+	}
+}
+
 func TestTakingFromLanesReadsFewRows(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t, "both", orderings[0], 1)
