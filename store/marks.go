@@ -15,8 +15,8 @@ import (
 type TimeMarks interface {
 	// ReadMarks returns the saved marks of the blocks, in any order. It leaves out blocks that have none, or returns estimates for them.
 	ReadMarks(ctx context.Context, blocks []Block) ([]TimeMark, error)
-	// MeasureMarks reads the events of the blocks, and returns their marks, in any order. Erased events do not count. It leaves out blocks
-	// that end after the last event of their partition.
+	// MeasureMarks reads the events of the blocks, and returns their marks, in any order. It leaves out blocks that end after the last
+	// event of their partition. Erased events may count only if [Block.CountsErased] says so.
 	MeasureMarks(ctx context.Context, blocks []Block) ([]TimeMark, error)
 	// SaveMarks saves the marks, except those of blocks that end after the last event of their partition. It may do so without waiting for the
 	// disk. In the partitions of these marks, it also removes the marks of blocks that Trim has removed.
@@ -27,6 +27,13 @@ type TimeMarks interface {
 type Block struct {
 	Partition   int
 	First, Last int64
+}
+
+// CountsErased reports whether the mark of the block should have the timestamps of erased events, too. An export finds those by the saved marks.
+// Smaller blocks are measured to find a single event, which must not be an erased one.
+func (b Block) CountsErased() bool {
+	const smallestSaved = 256
+	return b.Last-b.First+1 >= smallestSaved
 }
 
 // TimeMark says that each event of a block has a timestamp from Oldest to Newest, in microseconds since 1970. If the block has no events,

@@ -26,6 +26,9 @@ type Capabilities struct {
 	StopsHandlers bool `json:"-"`
 	// KeepsProgress is true if the store knows [Settlement].Continues. Otherwise rheo.Continue rejects the event.
 	KeepsProgress bool `json:"-"`
+	// MarksErased is true if the [TimeMarks] of the store follow [Block.CountsErased]. Otherwise an export by time looks for erased events in
+	// the whole log.
+	MarksErased bool `json:"-"`
 }
 
 // Guarantees are the promises that differ between stores.

@@ -276,3 +276,27 @@ func indexMarks(all []store.TimeMark) map[store.Block]store.TimeMark {
 	}
 	return byBlock
 }
+
+// FindBlocks returns the parts of the wanted blocks that can have one of the times, by partition and sequence. It rules out only whole blocks
+// with a mark, so it misses no erased event if the marks have them.
+func FindBlocks(ctx context.Context, log Log, wanted []store.Block, times Times) (found []store.Block, err error) {
+	f := NewFinder(log, wanted, times)
+	isReady := func(c *Candidate) bool { return f.IsNarrow(c) || f.IsWanted(c) }
+	err = f.UseMarks(ctx)
+	for err == nil && slices.ContainsFunc(f.Candidates, func(c *Candidate) bool { return !isReady(c) }) {
+		err = f.Refine(ctx, isReady)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.SortBySequence(false)
+	for _, c := range f.Candidates {
+		last := len(found) - 1
+		if last >= 0 && found[last].Partition == c.Partition && found[last].Last+1 == c.First {
+			found[last].Last = c.Last
+		} else {
+			found = append(found, c.Block)
+		}
+	}
+	return found, nil
+}

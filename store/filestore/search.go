@@ -140,7 +140,7 @@ func (p *partition) measureMark(db *database, wanted store.Block) (store.TimeMar
 			if len(head) < timeSize {
 				return false, errMalformed
 			}
-			if sequence >= from && payloadLength > 0 {
+			if sequence >= from && (payloadLength > 0 || wanted.CountsErased()) {
 				mark.Include(int64(binary.LittleEndian.Uint64(head)))
 			}
 		}

@@ -61,6 +61,7 @@ func (m *memStore) Capabilities() store.Capabilities {
 		WakesHeld:      true,
 		StopsHandlers:  true,
 		KeepsProgress:  true,
+		MarksErased:    true,
 	}
 }
 

@@ -182,6 +182,7 @@ func (m *mongoStore) Capabilities() store.Capabilities {
 		WakesHeld:      true,
 		StopsHandlers:  true,
 		KeepsProgress:  true,
+		MarksErased:    true,
 	}
 }
 

@@ -96,16 +96,19 @@ func (l searchLog) ReadMarks(ctx context.Context, blocks []store.Block) (marks [
 
 // commitTimes is a commit as timesOfCommits leaves it.
 type commitTimes struct {
-	Partition int      `bson:"partition"`
-	First     int64    `bson:"first"`
-	Last      int64    `bson:"last"`
-	Times     []*int64 `bson:"times"` // nil for an event without content
+	Partition int     `bson:"partition"`
+	First     int64   `bson:"first"`
+	Last      int64   `bson:"last"`
+	Trimmed   int64   `bson:"trimmed"`
+	Times     []int64 `bson:"times"`
+	IsErased  []bool  `bson:"erased"`
 }
 
-var timesOfCommits = bson.M{"partition": 1, "first": 1, "last": 1, "times": bson.M{"$map": bson.M{
-	"input": "$events",
-	"in":    bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$$this.payload", ""}}, nil, "$$this.at"}},
-}}}
+var timesOfCommits = bson.M{
+	"partition": 1, "first": 1, "last": 1, "trimmed": 1,
+	"times":  bson.M{"$map": bson.M{"input": "$events", "in": "$$this.at"}},
+	"erased": bson.M{"$map": bson.M{"input": "$events", "in": bson.M{"$eq": bson.A{"$$this.payload", ""}}}},
+}
 
 // MeasureMarks lets the server send only the timestamps.
 func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) ([]store.TimeMark, error) {
@@ -132,8 +135,9 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) ([]st
 	for _, c := range found {
 		seen[c.Partition] = max(seen[c.Partition], c.Last)
 		for i, timestamp := range c.Times {
-			if timestamp != nil {
-				measurement.Add(c.Partition, c.First+int64(i), *timestamp)
+			sequence := c.First + int64(i)
+			if sequence > c.Trimmed {
+				measurement.Add(c.Partition, sequence, timestamp, c.IsErased[i])
 			}
 		}
 	}

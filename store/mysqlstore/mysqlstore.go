@@ -148,5 +148,6 @@ func (m *mysqlStore) Capabilities() store.Capabilities {
 		WakesHeld:      true,
 		StopsHandlers:  true,
 		KeepsProgress:  true,
+		MarksErased:    true,
 	}
 }

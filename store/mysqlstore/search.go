@@ -70,9 +70,10 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) ([]st
 	measurement := storekit.NewMeasurement(blocks, func(partition int) int64 { return ends[partition].Last })
 	var partition int
 	var sequence, timestamp int64
+	var isErased bool
 	_, err = queryInRanges(ctx, l.db.pool, func(rows *sql.Rows, _ *struct{}) error {
-		err := rows.Scan(&partition, &sequence, &timestamp)
-		measurement.Add(partition, sequence, timestamp)
+		err := rows.Scan(&partition, &sequence, &timestamp, &isErased)
+		measurement.Add(partition, sequence, timestamp, isErased)
 		return err
 	}, "read-times", l.stream.id, measurement.Ranges())
 	if err != nil {

@@ -179,5 +179,6 @@ func (p *pgStore) Capabilities() store.Capabilities {
 		WakesHeld:      true,
 		StopsHandlers:  true,
 		KeepsProgress:  true,
+		MarksErased:    true,
 	}
 }

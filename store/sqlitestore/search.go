@@ -78,7 +78,7 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) (mark
 		}
 		var oldest, newest sql.NullInt64
 		first, last := l.placesOf(b)
-		if _, err := l.db.session.queryRow(ctx, "measure-time-mark", []any{&oldest, &newest}, first, last); err != nil {
+		if _, err := l.db.session.queryRow(ctx, "measure-time-mark", []any{&oldest, &newest}, first, last, b.CountsErased()); err != nil {
 			return nil, err
 		}
 		mark := store.EmptyMark(b)

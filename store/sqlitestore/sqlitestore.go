@@ -195,6 +195,7 @@ func (s *sqliteStore) Capabilities() store.Capabilities {
 		WakesHeld:      true,
 		StopsHandlers:  true,
 		KeepsProgress:  true,
+		MarksErased:    true,
 	}
 }
 

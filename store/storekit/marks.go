@@ -26,7 +26,7 @@ func MeasureMarks(ctx context.Context, source Source, blocks []store.Block) (mar
 			if err != nil {
 				return nil, err
 			}
-			if e.Payload != nil {
+			if e.Payload != nil || b.CountsErased() {
 				mark.Include(e.Timestamp.UnixMicro())
 			}
 		}
@@ -77,9 +77,9 @@ func (m *Measurement) Ranges() map[int][]store.Range {
 }
 
 // Add takes the timestamp of an event. It ignores events outside the blocks.
-func (m *Measurement) Add(partition int, sequence, timestamp int64) {
+func (m *Measurement) Add(partition int, sequence, timestamp int64, isErased bool) {
 	i, _ := slices.BinarySearchFunc(m.marks, store.Block{Partition: partition, Last: sequence}, compareEnd)
-	if i < len(m.marks) && m.marks[i].Partition == partition && m.marks[i].First <= sequence {
+	if i < len(m.marks) && m.marks[i].Partition == partition && m.marks[i].First <= sequence && (!isErased || m.marks[i].CountsErased()) {
 		m.marks[i].Include(timestamp)
 	}
 }

@@ -22,6 +22,7 @@ func pagingCases() []testCase {
 		{name: "the last event of a page can be kept as JSON", run: pageAfterJSON},
 		{name: "Read reaches the end of a long partition page by page", run: readPageByPage},
 		{name: "queries by time find each event of a long log, also if timestamps are out of order", run: searchLongLog},
+		{name: "time marks have erased events only where they should", run: marksOfErased},
 		{name: "a stream does not get the time marks of a deleted one", run: searchStreamCreatedAgain},
 		{name: "pages of large events lose none", run: pagesOfLargeEvents},
 		{name: "Tail continues at a saved position", run: tailContinues},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -101,6 +102,28 @@ func (s *subject) checkPositionAt(group string, all []rheo.Event, t time.Time) {
 	for _, p := range s.groupInfo(group).Partitions {
 		equal(s, fmt.Sprintf("start of partition %d at %v", p.Partition, t), p.Frontier, want[p.Partition])
 	}
+}
+
+func marksOfErased(s *subject) {
+	s.createStream(1)
+	late := searchStart.Add(time.Hour)
+	events := slices.Repeat([]rheo.Event{{Timestamp: searchStart}}, 300)
+	events[6].Timestamp = late
+	stored := s.appendTo(0, events...)
+	_, err := s.store.Erase(s.Context(), store.EraseRequest{Stream: s.stream.Name(), Ranges: map[int][]store.Range{0: {{From: 7, To: 7}}}})
+	s.noError(err)
+	s.checkPositionAt("g", slices.Delete(stored, 6, 7), late)
+
+	searcher, ok := wrapped.As[rheo.Searcher](s.store)
+	if !ok || !s.store.Capabilities().MarksErased {
+		return
+	}
+	log, err := searcher.OpenLog(s.Context(), s.stream.Name())
+	s.noError(err)
+	block := store.Block{First: 1, Last: 256}
+	marks, err := log.MeasureMarks(s.Context(), []store.Block{block})
+	s.noError(err)
+	equalList(s, "marks", marks, []store.TimeMark{{Block: block, Oldest: searchStart.UnixMicro(), Newest: late.UnixMicro()}})
 }
 
 func searchStreamCreatedAgain(s *subject) {

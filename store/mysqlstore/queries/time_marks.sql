@@ -2,7 +2,7 @@
 SELECT part, first_seq, last_seq, oldest, newest FROM {time_marks} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
 -- name: read-times
-SELECT part, seq, ts FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2) AND payload IS NOT NULL;
+SELECT part, seq, ts, payload IS NULL FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
 -- name: save-time-marks
 INSERT INTO {time_marks} (stream_id, part, last_seq, first_seq, oldest, newest) VALUES $1

@@ -1,4 +1,4 @@
--- ORDER BY and LIMIT keep PostgreSQL on the primary key; see keys.sql.
+-- ORDER BY and LIMIT keep PostgreSQL on the primary key; see keys.sql. For the 256, see store.Block.CountsErased.
 SELECT b.partition, b.first, b.last,
        coalesce((extract(epoch FROM t.oldest) * 1000000)::bigint, 9223372036854775807),
        coalesce((extract(epoch FROM t.newest) * 1000000)::bigint, -9223372036854775807 - 1)
@@ -7,7 +7,8 @@ CROSS JOIN LATERAL (
     SELECT min(e.ts) AS oldest, max(e.ts) AS newest
     FROM (
         SELECT e.ts FROM {events} e
-        WHERE e.stream_id = $1::bigint AND e.partition = b.partition AND e.sequence BETWEEN b.first AND b.last AND e.payload IS NOT NULL
+        WHERE e.stream_id = $1::bigint AND e.partition = b.partition AND e.sequence BETWEEN b.first AND b.last
+          AND (e.payload IS NOT NULL OR b.last - b.first + 1 >= 256)
         ORDER BY e.sequence LIMIT b.last - b.first + 1
     ) e
 ) t

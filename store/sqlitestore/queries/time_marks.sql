@@ -2,7 +2,7 @@
 SELECT oldest, newest FROM {time_marks} WHERE last = ? AND first = ?;
 
 -- name: measure-time-mark
-SELECT min(timestamp), max(timestamp) FROM {events} WHERE place BETWEEN ? AND ? AND payload <> '';
+SELECT min(timestamp), max(timestamp) FROM {events} WHERE place BETWEEN ? AND ? AND (? OR payload <> '');
 
 -- name: save-time-mark
 INSERT OR REPLACE INTO {time_marks} (last, first, oldest, newest) VALUES (?, ?, ?, ?);
