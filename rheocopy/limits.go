@@ -8,6 +8,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/rates"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -18,8 +19,8 @@ func (g *groupCopier) copyLimits(ctx context.Context) error {
 	if !g.group.HasLimits {
 		return nil
 	}
-	from, isSourceKeeper := g.from.store.(store.LimitKeeper)
-	to, isTargetKeeper := g.to.store.(store.LimitKeeper)
+	from, isSourceKeeper := wrapped.As[store.LimitKeeper](g.from.store)
+	to, isTargetKeeper := wrapped.As[store.LimitKeeper](g.to.store)
 	if !isSourceKeeper || !isTargetKeeper {
 		return fmt.Errorf("%w: the group has a rate or keys that wait, so both stores must be a store.LimitKeeper", rheo.ErrUnsupported)
 	}

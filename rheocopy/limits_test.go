@@ -9,6 +9,11 @@ import (
 	"github.com/rheo-go/rheo/rheocopy"
 )
 
+// wrapper has the optional abilities of a store only through Unwrap.
+type wrapper struct{ rheo.Store }
+
+func (w wrapper) Unwrap() rheo.Store { return w.Store }
+
 func TestCopyKeepsRatesAndPausedKeys(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -19,7 +24,7 @@ func TestCopyKeepsRatesAndPausedKeys(t *testing.T) {
 	from.appendKeys(ctx, "ann", "bob")
 	check(source.PauseKey(ctx, "ann", "unpaid", time.Time{}))
 	check(source.PauseKey(ctx, "bob", "moves", time.Now().Add(time.Hour)))
-	must(rheocopy.Copy(ctx, from, to, "s", nil))
+	must(rheocopy.Copy(ctx, wrapper{from}, wrapper{to}, "s", nil))
 
 	target := to.stream.Group("g")
 	if got := must(target.Info(ctx)).Config.RatePerKey; got != rate {
