@@ -62,7 +62,8 @@ var ErrSourceChanged = fmt.Errorf("%w: the source has changed during the copy; s
 // The events of a key keep their order, and get new sequences. Dead letters keep their reason, and events that wait keep their time, but both
 // count at most one attempt. Groups of the target that have the name of a source group are replaced.
 //
-// Its errors are those of the stores, and:
+// After any error, the target keeps what was copied up to there. The errors are those of the stores, and:
+//   - [rheo.ErrAmbiguous]: the copy was interrupted. Call it again.
 //   - [ErrSourceChanged]: the copy is not complete.
 //   - [rheo.ErrConflict]: the target is in use or has other events, or two events with the same ID would be in the same partition.
 //   - [rheo.ErrUnsupported]: the source has scheduled events, and the target cannot keep them.
@@ -72,7 +73,17 @@ func Copy(ctx context.Context, from, to rheo.Store, stream string, options *Opti
 	if err == nil {
 		err = c.copyAll(ctx)
 	}
-	return c.result, c.wrapError("copy", err)
+	return c.result, c.wrapError("copy", markAmbiguous(err, c.mayHaveWritten))
+}
+
+// markAmbiguous wraps the error of a call that was interrupted after it had begun to write. By itself, that error says that nothing was changed.
+func markAmbiguous(err error, mayHaveWritten bool) error {
+	interruptions := []error{context.Canceled, context.DeadlineExceeded, rheo.ErrUnavailable, rheo.ErrClosed}
+	isInterrupted := slices.ContainsFunc(interruptions, func(kind error) bool { return errors.Is(err, kind) })
+	if !mayHaveWritten || !isInterrupted || errors.Is(err, rheo.ErrAmbiguous) {
+		return err
+	}
+	return fmt.Errorf("%w: a part may have been stored: %w", rheo.ErrAmbiguous, err)
 }
 
 // Follow copies events as they are appended, until ctx ends. Then it returns nil. Once it has begun, it waits for a store that cannot be
@@ -115,6 +126,7 @@ type copier struct {
 	// source and target are the streams when they were last read.
 	source, target rheo.StreamInfo
 	isRepeated     bool // another run may have copied a part of the present round
+	mayHaveWritten bool
 	heldAt         time.Time
 	erasedAt       time.Time
 }

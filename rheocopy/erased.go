@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/phash2"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -26,6 +28,8 @@ type eraser struct {
 	fromCount, toCount int
 	// from is the other stream, or nil if there is only an export of it.
 	from *side
+	// mayHaveStandIns is true after a failure between the append and the erasure.
+	mayHaveStandIns bool
 }
 
 func (c *copier) copyErased(ctx context.Context, erased digest) error {
@@ -38,10 +42,13 @@ func (c *copier) copyErased(ctx context.Context, erased digest) error {
 		return err
 	}
 	e := eraser{to: c.to, from: c.from, fromCount: c.source.Config.Partitions, toCount: c.target.Config.Partitions}
-	err := c.from.readErased(ctx, &c.source, func(page []rheo.Event) error {
+	err := c.from.readErased(ctx, listPartitions(&c.source), func(page []rheo.Event) error {
 		c.result.Erased += int64(len(page))
 		return e.addErased(ctx, page)
 	})
+	if err == nil {
+		err = c.to.resumeLeftPaused(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -56,7 +63,7 @@ func (c *copier) copyErased(ctx context.Context, erased digest) error {
 
 // addErased erases the events that the stream has from an earlier time. Where it lacks an ID, it appends a stand-in and erases that. An
 // erased event has no key, so with another number of partitions its ID goes to each.
-func (r *eraser) addErased(ctx context.Context, erased []rheo.Event) (err error) {
+func (r *eraser) addErased(ctx context.Context, erased []rheo.Event) error {
 	known, err := r.to.findIDs(ctx, erased)
 	if err != nil {
 		return err
@@ -65,12 +72,18 @@ func (r *eraser) addErased(ctx context.Context, erased []rheo.Event) (err error)
 	if err != nil {
 		return err
 	}
-	resume, err := r.to.pauseGroups(ctx)
-	defer func() { err = errors.Join(err, resume()) }()
+	paused, err := r.to.pauseGroups(ctx)
 	for p := 0; p < r.toCount && err == nil; p++ {
 		err = r.fillPartition(ctx, p, erased, known, same)
 	}
-	return err
+	confirmer, ok := wrapped.As[store.Confirmer](r.to.store)
+	if ok && err == nil { // an earlier run may have removed the content of an event, and not yet its error texts
+		err = confirmer.Confirm(ctx, r.to.name)
+	}
+	if r.mayHaveStandIns && len(paused) > 0 {
+		return fmt.Errorf("%w; repeat this within %v: the groups stay paused for so long, and then may get empty events", err, longestPause)
+	}
+	return errors.Join(err, r.to.resumeGroups(ctx, paused))
 }
 
 // selectSame returns those of the known events that are erased in the other stream. An event of another key can have the same ID.
@@ -117,8 +130,14 @@ func (r *eraser) fillPartition(ctx context.Context, partition int, erased, known
 			standIns = append(standIns, rheo.Event{ID: e.ID, Type: e.Type, Timestamp: e.Timestamp, Metadata: metadata})
 		}
 	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // a Ctrl-C must leave no stand-in
+	defer cancel()
 	stored, err := r.to.stream.AppendTo(ctx, partition, standIns...)
 	if err != nil {
+		r.mayHaveStandIns = errors.Is(err, rheo.ErrAmbiguous)
 		return err
 	}
 	places := make(placeSet)
@@ -130,26 +149,43 @@ func (r *eraser) fillPartition(ctx context.Context, partition int, erased, known
 	if len(places) == 0 {
 		return nil
 	}
-	_, err = r.to.store.Erase(context.WithoutCancel(ctx), store.EraseRequest{Stream: r.to.name, Ranges: places.sortRanges()})
+	_, err = r.to.store.Erase(ctx, store.EraseRequest{Stream: r.to.name, Ranges: places.sortRanges()})
+	r.mayHaveStandIns = err != nil
 	return err
 }
 
-// pauseGroups keeps consumers from getting a stand-in before it is erased. If the process is killed, the pause ends by itself.
-func (s *side) pauseGroups(ctx context.Context) (resume func() error, err error) {
-	const reason, longest = "the IDs of erased events are being added", 10 * time.Minute
-	var paused []string
-	resume = func() (err error) {
-		for _, name := range paused {
-			err = errors.Join(err, s.store.PauseGroup(context.WithoutCancel(ctx), s.name, name, "", time.Time{}))
-		}
-		return err
-	}
+const longestPause = 10 * time.Minute
+
+// pauseGroups keeps consumers from getting a stand-in before it is erased. If the process is killed, the pause ends by itself. It returns
+// the groups to resume after this page, also with an error. Those that an earlier run has left paused go to s.leftPaused.
+func (s *side) pauseGroups(ctx context.Context) (paused []string, err error) {
+	const reason = "the IDs of erased events are being added"
 	groups, err := s.store.Groups(ctx, s.name)
 	for i := 0; i < len(groups) && err == nil; i++ {
-		if groups[i].Paused == "" || groups[i].Paused == reason {
-			paused = append(paused, groups[i].Name)
-			err = s.store.PauseGroup(ctx, s.name, groups[i].Name, reason, time.Now().Add(longest).Truncate(time.Second))
+		name := groups[i].Name
+		switch {
+		case groups[i].Paused == "":
+			paused = append(paused, name)
+		case groups[i].Paused != reason:
+			continue
+		case !slices.Contains(s.leftPaused, name):
+			s.leftPaused = append(s.leftPaused, name)
 		}
+		err = s.store.PauseGroup(ctx, s.name, name, reason, time.Now().Add(longestPause).Truncate(time.Second))
 	}
-	return resume, err
+	return paused, err
+}
+
+func (s *side) resumeGroups(ctx context.Context, names []string) (err error) {
+	for _, name := range names {
+		err = errors.Join(err, s.store.PauseGroup(context.WithoutCancel(ctx), s.name, name, "", time.Time{}))
+	}
+	return err
+}
+
+// resumeLeftPaused comes after the last page, because the stand-ins of an earlier run may belong to any page.
+func (s *side) resumeLeftPaused(ctx context.Context) error {
+	names := s.leftPaused
+	s.leftPaused = nil
+	return s.resumeGroups(ctx, names)
 }

@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/marks"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // An export has one JSON object on each line, so that tools such as jq can read it. The events come first, then the
@@ -116,7 +120,11 @@ func (x *exporter) exportErased(ctx context.Context, info *rheo.StreamInfo) erro
 	if err != nil {
 		return err
 	}
-	return x.from.readErased(ctx, info, func(page []rheo.Event) error {
+	blocks, err := x.findBlocks(ctx, info)
+	if err != nil {
+		return err
+	}
+	return x.from.readErased(ctx, blocks, func(page []rheo.Event) error {
 		for _, e := range page {
 			e.Payload = []byte("null")
 			if !isSelected(&e) {
@@ -129,4 +137,37 @@ func (x *exporter) exportErased(ctx context.Context, info *rheo.StreamInfo) erro
 		}
 		return nil
 	})
+}
+
+// findBlocks returns the parts of the log in which the filter can select an erased event.
+func (x *exporter) findBlocks(ctx context.Context, info *rheo.StreamInfo) ([]store.Block, error) {
+	if len(x.filter.Keys) > 0 && !slices.Contains(x.filter.Keys, "") { // an erased event has no key
+		return nil, nil
+	}
+	times := marks.AllTimes
+	if !x.filter.Since.IsZero() {
+		times.Oldest = x.filter.Since.UnixMicro()
+	}
+	if !x.filter.Before.IsZero() {
+		times.Newest = x.filter.Before.UnixMicro()
+	}
+	all := listPartitions(info)
+	if times == marks.AllTimes || !x.from.store.Capabilities().MarksErased {
+		return all, nil
+	}
+	log, err := x.from.counter.OpenLog(ctx, x.from.name)
+	if errors.Is(err, rheo.ErrUnsupported) {
+		return all, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if log.StreamID() != info.ID {
+		return nil, storekit.ErrNoStream
+	}
+	blocks, err := marks.FindBlocks(ctx, marks.Log{Marks: log, First: info.First, Last: info.Last}, all, times)
+	if errors.Is(err, rheo.ErrRefused) { // the role may not read marks
+		return all, nil
+	}
+	return blocks, err
 }

@@ -27,8 +27,10 @@ type ImportOptions struct {
 
 // Import adds the lines that [Export] has written to a stream that exists. It stores nothing twice, so you can repeat it after an error.
 // If the stream has an event that the export lists as erased, Import erases it. While it adds erased IDs, it pauses the groups for a moment.
+// If it fails or is killed just then, they stay paused until you repeat it, for at most 10 minutes.
 //
-// It returns [rheo.ErrInvalid] for a line that is not from an export. Each line must stay unchanged only until the next one is read.
+// It returns [rheo.ErrInvalid] for a line that is not from an export, and [rheo.ErrAmbiguous] if it was interrupted. After any error, the stream
+// keeps what was imported up to there. Each line must stay unchanged only until the next one is read.
 func Import(ctx context.Context, to rheo.Store, stream string, lines iter.Seq2[[]byte, error], options *ImportOptions) (Result, error) {
 	im := &importer{to: newSide(to, stream, slog.Default())}
 	if options != nil {
@@ -44,11 +46,14 @@ func Import(ctx context.Context, to rheo.Store, stream string, lines iter.Seq2[[
 			err = im.addLine(ctx, text)
 		}
 		if err != nil {
-			return im.result, err
+			return im.result, markAmbiguous(err, im.mayHaveWritten)
 		}
 	}
 	err = im.storeLines(ctx)
-	return im.result, err
+	if err == nil {
+		err = im.to.resumeLeftPaused(ctx)
+	}
+	return im.result, markAmbiguous(err, im.mayHaveWritten)
 }
 
 type importer struct {
@@ -58,6 +63,8 @@ type importer struct {
 	lines      []line // of one kind, not stored yet
 	size       int    // their bytes
 	result     Result
+
+	mayHaveWritten bool
 }
 
 func decodeLine(text []byte) (l line, err error) {
@@ -103,6 +110,7 @@ func (im *importer) addLine(ctx context.Context, text []byte) error {
 }
 
 func (im *importer) storeLines(ctx context.Context) error {
+	im.mayHaveWritten = true
 	lines := im.lines
 	im.lines = nil
 	im.size = 0

@@ -142,6 +142,7 @@ func (c *copier) open(ctx context.Context) (err error) {
 	} else if err != nil {
 		return err
 	}
+	c.mayHaveWritten = true
 	if _, err := c.to.client.EnsureStream(ctx, c.to.name, &config); err != nil {
 		return errors.Unwrap(err)
 	}

@@ -33,6 +33,8 @@ type side struct {
 	logger    *slog.Logger
 	pageSize  int
 	hasWarned bool // that the store cannot list erased events
+
+	leftPaused []string // see pauseGroups
 }
 
 // countingStore counts the duplicates of a client. It also hides store.DropNotifier, so that this client does not take the reports away
@@ -47,6 +49,15 @@ func (s *countingStore) Append(ctx context.Context, r store.AppendRequest, event
 	stored, duplicates, err := s.Store.Append(ctx, r, events)
 	s.duplicates += int64(duplicates)
 	return stored, duplicates, err
+}
+
+// OpenLog implements [rheo.Searcher], so that the client searches by time marks and in steps.
+func (s *countingStore) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
+	searcher, ok := wrapped.As[rheo.Searcher](s.Store)
+	if !ok {
+		return nil, rheo.ErrUnsupported
+	}
+	return searcher.OpenLog(ctx, stream)
 }
 
 // MaxPayload is the size of the largest payload that [Import] accepts. That is the most that any client can have appended.
@@ -114,13 +125,22 @@ func (s *side) findIDs(ctx context.Context, events []rheo.Event, where ...rheo.C
 	return rheo.Collect(s.stream.Query(ctx, rheo.Filter{IDs: ids, Where: where}, nil))
 }
 
-// readErased passes the erased events up to the last events in info to use. If the store cannot list them, it warns.
-func (s *side) readErased(ctx context.Context, info *rheo.StreamInfo, use func([]rheo.Event) error) error {
+// listPartitions returns a block for each partition, with all its events.
+func listPartitions(info *rheo.StreamInfo) []store.Block {
+	blocks := make([]store.Block, len(info.Last))
+	for p := range blocks {
+		blocks[p] = store.Block{Partition: p, First: info.First[p], Last: info.Last[p]}
+	}
+	return blocks
+}
+
+// readErased passes the erased events of the blocks to use. If the store cannot list them, it warns.
+func (s *side) readErased(ctx context.Context, blocks []store.Block, use func([]rheo.Event) error) error {
 	const window = 50_000
 	reader, ok := wrapped.As[rheo.ErasedReader](s.store)
-	for p := range info.Last {
-		for after := info.First[p] - 1; ok && after < info.Last[p]; after += window {
-			erased, err := reader.ReadErased(ctx, store.ReadRequest{Stream: s.name, Partition: p, After: after, Limit: int(min(window, info.Last[p]-after))})
+	for _, b := range blocks {
+		for after := b.First - 1; ok && after < b.Last; after += window {
+			erased, err := reader.ReadErased(ctx, store.ReadRequest{Stream: s.name, Partition: b.Partition, After: after, Limit: int(min(window, b.Last-after))})
 			ok = !errors.Is(err, rheo.ErrUnsupported)
 			if ok && err != nil {
 				return err
@@ -206,7 +226,7 @@ func (d *digest) addGroups(groups []rheo.GroupInfo) {
 }
 
 func (s *side) digestErased(ctx context.Context, info *rheo.StreamInfo) (d digest, err error) {
-	err = s.readErased(ctx, info, func(page []rheo.Event) error {
+	err = s.readErased(ctx, listPartitions(info), func(page []rheo.Event) error {
 		for i := range page {
 			d.add(strconv.Itoa(page[i].Partition), page[i].ID)
 		}
