@@ -14,7 +14,7 @@ import (
 func (d *docs) listLibrary() []sourceFile {
 	return slices.DeleteFunc(slices.Clone(d.sources), func(s sourceFile) bool {
 		_, l := layerOf(path.Dir(s.Path))
-		return s.Test || slices.Contains([]layer{internal, command, example, bench}, l)
+		return s.Test || slices.Contains([]layer{internal, harness, command, example, bench}, l)
 	})
 }
 

@@ -21,6 +21,7 @@ const (
 	internal    layer = "internal"    // internal packages of the root module
 	integration layer = "integration" // one other library, or the dashboard
 	testkit     layer = "testkit"     // for the tests of users
+	harness     layer = "harness"     // for the tests of stores; no code imports it
 	command     layer = "command"     // the CLI
 	example     layer = "example"
 	bench       layer = "bench"
@@ -43,7 +44,8 @@ var layers = map[string]layer{
 	"store/mongostore":  store,
 	"store/redisstore":  store,
 
-	"internal": internal,
+	"internal":        internal,
+	"internal/cutoff": harness,
 
 	"rheosuture":    integration,
 	"rheowatermill": integration,
@@ -83,6 +85,7 @@ var mayImport = map[layer][]layer{
 	integration: {core, contract, kit, internal},
 	command:     {core, contract, suite, store, integration}, // rheo prove runs the suite
 	testkit:     {core, contract, store, testkit},
+	harness:     {core, contract, store, integration},
 	example:     {core, contract, store, integration},
 	bench:       {core, contract, ledger, kit, internal, suite, store, integration},
 }

@@ -19,6 +19,12 @@ type call struct {
 	isLarge     bool // see Config.WithLargeCalls
 	// changesSettings says that the other process must use the group before it looks at it, because a look refreshes its caches.
 	changesSettings bool
+	// isLong says that the call has hundreds of commands on a server. There only -cutoff.all tries each of them.
+	isLong bool
+	// runsAlone says that the call refuses to run beside the same call.
+	runsAlone bool
+	// checkCut checks what must hold before the call is repeated. If it is set, the answer of each command is lost once. Optional.
+	checkCut func(s *setup, where string)
 	// prepare adds to the setup. Optional.
 	prepare func(s *setup)
 	// run makes the call. It must be safe to repeat.
@@ -48,6 +54,8 @@ var calls = []call{
 	{name: "erase", prepare: spreadPerson, run: erase, compete: rejectPerson},
 	{name: "delete a group", run: deleteGroup},
 	{name: "delete a stream", prepare: scheduleSome, run: deleteStream},
+	{name: "copy", beginsEmpty: true, isLong: true, runsAlone: true, prepare: fillSource, run: copySource},
+	{name: "import", prepare: exportSource, run: importSource, checkCut: checkStandIns},
 
 	{name: "trim many", isLarge: true, prepare: finishMany, run: trim},
 	{name: "erase many", isLarge: true, prepare: appendMany, run: erase},

@@ -112,12 +112,18 @@ func Run(t *testing.T, config Config) {
 			test.besideNeighbor = test.runUndisturbed(neighbor)
 			if *tryAll {
 				for _, d := range listDisturbances() {
-					test.cutAfterEach(d, 1, math.MaxInt)
+					if d.rival != twin || !c.runsAlone {
+						test.cutAfterEach(d, 1, math.MaxInt)
+					}
 				}
 				return
 			}
 			firstWrite := test.cutAfterEach(disturbance{rival: neighbor}, 1, math.MaxInt)
-			test.cutAfterEach(disturbance{losesAnswer: true, rival: nobody}, max(1, firstWrite-1), firstWrite+1)
+			lastLost := firstWrite + 1
+			if c.checkCut != nil {
+				lastLost = math.MaxInt
+			}
+			test.cutAfterEach(disturbance{losesAnswer: true, rival: nobody}, max(1, firstWrite-1), lastLost)
 		})
 	}
 }
@@ -164,7 +170,11 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 			s.remove()
 		}
 	}()
-	for last := from; last <= to && !t.Failed(); last++ {
+	stride := 1
+	if c.call.isLong && !c.config.WithLargeCalls && !*tryAll {
+		stride = 7
+	}
+	for last := from; last <= to && !t.Failed(); last += stride {
 		if s == nil {
 			s = newSetup(t, c.config, c.call)
 		}
@@ -175,6 +185,9 @@ func (c *callTest) cutAfterEach(d disturbance, from, to int) (firstWrite int) {
 				t.Errorf("%s: the call was not cut off, and returned %v", where, err)
 			}
 			break
+		}
+		if c.call.checkCut != nil && d.rival != twin {
+			c.call.checkCut(s, where)
 		}
 		if err == nil || errors.Is(err, rheo.ErrAmbiguous) {
 			firstWrite = cmp.Or(firstWrite, last)

@@ -1,6 +1,7 @@
 package cutoff
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheocopy"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -28,6 +30,9 @@ type setup struct {
 	caller, other process
 	// held has the leases that the call may settle, and heldByOther those of the other process.
 	held, heldByOther []*rheo.Delivery
+	// source is what the call copies, and export what it imports. Other calls have neither.
+	source *setup
+	export bytes.Buffer
 }
 
 // process is what one of the two processes calls.
@@ -208,6 +213,9 @@ func (s *setup) remove() {
 	s.t.Helper()
 	err := s.other.stream.Delete(s.t.Context())
 	s.must(ignoreNotFound(err))
+	if s.source != nil {
+		s.must(ignoreNotFound(s.other.client.Stream(rheocopy.JournalName(s.name)).Delete(s.t.Context())))
+	}
 	if n := s.countRecords(); n > 0 && !s.t.Failed() {
 		s.t.Errorf("the database has %d records after the stream was deleted", n)
 	}
