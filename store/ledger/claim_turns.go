@@ -33,7 +33,7 @@ func (l *Ledger) planTurns(c *Claim) *turns {
 	t := &turns{reserved: l.NewShare(c)}
 	due, places := l.runs.findDelayedDue(c)
 	slices.SortStableFunc(due, func(a, b delayedRange) int { return cmp.Compare(a.at, b.at) })
-	for i, left := 0, int64(c.Max)-t.reserved; i < len(due) && left > 0; i++ {
+	for i, left := 0, int64(c.Max)-max(t.reserved, l.OpenShare(c)); i < len(due) && left > 0; i++ {
 		d := &due[i]
 		if d.key != 0 && c.Keys.Limit > 0 {
 			places[d.key]++
@@ -54,8 +54,34 @@ func (l *Ledger) NewShare(c *Claim) int64 {
 	if c.OpenFirst || c.MaxRuns > 0 && l.runs.n >= c.MaxRuns {
 		return 0
 	}
-	return min(c.countNew(l.cursor), (int64(c.Max)+int64(c.ID&1))/2) // the ID is random, so an odd place goes to either side
+	return min(c.countNew(l.cursor), c.half())
 }
+
+// OpenShare is like [Ledger.NewShare], for the open events that do not take turns: those that were given back or replayed, and those whose lease
+// has expired. A claim takes due events by sequence, so delayed events with lower sequences could otherwise fill each claim.
+func (l *Ledger) OpenShare(c *Claim) (share int64) {
+	if c.OpenFirst {
+		return 0
+	}
+	isReady := func(run *Run) bool { return run.At <= c.Now && !c.isDelayed(run) }
+	if c.Keys != nil {
+		l.runs.visitFree(c, func(run *Run, _ int64, _ uint64) {
+			if isReady(run) {
+				share++
+			}
+		})
+		return min(share, c.half())
+	}
+	for run := range l.runs.all() {
+		if isReady(run) {
+			share += run.len()
+		}
+	}
+	return min(share, c.half())
+}
+
+// half returns half of the places. The ID is random, so an odd place goes to either side.
+func (c *Claim) half() int64 { return (int64(c.Max) + int64(c.ID&1)) / 2 }
 
 // isDelayed is false for suspects and for events without attempts left, because a claim does not lease them.
 func (c *Claim) isDelayed(r *Run) bool {
@@ -106,21 +132,31 @@ func (r *runList) findDelayedDue(c *Claim) (due []delayedRange, places map[uint6
 		}
 		return due, nil
 	}
+	places = r.visitFree(c, func(run *Run, sequence int64, key uint64) {
+		if run.At <= c.Now && c.isDelayed(run) {
+			due = append(due, delayedRange{Range{sequence, sequence}, run.At, key})
+		}
+	})
+	return due, places
+}
+
+// visitFree visits the open events that are not in flight, and do not wait for their key. It returns the number of leases of each key.
+func (r *runList) visitFree(c *Claim, visit func(run *Run, sequence int64, key uint64)) (places map[uint64]int) {
 	keys := newKeyCount(c.Keys)
 	keys.addInFlight(r, c.Now)
 	for run := range r.all() {
 		for sequence := run.From; sequence <= run.To && !run.inFlight(c.Now); sequence++ {
 			key, ok := keys.find(sequence)
 			if !ok || !keys.canLookFurther() {
-				return due, keys.places
+				return keys.places
 			}
-			if run.At <= c.Now && c.isDelayed(run) && keys.isFree(sequence, key) {
-				due = append(due, delayedRange{Range{sequence, sequence}, run.At, key})
+			if keys.isFree(sequence, key) {
+				visit(run, sequence, key)
 			}
 			keys.addWaiting(key)
 		}
 	}
-	return due, keys.places
+	return keys.places
 }
 
 // turnThrough returns up to which sequence the claim may take a run that is due. If it is not the turn of its first event, ok is false.

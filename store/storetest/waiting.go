@@ -15,6 +15,7 @@ import (
 func waitingCases() []testCase {
 	return []testCase{
 		{name: "retries do not stop the partition", run: retriesStopNothing},
+		{name: "retries do not starve events that were given back, or whose lease has ended", run: retriesStarveNothing},
 		{name: "a flood of one key does not stop the partition", run: floodStopsNothing},
 		{name: "new and replayed events wait behind an earlier one of their key", run: waitingKeepOrder},
 		{name: "waiting events follow a change of the ordering", needs: []ability{reorderer}, run: waitingFollowOrdering},
@@ -102,6 +103,38 @@ func retriesStopNothing(s *subject) {
 	d := s.fetchEvents("g", 1)
 	equal(s, "events that are due", len(d), 1)
 	equal(s, "attempt and last error", fmt.Sprint(d[0].Attempt, d[0].LastError), "2down")
+}
+
+// The retries have the lower sequences, and are due again before the consumer has got through them.
+func retriesStarveNothing(s *subject) {
+	const failing, healthy, fetchSize = 80, 4, 10
+	s.createStream(1)
+	events := make([]rheo.Event, failing+healthy)
+	for i := range events {
+		events[i].Key = fmt.Sprint("customer-", i)
+	}
+	s.appendTo(0, events...)
+	for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey} {
+		group := string(ordering)
+		s.createGroup(group, rheo.GroupConfig{Ordering: ordering, MaxAttempts: 100})
+		all := s.fetchEvents(group, len(events))
+		s.retry("down", time.Second, all[:failing]...)
+		s.release(all[failing])
+		s.clock.Advance(time.Hour)
+		left := healthy
+		for round := 0; left > 0 && round < 2*len(events)/fetchSize; round++ {
+			for _, d := range s.fetchEvents(group, fetchSize) {
+				if d.Sequence > failing {
+					left--
+					s.ack(d)
+				} else {
+					s.retry("down", time.Second, d)
+				}
+			}
+			s.clock.Advance(2 * time.Second)
+		}
+		equal(s, "healthy events that have not come with the ordering "+group, left, 0)
+	}
 }
 
 func floodStopsNothing(s *subject) {

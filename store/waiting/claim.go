@@ -286,6 +286,11 @@ func (f *fetch) completeKeys(ctx context.Context) error {
 		}
 		return known(sequence)
 	}
+	return f.findBehindRows(ctx, &keys, known)
+}
+
+// findBehindRows sets keys.Waits, if the group keeps the order of keys. Known returns the keys of the events that are not from rows.
+func (f *fetch) findBehindRows(ctx context.Context, keys *ledger.Keys, known func(int64) (uint64, bool)) error {
 	if !f.summary.InOrder {
 		return nil
 	}

@@ -27,7 +27,7 @@ type share struct {
 	*lane
 }
 
-// loadDue loads events of the lanes that have their turn. New events keep half of the claim, if there are so many.
+// loadDue loads events of the lanes that have their turn. The other events keep half of the claim, if there are so many.
 func (f *fetch) loadDue(ctx context.Context) (err error) {
 	places := int64(f.claim.Max) - f.ledger.NewShare(&f.claim)
 	isDue := f.summary.Count > 0 && f.summary.Due <= f.now
@@ -43,8 +43,14 @@ func (f *fetch) loadDue(ctx context.Context) (err error) {
 	if err := f.findHeads(ctx); err != nil {
 		return err
 	}
+	heads := f.dueHeads()
+	openShare, err := f.findOpenShare(ctx, heads)
+	if err != nil {
+		return err
+	}
+	places = min(places, int64(f.claim.Max)-openShare)
 	var shares []share
-	for _, head := range f.dueHeads() {
+	for _, head := range heads {
 		if f.closeLane(head.Lane) {
 			continue
 		}
@@ -55,6 +61,24 @@ func (f *fetch) loadDue(ctx context.Context) (err error) {
 		}
 	}
 	return f.loadShares(ctx, shares, places)
+}
+
+// findOpenShare returns how many places the lanes with these heads must leave to the open events of the ledger; see [ledger.Ledger.OpenShare].
+func (f *fetch) findOpenShare(ctx context.Context, heads []Row) (int64, error) {
+	if !slices.ContainsFunc(heads, func(head Row) bool { return head.Due != 0 }) { // only delayed events come again and again
+		return 0, nil
+	}
+	claim := f.claim
+	places := f.ledger.OpenShare(&claim)
+	if places == 0 || claim.Keys == nil {
+		return places, nil
+	}
+	keys := *claim.Keys
+	if err := f.findBehindRows(ctx, &keys, keys.Of); err != nil { // an event behind a row could not use its place
+		return 0, err
+	}
+	claim.Keys = &keys
+	return f.ledger.OpenShare(&claim), nil
 }
 
 // findBusyKeys returns what the ledger has of each key, by lane. It returns nil if the group has no limit for keys.
