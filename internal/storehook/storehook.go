@@ -1,4 +1,4 @@
-// Package storehook gives package storekit what package rheo knows and does not export. For example, pgstore.HandlePgxTx gets only a
+// Package storehook gives package storeparts what package rheo knows and does not export. For example, pgstore.HandlePgxTx gets only a
 // delivery, and needs its store before the transaction begins. Package rheo sets the variables, so its types cannot be named here.
 package storehook
 

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 	"go.etcd.io/bbolt"
@@ -155,7 +156,7 @@ func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error 
 			if err := s.checkExists(); err != nil {
 				return err
 			}
-			byPartition := storekit.GroupMarks(marks)
+			byPartition := storeparts.GroupMarks(marks)
 			for _, p := range s.partitions {
 				if len(byPartition[p.number]) == 0 {
 					continue

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/settings"
@@ -168,7 +169,7 @@ func (g *group) readInfo() rheo.GroupInfo {
 		info.DeadLetters++
 		var d deadLetter
 		if g.tx.decodeJSON(entry, &d) {
-			storekit.NoteFailure(&info, d.FailedAt)
+			storeparts.NoteFailure(&info, d.FailedAt)
 		}
 	}
 	storekit.SumPartitions(&info)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -159,8 +160,8 @@ func (s *stream) describeGroup(g *group, now time.Time) rheo.GroupInfo {
 		partition, dead := progress.describePartition(s.partitions[p], now)
 		info.Partitions = append(info.Partitions, partition)
 		info.DeadLetters += int64(dead)
-		for _, d := range progress.lastDead(storekit.LastDeadLetters) {
-			storekit.NoteFailure(&info, d.failedAt)
+		for _, d := range progress.lastDead(storeparts.LastDeadLetters) {
+			storeparts.NoteFailure(&info, d.failedAt)
 		}
 	}
 	storekit.SumPartitions(&info)

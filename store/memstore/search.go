@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -55,11 +56,11 @@ func (s source) ReadMarks(ctx context.Context, blocks []store.Block) (marks []st
 }
 
 func (s source) MeasureMarks(ctx context.Context, blocks []store.Block) ([]store.TimeMark, error) {
-	return storekit.MeasureMarks(ctx, s, blocks)
+	return storeparts.MeasureMarks(ctx, s, blocks)
 }
 
 func (s source) SaveMarks(ctx context.Context, marks []store.TimeMark) error {
-	for partition, own := range storekit.GroupMarks(marks) {
+	for partition, own := range storeparts.GroupMarks(marks) {
 		s.partitions[partition].saveMarks(own)
 	}
 	return ctx.Err()

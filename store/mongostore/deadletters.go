@@ -12,8 +12,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file reads dead letters. Some are in the document of a ledger, and the others in its pages; deadletter_pages.go
@@ -145,7 +145,7 @@ func (d *ledgerDocument) noteFailures(info *rheo.GroupInfo) {
 		latest = max(latest, page.At)
 	}
 	if latest > 0 {
-		storekit.NoteFailure(info, time.UnixMicro(latest))
+		storeparts.NoteFailure(info, time.UnixMicro(latest))
 	}
 }
 

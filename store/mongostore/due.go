@@ -10,8 +10,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A process with many idle groups must not fetch from each of them all the time. The calls here ask about many groups
@@ -36,7 +36,7 @@ func (m *mongoStore) FindQuiet(ctx context.Context, groups []store.GroupName) (q
 	if err != nil {
 		return nil, false, err
 	}
-	return storekit.WithoutGroups(groups, busy), m.isWatching.Load(), nil
+	return storeparts.WithoutGroups(groups, busy), m.isWatching.Load(), nil
 }
 
 // findWork returns the groups for which a fetch may find something now. If countsLater is true, it returns all that have an unfinished event.

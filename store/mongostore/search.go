@@ -11,8 +11,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A search by time skips blocks of events whose timestamps are all outside its range. For that it needs a time mark for
@@ -116,7 +116,7 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) ([]st
 	if err != nil {
 		return nil, err
 	}
-	measurement := storekit.NewMeasurement(blocks, func(int) int64 { return math.MaxInt64 }) // the commits tell where the partitions end
+	measurement := storeparts.NewMeasurement(blocks, func(int) int64 { return math.MaxInt64 }) // the commits tell where the partitions end
 	var filters bson.A
 	for partition, ranges := range measurement.Ranges() {
 		for _, r := range ranges {
@@ -157,7 +157,7 @@ func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error 
 				SetFilter(bson.D{{Key: "_id", Value: id}}).SetReplacement(timeMark{ID: id, Oldest: m.Oldest, Newest: m.Newest}))
 		}
 	}
-	for partition := range storekit.GroupMarks(marks) {
+	for partition := range storeparts.GroupMarks(marks) {
 		if first := l.stream.first(partition); first > 1 {
 			trimmed := selectIDsBetween(l.markID(store.Block{Partition: partition}), l.markID(store.Block{Partition: partition, Last: first}))
 			writes = append(writes, mongo.NewDeleteManyModel().SetFilter(trimmed))

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // To describe a group, the store should not count a year's dead letters. A trigger could keep their number, but many servers allow none. And
@@ -193,6 +193,6 @@ func (m *mysqlStore) Settle(ctx context.Context, r store.SettleRequest) ([]error
 func (c letterCount) addTo(info *rheo.GroupInfo) {
 	if c.letters > 0 {
 		info.DeadLetters += c.letters
-		storekit.NoteFailure(info, time.UnixMicro(c.failedAt))
+		storeparts.NoteFailure(info, time.UnixMicro(c.failedAt))
 	}
 }

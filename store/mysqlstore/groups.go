@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/settings"
@@ -233,7 +234,7 @@ func (m *mysqlStore) FindDue(ctx context.Context, groups []store.GroupName) ([]s
 	if err != nil {
 		return nil, err
 	}
-	return storekit.WithoutGroups(groups, idle), nil
+	return storeparts.WithoutGroups(groups, idle), nil
 }
 
 // listNames returns the names of the streams, and the pairs of stream and group.

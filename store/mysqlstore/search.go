@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -67,7 +68,7 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) ([]st
 	if err != nil {
 		return nil, err
 	}
-	measurement := storekit.NewMeasurement(blocks, func(partition int) int64 { return ends[partition].Last })
+	measurement := storeparts.NewMeasurement(blocks, func(partition int) int64 { return ends[partition].Last })
 	var partition int
 	var sequence, timestamp int64
 	var isErased bool
@@ -108,7 +109,7 @@ func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error 
 	if err := l.db.pool.insertRows(ctx, "save-time-marks", rows, rowBytes); err != nil {
 		return err
 	}
-	for partition := range storekit.GroupMarks(marks) {
+	for partition := range storeparts.GroupMarks(marks) {
 		if ends[partition].First == 1 {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/settings"
@@ -255,7 +256,7 @@ func readGroupInfos(streams map[int64]string, infos *[]rheo.GroupInfo) func(pgx.
 			info := &(*infos)[len(*infos)-1]
 			info.DeadLetters += r.dead
 			if r.failedAt != nil {
-				storekit.NoteFailure(info, *r.failedAt)
+				storeparts.NoteFailure(info, *r.failedAt)
 			}
 			partition, err := r.describePartition()
 			info.Partitions = append(info.Partitions, partition)

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -60,7 +61,7 @@ func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx 
 
 // storeOf returns the store that a delivery has come from.
 func storeOf(d *rheo.Delivery) (*pgStore, error) {
-	s, err := storekit.StoreOf(d)
+	s, err := storeparts.StoreOf(d)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (strin
 	const unchecked = -2 // see check_acked
 	event := fmt.Sprintf("%d, %d, %d", g.id, partition, ref.Sequence)
 	claim := strconv.FormatInt(int64(ref.Claim), 10)
-	if after := storekit.CommitsAfter(d); after != 0 { // no lease has the claim 0, so the commit of an early event fails
+	if after := storeparts.CommitsAfter(d); after != 0 { // no lease has the claim 0, so the commit of an early event fails
 		claim = fmt.Sprintf("CASE WHEN %s(%s, %s, %d) THEN 0 ELSE %[3]s END", p.names.quoteName("is_early"), event, claim, after)
 	}
 	return fmt.Sprintf("%s (%s, %s, %d); COMMIT", p.sql("tx_ack_unchecked"), event, claim, unchecked), nil

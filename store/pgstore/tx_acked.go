@@ -11,9 +11,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Your transactions do not change the ledgers, so that they need not wait for each other. They note the events that they acknowledge, and
@@ -85,7 +85,7 @@ func (p *pgStore) readGroups(
 				return err
 			})
 			batch.Queue(p.sql("lookups_begin"))
-			batch.Queue(p.sql("groups"), ids, names, p.clock.NowParameter(), storekit.LastDeadLetters).Query(readGroupInfos(streams, &infos))
+			batch.Queue(p.sql("groups"), ids, names, p.clock.NowParameter(), storeparts.LastDeadLetters).Query(readGroupInfos(streams, &infos))
 		})
 		if err != nil || len(acked) == 0 || round > 1 {
 			return infos, err

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A process with many idle groups must not fetch from each of them all the time. The two calls here ask about many
@@ -29,7 +29,7 @@ func (rs *redisStore) FindQuiet(ctx context.Context, groups []store.GroupName) (
 	if err != nil {
 		return nil, false, err
 	}
-	return storekit.WithoutGroups(groups, busy), rs.listener.isListening.Load(), nil
+	return storeparts.WithoutGroups(groups, busy), rs.listener.isListening.Load(), nil
 }
 
 // selectGroups returns the groups that do not exist, and those with a partition for which the script returns 1.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -483,7 +484,7 @@ func (rs *redisStore) readDescription(ctx context.Context, g *group, testTime st
 		n := leadingIntegers(c.reply)
 		info.DeadLetters += n[8]
 		if failedAt, _ := c.reply.([]any)[17].(int64); failedAt > 0 {
-			storekit.NoteFailure(&info, time.UnixMilli(failedAt))
+			storeparts.NoteFailure(&info, time.UnixMilli(failedAt))
 		}
 		if p == 0 {
 			info.Idle = time.Duration(max(0, n[10])) * time.Millisecond

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -128,7 +129,7 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) (mark
 
 func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error {
 	var calls []*call
-	for partition, own := range storekit.GroupMarks(marks) {
+	for partition, own := range storeparts.GroupMarks(marks) {
 		var args []any
 		for _, m := range own {
 			args = append(args, m.Last, fmt.Sprintf("%d %d %d %d", m.First, m.Last, m.Oldest, m.Newest))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/settings"
@@ -244,7 +245,7 @@ func (s *sqliteStore) FindDue(ctx context.Context, groups []store.GroupName) (du
 		}
 		return nil
 	}, now, now, joinNames(groups))
-	return storekit.WithoutGroups(groups, idle), err
+	return storeparts.WithoutGroups(groups, idle), err
 }
 
 // Groups implements [rheo.Store].
@@ -303,9 +304,9 @@ func (g *group) describeGroup(ctx context.Context, from *session, now time.Time)
 	}
 	storekit.SumPartitions(&info)
 	var lastFailedAt int64
-	_, err = from.queryRow(ctx, "count-dead-letters", []any{&info.DeadLetters, &lastFailedAt}, storekit.LastDeadLetters, g.id)
+	_, err = from.queryRow(ctx, "count-dead-letters", []any{&info.DeadLetters, &lastFailedAt}, storeparts.LastDeadLetters, g.id)
 	if info.DeadLetters > 0 {
-		storekit.NoteFailure(&info, time.UnixMicro(lastFailedAt))
+		storeparts.NoteFailure(&info, time.UnixMicro(lastFailedAt))
 	}
 	return info, err
 }

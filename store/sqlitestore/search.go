@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -93,7 +94,7 @@ func (l searchLog) MeasureMarks(ctx context.Context, blocks []store.Block) (mark
 
 func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error {
 	return l.db.write(ctx, func(ctx context.Context, tx *transaction) error {
-		for number, own := range storekit.GroupMarks(marks) {
+		for number, own := range storeparts.GroupMarks(marks) {
 			p, err := tx.loadPartition(ctx, l.stream, number)
 			if err != nil {
 				return err

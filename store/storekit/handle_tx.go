@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/storehook"
 )
 
 // The SQL stores offer handlers that do their work and acknowledge the event in one transaction, so that the work
@@ -16,20 +15,6 @@ import (
 // ErrRolledBack means that the database has ended a transaction that its owner still uses.
 var ErrRolledBack = fmt.Errorf("%w: the database has rolled back your transaction after an earlier error, such as a timeout or a full disk; "+
 	"roll back and begin again", rheo.ErrUnavailable)
-
-// StoreOf returns the store that a delivery has come from, without its wrappers, for a handler that needs it before its transaction begins. If no consumer or
-// receiver has got the delivery, the error is [rheo.ErrInvalid].
-func StoreOf(d *rheo.Delivery) (rheo.Store, error) {
-	s, err := storehook.StoreOf(d)
-	if err != nil {
-		return nil, err
-	}
-	return s.(rheo.Store), nil
-}
-
-// CommitsAfter returns the field After of the settlement that [rheo.AckTx] would make for a delivery. Call it only if [StoreOf] has
-// accepted the delivery.
-func CommitsAfter(d *rheo.Delivery) int64 { return storehook.CommitsAfter(d) }
 
 // HandleSQLTx returns a handler that begins a transaction, calls handle, acknowledges the event in the transaction, and commits. The
 // function bind makes the transaction usable for your store.

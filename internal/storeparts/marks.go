@@ -1,4 +1,4 @@
-package storekit
+package storeparts
 
 import (
 	"cmp"
@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A time mark has the earliest and the latest timestamp of a block of events; see store.TimeMarks. This file computes
 // marks for stores that cannot let their database do it.
 
 // MeasureMarks implements [store.TimeMarks.MeasureMarks] by walking through the source.
-func MeasureMarks(ctx context.Context, source Source, blocks []store.Block) (marks []store.TimeMark, err error) {
+func MeasureMarks(ctx context.Context, source storekit.Source, blocks []store.Block) (marks []store.TimeMark, err error) {
 	for _, b := range blocks {
 		last, err := source.Last(ctx, b.Partition)
 		if err != nil {

@@ -1,4 +1,4 @@
-package storekit
+package storeparts
 
 import (
 	"slices"
