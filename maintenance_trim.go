@@ -100,7 +100,7 @@ const (
 )
 
 const (
-	trimTurn       = time.Second
+	maxTrimTime    = time.Second
 	takeOverTime   = 15 * time.Second // longer than trimInterval, so that the process at work can go on
 	maxTrimRest    = time.Hour        // a trim also removes the copies of events that no group needs any more
 	queuedPerRound = 50               // so that a long queue is not described again in each round
@@ -276,7 +276,7 @@ func (t *trimmer) giveTurns(ctx context.Context, infos []StreamInfo) {
 		case s.queuedAt.IsZero():
 		case s.isBusy() || s.left > 0:
 			t.takeTurn(ctx, s, &infos[i])
-		case used < trimTurn:
+		case used < maxTrimTime:
 			began := time.Now()
 			t.takeTurn(ctx, s, &infos[i])
 			used += time.Since(began)
@@ -289,7 +289,7 @@ func (t *trimmer) giveTurns(ctx context.Context, infos []StreamInfo) {
 // takeTurn removes old events, and plans the next look.
 func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *StreamInfo) {
 	pace := trimPaces[s.effort]
-	pace.turn = trimTurn
+	pace.maxTime = maxTrimTime
 	var done trimmed
 	err := t.client.maintainStore(ctx, &t.failures, func(ctx context.Context) (err error) {
 		done, err = t.client.Stream(info.Name).trimOld(ctx, info, pace)

@@ -104,7 +104,7 @@ func (s *search) filter() (rheo.Filter, error) {
 	return f, nil
 }
 
-// withFixedTimes returns the search with times in place of "24h", so that it finds the same events when the person has decided.
+// withFixedTimes replaces durations such as "24h" by times, so that an action concerns the events that its confirmation page has counted.
 func (s *search) withFixedTimes() search {
 	fix := func(text *string) {
 		if t, err := parseTime(*text); err == nil && !t.IsZero() {

@@ -94,7 +94,7 @@ func (l searchLog) ReadMarks(ctx context.Context, blocks []store.Block) (marks [
 	return marks, l.store.readError(ctx, err)
 }
 
-// commitTimes is a commit as timesOfCommits leaves it.
+// commitTimes has the timestamps of one commit. The projection timesOfCommits produces it.
 type commitTimes struct {
 	Partition int     `bson:"partition"`
 	First     int64   `bson:"first"`

@@ -18,7 +18,8 @@ import (
 // and counts only the later ones. For example: 100,000 up to sequence 5,000,000, and then 12 more.
 //
 // Consumers change no dead letter up to the frontier. Only repairs, seeks and erasures do. They lock the stream, and remove the saved
-// count. If an earlier release or a person with SQL does it, the count is wrong for an hour at most, and not at all if the first dead letter is gone.
+// count. If an earlier release or a person with SQL removes dead letters, the count is too high for at most an hour. If the first dead letter
+// of the partition is among them, the store notices at once.
 
 const (
 	// manyLetters is the number of dead letters from which a partition gets a saved count, or a new one.
@@ -175,8 +176,8 @@ func (g *group) removeDeadLetters(ctx context.Context, q *session, changes []*de
 	return err
 }
 
-// Settle implements [rheo.Store]. After this process has added many dead letters, it describes the group, which saves their count. So no
-// reader meets a flood that nobody has counted.
+// Settle implements [rheo.Store]. After this process has added many dead letters, it describes the group, which saves their count.
+// Otherwise the next reader would have to count them all.
 func (m *mysqlStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	results, err := m.Engine.Settle(ctx, r)
 	if err != nil {

@@ -108,7 +108,7 @@ func storeError(ctx context.Context, err error, does intent) error {
 	return fmt.Errorf("%w: cannot reach MySQL: %w", rheo.ErrUnavailable, err)
 }
 
-// serverError is for errors that the server has sent. [storekit.UnknownError] has the rule.
+// serverError sorts an error that the server has sent. An unknown code is ErrUnavailable after a read, and ErrAmbiguous after a write.
 func serverError(err error, does intent) error {
 	var server *mysql.MySQLError
 	errors.As(err, &server)

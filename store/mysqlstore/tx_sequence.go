@@ -32,7 +32,7 @@ func (m *mysqlStore) newMover(s *stream) *storekit.Mover {
 	return storekit.NewMover(&m.life, m.watcher.hubs.Stream(s.name), move.step)
 }
 
-var errStagedFirst = errors.New("the stream may have pending events")
+var errStagedFirst = errors.New("the stream may have staged events")
 
 // lookForStaged asks whether the stream has staged events, and returns a function that waits for the answer: nil or errStagedFirst. Call it at least
 // once. The question has a connection before lookForStaged returns, so you can wait for the answer while you hold another one.

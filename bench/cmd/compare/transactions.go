@@ -43,6 +43,7 @@ func compareTransactions(ctx context.Context, o options, server bench.Server, ou
 	return nil
 }
 
+// printTransactions prints the rate of each subject, and its ratio to each other one: row ÷ column, as the median of the rounds.
 func printTransactions(out io.Writer, work time.Duration, handlers int, subjects []*bench.TxSubject, rates [][]float64) error {
 	fmt.Fprintf(out, "\n%d handlers of %v at the same time; median of %d\n", handlers, work, len(rates[0]))
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)

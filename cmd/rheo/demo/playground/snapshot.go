@@ -22,7 +22,7 @@ type snapshot struct {
 	Warned       int64               `json:"warned"`
 	Waiting      int64               `json:"waiting"`
 	Dead         int64               `json:"dead"`
-	Forgotten    int                 `json:"forgotten"` // done for the store, but without a warning
+	Forgotten    int                 `json:"forgotten"` // finished events for which no handler has sent its earthquake warning; should stay 0
 	CanAdd       bool                `json:"canAdd"`
 	IsPaused     bool                `json:"isPaused"`
 	IsSMSDown    bool                `json:"isSMSDown"`

@@ -132,16 +132,16 @@ func (d *doctor) checkRetention(ctx context.Context, found *database.Findings) e
 }
 
 // findRetentionBehind returns the streams that have many removable events. A busy stream always has those of the last seconds. So it waits
-// a moment, and leaves out the streams that have lost them meanwhile.
+// a moment, and leaves out the streams from which retention has removed that many meanwhile.
 func (d *doctor) findRetentionBehind(ctx context.Context) (map[string]bool, error) {
-	suspects := make(map[string]*streamState)
+	candidates := make(map[string]*streamState)
 	for i := range d.streams {
 		s := &d.streams[i]
 		if s.Removable >= max(manyRemovable, s.Events/10) {
-			suspects[s.Name] = s
+			candidates[s.Name] = s
 		}
 	}
-	if len(suspects) == 0 {
+	if len(candidates) == 0 {
 		return nil, nil
 	}
 	select {
@@ -151,8 +151,8 @@ func (d *doctor) findRetentionBehind(ctx context.Context) (map[string]bool, erro
 	later, err := d.conn.Streams(ctx)
 	isBehind := make(map[string]bool)
 	for i := range later {
-		s, isSuspect := suspects[later[i].Name]
-		if isSuspect {
+		s, isCandidate := candidates[later[i].Name]
+		if isCandidate {
 			isBehind[s.Name] = sumOf(later[i].First)-sumOf(s.First) < s.Removable
 		}
 	}
