@@ -86,15 +86,16 @@ type race struct {
 // beginTry waits for a random time from the third try on, so that the same processes do not meet again. That time grows with the number of tries,
 // and with the time that one takes.
 func (r *race) beginTry(ctx context.Context) error {
-	const longestDelay = 250 * time.Millisecond
 	lost := r.tries
 	r.tries++
 	defer func() { r.began = time.Now() }()
 	if lost < 2 || r.isUrgent {
 		return nil
 	}
-	delay := max(time.Millisecond<<min(lost-2, 6), time.Since(r.began)*time.Duration(lost)/2)
-	timer := time.NewTimer(rand.N(min(delay, longestDelay)))
+	took := time.Since(r.began)
+	delay := max(time.Millisecond<<min(lost-2, 6), took*time.Duration(lost)/2)
+	longest := min(max(4*took, 250*time.Millisecond), 2*time.Second) // a try that changes waiting rows takes many round trips
+	timer := time.NewTimer(rand.N(min(delay, longest)))
 	defer timer.Stop()
 	select {
 	case <-timer.C:

@@ -205,7 +205,8 @@ func (f *fetch) claimRows(ctx context.Context, q *Query, due *Snapshot, config *
 	var contended []int
 	for rows := due.Rows; len(rows) > 0 && !f.hasResult(); {
 		some := Snapshot{Now: due.Now, Reader: due.Reader}
-		isQueued := f.hasQueue.Load() && !f.mayLeaseNew(q.Partitions)
+		// After an empty fetch, all events may wait for their keys. A swap finds that out without making the queue longer.
+		isQueued := f.hasQueue.Load() && !f.isIdle.Load() && !f.mayLeaseNew(q.Partitions)
 		most := len(rows)
 		if isQueued {
 			most = 1 // see updateInQueue
