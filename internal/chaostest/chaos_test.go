@@ -36,6 +36,9 @@ var (
 func TestChaos(t *testing.T) { //nolint:tparallel // each campaign needs the whole machine and its own servers
 	t.Parallel()
 	t.Run("poison", playPoison)
+	if *failoverFlag && slices.Contains([]string{postgresStore, mysqlStore, redisStore, mongoStore}, *storeFlag) {
+		t.Run("failover", func(t *testing.T) { playFailover(t, *storeFlag) })
+	}
 	t.Run("effects", playEffects)
 }
 
@@ -48,9 +51,6 @@ func playPoison(t *testing.T) {
 		t.Errorf("to repeat the plan, run: make chaos STORE=%s SEED=%d EVENTS=%d\n%s", *storeFlag, seed, *eventsFlag, shorten(err))
 	}
 	t.Logf("took %v", time.Since(start).Round(time.Second))
-	if *failoverFlag && slices.Contains([]string{postgresStore, mysqlStore, redisStore, mongoStore}, *storeFlag) {
-		playFailover(t, *storeFlag)
-	}
 }
 
 func TestSamePlan(t *testing.T) {

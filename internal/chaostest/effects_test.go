@@ -38,7 +38,7 @@ func playEffects(t *testing.T) {
 	at := newSite(t, *storeFlag)
 	c := &campaign{assignment: assignment{
 		Store: at.kind, Place: at.place, Dir: t.TempDir(), Seed: seed, Events: events, Processes: *processesFlag, HasEffects: true, Delay: *delayFlag,
-		Deadline: time.Now().Add(5*time.Minute + time.Duration(events)*50*time.Millisecond),
+		Deadline: time.Now().Add(5*time.Minute + time.Duration(events)*(50*time.Millisecond+30**delayFlag)), // on MySQL, effects commit one by one
 	}}
 	if at.kind == fileStore {
 		c.Processes = 1 // the store allows no more

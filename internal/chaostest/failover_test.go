@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -150,10 +151,7 @@ func playFailover(t *testing.T, kind string) {
 	isOver.Store(true)
 	publishers.Wait()
 	for _, group := range []string{billing, search} {
-		waitUntil(t, "all events are finished", func() bool {
-			info, err := stream.Group(group).Info(t.Context())
-			return err == nil && info.Unfinished == 0
-		})
+		waitUntilFinished(t, stream.Group(group))
 	}
 	if database.isSynchronous {
 		safe = doubtful
@@ -164,6 +162,21 @@ func playFailover(t *testing.T, kind string) {
 	t.Logf("%d events confirmed, %d of them lost with the primary; the services have logged:\n%s", h.countConfirmed(), lost, log.String())
 	if err != nil || lost == 0 && !database.isSynchronous {
 		t.Errorf("want some lost events and no fault, got:\n%s", shorten(err))
+	}
+}
+
+// waitUntilFinished fails if the group stands still before it has finished all events.
+func waitUntilFinished(t *testing.T, group *rheo.Group) {
+	t.Helper()
+	for left := int64(math.MaxInt64); left > 0; {
+		waitUntil(t, fmt.Sprintf("%s has fewer than %d events left", group.Name(), left), func() bool {
+			info, err := group.Info(t.Context())
+			if err != nil || info.Unfinished >= left {
+				return false
+			}
+			left = info.Unfinished
+			return true
+		})
 	}
 }
 
