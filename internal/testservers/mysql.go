@@ -121,7 +121,7 @@ func (s *MySQLServer) createData(ctx context.Context) error {
 func (s *MySQLServer) startServer(ctx context.Context, more ...string) error {
 	logFile := filepath.Join(s.dir, "error.log")
 	args := s.listArguments("--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.port), "--socket="+s.Socket(), "--log-error="+logFile,
-		"--max-connections=300")
+		"--max-connections=600")
 	server := s.account.newCommand(context.WithoutCancel(ctx), s.dir, s.program, slices.Concat(args, s.settings, more)...)
 	if err := server.Start(); err != nil {
 		return err

@@ -56,7 +56,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step, a *attempt) error {
 		if f.swapper != nil && !s.write.TookLeases && c.Ledger.HasExpired(s.now.UnixMicro()) {
 			a.expired = append(a.expired, c.Partition)
 		}
-		lateKeys := f.options.LateKeys && !f.hasQueue.Load() // to give events back would mean to wait in the queue again
+		lateKeys := f.options.LateKeys && !f.hasQueue() // to give events back would mean to wait in the queue again
 		claims[i] = claim{Change: c, before: c.Ledger.Cursor(), log: storekit.PartitionLog{First: c.First, Last: c.Last, LateKeys: lateKeys}}
 		claims[i].frontier = c.Ledger.Frontier()
 		if s.write.Merges {

@@ -51,9 +51,22 @@ func (f *fetch) lookAtOpenEvents(s *step, c *claim) {
 
 // noteLockWait notes how long a step has waited for its locks. While many processes wait, a swap cannot succeed: each of them changes the ledger.
 // On some databases it would even wait in the same queue first.
-func (m *memory) noteLockWait(waited time.Duration) {
-	const longQueue = 100 * time.Millisecond
-	m.hasQueue.Store(waited > longQueue && m.isShared.Load())
+//
+// A long wait counts for a second and four times its length, because a short one in another partition does not say that the queue is gone.
+func (m *memory) noteLockWait(asked time.Time) {
+	const longWait, longestMemory = 100 * time.Millisecond, 30 * time.Second
+	now := m.options.Clock.Now()
+	waited := now.Sub(asked)
+	if waited > longWait && m.isShared.Load() {
+		until := now.Add(min(time.Second+4*waited, longestMemory))
+		m.queueUntil.Store(max(until.UnixMicro(), m.queueUntil.Load()))
+	}
+}
+
+// hasQueue reports whether this process has recently waited long for a ledger, behind other processes.
+func (m *memory) hasQueue() bool {
+	until := m.queueUntil.Load()
+	return until != 0 && m.options.Clock.Now().UnixMicro() < until
 }
 
 // updateInQueue is updateLedgers for a change whose partitions need not be written together. While many processes wait, it locks one partition
@@ -62,7 +75,7 @@ func (g *Group) updateInQueue(ctx context.Context, q Query, apply change) error 
 	for rest := q.Partitions; len(rest) > 0; {
 		part := q
 		part.Partitions = rest
-		if g.hasQueue.Load() {
+		if g.hasQueue() {
 			part.Partitions = rest[:1]
 		}
 		part.Notes = slices.DeleteFunc(slices.Clone(q.Notes), func(r Range) bool { return !slices.Contains(part.Partitions, r.Partition) })

@@ -82,9 +82,10 @@ type memory struct {
 	ticks      atomic.Uint64
 	fetchCount atomic.Uint64 // how often the process has fetched
 	isIdle     atomic.Bool   // the last fetch has found nothing
+	isBehind   atomic.Bool   // the last fetch has got all that it wanted
 	isShared   atomic.Bool   // see noteSharing
 	fetching   atomic.Int64  // how many fetches are under way
-	hasQueue   atomic.Bool   // see noteLockWait
+	queueUntil atomic.Int64  // in microseconds; see noteLockWait
 	lastLook   storekit.LastLook
 	sizes      storekit.EventSizes
 }

@@ -30,9 +30,11 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		err := f.leaseEvents(ctx)
 		report.Limits = g.config.Load().limits
 		if err != nil || f.batch == nil {
+			g.isBehind.Store(false)
 			return nil, err
 		}
 		deliveries, err := f.finishBatch(ctx)
+		g.isBehind.Store(len(deliveries) >= f.request.Max)
 		return deliveries, markAmbiguous(err, true)
 	})
 	if report.SuspectDue || len(report.Dead) > 0 || report.Skipped > 0 {
@@ -107,7 +109,7 @@ func (f *fetch) claimCached(ctx context.Context, partitions []int) (err error) {
 	if f.swapper == nil || f.request.Alone || f.hasFilter(s.config) || !f.lastLook.MaySkip(f.options.Clock.Now()) {
 		return nil
 	}
-	if f.isShared.Load() && f.mayLeaseNew(partitions) || f.hasQueue.Load() {
+	if f.isShared.Load() && f.mayLeaseNew(partitions) || f.hasQueue() {
 		return nil
 	}
 	if s.now, err = f.storage.Now(ctx); err != nil {
@@ -205,8 +207,7 @@ func (f *fetch) claimRows(ctx context.Context, q *Query, due *Snapshot, config *
 	var contended []int
 	for rows := due.Rows; len(rows) > 0 && !f.hasResult(); {
 		some := Snapshot{Now: due.Now, Reader: due.Reader}
-		// After an empty fetch, all events may wait for their keys. A swap finds that out without making the queue longer.
-		isQueued := f.hasQueue.Load() && !f.isIdle.Load() && !f.mayLeaseNew(q.Partitions)
+		isQueued := f.hasQueue() && !f.mayLeaseNew(q.Partitions)
 		most := len(rows)
 		if isQueued {
 			most = 1 // see updateInQueue
@@ -216,12 +217,18 @@ func (f *fetch) claimRows(ctx context.Context, q *Query, due *Snapshot, config *
 		}
 		rows = rows[len(some.Rows):]
 		err := f.selectEvents(ctx, config, some.Rows)
-		if err == nil && (f.swapper == nil || isQueued) {
+		// After an empty fetch, all events may wait for their keys. A swap finds that out without making the queue longer.
+		locksAtOnce := f.swapper == nil || isQueued && !f.isIdle.Load()
+		if err == nil && locksAtOnce {
 			err = f.claimFromStore(ctx, partitionsOf(some.Rows), false)
 		} else if err == nil {
 			var left []int
 			left, err = f.swapRows(ctx, q, &some, began)
-			contended = append(contended, left...)
+			if err == nil && isQueued {
+				err = f.claimFromStore(ctx, left, false)
+			} else {
+				contended = append(contended, left...)
+			}
 		}
 		if err != nil {
 			return err

@@ -71,12 +71,16 @@ func (g *Group) leasesNew() bool {
 	return g.leaser != nil && c.encoded != "" && c.takesAllInOrder() && g.leaser.LeasesNew()
 }
 
+// isAloneInBacklog reports whether plain swaps serve best. They cost the database less than its own leases and merges. And nobody makes them
+// fail, or waits for the round trip that they may need in addition.
+func (m *memory) isAloneInBacklog() bool { return m.isBehind.Load() && !m.isShared.Load() }
+
 // mayLeaseNew reports whether the fetch may leave the decision to the database, which knows nothing of the turns of keys.
 func (f *fetch) mayLeaseNew(partitions []int) bool {
 	if f.hasSibling && !f.isShared.Load() {
 		return false // the fetches of one process are faster if they share its cache
 	}
-	if f.request.Turns != nil {
+	if f.request.Turns != nil || f.isAloneInBacklog() {
 		return false
 	}
 	return f.leasesNew() && !f.request.Alone && len(partitions) <= MaxDue && !f.hasFilter(f.config.Load())

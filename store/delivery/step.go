@@ -123,7 +123,7 @@ func (g *Group) runStep(ctx context.Context, q *Query, apply change) (s *step, e
 	var planned *step // after an error, the storage may still use it
 	asked := g.options.Clock.Now()
 	err = g.locker.Lock(ctx, q, func(ctx context.Context, snapshot Snapshot) (_ *Write, err error) {
-		g.noteLockWait(g.options.Clock.Now().Sub(asked))
+		g.noteLockWait(asked)
 		planned, err = g.newStep(q, &snapshot)
 		if err == nil {
 			err = apply(ctx, planned)

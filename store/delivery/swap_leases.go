@@ -52,7 +52,7 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	}
 	defer unlockPartitions()
 	q.WithConfig = q.WithConfig || g.config.Load().settings.Ordered // the ordering may have changed, and then the ledger must not be held
-	if q.TakesLeases || g.hasQueue.Load() && !g.leasesNew() {
+	if q.TakesLeases || g.hasQueue() && !g.leasesNew() {
 		return g.updateInQueue(ctx, q, c.apply)
 	}
 	written, err := g.swapLeases(ctx, c)
@@ -81,7 +81,7 @@ func (g *Group) swapLeases(ctx context.Context, c *leaseChange) (written []int, 
 		if err := tries.beginTry(ctx); err != nil {
 			return written, err
 		}
-		s := &step{config: config, ledgers: ledgers, write: Write{Merges: true}}
+		s := &step{config: config, ledgers: ledgers, write: Write{Merges: !g.isAloneInBacklog()}}
 		if checksConfig {
 			s.write.Config = config.encoded
 		}

@@ -117,7 +117,7 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		}
 		batch := new(pgx.Batch) // also without a write: the rows may show a change that no standby has yet, and the commit waits for that
 		if w != nil {
-			g.queueWrite(batch, w, updateLocked)
+			g.queueWrite(batch, w, updatePlain)
 		}
 		if q.TakesLeases {
 			if err := g.queueAllSurvivors(batch, r.Rows, w); err != nil {
@@ -132,9 +132,12 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 
 // Swap implements [delivery.Swapper].
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
-	statement := updateUnlocked
-	if w.Merges {
+	statement := updatePlain
+	switch {
+	case w.Merges:
 		statement = updateOrMerge
+	case w.Config != "":
+		statement = updateUnlocked
 	}
 	err := g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { g.queueWrite(batch, w, statement) })
 	g.wakeAfter(w, err)
@@ -253,7 +256,8 @@ func flattenRanges(ranges []delivery.Range) (partitions []int, first, last []int
 
 // The statements that write a ledger.
 const (
-	updateLocked = "ledger_update"
+	// updatePlain checks only the version.
+	updatePlain = "ledger_update"
 	// updateUnlocked checks the configuration and the end of the log. It leaves out a ledger that is locked, so that a fetch waits for nobody.
 	updateUnlocked = "ledger_update_unlocked"
 	updateOrMerge  = "ledger_merge"
@@ -261,9 +265,9 @@ const (
 
 // queueWrite queues the statements of a write.
 func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, statement string) {
-	isSwap := statement != updateLocked
-	if isSwap || w.FlushLater || len(w.Leased.Ranges) > 0 {
-		batch.Queue(g.sql("settings"), w.FlushLater, isSwap)
+	hasChecks := statement != updatePlain
+	if hasChecks || w.FlushLater || len(w.Leased.Ranges) > 0 {
+		batch.Queue(g.sql("settings"), w.FlushLater, hasChecks)
 	}
 	written := make(map[int]*bool, len(w.Changes))
 	for _, c := range w.Changes {
