@@ -247,9 +247,13 @@ func (c clock) Now() time.Time { return c.d.now }
 type process struct{ *delivery.Engine }
 
 func newProcess(d *database, kind string) process {
+	storage, o := kinds[kind](d)
+	return newProcessOn(d, storage, o)
+}
+
+func newProcessOn(d *database, storage delivery.Storage, o delivery.Options) process {
 	var g *delivery.Group
 	e := delivery.New(func(context.Context, string, string, bool) (*delivery.Group, error) { return g, nil })
-	storage, o := kinds[kind](d)
 	o.Partitions, o.ID, o.Clock = partitions, "the group", clock{d}
 	g = e.NewGroup(storage, o)
 	return process{e}
