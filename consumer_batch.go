@@ -103,7 +103,7 @@ func (l *heldLease) mustComeAlone() bool {
 
 // handleBatch calls the batch handler once, for those of the events that are still to be handled.
 func (r *consumerRun) handleBatch(w *worker, leases []*heldLease) {
-	ctx, cancel := context.WithCancelCause(withLeases(w.handling, leases...))
+	ctx, cancel := context.WithCancelCause(withLeases(w.own, leases...))
 	defer cancel(nil)
 	batch := r.beginBatch(leases, cancel)
 	if len(batch) == 0 {

@@ -149,7 +149,7 @@ func (r *consumerRun) handleInOrder(w *worker, leases []*heldLease) {
 
 // handleEvent calls the handler. It returns false if the lease was lost or given back before the handler has returned.
 func (r *consumerRun) handleEvent(w *worker, l *heldLease) (decided decision, ok bool) {
-	ctx, cancel := context.WithCancelCause(l.markContext(w.handling))
+	ctx, cancel := context.WithCancelCause(l.markContext(w.own))
 	defer cancel(nil)
 	if !l.beginWork(cancel) {
 		return decision{}, false

@@ -28,8 +28,10 @@ const returnTime = 10 * time.Second
 type worker struct {
 	run      *consumerRun
 	handling context.Context //nolint:containedctx // ends when StopTimeout is over
-	timer    *time.Timer
-	taken    []*heldLease // what it has taken from the queue at once
+	// own is a child of handling, and the parent of the handler's contexts. With one parent for all workers, they would wait for its lock.
+	own   context.Context //nolint:containedctx // ends with the worker
+	timer *time.Timer
+	taken []*heldLease // what it has taken from the queue at once
 
 	mu         sync.Mutex
 	cancel     context.CancelCauseFunc // ends the context of the handler; nil if none works
@@ -66,7 +68,10 @@ func (r *consumerRun) startWorker(handling context.Context) {
 		ready = r.collector.ready
 		handle = r.handleBatches
 	}
+	own, endOwn := context.WithCancel(handling)
+	w.own = own
 	go func() {
+		defer endOwn()
 		r.demand.addWorking(1)
 		defer func() {
 			if w.taken != nil {

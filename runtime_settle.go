@@ -106,6 +106,15 @@ func newSettler(r *run) *settler {
 	}
 }
 
+// settleBuffers has the emptied slices of earlier batches. To grow a new one for each batch would be a quarter of all that a consumer allocates.
+var settleBuffers = sync.Pool{New: func() any { return new([]queuedSettlement) }}
+
+func reuseBuffer(batch []queuedSettlement) {
+	clear(batch)
+	batch = batch[:0]
+	settleBuffers.Put(&batch)
+}
+
 // submitBatch adds leases that the settler settles together.
 func (s *settler) submitBatch(batch ...queuedSettlement) {
 	if len(batch) == 0 {
@@ -120,6 +129,9 @@ func (s *settler) submitBatch(batch ...queuedSettlement) {
 		if !batch[i].decision.comesAgain() {
 			batch[i].lease.isFinishing.Store(true)
 		}
+	}
+	if s.waiting == nil {
+		s.waiting = *settleBuffers.Get().(*[]queuedSettlement)
 	}
 	s.waiting = append(s.waiting, batch...)
 	trySend(s.wake)
@@ -147,6 +159,7 @@ func (s *settler) settleWaiting(ctx context.Context) {
 			wasInTx := batch[0].lease.ackedTx.Load()
 			began := time.Now()
 			s.settleBatch(ctx, batch)
+			reuseBuffer(batch)
 			s.run.pace.noteSettle(time.Since(began))
 			s.restAfter(wasInTx)
 			continue
@@ -167,13 +180,13 @@ func (s *settler) takeWaiting() []queuedSettlement {
 	if len(s.failed) > 0 {
 		s.waiting = slices.DeleteFunc(s.waiting, s.waitBehindFailed)
 	}
-	n := min(len(s.waiting), store.MaxBatch)
-	batch := s.waiting[:n:n]
-	s.waiting = s.waiting[n:]
-	if len(s.waiting) == 0 {
+	batch := s.waiting
+	if len(batch) <= store.MaxBatch {
 		s.waiting = nil
+		return batch
 	}
-	return batch
+	s.waiting = batch[store.MaxBatch:]
+	return slices.Clip(batch[:store.MaxBatch])
 }
 
 // settleBatch settles leases. After an error, the rest depends on what the store has done:

@@ -38,17 +38,24 @@ func NewSettle(r store.SettleRequest, g Group, now time.Time) *Settle {
 			s.results[item] = err
 			continue
 		}
-		part := s.findPart(partition, len(r.Settlements))
+		part := s.findPart(partition, r.Settlements[item:])
 		part.items = append(part.items, item)
 		part.batch = append(part.batch, ledgerSettlement(settlement, ref, now))
 	}
 	return s
 }
 
-func (s *Settle) findPart(partition, capacity int) *settlePart {
+// findPart returns the part of a partition. A new part gets room for those of the remaining settlements that belong to it.
+func (s *Settle) findPart(partition int, rest []store.Settlement) *settlePart {
 	for i := range s.parts {
 		if s.parts[i].partition == partition {
 			return &s.parts[i]
+		}
+	}
+	capacity := 0
+	for i := range rest {
+		if rest[i].Lease.Partition == partition {
+			capacity++
 		}
 	}
 	s.parts = append(s.parts, settlePart{
@@ -89,7 +96,7 @@ func (s *Settle) Partitions() []int {
 
 // Refs returns the leases to settle in a partition.
 func (s *Settle) Refs(partition int) []ledger.Ref {
-	part := s.findPart(partition, 0)
+	part := s.findPart(partition, nil)
 	refs := make([]ledger.Ref, len(part.batch))
 	for i := range part.batch {
 		refs[i] = part.batch[i].Ref
@@ -100,7 +107,7 @@ func (s *Settle) Refs(partition int) []ledger.Ref {
 // Earlier returns the events that the settlements of a partition follow, with the claim that has leased them. It leaves out those that the
 // request settles itself. If your store has notes, finish these events on the ledger if they have one, before you call Apply.
 func (s *Settle) Earlier(partition int) (earlier []ledger.Ref) {
-	batch := s.findPart(partition, 0).batch
+	batch := s.findPart(partition, nil).batch
 	isSettled := make(map[int64]bool, len(batch))
 	for i := range batch {
 		isSettled[batch[i].Sequence] = true
@@ -116,7 +123,7 @@ func (s *Settle) Earlier(partition int) (earlier []ledger.Ref) {
 // Apply settles on the ledger of a partition. If the ledger has changed, write it together with a dead letter for each sequence
 // in dead.
 func (s *Settle) Apply(partition int, l *ledger.Ledger, maxAttempts int) (dead []ledger.Dead, changed bool) {
-	part := s.findPart(partition, 0)
+	part := s.findPart(partition, nil)
 	settled := l.Settle(part.batch, maxAttempts)
 	for i, held := range settled.Held {
 		if held {
