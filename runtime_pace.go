@@ -34,15 +34,16 @@ const (
 	sharedTime = 5 * time.Second
 )
 
-// recentTime estimates how long a call takes. It rises as soon as two calls in a row are slow, because a queue grows fast, and it falls slowly.
+// recentTime estimates how long a call takes. It rises at once, because a queue grows fast, and it falls slowly. A single slow call may be
+// chance, so it counts half.
 type recentTime struct {
 	estimate, last time.Duration
 }
 
 func (t *recentTime) add(took time.Duration) {
-	both := min(took, t.last)
+	counted := max(min(took, t.last), took/2)
 	t.last = took
-	t.estimate = max(both, t.estimate-(t.estimate-both)/4)
+	t.estimate = max(counted, t.estimate-(t.estimate-counted)/4)
 }
 
 // noteFetch notes a fetch that has asked for so many events, and has leased so many.
