@@ -3,6 +3,7 @@ package pgstore_test
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -178,5 +179,35 @@ func TestRoundTripsOfCachedFetch(t *testing.T) {
 	d.mustFetch(t, "orders", "g", 10)
 	if trips := proxy.Trips() - before; trips != 1 {
 		t.Errorf("the fetch took %d round trips", trips)
+	}
+}
+
+// A new connection prepares its statements before it locks a ledger, and not while other processes wait.
+func TestNewConnectionPreparesBeforeItLocks(t *testing.T) {
+	t.Parallel()
+	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{}, func(c *pgxpool.Config) { c.MaxConns = 1 })
+	orders := d.createStream(t, "orders", 1, "g")
+	if _, err := orders.Append(t.Context(), numberedEvents(1)...); err != nil {
+		t.Fatal(err)
+	}
+	running, stop := context.WithCancel(t.Context())
+	defer stop()
+	var lease store.Lease
+	handler := pgstore.HandlePgxTx(d.pool, func(_ context.Context, _ pgx.Tx, delivery *rheo.Delivery, _ json.RawMessage) error {
+		lease = delivery.Lease
+		stop()
+		return nil
+	})
+	if err := rheo.NewConsumer(orders.Group("g"), handler, nil).Run(running); err != nil {
+		t.Fatal(err)
+	}
+	d.pool.Reset()
+	if err := d.store.FinishTx(t.Context(), "orders", "g", []store.Lease{lease}); err != nil { // locks, and has nothing to write
+		t.Fatal(err)
+	}
+	var updates int
+	const countUpdates = "SELECT count(*) FROM pg_prepared_statements WHERE statement LIKE 'UPDATE %ledgers%'"
+	if err := d.pool.QueryRow(t.Context(), countUpdates).Scan(&updates); err != nil || updates != 1 {
+		t.Errorf("the connection has prepared %d writes of a ledger: %v", updates, err)
 	}
 }

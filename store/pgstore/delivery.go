@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -87,6 +88,9 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		send := sendOn(conn, &again)
 		r := reply{Snapshot: delivery.Snapshot{Reader: eventReader{g, send}}}
 		err = send(ctx, func(batch *pgx.Batch) {
+			if g.group.listsLeases.Load() {
+				g.queueFirstWrite(batch, conn)
+			}
 			batch.Queue(beginStatement)
 			batch.Queue(transactionSettings)
 			if len(q.Notes) > 0 && !q.TakesLeases {
@@ -128,6 +132,24 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	})
 	g.wakeAfter(w, err)
 	return err
+}
+
+// queueFirstWrite queues a write to a partition that does not exist, if the connection has not had one. The first use of a statement costs a
+// round trip to prepare it, and that must not happen while others wait for the lock. It matters for handlers in transactions: their pools are
+// large, so after a deploy most locks are the first of their connection.
+func (g *groupStorage) queueFirstWrite(batch *pgx.Batch, conn *pgx.Conn) {
+	const key, noPartition = "rheo has prepared writes", -1
+	known := conn.PgConn().CustomData()
+	if known[key] != nil {
+		return
+	}
+	known[key] = true
+	row := delivery.Row{Partition: noPartition, Ledger: ledger.New(0), Last: 1, Notes: []delivery.Note{{Location: "(0,1)"}}}
+	w := &delivery.Write{Changes: []*delivery.Change{{Row: row}}}
+	w.Leased.Ranges = []delivery.Range{{Partition: noPartition, From: 1, To: 1}}
+	batch.Queue(beginStatement)
+	g.queueWrite(batch, w, updatePlain)
+	batch.Queue("COMMIT")
 }
 
 // Swap implements [delivery.Swapper].
