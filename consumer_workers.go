@@ -29,9 +29,10 @@ type worker struct {
 	run      *consumerRun
 	handling context.Context //nolint:containedctx // ends when StopTimeout is over
 	// own is a child of handling, and the parent of the handler's contexts. With one parent for all workers, they would wait for its lock.
-	own   context.Context //nolint:containedctx // ends with the worker
-	timer *time.Timer
-	taken []*heldLease // what it has taken from the queue at once
+	own    context.Context //nolint:containedctx // ends with the worker
+	endOwn context.CancelFunc
+	timer  *time.Timer
+	taken  []*heldLease // what it has taken from the queue at once
 
 	mu         sync.Mutex
 	cancel     context.CancelCauseFunc // ends the context of the handler; nil if none works
@@ -43,6 +44,7 @@ type worker struct {
 
 func newWorker(handling context.Context, r *consumerRun) *worker {
 	w := &worker{run: r, handling: handling}
+	w.own, w.endOwn = context.WithCancel(handling)
 	w.timer = time.AfterFunc(time.Hour, w.checkTime)
 	w.timer.Stop()
 	return w
@@ -68,10 +70,8 @@ func (r *consumerRun) startWorker(handling context.Context) {
 		ready = r.collector.ready
 		handle = r.handleBatches
 	}
-	own, endOwn := context.WithCancel(handling)
-	w.own = own
 	go func() {
-		defer endOwn()
+		defer w.endOwn()
 		r.demand.addWorking(1)
 		defer func() {
 			if w.taken != nil {
