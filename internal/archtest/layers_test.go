@@ -44,8 +44,9 @@ var layers = map[string]layer{
 	"store/mongostore":  store,
 	"store/redisstore":  store,
 
-	"internal":        internal,
-	"internal/cutoff": harness,
+	"internal":            internal,
+	"internal/cutoff":     harness,
+	"internal/storeparts": kit, // other modules may import it, because .ci/api keeps it compatible
 
 	"rheosuture":    integration,
 	"rheowatermill": integration,
@@ -254,6 +255,7 @@ func TestImportFault(t *testing.T) {
 		{dir: "store/pgstore", to: corePath + "/store/memstore", test: true, want: "no store imports another"},
 		{dir: "store/pgstore", to: corePath + "/store/pgstore/internal/sql"},
 		{dir: "store/pgstore", to: corePath + "/internal/jsonscan", want: "internal packages are for the root module"},
+		{dir: "store/pgstore", to: corePath + "/internal/storeparts"},
 		{dir: "store/pgstore", to: corePath + "/internal/testservers", test: true},
 		{dir: "store/pgstore", to: corePath + "/rheootel", want: "layer store does not import layer integration"},
 		{dir: "store/pgstore", to: "github.com/jackc/pgx/v5"},

@@ -88,6 +88,16 @@ func TestNoBreakIsExcused(t *testing.T) {
 	s.expectFailure("rm -r .ci/released-api && "+check, "the released API is missing")
 }
 
+// A user's store may be older than the core, and must still compile.
+func TestSharedPartsOfStoresDoNotBreak(t *testing.T) {
+	t.Parallel()
+	s := newSandbox(t)
+	s.writeFile("internal/storeparts/parts.go", "package storeparts\nfunc Measure() {}\n")
+	s.expectSuccess("bash .ci/api record")
+	s.writeFile("internal/storeparts/parts.go", "package storeparts\nfunc Count() {}\n")
+	s.expectFailure("bash .ci/api check", "storeparts: Measure: removed")
+}
+
 func TestReleaseRefusesMistakes(t *testing.T) {
 	t.Parallel()
 	s := newSandbox(t)
