@@ -15,7 +15,10 @@ import (
 // 510. If they need 5 seconds, it keeps only the 10 that they work on.
 
 // A consumer whose events have maxAheadBytes fetches only for handlers that are free. One fetch ends at maxFetchBytes.
-const maxAheadBytes, maxFetchBytes = 16 << 20, 8 << 20
+const (
+	maxAheadBytes = 16 << 20
+	maxFetchBytes = 8 << 20
+)
 
 // demand decides how many events a consumer fetches: those that its handlers will begin within [pace.aheadTime], and no more. So fast
 // handlers get large batches from the store, and slow handlers leave events to other processes.

@@ -60,7 +60,8 @@ func (h *holder) list() []Hold {
 
 const (
 	// A consumer compares its holds with the saved ones after each checkHoldsTime. It saves them if they differ, and else after renewHoldsTime.
-	checkHoldsTime, renewHoldsTime = 3 * time.Second, time.Minute
+	checkHoldsTime = 3 * time.Second
+	renewHoldsTime = time.Minute
 	// keepHoldsTime is how long the store shows the holds of a process that was killed.
 	keepHoldsTime = 2*renewHoldsTime + maxCallTime
 	// maxSavedHolds is how many holds of one process the store names. It counts the others.

@@ -41,7 +41,10 @@ func (g *Group) RecentDeadLetters(ctx context.Context, since time.Time) (letters
 const maxRecentLetters = 10_000
 
 func (g *Group) findRecentLetters(ctx context.Context, since time.Time) (recent []DeadLetter, isCut bool, err error) {
-	const firstRead, leastInPartition = 1000, 10
+	const (
+		firstRead        = 1000
+		leastInPartition = 10
+	)
 	reader, ok := wrapped.As[LastDeadLetterReader](g.stream.client.ownStore)
 	if !ok {
 		return g.scanRecentLetters(ctx, since)

@@ -25,7 +25,10 @@ func pollInterval(s Store) time.Duration {
 
 // checkLeaseDuration accepts 0 for the default.
 func checkLeaseDuration(field string, d time.Duration) error {
-	const least, most = 10 * time.Millisecond, 24 * time.Hour
+	const (
+		least = 10 * time.Millisecond
+		most  = 24 * time.Hour
+	)
 	if d != 0 && (d < least || d > most) {
 		return invalidf(field, "is %v, must be %v to %v", d, least, most)
 	}

@@ -38,7 +38,10 @@ type callTime struct {
 	slowestAt time.Time
 }
 
-const minCallTime, maxCallTime = 3 * time.Second, 30 * time.Second
+const (
+	minCallTime = 3 * time.Second
+	maxCallTime = 30 * time.Second
+)
 
 // limitTime returns the context for a call that may take no longer than most. Call end when the store has answered.
 func (c *callTime) limitTime(ctx context.Context, most time.Duration) (limited context.Context, end func()) {

@@ -38,7 +38,10 @@ type eventLine struct {
 }
 
 func (l *eventLog) add(ctx context.Context, line eventLine) {
-	const most, interval = 5, time.Second
+	const (
+		most     = 5
+		interval = time.Second
+	)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.waiting) == 0 {

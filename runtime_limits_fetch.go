@@ -192,7 +192,10 @@ func (m *limiter) nextTidying() time.Time {
 
 // nextSweep returns when to remove expired records, or zero if there is no reason to. The caller holds the lock.
 func (m *limiter) nextSweep() time.Time {
-	const ofOwn, ofOthers = 10 * time.Second, 5 * time.Minute // the process that has written the others may have ended
+	const (
+		ofOwn    = 10 * time.Second
+		ofOthers = 5 * time.Minute // the process that has written them may have ended
+	)
 	switch {
 	case m.expiresBy > 0:
 		return m.sweptAt.Add(ofOwn)

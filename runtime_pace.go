@@ -23,13 +23,16 @@ type pace struct {
 const (
 	// An event may wait in the process for a handler for usualAhead. While others compete, it is liveAhead, because their handlers may be free.
 	// With a backlog it is then the time of aheadFetches fetches, from backlogAhead to maxAhead.
-	usualAhead, liveAhead, maxAhead = 100 * time.Millisecond, 20 * time.Millisecond, 3 * time.Second
-	backlogAhead                    = 250 * time.Millisecond
-	aheadFetches                    = 5
+	usualAhead   = 100 * time.Millisecond
+	liveAhead    = 20 * time.Millisecond
+	maxAhead     = 3 * time.Second
+	backlogAhead = 250 * time.Millisecond
+	aheadFetches = 5
 
 	// The settler rests restFactor times as long as its calls take beyond quickCall, and at most for maxRest.
-	quickCall, maxRest = 10 * time.Millisecond, 1500 * time.Millisecond
-	restFactor         = 16
+	quickCall  = 10 * time.Millisecond
+	maxRest    = 1500 * time.Millisecond
+	restFactor = 16
 
 	sharedTime = 5 * time.Second
 )
@@ -95,7 +98,10 @@ type patience struct {
 // and their handlers are probably slow, too. So the consumer soon gives back what it has hoarded, but keeps the next event of each handler
 // for longer.
 func (p *pace) choosePatience() patience {
-	const alone, shortest = time.Second, 500 * time.Millisecond
+	const (
+		alone    = time.Second
+		shortest = 500 * time.Millisecond
+	)
 	if !p.isShared() {
 		return patience{forMany: alone, forFew: alone}
 	}

@@ -35,7 +35,10 @@ func newRenewer(r *run, duration time.Duration) *renewer {
 // leaseTime returns how long a new or renewed lease lasts. That is longer than the options say while calls are so slow that a renewal could
 // come too late. Lost leases would cause more calls, which makes the store slower still, and healthy events would be blamed for crashes.
 func (r *renewer) leaseTime() time.Duration {
-	const callsInLease, longest = 6, time.Minute
+	const (
+		callsInLease = 6
+		longest      = time.Minute
+	)
 	return max(r.duration, min(callsInLease*r.run.outage.callTime.slowestCall(), longest))
 }
 

@@ -291,7 +291,10 @@ func (s *Stream) Scheduled(ctx context.Context, filter Filter) iter.Seq2[Schedul
 }
 
 // A page of scheduled events is read in one call, and appended in one step.
-const scheduledPageEvents, scheduledPageBytes = 1000, 4 << 20
+const (
+	scheduledPageEvents = 1000
+	scheduledPageBytes  = 4 << 20
+)
 
 // scheduledPages yields the selected events of each page that has some. An error comes last, without events.
 func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]ScheduledEvent, error] {

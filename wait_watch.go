@@ -164,7 +164,10 @@ func (ws *groupWatches) waitForNextLook(ctx context.Context, watch *groupWatch) 
 	}
 }
 
-const minLookInterval, maxLookInterval = 20 * time.Millisecond, time.Second
+const (
+	minLookInterval = 20 * time.Millisecond
+	maxLookInterval = time.Second
+)
 
 // lookInterval is a 200th of the time that the newest waiter has waited. So a request is answered soon, and a deploy script that waits for
 // an hour reads once a second.

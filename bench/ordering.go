@@ -31,7 +31,10 @@ type Backlog struct {
 
 // OpenBacklogs returns backlogs in files, in PostgreSQL and in Redis. Close them also after an error.
 func OpenBacklogs(ctx context.Context, dir string, postgres, redis Server, events int) ([]*Backlog, error) {
-	const keys, clients = 10_000, 4
+	const (
+		keys    = 10_000
+		clients = 4
+	)
 	all := []*Backlog{
 		{Store: "file", Keys: keys, MaxClients: 1},
 		{Store: "postgres", Keys: keys, MaxClients: clients},

@@ -188,7 +188,10 @@ func (v *view) offer(name string, s selection, chosen ...failure) offer {
 // actionCommand returns the command that does the same as an action. It has the IDs of the events, or what selects them if they are many.
 // It returns "" if no short command concerns these events and no others.
 func (v *view) actionCommand(name string, s selection, chosen []failure) string {
-	const few, most = 3, 2 * lettersOnPage
+	const (
+		few  = 3
+		most = 2 * lettersOnPage
+	)
 	var words []string
 	flags, hasFlags := s.flags()
 	switch {

@@ -76,7 +76,10 @@ const oldestAge = 7 * 24 * time.Hour
 
 // ageX returns the place of an age on a logarithmic axis, in percent.
 func ageX(age time.Duration) float64 {
-	const now, width = 97.5, 95.5
+	const (
+		now   = 97.5
+		width = 95.5
+	)
 	seconds := min(age, oldestAge).Seconds()
 	if seconds < 1 {
 		return now
@@ -108,7 +111,10 @@ func findLargest(points []point, all ...series) float64 {
 
 // drawSpark returns the path of a small line, 72 by 18 pixels.
 func drawSpark(points []point) string {
-	const width, height = 72, 18
+	const (
+		width  = 72
+		height = 18
+	)
 	if len(points) < 2 {
 		return ""
 	}

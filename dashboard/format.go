@@ -119,7 +119,10 @@ func formatSeconds(t time.Time) string { return formatTimeOfDay(t, "15:04:05") }
 
 // formatShort returns a time for the rows of a table, which are in order.
 func formatShort(t time.Time) string {
-	const recent, thisYear = 20 * time.Hour, 300 * 24 * time.Hour
+	const (
+		recent   = 20 * time.Hour
+		thisYear = 300 * 24 * time.Hour
+	)
 	age := time.Since(t)
 	switch {
 	case age < recent:

@@ -151,7 +151,10 @@ func describeSettings(g *rheo.GroupInfo) string {
 
 // chooseStrips splits the partitions into those with a large picture and those with a small one.
 func chooseStrips(strips []strip) (large, small []strip, hidden int) {
-	const few, most = 8, 128
+	const (
+		few  = 8
+		most = 128
+	)
 	if len(strips) <= few {
 		return strips, nil, 0
 	}

@@ -222,7 +222,10 @@ func (r *run) LeaseWidth() float64 {
 
 // Text returns what is written on the run, if there is room.
 func (r *run) Text() string {
-	const narrow, wide = 2, 7
+	const (
+		narrow = 2
+		wide   = 7
+	)
 	switch {
 	case r.State == "retry" && r.Width >= narrow:
 		return "↻"

@@ -278,7 +278,10 @@ func listFields(events ...rheo.Event) []string {
 }
 
 func addFields(fields map[string]bool, name string, value any) {
-	const deepest, longest = 3, 100
+	const (
+		deepest = 3
+		longest = 100
+	)
 	if len(name) > longest || formatLine(name) != name {
 		return
 	}
@@ -300,7 +303,11 @@ type partitionShare struct {
 
 // compareParts returns nothing if all partitions have about the same number of events.
 func compareParts(s *rheo.StreamInfo) []partitionShare {
-	const few, most, uneven = 100, 32, 2
+	const (
+		few    = 100
+		most   = 32
+		uneven = 2
+	)
 	shares := make([]partitionShare, len(s.Last))
 	largest := int64(1)
 	sum := int64(0)

@@ -64,7 +64,10 @@ func (s *countingStore) OpenLog(ctx context.Context, stream string) (rheo.Search
 const MaxPayload = 1 << 30
 
 // A page has at most so many events, and about so many bytes.
-const pageEvents, pageBytes = 1000, 4 << 20
+const (
+	pageEvents = 1000
+	pageBytes  = 4 << 20
+)
 
 func newSide(s rheo.Store, name string, logger *slog.Logger) *side {
 	scheduler, _ := wrapped.As[rheo.Scheduler](s)

@@ -69,7 +69,10 @@ var errInvalidSecret = fmt.Errorf("%w: the secret of a webhook must be whsec_ an
 // With HTTP/1.1, a request that times out closes its connection. With HTTP/2 it does not, and all later requests would use a connection that
 // has become silent, as behind a load balancer that was replaced. So the transport sends pings, and closes the connection if one gets no answer.
 func newTransport(timeout time.Duration) *http.Transport {
-	const idleConnections, idleTimeout = 256, 90 * time.Second
+	const (
+		idleConnections = 256
+		idleTimeout     = 90 * time.Second
+	)
 	return &http.Transport{
 		MaxIdleConnsPerHost: idleConnections, IdleConnTimeout: idleTimeout, MaxResponseHeaderBytes: maxReply, TLSHandshakeTimeout: timeout,
 		ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: timeout / 2, PingTimeout: timeout / 2},

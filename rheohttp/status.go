@@ -58,7 +58,10 @@ func (e *StatusError) Rejects() bool {
 
 // newStatusError describes a reply to a request for the URL.
 func newStatusError(reply *http.Response, body []byte, u *url.URL) *StatusError {
-	const searched, shown = 4000, 200 // to cut the text first could leave the beginning of a token
+	const (
+		searched = 4000 // to cut the text first could leave the beginning of a token
+		shown    = 200
+	)
 	text := hideURL(string(body[:min(len(body), searched)]), u)
 	words := strings.FieldsFunc(strings.ToValidUTF8(text, ""), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
 	line := strings.Join(words, " ")
@@ -115,7 +118,10 @@ func warnIfGone(ctx context.Context, logger *slog.Logger, d *rheo.Delivery, err 
 
 // parseRetryAfter reads the header Retry-After, which has seconds or a time. It returns 0 if the header is missing or has neither.
 func parseRetryAfter(header http.Header) time.Duration {
-	const shortest, longest = time.Second, 24 * time.Hour
+	const (
+		shortest = time.Second
+		longest  = 24 * time.Hour
+	)
 	text := header.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil || errors.Is(err, strconv.ErrRange) {
 		return min(max(time.Duration(seconds)*time.Second, shortest), longest)

@@ -38,7 +38,10 @@ func (k *Keys) Add(key string, attempts int, reason string) {
 
 // Failing returns a few keys that have a failure and several waiting events, those with the most first.
 func (k *Keys) Failing() []Key {
-	const several, most = 5, 5
+	const (
+		several = 5
+		most    = 5
+	)
 	var failing []Key
 	for _, one := range k.all {
 		if one.Failed > 0 && one.Failed+one.Others >= several {

@@ -27,7 +27,8 @@ const (
 	// whether it works.
 	asideTime = 30 * time.Second
 	// stalledLookTime and lookTime are the times between two looks at the group.
-	stalledLookTime, lookTime = 5 * time.Second, 30 * time.Second
+	stalledLookTime = 5 * time.Second
+	lookTime        = 30 * time.Second
 )
 
 // stall lasts from 20 failures in a row to the next success.

@@ -16,10 +16,12 @@ import (
 // A round takes 2.25 seconds, and for the newest event 3 seconds. So the tries stay below two failing calls a second.
 
 const (
-	roundTime, newestRoundTime = 2250 * time.Millisecond, 3 * time.Second
+	roundTime       = 2250 * time.Millisecond
+	newestRoundTime = 3 * time.Second
 	// keyTries is how many tries of a round are chosen by key. It is goneKeyTries if the failing events seem gone for good: then
 	// they need many attempts to become dead letters.
-	keyTries, goneKeyTries = 2, 24
+	keyTries     = 2
+	goneKeyTries = 24
 )
 
 // tries has the events that are kept for the next round.

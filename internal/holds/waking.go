@@ -18,7 +18,8 @@ const (
 	firstReach = 8 // sequences on each side, in all partitions together
 	// A step of the search ends when its events are settled, but not before leastStepTime, so that the consumer can fetch them. If events
 	// succeed, it ends after mostStepTime.
-	leastStepTime, mostStepTime = 500 * time.Millisecond, 5 * time.Second
+	leastStepTime = 500 * time.Millisecond
+	mostStepTime  = 5 * time.Second
 	// failuresToStop is how many woken events must fail in a row to stop the search. Fewer may be single bad events.
 	failuresToStop  = 4
 	maxLaterCenters = 16

@@ -266,7 +266,10 @@ func (s *scanner) scanNumber() error {
 
 // checkDigits refuses a number that PostgreSQL cannot keep, or would print with thousands of zeros.
 func checkDigits(mantissa, exponent []byte, isZero bool) error {
-	const maxExponent, maxDecimals = 400, 16_383
+	const (
+		maxExponent = 400
+		maxDecimals = 16_383
+	)
 	var power int64
 	if len(exponent) > 0 {
 		power, _ = strconv.ParseInt(string(exponent[1:]), 10, 32) // the limit if it is too large

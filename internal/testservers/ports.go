@@ -15,7 +15,11 @@ var reservedPorts sync.Map
 // The port is below those that the system gives to connections and to listeners on port 0. The UDP port with the same number is a lock, which
 // keeps other processes with tests from choosing it.
 func ReservePort() (port int, err error) {
-	const lowest, count, tries = 12_000, 18_000, 100
+	const (
+		lowest = 12_000
+		count  = 18_000
+		tries  = 100
+	)
 	for range tries {
 		port = lowest + rand.N(count)
 		err = lockPort(port)

@@ -54,7 +54,10 @@ func (f *fetch) lookAtOpenEvents(s *step, c *claim) {
 //
 // A long wait counts for a second and four times its length, because a short one in another partition does not say that the queue is gone.
 func (m *memory) noteLockWait(asked time.Time) {
-	const longWait, longestMemory = 100 * time.Millisecond, 30 * time.Second
+	const (
+		longWait      = 100 * time.Millisecond
+		longestMemory = 30 * time.Second
+	)
 	now := m.options.Clock.Now()
 	waited := now.Sub(asked)
 	if waited > longWait && m.isShared.Load() {

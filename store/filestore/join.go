@@ -117,7 +117,10 @@ func (j *joinedStore) callOwner(ctx context.Context, r *request) (reply, error) 
 // releasePages removes the pages of a large database from the memory of a tool that reads or writes all of it. They stay in the cache of
 // the operating system.
 func (j *joinedStore) releasePages(ctx context.Context) {
-	const interval, large = 50 * time.Millisecond, 32 << 20
+	const (
+		interval = 50 * time.Millisecond
+		large    = 32 << 20
+	)
 	now := time.Now().UnixNano()
 	before := j.releasedAt.Load()
 	if now-before < int64(interval) || !j.releasedAt.CompareAndSwap(before, now) {

@@ -23,9 +23,10 @@ const MaxDeadPerClaim = 1000
 // each of them gets a strike. With two strikes an event is a suspect, and is handled alone. If the process ends then, too, the event
 // gets four strikes, because hardly anything else can be the reason. An event with MaxStrikes becomes a dead letter.
 const (
-	MaxStrikes                    = 10
-	suspectStrikes                = 2
-	strikesTogether, strikesAlone = 1, 4
+	MaxStrikes      = 10
+	suspectStrikes  = 2
+	strikesTogether = 1
+	strikesAlone    = 4
 )
 
 // SuspectDelay is the time for which a fetch that has found suspects hides them from others, in microseconds. Its process has this

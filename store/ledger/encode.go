@@ -82,7 +82,10 @@ func (l *Ledger) MarshalBinary() ([]byte, error) {
 }
 
 func (l *Ledger) likelySize() int {
-	const head, perRun = 64, 6
+	const (
+		head   = 64
+		perRun = 6
+	)
 	return head + perRun*l.runs.n
 }
 

@@ -51,7 +51,10 @@ func (a *appendRun) canMerge(partitions []*partitionAppend) bool {
 	if a.avoidsMerge || len(a.request.Expected) > 0 && (a.request.OnlyKey == "" || len(a.partitions) > 1) {
 		return false
 	}
-	const bytesPerHash, hashesPerEvent = 18, 200
+	const (
+		bytesPerHash   = 18
+		hashesPerEvent = 200
+	)
 	bytes := 0
 	for _, p := range partitions {
 		for _, e := range p.events {

@@ -231,7 +231,10 @@ var foundCommitFields = bson.D{
 // findEvents reads which IDs the log has, and where each partition ends. That usually takes one command. It looks for the ends first if others
 // have appended much, or if the log lacks an event that this process has seen, as after a failover.
 func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppend) error {
-	const fewCommits, manyCommits = 30, 500
+	const (
+		fewCommits  = 30
+		manyCommits = 500
+	)
 	limit := 2*len(partitions) + fewCommits
 	if a.countOvertakers(partitions) > 0 {
 		limit += manyCommits

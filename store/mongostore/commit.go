@@ -125,7 +125,10 @@ func (e *entry) toEvent(stream string, partition int, sequence int64, id string)
 
 // countBytes returns about how many bytes the entry and its ID take, in a document as well as in memory.
 func (e *entry) countBytes(id string) int {
-	const fixed, fixedForMetadata = 100, 40
+	const (
+		fixed            = 100
+		fixedForMetadata = 40
+	)
 	n := fixed + len(id) + len(e.Type) + len(e.Key) + len(e.Payload)
 	for _, m := range e.Metadata {
 		n += fixedForMetadata + len(m.Name) + len(m.Value)

@@ -196,7 +196,10 @@ func (p *backoff) wait(ctx context.Context) error {
 	if p.tries == 1 {
 		return nil
 	}
-	const shortest, longest = time.Millisecond, 64 * time.Millisecond
+	const (
+		shortest = time.Millisecond
+		longest  = 64 * time.Millisecond
+	)
 	timer := time.NewTimer(rand.N(min(longest, shortest<<min(p.tries, 16))))
 	defer timer.Stop()
 	select {

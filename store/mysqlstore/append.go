@@ -118,7 +118,10 @@ func (m *mysqlStore) appendCalls(ctx context.Context, s *stream, calls []*append
 // chooseForm returns how an append travels. A script costs the server a fifth more for each event, which outweighs the saved round trips in a
 // large append. So that goes one statement at a time if the stream seems to have no other writer who would wait.
 func (m *mysqlStore) chooseForm(ctx context.Context, s *stream, c *appendCall) (scriptForm, error) {
-	const large, aloneAfter = 16 << 10, 8
+	const (
+		large      = 16 << 10
+		aloneAfter = 8
+	)
 	if len(c.steps) == 0 && s.appendsAlone.Load() >= aloneAfter && totalSize(c.events) > large {
 		return oneByOne, nil
 	}

@@ -137,7 +137,10 @@ func matchRanges(ranges map[int][]store.Range) (conditions []list) {
 
 // splitBySize yields parts of items that are small enough for one statement each. An item that is too large has a part of its own.
 func splitBySize[T any](items []T, size func(T) int) iter.Seq[[]T] {
-	const maxItems, maxBytes = 1000, 1 << 20
+	const (
+		maxItems = 1000
+		maxBytes = 1 << 20
+	)
 	return func(yield func([]T) bool) {
 		for rest := items; len(rest) > 0; {
 			n := 1

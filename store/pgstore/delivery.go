@@ -138,7 +138,10 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 // round trip to prepare it, and that must not happen while others wait for the lock. It matters for handlers in transactions: their pools are
 // large, so after a deploy most locks are the first of their connection.
 func (g *groupStorage) queueFirstWrite(batch *pgx.Batch, conn *pgx.Conn) {
-	const key, noPartition = "rheo has prepared writes", -1
+	const (
+		key         = "rheo has prepared writes"
+		noPartition = -1
+	)
 	known := conn.PgConn().CustomData()
 	if known[key] != nil {
 		return

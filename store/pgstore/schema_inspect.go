@@ -162,7 +162,11 @@ func unrepairable(severity store.Severity, text, remedy, command string) defect 
 var partitionedTables = []string{"events", "kept", "rejected", "scheduled"}
 
 func (p *pgStore) describeDefect(r defectRow) defect {
-	const note, warning, problem = store.SeverityNote, store.SeverityWarning, store.SeverityProblem
+	const (
+		note    = store.SeverityNote
+		warning = store.SeverityWarning
+		problem = store.SeverityProblem
+	)
 	name := strings.TrimPrefix(r.Object, p.names.prefix)
 	switch r.Kind {
 	case "other schema":

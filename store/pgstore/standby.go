@@ -16,8 +16,9 @@ import (
 //	A (answers)   hint    has fetched
 //	B (stands by) hint    hears that   nothing to do
 const (
-	lossesToStandBy          = 3
-	minStandby, standbyRange = 50 * time.Millisecond, 100 * time.Millisecond
+	lossesToStandBy = 3
+	minStandby      = 50 * time.Millisecond
+	standbyRange    = 100 * time.Millisecond
 )
 
 // standby decides when this process answers the hints for one kind of work: to fetch for a group, or to move the staged events of a stream.

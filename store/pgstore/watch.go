@@ -169,7 +169,11 @@ func (n *notifier) add(hint string) (start bool) {
 // notifyOthers notifies other processes until there is nothing to notify them of. It does so at most once in 5ms, and once in 20ms
 // while only very busy streams have hints.
 func (p *pgStore) notifyOthers() {
-	const interval, busyInterval, many = 5 * time.Millisecond, 20 * time.Millisecond, 4
+	const (
+		interval     = 5 * time.Millisecond
+		busyInterval = 20 * time.Millisecond
+		many         = 4
+	)
 	ctx := p.life.Context()
 	timer := time.NewTimer(0)
 	defer timer.Stop()

@@ -168,7 +168,10 @@ type fetchNumbers struct {
 }
 
 func parseFetchNumbers(reply any) *fetchNumbers {
-	const count, countWithNext = 6, 9
+	const (
+		count         = 6
+		countWithNext = 9
+	)
 	n := leadingIntegers(reply)
 	if len(n) != count && len(n) != countWithNext {
 		return nil
@@ -184,7 +187,10 @@ func parseFetchNumbers(reply any) *fetchNumbers {
 //
 // It leaves out events that it cannot read. Their leases expire, so in the end they become dead letters.
 func (f *fetch) readReply(partition int, reply any, selected *selection) (*fetchNumbers, error) {
-	const parts, fieldsAgain = 6, 5
+	const (
+		parts       = 6
+		fieldsAgain = 5
+	)
 	list, _ := reply.([]any)
 	if len(list) < parts {
 		return nil, fetchScript.unexpectedReply()

@@ -39,7 +39,10 @@ func (rs *redisStore) Pending(ctx context.Context, r store.PendingRequest) ([]st
 // appendPending appends the events of one partition until the page is full. The reply has the events in the pending list, and the
 // first and last sequence of the events that a replay has made new again.
 func appendPending(page []store.PendingEvent, partition, limit int, reply any) ([]store.PendingEvent, error) {
-	const parts, fields = 3, 6
+	const (
+		parts  = 3
+		fields = 6
+	)
 	list, _ := reply.([]any)
 	if len(list) != parts {
 		return nil, listPendingScript.unexpectedReply()

@@ -180,7 +180,11 @@ func newPageSize() pageSize { return pageSize{firstPage} }
 
 // adaptTo chooses the next page, after one with so many bytes.
 func (p *pageSize) adaptTo(bytes int) {
-	const longest, fewBytes, manyBytes = 1024, 128 << 10, 1 << 20
+	const (
+		longest   = 1024
+		fewBytes  = 128 << 10
+		manyBytes = 1 << 20
+	)
 	switch {
 	case bytes < fewBytes:
 		p.count = min(2*p.count, longest)

@@ -182,7 +182,10 @@ type blockingRead struct {
 // newBlockingReads divides the partitions among connections. On a cluster each partition needs its own, because a command cannot wait in two
 // slots. On a single server they share one. But each event makes it name them all again, so many partitions get several.
 func (rs *redisStore) newBlockingReads(parts []part, last []int64) (reads []*blockingRead) {
-	const shared, mostConnections = 256, 16
+	const (
+		shared          = 256
+		mostConnections = 16
+	)
 	size := 1
 	if _, single := rs.client.(*redis.Client); single {
 		size = max(shared, len(parts)/mostConnections+1)
@@ -223,7 +226,10 @@ func (rs *redisStore) newBlockingClient(connections int) redis.UniversalClient {
 
 // run sends hints about new events until the connection is lost or a stream is a new one.
 func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.UniversalClient) error {
-	const hintDelay, foreignDelay = 5 * time.Millisecond, time.Second
+	const (
+		hintDelay    = 5 * time.Millisecond
+		foreignDelay = time.Second
+	)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	checkedAt := time.Now()

@@ -177,7 +177,10 @@ func (a *appendCall) insertAdded(ctx context.Context, tx *transaction) (inserted
 
 // insertRows returns how many of the rows had a new ID.
 func (a *appendCall) insertRows(ctx context.Context, tx *transaction, rows []int) (inserted int64, err error) {
-	const columns, largePayload = 9, 64 << 10
+	const (
+		columns      = 9
+		largePayload = 64 << 10
+	)
 	names := batchNames
 	if a.stream.config.IndexKeys {
 		names = indexedBatchNames

@@ -188,7 +188,10 @@ type lockWait struct{ attempts int }
 // sleep waits until it is time to try again: a little longer each time, up to about 6ms. It returns the error of ctx if that ends
 // first.
 func (w *lockWait) sleep(ctx context.Context) error {
-	const shortest, longest = 200 * time.Microsecond, 4 * time.Millisecond
+	const (
+		shortest = 200 * time.Microsecond
+		longest  = 4 * time.Millisecond
+	)
 	d := min(shortest<<min(w.attempts, 8), longest)
 	w.attempts++
 	return sleep(ctx, d/2+rand.N(d))

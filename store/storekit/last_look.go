@@ -23,7 +23,10 @@ func (l *LastLook) Set(now time.Time) {
 
 // MaySkip reports whether a fetch may rely on the cache, and counts it.
 func (l *LastLook) MaySkip(now time.Time) bool {
-	const maxSkipped, maxAge = 8, 50 * time.Millisecond
+	const (
+		maxSkipped = 8
+		maxAge     = 50 * time.Millisecond
+	)
 	age := now.Sub(time.UnixMicro(l.at.Load()))
 	return age >= 0 && age < maxAge && l.skipped.Add(1) <= maxSkipped
 }

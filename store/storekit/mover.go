@@ -204,7 +204,10 @@ type Pace struct {
 
 // Add notes that it has happened, and reports whether the stream is busy.
 func (p *Pace) Add(now time.Time) (isBusy bool) {
-	const each, burst = 25 * time.Millisecond, 4
+	const (
+		each  = 25 * time.Millisecond
+		burst = 4
+	)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	debt := min(max(p.owed.Sub(now), 0), 2*burst*each) + each

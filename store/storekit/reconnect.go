@@ -16,7 +16,10 @@ import (
 // error Reconnect waits: 50ms at first, then longer each time, up to 5s. A connection that lasted longer than 5s counts as a
 // success. If listen returns [rheo.ErrUnsupported], Reconnect returns.
 func Reconnect(ctx context.Context, listen func(ctx context.Context) error) {
-	const shortest, longest = 50 * time.Millisecond, 5 * time.Second
+	const (
+		shortest = 50 * time.Millisecond
+		longest  = 5 * time.Second
+	)
 	delay := shortest
 	for ctx.Err() == nil {
 		start := time.Now()

@@ -48,7 +48,10 @@ func appendCases() []testCase {
 // Six writers append batches at the same time. In the log nothing may lie between the events of a batch.
 func batchStaysTogether(s *subject) {
 	s.createStream(1)
-	const writers, size = 6, 7
+	const (
+		writers = 6
+		size    = 7
+	)
 	batches := s.scaleCount(20)
 	s.runTogether(writers, func(i int) error {
 		for b := range batches {

@@ -130,7 +130,10 @@ func numbersKeepDigits(s *subject) {
 }
 
 func largestPayloads(s *subject) {
-	const largest, deepest = 1 << 20, 64
+	const (
+		largest = 1 << 20
+		deepest = 64
+	)
 	text := `"` + strings.Repeat("payload 🚀 ", largest/13) + `"`
 	text = text[:len(text)-1] + strings.Repeat("x", largest-len(text)) + `"`
 	if len(text) != largest {

@@ -79,7 +79,10 @@ func (s *subject) watchStream() <-chan struct{} {
 // waitForHint calls do until a hint follows. A hint may be missing, but not five times.
 func (s *subject) waitForHint(what string, hints <-chan struct{}, do func(round int)) {
 	s.Helper()
-	const rounds, wait = 5, 10 * time.Second
+	const (
+		rounds = 5
+		wait   = 10 * time.Second
+	)
 	for round := range rounds {
 		select { // a hint from before
 		case <-hints:

@@ -234,7 +234,10 @@ func newPayload(rng *rand.Rand, depth int) any {
 
 func randomQueries(s *subject) {
 	rng := s.newRandom()
-	const partitions, last = 3, 40
+	const (
+		partitions = 3
+		last       = 40
+	)
 	s.createStream(partitions)
 	start := s.clock.Now()
 	var all []rheo.Event
@@ -251,7 +254,10 @@ func randomQueries(s *subject) {
 			all = append(all, s.appendTo(p, e)...)
 		}
 	}
-	const most, enough = 400, 100 // queries, and events that they must find together
+	const (
+		most   = 400 // queries
+		enough = 100 // events that they must find together
+	)
 	found := 0
 	for n := 0; n < s.scaleCount(most) || found < enough && n < most; n++ {
 		q := newRandomQuery(rng, partitions, last, start)

@@ -270,7 +270,10 @@ func abandonedGroupHoldsNothing(s *subject) {
 func trimWhileWorking(s *subject) {
 	s.createStream(2, "g")
 	s.ensureConfig(rheo.StreamConfig{MaxEvents: 10})
-	const writers, trimmers = 3, 2
+	const (
+		writers  = 3
+		trimmers = 2
+	)
 	each := max(s.scaleCount(100), 20) // with fewer, there is nothing to trim
 	var got []string
 	s.runTogether(writers+trimmers+1, func(i int) error {

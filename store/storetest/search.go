@@ -61,7 +61,11 @@ func searchLongLog(s *subject) {
 // removeSome trims and erases events of the first partition, and returns the others.
 func (s *subject) removeSome(all []rheo.Event) []rheo.Event {
 	s.Helper()
-	const trimmed, firstErased, lastErased = 300, 500, 800
+	const (
+		trimmed     = 300
+		firstErased = 500
+		lastErased  = 800
+	)
 	for _, group := range []string{"group-0", "group-4", "group-8"} {
 		s.noError(s.stream.Group(group).Delete(s.Context()))
 	}

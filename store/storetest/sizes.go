@@ -12,7 +12,10 @@ func sizeCases() []testCase {
 }
 
 func fetchLimitsBytes(s *subject) {
-	const size, limit = 1000, 2500
+	const (
+		size  = 1000
+		limit = 2500
+	)
 	s.createStream(2, "none")
 	s.createGroup("key", rheo.GroupConfig{Ordering: rheo.OrderingKey})
 	s.createGroup("partition", rheo.GroupConfig{Ordering: rheo.OrderingPartition})

@@ -75,7 +75,10 @@ func ensureStreamRefusesChange(s *subject) {
 
 // Each caller ensures the stream several times, and appends an event each time.
 func ensureStreamAtOnce(s *subject) {
-	const callers, rounds = 8, 3
+	const (
+		callers = 8
+		rounds  = 3
+	)
 	s.runTogether(callers, func(i int) error {
 		for round := range rounds {
 			stream, err := newClient(s.store).EnsureStream(s.Context(), s.stream.Name(), &rheo.StreamConfig{Partitions: 2})

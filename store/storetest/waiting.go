@@ -107,7 +107,11 @@ func retriesStopNothing(s *subject) {
 
 // The retries have the lower sequences, and are due again before the consumer has got through them.
 func retriesStarveNothing(s *subject) {
-	const failing, healthy, fetchSize = 80, 4, 10
+	const (
+		failing   = 80
+		healthy   = 4
+		fetchSize = 10
+	)
 	s.createStream(1)
 	events := make([]rheo.Event, failing+healthy)
 	for i := range events {

@@ -20,9 +20,11 @@ import (
 
 const (
 	// fewBlocked events may wait behind their keys in a ledger, and fewBlockedWithRows if it has rows. A busy group always has some, for a moment.
-	fewBlocked, fewBlockedWithRows = 1000, 16
+	fewBlocked         = 1000
+	fewBlockedWithRows = 16
 	// maxParked is how many events a step parks, and maxSkimmed how many more new events a claim looks at to get past a flood.
-	maxParked, maxSkimmed = ledger.MaxBehind, 5000
+	maxParked  = ledger.MaxBehind
+	maxSkimmed = 5000
 	// pageRows is how many rows a step reads by sequence.
 	pageRows = 1000
 )

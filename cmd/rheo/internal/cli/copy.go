@@ -106,7 +106,10 @@ func (c *copyCommand) run(ctx context.Context, from *connection, stream string) 
 
 // showProgress shows a bar on a terminal, and otherwise a line from time to time.
 func (c *copyCommand) showProgress(stream string) (stop func()) {
-	const whole, interval = 1000, 5 * time.Second
+	const (
+		whole    = 1000
+		interval = 5 * time.Second
+	)
 	var part atomic.Int64
 	bar := c.app.showProgress("stream "+stream, whole, part.Load)
 	stop = func() { bar.stop(); bar = nil }

@@ -66,7 +66,11 @@ var messagePart = regexp.MustCompile(`"(?:\\.|[^"\\\n])*"|\S+`)
 // shortenMessage keeps a message readable if it repeats a huge input, as those of flags, files and drivers do. Hide passwords first, because
 // nobody would find a part of one.
 func shortenMessage(text string) string {
-	const longestPart, shownPart, longestMessage = 400, 100, 2000
+	const (
+		longestPart    = 400
+		shownPart      = 100
+		longestMessage = 2000
+	)
 	text = messagePart.ReplaceAllStringFunc(text, func(part string) string {
 		if len(part) > longestPart {
 			return cutMiddle(part, shownPart)

@@ -76,7 +76,10 @@ func (a *app) newGroupSetCommand() *cobra.Command {
 
 // addGroupSettings adds the flags for the settings that can be changed later.
 func addGroupSettings(cmd *cobra.Command, config *rheo.GroupConfig, ordering *string) {
-	const mostAttempts, mostPerKey = 1_000_000, 10_000
+	const (
+		mostAttempts = 1_000_000
+		mostPerKey   = 10_000
+	)
 	addChoice(cmd, ordering, "ordering", []string{string(rheo.OrderingKey), string(rheo.OrderingPartition), string(rheo.OrderingNone)},
 		"handle the events of each key or each partition one after the other (default none)")
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxPerKey, 1, mostPerKey}, func() { config.MaxPerKey = -1 }}, "max-per-key",

@@ -112,6 +112,9 @@ func printMySQLSchema(r request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	const limit, reset = "SET SESSION lock_wait_timeout = 1;\n\n", "\nSET SESSION lock_wait_timeout = DEFAULT;\n"
+	const (
+		limit = "SET SESSION lock_wait_timeout = 1;\n\n"
+		reset = "\nSET SESSION lock_wait_timeout = DEFAULT;\n"
+	)
 	return joinMigrations(surroundMigrations(limit, mysqlstore.Migrations(options), reset))
 }

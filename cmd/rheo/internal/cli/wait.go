@@ -112,7 +112,10 @@ func (r *waitRequest) wait(ctx context.Context, group *rheo.Group) error {
 
 // reportUnfinished prints the progress of the group until ctx ends. It prints whole lines, because the output of a deploy script goes to a log.
 func (a *app) reportUnfinished(ctx context.Context, group *rheo.Group) {
-	const firstDelay, interval = 500 * time.Millisecond, 5 * time.Second
+	const (
+		firstDelay = 500 * time.Millisecond
+		interval   = 5 * time.Second
+	)
 	timer := time.NewTimer(firstDelay)
 	defer timer.Stop()
 	for {

@@ -25,7 +25,8 @@ const (
 	maxBatches     = 1000 // of each client
 	pollInterval   = 100 * time.Millisecond
 
-	streamName, groupName = "faults", "faults"
+	streamName = "faults"
+	groupName  = "faults"
 )
 
 // campaign appends and consumes events while connections are cut.
