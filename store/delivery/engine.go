@@ -82,7 +82,7 @@ type memory struct {
 	ticks      atomic.Uint64
 	fetchCount atomic.Uint64 // how often the process has fetched
 	isIdle     atomic.Bool   // the last fetch has found nothing
-	isBehind   atomic.Bool   // the last fetch has got all that it wanted
+	fullAlone  atomic.Int64  // fetches in a row that have got all that they wanted, and have met no other process
 	isShared   atomic.Bool   // see noteSharing
 	fetching   atomic.Int64  // how many fetches are under way
 	queueUntil atomic.Int64  // in microseconds; see noteLockWait

@@ -73,7 +73,21 @@ func (g *Group) leasesNew() bool {
 
 // isAloneInBacklog reports whether plain swaps serve best. They cost the database less than its own leases and merges. And nobody makes them
 // fail, or waits for the round trip that they may need in addition.
-func (m *memory) isAloneInBacklog() bool { return m.isBehind.Load() && !m.isShared.Load() }
+//
+// One fetch that meets nobody proves little: the others may just be busy, and a plain swap would make their next settlement fail.
+func (m *memory) isAloneInBacklog() bool {
+	const enoughFetches = 8
+	return m.fullAlone.Load() >= enoughFetches
+}
+
+// noteFetch counts for isAloneInBacklog. A fetch is full if it has got all that it wanted.
+func (m *memory) noteFetch(isFull bool) {
+	if isFull && !m.isShared.Load() {
+		m.fullAlone.Add(1)
+	} else {
+		m.fullAlone.Store(0)
+	}
+}
 
 // mayLeaseNew reports whether the fetch may leave the decision to the database, which knows nothing of the turns of keys.
 func (f *fetch) mayLeaseNew(partitions []int) bool {
