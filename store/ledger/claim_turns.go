@@ -30,10 +30,13 @@ func (l *Ledger) planTurns(c *Claim) *turns {
 	if !c.TakesTurns || c.Ordered || c.Alone || l.runs.due > c.Now || !l.runs.hasManyDelayed(c) {
 		return nil
 	}
-	t := &turns{reserved: l.NewShare(c)}
+	// Open events that do not take turns come before new ones, and share their half with them.
+	newShare := l.NewShare(c)
+	openShare := l.OpenShare(c)
+	t := &turns{reserved: max(newShare-openShare, 0)}
 	due, places := l.runs.findDelayedDue(c)
 	slices.SortStableFunc(due, func(a, b delayedRange) int { return cmp.Compare(a.at, b.at) })
-	for i, left := 0, int64(c.Max)-max(t.reserved, l.OpenShare(c)); i < len(due) && left > 0; i++ {
+	for i, left := 0, int64(c.Max)-max(newShare, openShare); i < len(due) && left > 0; i++ {
 		d := &due[i]
 		if d.key != 0 && c.Keys.Limit > 0 {
 			places[d.key]++
