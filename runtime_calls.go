@@ -88,6 +88,9 @@ func (c *callTime) limitQueuedTime(ctx context.Context, queueTime, most time.Dur
 func (c *callTime) slowestCall() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if time.Since(c.slowestAt) > 2*maxCallTime { // an idle run makes no call that would replace it
+		return 0
+	}
 	return c.slowest
 }
 
