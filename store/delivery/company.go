@@ -73,19 +73,20 @@ func (m *memory) hasQueue() bool {
 }
 
 // updateInQueue is updateLedgers for a change whose partitions need not be written together. While many processes wait, it locks one partition
-// at a time. If it kept partition 0 while it waits for 1, the queues of all partitions would become one.
+// at a time. If it kept partition 0 while it waits for 1, the queues of all partitions would become one. The order is random,
+// because a renewal that runs out of time must not miss the same partitions each time.
 func (g *Group) updateInQueue(ctx context.Context, q Query, apply change) error {
 	for rest := q.Partitions; len(rest) > 0; {
 		part := q
 		part.Partitions = rest
 		if g.hasQueue() {
-			part.Partitions = rest[:1]
+			part.Partitions = []int{rest[rand.N(len(rest))]}
 		}
 		part.Notes = slices.DeleteFunc(slices.Clone(q.Notes), func(r Range) bool { return !slices.Contains(part.Partitions, r.Partition) })
 		if err := g.updateLedgers(ctx, part, apply); err != nil {
 			return markAmbiguous(err, len(rest) < len(q.Partitions))
 		}
-		rest = rest[len(part.Partitions):]
+		rest = without(rest, part.Partitions)
 	}
 	return nil
 }

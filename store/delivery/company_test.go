@@ -15,6 +15,7 @@ import (
 type queuedStorage struct {
 	both
 	locks []int
+	last  int // the first partition of the last lock
 }
 
 func (s *queuedStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
@@ -22,6 +23,7 @@ func (s *queuedStorage) Lock(ctx context.Context, q *delivery.Query, plan delive
 		s.now = s.now.Add(time.Second)
 	}
 	s.locks = append(s.locks, len(q.Partitions))
+	s.last = q.Partitions[0]
 	return s.both.Lock(ctx, q, plan)
 }
 
@@ -49,6 +51,19 @@ func TestProcessInQueueLocksOnePartitionAtATime(t *testing.T) {
 	mustSettle(t, p, store.Acknowledge, slices.Concat(second, third))
 	if want := []int{2, 1, 1, 1, 1}; !slices.Equal(storage.locks, want) {
 		t.Errorf("the locks have %v partitions, want %v", storage.locks, want)
+	}
+
+	// If renewals run out of time, they must not always miss the same partition.
+	renewal := store.RenewRequest{Leases: []store.Lease{second[0].Lease, third[0].Lease}, LeaseDuration: leaseDuration}
+	cameLast := make(map[int]bool)
+	for range 100 {
+		if _, err := p.Renew(t.Context(), renewal); err != nil {
+			t.Fatal(err)
+		}
+		cameLast[storage.last] = true
+	}
+	if len(cameLast) != 2 {
+		t.Errorf("only these partitions came last in a renewal: %v", cameLast)
 	}
 
 	appendToBoth("a") // the other process has this key
