@@ -55,6 +55,19 @@ func TestSearchWaitsForSlowFailures(t *testing.T) {
 	}
 }
 
+// A woken event that runs for much longer than the failures did is probably just long work.
+func TestLongHandlerDoesNotStopTheSearch(t *testing.T) {
+	t.Parallel()
+	r := newSearchingRules(t, 30*time.Second)
+	woken := eventAt(999)
+	woken.WasHeld = true
+	woken.WasWoken = true
+	r.Succeeded(&woken, epoch)
+	if r.Next(Status{HasWoken: true}, epoch.Add(time.Minute)).Wake == nil {
+		t.Error("after twice the time of a failure, the search still waits")
+	}
+}
+
 func TestSlowRetryIsHeldDuringTrouble(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

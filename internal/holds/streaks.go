@@ -79,6 +79,7 @@ func (r *Rules) Failed(f *Failure, now time.Time) Verdict {
 	r.trouble.lastReason = f.Reason
 	if f.Took >= slowFailure {
 		r.trouble.waking.missingSuccesses = Threshold
+		r.trouble.waking.resultTime = 2 * f.Took
 	}
 	verdict.IsExpected = true
 	if !f.IsAsked {

@@ -40,6 +40,8 @@ type waking struct {
 	// missingSuccesses is how many woken events must succeed after a slow failure. Until then, the search takes no step while a result of
 	// the last one is missing. Otherwise quick successes would widen it several times before the first failure is known.
 	missingSuccesses int
+	// resultTime is how long a step waits for such a result: twice the time of the slow failure. A handler that needs longer has other reasons.
+	resultTime time.Duration
 
 	keys       []string      // to wake
 	search     *search       // nil if there is none
@@ -47,6 +49,7 @@ type waking struct {
 	searched   map[int]int64 // the last sequence of each partition when the last search began
 	isCalling  bool
 	notBefore  time.Time // of the next call
+	wokeAt     time.Time // when a call has last woken events
 	waitsSince time.Time // for events that are on their way to the store; zero if it does not
 }
 
@@ -244,8 +247,12 @@ func (r *Rules) planWake(step *Step, status Status, now time.Time) {
 
 // continueSearch returns the next step of the search. It returns nil if the search has to wait, or has ended.
 func (r *Rules) continueSearch(step *Step, status Status, now time.Time) *Wake {
-	s := r.trouble.waking.search
-	if s.partitions == nil || status.HasWoken && r.trouble.waking.missingSuccesses > 0 {
+	w := &r.trouble.waking
+	s := w.search
+	if s.partitions == nil {
+		return nil
+	}
+	if status.HasWoken && w.missingSuccesses > 0 && !step.isDue(w.wokeAt.Add(w.resultTime), now) {
 		return nil
 	}
 	if !s.stepBegan.IsZero() {
@@ -260,7 +267,7 @@ func (r *Rules) continueSearch(step *Step, status Status, now time.Time) *Wake {
 	s.stopFailingSides()
 	ranges := s.widen()
 	if len(ranges) == 0 {
-		r.trouble.waking.endSearch()
+		w.endSearch()
 		return nil
 	}
 	return &Wake{Ranges: ranges}
@@ -316,6 +323,9 @@ func (r *Rules) Woke(count int64, isDone bool, now time.Time) {
 	if !isDone {
 		w.notBefore = now.Add(roundTime)
 		return
+	}
+	if count > 0 {
+		w.wokeAt = now
 	}
 	if w.search != nil && w.call.Ranges != nil {
 		w.search.stepBegan = time.Time{}
