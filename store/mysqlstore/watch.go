@@ -63,17 +63,18 @@ func (w *watcher) removeConsumer(stream string) {
 	}
 }
 
-// continuePolling returns the streams that have consumers. If there are none, the goroutine must end.
+// continuePolling returns the streams that have consumers, sorted. If there are none, the goroutine must end.
 func (w *watcher) continuePolling() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.isPolling = len(w.consumers) > 0
-	return slices.Collect(maps.Keys(w.consumers))
+	return slices.Sorted(maps.Keys(w.consumers))
 }
 
 func (m *mysqlStore) pollChanges(ctx context.Context) {
 	const delayAfterFailure = time.Second
 	counters := make(map[string]int64)
+	var chooser streamChooser
 	shortest := m.options.WatchInterval
 	for delay := shortest; ; {
 		select {
@@ -85,22 +86,26 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 		if len(streams) == 0 {
 			return
 		}
-		hasChanged, err := m.wakeChanged(ctx, streams, counters)
+		longest := time.Duration(max(25, len(streams)/2)) * shortest // each stream makes a look more expensive
+		chosen := chooser.choose(streams, delay.Seconds()/longest.Seconds(), time.Now())
+		changed, err := m.wakeChanged(ctx, chosen, counters)
+		for _, name := range changed {
+			chooser.noteChange(name, time.Now())
+		}
 		switch {
 		case err != nil: // the consumers report it when they fetch
 			delay = delayAfterFailure
-		case hasChanged:
+		case len(changed) > 0:
 			delay = shortest
 		default:
-			maxSlowdown := max(25, len(streams)/2) // each stream makes a look more expensive
-			delay = min(delay+delay/8, time.Duration(maxSlowdown)*shortest)
+			delay = min(delay+delay/8, longest)
 		}
 	}
 }
 
 // wakeChanged starts the movers of streams that have staged events. It wakes the consumers of streams whose counter of changes has grown,
-// and updates the counters.
-func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]int64) (hasChanged bool, err error) {
+// and updates the counters. It returns the streams of both kinds.
+func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]int64) (changed []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the network may have lost the connection without a word
 	defer cancel()
 	type row struct {
@@ -116,12 +121,14 @@ func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters
 		if r.hasStaged && s != nil {
 			s.mover.Hint()
 		}
-		hasChanged = hasChanged || r.hasStaged
-		if r.hasStaged && s == nil || r.counter != counters[r.stream] {
-			counters[r.stream] = r.counter
-			hasChanged = true
+		hasGrown := r.counter != counters[r.stream]
+		counters[r.stream] = r.counter
+		if hasGrown || r.hasStaged && s == nil {
 			m.watcher.wakeStream(r.stream)
 		}
+		if hasGrown || r.hasStaged {
+			changed = append(changed, r.stream)
+		}
 	}
-	return hasChanged, err
+	return changed, err
 }
