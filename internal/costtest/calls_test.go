@@ -217,6 +217,12 @@ func repairCalls() []call {
 		withFailed("GiveUp", retry, func(ctx context.Context, s *shop, e rheo.Event) error {
 			return errorOf(s.billing.GiveUp(ctx, rheo.PendingEvent{Event: e}))
 		}),
+		withFailed("RetryKeyNow", retry, func(ctx context.Context, s *shop, _ rheo.Event) error {
+			return errorOf(s.billing.RetryKeyNow(ctx, "customer-7"))
+		}),
+		withFailed("GiveUpKey", retry, func(ctx context.Context, s *shop, _ rheo.Event) error {
+			return errorOf(s.billing.GiveUpKey(ctx, "customer-7"))
+		}),
 		withFailed("GiveUpInFlight", retry, func(ctx context.Context, s *shop, e rheo.Event) error {
 			return errorOf(s.billing.GiveUpInFlight(ctx, rheo.PendingEvent{Event: e}))
 		}),

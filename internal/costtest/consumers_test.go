@@ -17,6 +17,12 @@ const (
 	idleSecond = "an idle second"
 )
 
+// These two are measured with a receiver that already runs.
+const (
+	receiveAndSettle = "Receive and Settle"
+	ackTx            = "AckTx"
+)
+
 // idleSlack is more than one round of polls costs, because a second can have one round more than another one.
 var idleSlack = cost{trips: 20, rows: 500, bytes: 150_000}
 
@@ -83,6 +89,21 @@ func (s *shop) deliverEvent(stream *rheo.Stream) {
 	case <-time.After(2 * time.Minute):
 		s.t.Fatalf("nobody has acknowledged the event in %s", stream.Name())
 	}
+}
+
+// measureReceive returns the cost of receiving and finishing one new event. Billing must have no other event.
+func (s *shop) measureReceive(receiver *rheo.Receiver, inTx bool) cost {
+	s.t.Helper()
+	ctx := s.t.Context()
+	check(s.t, errorOf(s.orders.Append(ctx, s.newEvent())))
+	return s.measure(func() {
+		deliveries, err := receiver.Receive(ctx, 1)
+		check(s.t, err)
+		if inTx {
+			check(s.t, s.inTx(ctx, func(tx rheo.Tx) error { return rheo.AckTx(ctx, tx, deliveries...) }))
+		}
+		check(s.t, receiver.Settle(ctx, nil, deliveries...))
+	})
 }
 
 func (s *shop) measureOneEvent() cost {

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/testservers"
 )
 
@@ -103,6 +104,15 @@ func (c comparison) measureAll(s *shop) map[string]cost {
 	for _, call := range calls {
 		measure(call.name, slack, func() cost { return call.measure(s) })
 	}
+	check(s.t, s.billing.Seek(s.t.Context(), rheo.End))
+	receiver := rheo.NewReceiver(s.billing, nil)
+	s.measureReceive(receiver, false) // it starts the receiver
+	measure(receiveAndSettle, slack, func() cost { return s.measureReceive(receiver, false) })
+	if s.inTx != nil {
+		measure(ackTx, slack, func() cost { return s.measureReceive(receiver, true) })
+	}
+	check(s.t, receiver.Close())
+
 	stop := s.startConsumers()
 	defer stop()
 	measure(idleSecond, idleSlack, s.measureIdleSecond) // first, so that the work of their start does not count for the event

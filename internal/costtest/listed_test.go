@@ -43,7 +43,7 @@ func readListedCosts(t *testing.T) (listed listedCosts) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/costs.md")
 	check(t, err)
-	known := []string{oneEvent, idleSecond, eachPage}
+	known := []string{oneEvent, idleSecond, receiveAndSettle, ackTx, eachPage}
 	for _, c := range allCalls() {
 		known = append(known, c.name)
 	}

@@ -73,6 +73,19 @@ func commands() []call {
 		command("tail", "orders --start SINCE --limit 1"),
 		command("export", "orders - --plain --since SINCE --before BEFORE"),
 		command("retry-now", "orders billing"),
+		command("group pause", "orders billing"),
+		command("group resume", "orders billing"),
+		command("migrate", ""),
+		{"rheo wait", func(ctx context.Context, s *shop, measure func(func() error)) {
+			check(s.t, s.billing.Seek(ctx, rheo.End))
+			measure(func() error { return s.runCommand(ctx, "wait orders billing") })
+		}},
+		{"rheo replay", func(ctx context.Context, s *shop, measure func(func() error)) {
+			group := s.orders.Group("group-2")
+			check(s.t, group.Seek(ctx, rheo.End))
+			measure(func() error { return s.runCommand(ctx, "replay orders group-2 --since SINCE --before BEFORE") })
+			check(s.t, group.Seek(ctx, rheo.Beginning))
+		}},
 		repair("give-up", "--confirm", retry),
 		repair("redrive", "", reject),
 		simple("rheo doctor", func(ctx context.Context, s *shop) error {
