@@ -58,7 +58,7 @@ type trimmedStream struct {
 // isBusy stays true for a while, because one turn can find little by chance, for example while a consumer is behind.
 func (s *trimmedStream) isBusy() bool { return time.Since(s.busyAt) < trimInterval }
 
-func (s *trimmedStream) isOthersTurn() bool { return time.Since(s.otherAt) < takeOverTime }
+func (s *trimmedStream) isTrimmedByOther() bool { return time.Since(s.otherAt) < takeOverTime }
 
 // chooseInterval returns the time between two looks at the stream.
 func (s *trimmedStream) chooseInterval() time.Duration {
@@ -67,7 +67,7 @@ func (s *trimmedStream) chooseInterval() time.Duration {
 		return idleTrimInterval
 	case s.isBusy():
 		return busyTrimInterval
-	case s.isOthersTurn() || time.Since(s.changedAt) < trimInterval:
+	case s.isTrimmedByOther() || time.Since(s.changedAt) < trimInterval:
 		return trimInterval
 	default:
 		return idleTrimInterval
@@ -247,7 +247,7 @@ func (t *trimmer) lookAtStream(s *trimmedStream, info *StreamInfo) {
 		t.noteOtherProcess(s)
 	}
 	s.lookAt = t.planLook(s.chooseInterval())
-	if !info.Config.hasLimits() || s.isOthersTurn() {
+	if !info.Config.hasLimits() || s.isTrimmedByOther() {
 		return
 	}
 	hasTooMany := info.Config.MaxEvents > 0 && info.Events > info.Config.MaxEvents

@@ -27,7 +27,7 @@ func (s *stream) writeAtOnce(ctx context.Context, q *session, form scriptForm, c
 	m := q.store
 	sc := script{level: c.level()}
 	if c.yields {
-		sc.before = []step{newCheck(m.newStatement("any-pending", s.id), 0, errStagedFirst)}
+		sc.before = []step{newCheck(m.newStatement("any-staged", s.id), 0, errStagedFirst)}
 	}
 	first := append([]step{m.newLock(s, partitionsOf(c.events), "")}, m.listChecks(s, c, added)...)
 	if len(added) == 0 {
@@ -139,10 +139,10 @@ func (q *session) stageEvents(ctx context.Context, events []*rheo.Event) ([]stag
 		e.Sequence = 0
 	}
 	unused := &stream{id: storekit.RandomVersion()}
-	if err := unused.insertEvents(ctx, q, "insert-pending", events); err != nil {
+	if err := unused.insertEvents(ctx, q, "insert-staged", events); err != nil {
 		return nil, err
 	}
-	return queryRows(ctx, q, scanStagedRow, "all-pending", unused.id)
+	return queryRows(ctx, q, scanStagedRow, "all-staged", unused.id)
 }
 
 // writeOneByOne is writeAtOnce for a server that takes one statement at a time. It needs fewer statements than a script, because it reads their

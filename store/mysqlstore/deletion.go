@@ -116,7 +116,7 @@ func (m *mysqlStore) removeDeleted(ctx context.Context, steps int) error {
 		return err
 	}
 	// A transaction that has appended events can commit after their stream was deleted.
-	arrivals, err := queryRows(ctx, m.pool, scanNumber, "pending-without-stream", storekit.MaxMovedEvents)
+	arrivals, err := queryRows(ctx, m.pool, scanNumber, "staged-without-stream", storekit.MaxMovedEvents)
 	if err != nil || len(arrivals) == 0 {
 		return err
 	}

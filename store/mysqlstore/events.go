@@ -77,7 +77,7 @@ func (s *stream) insertEvents(ctx context.Context, q *session, statement string,
 	return nil
 }
 
-// newEventRow returns the values of an event for insert-events and insert-pending. The sequence is an argument of a clause.
+// newEventRow returns the values of an event for insert-events and insert-staged. The sequence is an argument of a clause.
 func (s *stream) newEventRow(e *rheo.Event, sequence any) clause {
 	var metadata any
 	if len(e.Metadata) > 0 {

@@ -218,7 +218,7 @@ func (q *session) findIDs(ctx context.Context, name string, ids map[int][]string
 			wanted = append(wanted, &rheo.Event{Partition: partition, ID: id})
 		}
 	}
-	known, err := s.readByID(ctx, q, "events-and-pending-by-id", wanted)
+	known, err := s.readByID(ctx, q, "events-and-staged-by-id", wanted)
 	for _, e := range wanted {
 		if first := known[uniqueIDOf(e)]; first != nil {
 			first.Sequence = cmp.Or(first.Sequence, -1)

@@ -89,7 +89,7 @@ func TestNoAppendHoldsItsPartitionAcrossTheNetwork(t *testing.T) {
 		checkAppend("one key", store.AppendRequest{Expected: map[int]int64{0: 0}, OnlyKey: "other"}, newEvents("c"))
 		checkAppend("large events", store.AppendRequest{}, newLargeEvents())
 		direct.commitEvents(rheo.Event{}, rheo.Event{})
-		checkAppend("pending events", store.AppendRequest{}, newEvents("d"))
+		checkAppend("staged events", store.AppendRequest{}, newEvents("d"))
 		due := []rheo.ScheduledEvent{{Event: newEvents("e")[0], At: time.Now(), Name: "e", Version: "1"}}
 		noError(t, p.store.Schedule(t.Context(), store.ScheduleRequest{Stream: "orders"}, due))
 		check("scheduled events", func() error {
@@ -128,7 +128,7 @@ func TestLargeAppend(t *testing.T) {
 	})
 }
 
-// Each process commits an event and then appends one, so that all of them move pending events at the same time. Some events occur twice.
+// Each process commits an event and then appends one, so that all of them move staged events at the same time. Some events occur twice.
 func TestProcessesMoveTheSameEvents(t *testing.T) {
 	forEachForm(t, allForms, func(t *testing.T, dsn string) {
 		t.Helper()

@@ -218,11 +218,11 @@ func (m *mysqlStore) Streams(ctx context.Context, names ...string) ([]rheo.Strea
 	if err := m.beginCall(ctx); err != nil {
 		return nil, err
 	}
-	infos, pending, err := m.describeStreams(ctx, names)
-	if err != nil || len(pending) == 0 {
+	infos, staged, err := m.describeStreams(ctx, names)
+	if err != nil || len(staged) == 0 {
 		return infos, err
 	}
-	for _, name := range pending {
+	for _, name := range staged {
 		if _, err := m.readStream(ctx, name); err != nil && !errors.Is(err, storekit.ErrNoStream) {
 			return nil, err
 		}
@@ -232,7 +232,7 @@ func (m *mysqlStore) Streams(ctx context.Context, names ...string) ([]rheo.Strea
 }
 
 // describeStreams also returns the names of the streams that have staged events.
-func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos []rheo.StreamInfo, pending []string, err error) {
+func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos []rheo.StreamInfo, staged []string, err error) {
 	type row struct {
 		name                       string
 		config                     []byte
@@ -261,10 +261,10 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 		info.Last = append(info.Last, r.last)
 		info.Events += r.last - r.first + 1
 		if r.hasStaged {
-			pending = append(pending, r.name)
+			staged = append(staged, r.name)
 		}
 	}
-	return infos, pending, nil
+	return infos, staged, nil
 }
 
 // partitionRow has the sequences of the first and the last event of a partition.

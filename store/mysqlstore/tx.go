@@ -106,7 +106,7 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 		return nil, 0, err
 	}
 	if !r.NewIDs {
-		known, err := s.readByID(ctx, t.tx, "events-and-pending-by-id", staged)
+		known, err := s.readByID(ctx, t.tx, "events-and-staged-by-id", staged)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -115,7 +115,7 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 		}
 	}
 	// Duplicates are dropped later. If your transaction wrote nothing, its commit would not wait for a replica that lacks the first event.
-	if err := s.insertEvents(ctx, t.tx, "insert-pending", staged); err != nil {
+	if err := s.insertEvents(ctx, t.tx, "insert-staged", staged); err != nil {
 		return nil, 0, err
 	}
 	return stored, 0, nil

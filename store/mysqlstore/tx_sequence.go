@@ -50,7 +50,7 @@ func (m *mysqlStore) lookForStaged(ctx context.Context, s *stream) func() error 
 		defer cancel()
 		var found []int64
 		err := m.useConn(ctx, conn, "", func(q *session) (err error) {
-			found, err = queryRows(ctx, q, scanNumber, "newest-pending", s.id)
+			found, err = queryRows(ctx, q, scanNumber, "newest-staged", s.id)
 			return err
 		})
 		if err != nil || len(found) > 0 {
@@ -108,7 +108,7 @@ func (p *stagedMove) chooseBatch(ctx context.Context) (batch stagedBatch, err er
 		bytes int
 	}
 	scan := func(rows *sql.Rows, r *row) error { return rows.Scan(&r.arrival, &r.partition, &r.bytes) }
-	rows, err := queryRows(ctx, p.store.pool, scan, "oldest-pending", p.stream.id, p.limit)
+	rows, err := queryRows(ctx, p.store.pool, scan, "oldest-staged", p.stream.id, p.limit)
 	if err != nil || len(rows) == 0 {
 		return batch, err
 	}
@@ -121,7 +121,7 @@ func (p *stagedMove) chooseBatch(ctx context.Context) (batch stagedBatch, err er
 		return batch, nil
 	}
 	p.limit = min(2*len(batch.rows), storekit.MaxMovedEvents)
-	newest, err := queryRows(ctx, p.store.pool, scanNumber, "newest-pending", p.stream.id)
+	newest, err := queryRows(ctx, p.store.pool, scanNumber, "newest-staged", p.stream.id)
 	batch.newest = slices.Max(append(newest, batch.newest))
 	return batch, err
 }
@@ -140,13 +140,13 @@ func (p *stagedMove) moveRows(ctx context.Context, rows []stagedRow, wait bool) 
 		option = ""
 	}
 	for added := rows; len(rows) > 0; {
-		among := m.newStatement("pending-among", commaList(arrivalsOf(rows)))
+		among := m.newStatement("staged-among", commaList(arrivalsOf(rows)))
 		steps := []step{m.newLock(s, partitionsOfRows(rows), option), newCheck(among, len(rows), errTakenMeanwhile)}
 		_, failure := m.runScript(ctx, script{level: readCommitted, steps: append(steps, m.listMoves(s, rows, added)...)})
 		before := len(added)
 		switch {
 		case errors.Is(failure, errTakenMeanwhile):
-			rows, err = queryRows(ctx, m.pool, scanStagedRow, "still-pending", among)
+			rows, err = queryRows(ctx, m.pool, scanStagedRow, "still-staged", among)
 			added = rows
 			dropped = nil
 		case errorCode(failure) == codeDuplicate:
@@ -168,11 +168,11 @@ func (p *stagedMove) moveRows(ctx context.Context, rows []stagedRow, wait bool) 
 func (p *stagedMove) findNew(ctx context.Context, rows []stagedRow) (added []stagedRow, dropped []*rheo.Event, err error) {
 	q := p.store.pool
 	s := p.stream
-	pending, err := queryRows(ctx, q, s.scanEvent, "read-pending", commaList(arrivalsOf(rows)))
+	staged, err := queryRows(ctx, q, s.scanEvent, "read-staged", commaList(arrivalsOf(rows)))
 	if err != nil {
 		return nil, nil, err
 	}
-	events := pointersTo(pending)
+	events := pointersTo(staged)
 	known, err := s.readByID(ctx, q, "events-by-id", events)
 	if err != nil {
 		return nil, nil, err
@@ -214,7 +214,7 @@ func (m *mysqlStore) newRemoval(arrivals []int64) clause {
 	for i, arrival := range arrivals {
 		rows[i] = newClause("SELECT $1 AS arrival", arrival)
 	}
-	return m.newStatement("remove-pending", joinList(" UNION ALL ", rows))
+	return m.newStatement("remove-staged", joinList(" UNION ALL ", rows))
 }
 
 func (q *session) removeStaged(ctx context.Context, arrivals []int64) error {

@@ -47,8 +47,8 @@ func TestAStepMovesFewLargeEvents(t *testing.T) {
 	checkEqual(t, "moved events", queryValue[int64](t, p.db, "SELECT COUNT(*) FROM rheo_events"), 5)
 }
 
-// An append looks for pending events before or while it writes. It must begin again if there are some, also if the pool has one connection.
-func TestAppendYieldsToPendingEvents(t *testing.T) {
+// An append looks for staged events before or while it writes. It must begin again if there are some, also if the pool has one connection.
+func TestAppendYieldsToStagedEvents(t *testing.T) {
 	for _, conns := range []int{1, 2} {
 		forEachForm(t, allForms, func(t *testing.T, dsn string) {
 			t.Helper()
@@ -64,7 +64,7 @@ func TestAppendYieldsToPendingEvents(t *testing.T) {
 	}
 }
 
-func TestAppendStoresNothingIfItCannotLookForPendingEvents(t *testing.T) {
+func TestAppendStoresNothingIfItCannotLookForStagedEvents(t *testing.T) {
 	forEachForm(t, allForms, func(t *testing.T, dsn string) {
 		t.Helper()
 		p := newProcess(t, dsn, nil)

@@ -27,7 +27,7 @@ func (p *process) appendInTx(events ...rheo.Event) *sql.Tx {
 	return tx
 }
 
-// If a call waited for the transaction, the test would never end. Long lists tempt the server to scan the table of pending events.
+// If a call waited for the transaction, the test would never end. Long lists tempt the server to scan the table of staged events.
 func TestIdleTransactionDelaysNobody(t *testing.T) {
 	p := newProcess(t, newDatabase(t), nil)
 	idle := p.appendInTx(rheo.Event{ID: "late"})
@@ -53,7 +53,7 @@ func TestSameIDInTwoTransactions(t *testing.T) {
 	for _, tx := range []*sql.Tx{p.appendInTx(event), p.appendInTx(event), p.appendInTx(other)} {
 		noError(t, tx.Commit())
 	}
-	for range 2 { // while the event is pending, and when it is in the log
+	for range 2 { // while the event is staged, and when it is in the log
 		err := p.stream.AppendTx(t.Context(), mysqlstore.SQLTx(beginTx(t, p.db)), other)
 		checkError(t, err, rheo.ErrConflict, "its type differs")
 		checkEqual(t, "events", len(p.readLog()), 1)

@@ -65,13 +65,13 @@ func (l *lane) knowsHead() bool {
 	return l.isWhole || l.depth > 0 && len(l.rows) > 0 && compareInLane(l.rows[0], l.lastRead) <= 0
 }
 
-// findTurn returns the time of the next turn of a lane that has rows. It is never before the head is due, and never 0,
+// findTurnTime returns the time of the next turn of a lane that has rows. It is never before the head is due, and never 0,
 // because Turn 0 marks a row that is not a head.
 //
 //   - A lane that was served goes to the end of the queue.
 //   - A lane that already stands in the queue keeps its place.
 //   - Any other lane has its turn when its head is due.
-func (l *lane) findTurn(now int64) int64 {
+func (l *lane) findTurnTime(now int64) int64 {
 	due := l.rows[0].Due
 	old := &l.oldHead
 	switch {
@@ -286,7 +286,7 @@ func (c *change) findWrite() *Write {
 		for i, r := range l.rows {
 			r.Turn = 0
 			if i == 0 {
-				r.Turn = l.findTurn(c.now)
+				r.Turn = l.findTurnTime(c.now)
 			}
 			r.ID = c.stored[r.To].ID
 			if r == c.stored[r.To] {
@@ -342,7 +342,7 @@ func (c *change) findDue() int64 {
 	}
 	for _, l := range c.lanes {
 		if l.isChanged && len(l.rows) > 0 {
-			due = min(due, l.findTurn(c.now))
+			due = min(due, l.findTurnTime(c.now))
 		}
 	}
 	return due

@@ -109,9 +109,9 @@ func (f *fetch) findBusyKeys() map[int64]busyKey {
 // dueHeads returns the heads whose turn has come, in that order.
 func (f *fetch) dueHeads() (due []Row) {
 	for _, l := range f.lanes {
-		if len(l.rows) > 0 && l.findTurn(f.now) <= f.now {
+		if len(l.rows) > 0 && l.findTurnTime(f.now) <= f.now {
 			due = append(due, l.rows[0])
-			due[len(due)-1].Turn = l.findTurn(f.now)
+			due[len(due)-1].Turn = l.findTurnTime(f.now)
 		}
 	}
 	for i := 0; f.heads != nil && i < len(f.heads.rows) && f.heads.rows[i].Turn <= f.now; i++ {

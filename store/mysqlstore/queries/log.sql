@@ -107,32 +107,32 @@ SELECT COUNT(*) FROM (SELECT 1 FROM {events} FORCE INDEX (by_time) WHERE stream_
 -- name: through-keys
 {keys} FORCE INDEX (by_key) STRAIGHT_JOIN {events} FORCE INDEX (PRIMARY) USING (stream_id, part, seq, event_key);
 
--- name: insert-pending
+-- name: insert-staged
 INSERT INTO {pending} (stream_id, part, arrival, ts, id, event_key, type, metadata, payload) VALUES $1;
 
--- name: events-and-pending-by-id
+-- name: events-and-staged-by-id
 SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (by_id) WHERE stream_id = $1 AND id IN ($2)
 UNION ALL
 SELECT part, 0, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (by_id) WHERE stream_id = $1 AND id IN ($2);
 
--- name: oldest-pending
+-- name: oldest-staged
 -- It locks nothing, because it would wait for open transactions.
 SELECT arrival, part, LENGTH(payload) + COALESCE(LENGTH(metadata), 0) FROM {pending} FORCE INDEX (by_stream)
 WHERE stream_id = $1 ORDER BY arrival LIMIT $2;
 
--- name: newest-pending
+-- name: newest-staged
 SELECT arrival FROM {pending} FORCE INDEX (by_stream) WHERE stream_id = $1 ORDER BY arrival DESC LIMIT 1;
 
--- name: any-pending
+-- name: any-staged
 DUAL WHERE EXISTS (SELECT 1 FROM {pending} FORCE INDEX (by_stream) WHERE stream_id = $1);
 
--- name: all-pending
+-- name: all-staged
 SELECT arrival, part FROM {pending} FORCE INDEX (by_stream) WHERE stream_id = $1 ORDER BY arrival;
 
--- name: pending-among
+-- name: staged-among
 {pending} FORCE INDEX (PRIMARY) WHERE arrival IN ($1);
 
--- name: still-pending
+-- name: still-staged
 SELECT arrival, part FROM $1 ORDER BY arrival;
 
 -- name: moved-rows
@@ -148,9 +148,9 @@ SELECT $1, w.part, p.last_seq + CASE w.arrival $2 END, w.ts, w.id, w.event_key, 
 INSERT INTO {keys} (stream_id, part, seq, event_key)
 SELECT $1, w.part, p.last_seq + CASE w.arrival $2 END, w.event_key FROM $3 AND LENGTH(w.event_key) > 0;
 
--- name: read-pending
+-- name: read-staged
 SELECT part, arrival, ts, id, event_key, type, metadata, payload FROM {pending} FORCE INDEX (PRIMARY) WHERE arrival IN ($1) ORDER BY arrival;
 
--- name: remove-pending
+-- name: remove-staged
 -- With WHERE arrival IN (...), the server may scan the table, and wait for the rows of open transactions.
 DELETE w FROM ($1) moved STRAIGHT_JOIN {pending} w FORCE INDEX (PRIMARY) ON w.arrival = moved.arrival;

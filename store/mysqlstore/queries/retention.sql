@@ -77,5 +77,5 @@ DELETE FROM {rejected} WHERE group_id = $1 ORDER BY part, seq LIMIT $2;
 -- name: forget-deleted
 DELETE FROM {deleted} WHERE id = $1;
 
--- name: pending-without-stream
+-- name: staged-without-stream
 SELECT w.arrival FROM {pending} w LEFT JOIN {streams} s ON s.id = w.stream_id WHERE s.id IS NULL LIMIT $1;
