@@ -245,7 +245,8 @@ func (p *treePage) readBranch(i int) (key []byte, child int64, err error) {
 	}
 	position := int(binary.NativeEndian.Uint32(e))
 	size := int(binary.NativeEndian.Uint32(e[4:]))
-	if key, ok = sliceBytes(p.b, pageHead+i*pageElement+position, size); !ok {
+	key, ok = sliceBytes(p.b, pageHead+i*pageElement+position, size)
+	if !ok {
 		return nil, 0, errTree
 	}
 	return key, int64(binary.NativeEndian.Uint64(e[8:])), nil
