@@ -33,7 +33,9 @@ const progressLabel = "\nrheo progress: "
 
 // joinProgress returns the text to store. It cuts the reason if both do not fit.
 func joinProgress(reason, progress string) string {
-	reason = strings.ReplaceAll(reason, progressLabel, " "+progressLabel[1:]) // an error can quote a stranger, who must not set the progress
+	// An error can contain text from outside, such as the body of an HTTP reply. If that text had the label, splitProgress would
+	// take what follows it for the progress. So the line break of such a label becomes a space.
+	reason = strings.ReplaceAll(reason, progressLabel, " "+progressLabel[1:])
 	if progress == "" {
 		return reason
 	}

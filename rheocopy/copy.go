@@ -59,8 +59,9 @@ var ErrSourceChanged = fmt.Errorf("%w: the source has changed during the copy; s
 // Copy makes the target equal to the source: its events, erased IDs, scheduled events and configuration, and its groups with their
 // unfinished events and dead letters. It continues where an earlier call or [Follow] has stopped, and removes nothing from the source.
 //
-// The events of a key keep their order, and get new sequences. Dead letters keep their reason, and events that wait keep their time, but both
-// count at most one attempt. Groups of the target that have the name of a source group are replaced.
+// The events of a key keep their order, and get new sequences. Dead letters keep their reason, and events that wait keep
+// their time. Their number of attempts is not copied: an event that has failed five times in the source has failed at most
+// once in the target. Groups of the target that have the name of a source group are replaced.
 //
 // After any error, the target keeps what was copied up to there. The errors are those of the stores, and:
 //   - [rheo.ErrAmbiguous]: the copy was interrupted. Call it again.

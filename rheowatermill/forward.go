@@ -27,8 +27,9 @@ type ForwardConfig struct {
 // The UUID of a message is the ID of its event. Its metadata has that of the event, the key and the type. An event is finished when Publish
 // has returned nil, so use a publisher that waits for its broker. After an error or a crash, a message can be published twice.
 //
-// Messages are published in the order that the group keeps: create it with [rheo.OrderingKey] or [rheo.OrderingPartition]. If the broker
-// is down for longer than the group's attempts last, events become dead letters, and later ones pass them. To prevent that, set
+// Messages are published in the order that the group keeps: create it with [rheo.OrderingKey] or [rheo.OrderingPartition].
+// If the broker is down for longer than the group's attempts last, events become dead letters. The group then goes on with
+// later events, so a dead letter that you redrive is published after them, out of order. To prevent that, set
 // [rheo.GroupConfig].MaxAttempts to -1.
 func Forward(publisher message.Publisher, topic string, config *ForwardConfig) rheo.Handler {
 	var c ForwardConfig

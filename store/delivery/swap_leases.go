@@ -8,22 +8,22 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A lock on a ledger lasts for a round trip, and all other processes wait for it. So settlements and renewals first try
-// to swap: they change the cached ledger, and write it on the condition that its version is the same. If it is not, the
-// store sends the current ledger with its refusal, and the next try needs no read. Only a call that keeps losing takes
-// the lock.
+// A lock on a ledger lasts for a round trip, and all other processes wait for it. So settlements and renewals first try to
+// swap: they change the cached ledger, and write it on the condition that the stored ledger still has the same version. If
+// the version differs, the store sends the current ledger with its refusal, and the next try needs no read. Only a call that
+// keeps losing takes the lock.
 
-// maxSwaps is how often a settlement or renewal races with those of other processes. Then it waits for the lock, which
-// serves the processes in the order of their arrival.
+// maxSwaps is how often a settlement or renewal races with those of other processes. After so many tries it waits for the
+// lock, which serves the processes in the order of their arrival.
 const maxSwaps = 12
 
 // leaseChange is a settlement or a renewal. It changes only events that are leased.
 type leaseChange struct {
 	query Query
 	apply change
-	// last has the highest sequence that it concerns, by partition.
+	// last has the highest sequence that the change concerns, by partition.
 	last map[int]int64
-	// patience limits how long it waits for other calls of this process. Zero means no limit.
+	// patience limits how long the change waits for other calls of this process. Zero means no limit.
 	patience time.Duration
 	// isUrgent is true if other processes wait for the change, because it gives events back.
 	isUrgent bool
@@ -36,8 +36,10 @@ func (c *leaseChange) addLease(l *store.Lease) {
 	c.last[l.Partition] = max(c.last[l.Partition], l.Sequence)
 }
 
-// changeLeases is like updateLedgers, but tries to swap first. Only a write shows that a ledger is up to date. So if one has none of the leases,
-// it asks the store under the lock.
+// changeLeases is like updateLedgers, but tries to swap first. If a cached ledger has none of the leases, they may be lost,
+// or the cache may be out of date. Only a swap would show which, and with nothing to change there is no swap. So
+// changeLeases reads such a ledger from the store, under a lock if the store has one. It does the same for a ledger whose
+// swaps keep failing.
 func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	q := c.query
 	if g.swapper == nil {
@@ -51,7 +53,9 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 		return err
 	}
 	defer unlockPartitions()
-	q.WithConfig = q.WithConfig || g.config.Load().settings.Ordered // the ordering may have changed, and then the ledger must not be held
+	// With OrderingPartition, the store writes Ledger.Held beside the ledger, and fetches skip the partition until that time. That
+	// would be wrong if the group has another ordering by now, so the step must check the configuration.
+	q.WithConfig = q.WithConfig || g.config.Load().settings.Ordered
 	if q.TakesLeases || g.hasQueue() && !g.leasesNew() {
 		return g.updateInQueue(ctx, q, c.apply)
 	}
@@ -76,9 +80,9 @@ func (g *Group) swapLeases(ctx context.Context, c *leaseChange) (written []int, 
 	if !g.leasesNew() {
 		most = 2 // fetches that lose a race take the lock, and then a swap would seldom win
 	}
-	tries := race{isUrgent: c.isUrgent}
-	for err == nil && len(ledgers) > 0 && tries.tries < most {
-		if err := tries.beginTry(ctx); err != nil {
+	swaps := race{isUrgent: c.isUrgent}
+	for err == nil && len(ledgers) > 0 && swaps.tries < most {
+		if err := swaps.beginTry(ctx); err != nil {
 			return written, err
 		}
 		s := &step{config: config, ledgers: ledgers, write: Write{Merges: !g.isAloneInBacklog()}}
@@ -94,7 +98,7 @@ func (g *Group) swapLeases(ctx context.Context, c *leaseChange) (written []int, 
 			}
 		}
 		ledgers, err = currentLedgers(s.write.Changes)
-		checksConfig = true // their versions may come from a change of the ordering
+		checksConfig = true // the ledgers may have new versions because the ordering has changed
 	}
 	return written, err
 }

@@ -164,8 +164,10 @@ func newTag() string { return "/* rheo " + strconv.FormatUint(rand.Uint64(), 36)
 // killAbandoned ends a statement for whose answer nobody waits. When a context ends, the driver only closes the connection. A server
 // that waits for a row does not notice that, and keeps the other locks of the transaction for up to 50 seconds.
 //
-// It tries until the server answers, because the network may be why the statement was abandoned. Then the server never learns that the
-// connection is closed. One such statement after the other would get the row, and keep it for the whole wait_timeout.
+// killAbandoned tries again until the server answers, for up to a minute, because a broken network may be why the statement
+// was abandoned. In that case the server never learns that the connection is closed. The statement would get the row in the
+// end, and its transaction would keep the lock until the server drops the idle connection, after wait_timeout. Then the next
+// abandoned statement that waits for the row would do the same.
 func (m *mysqlStore) killAbandoned(tag string) {
 	const delay = 500 * time.Millisecond
 	ctx, cancel := context.WithTimeout(m.life.Context(), time.Minute) // by default, no statement waits longer for a row
@@ -247,7 +249,9 @@ const (
 
 // runTransaction calls run in a transaction, and commits if it returns no error. It may call run several times.
 //
-// It does not use sql.Tx: its commit cannot be interrupted, and on Galera the first statement needs the prefix of the server.
+// It does not use sql.Tx, for two reasons. A context cannot interrupt the commit of a sql.Tx. And on Galera, the statement
+// that begins the transaction must carry the store's own settings, such as wsrep_sync_wait, but database/sql lets nobody
+// change that statement; see server.addOverrides.
 func (m *mysqlStore) runTransaction(ctx context.Context, level isolation, run func(*session) error) error {
 	return m.withRetries(ctx, func(q *session) error {
 		return q.runTransaction(ctx, level, func() error { return run(q) })
@@ -289,7 +293,9 @@ func (q *session) beginTransaction(ctx context.Context, level isolation) error {
 	return err
 }
 
-// controlTransaction runs a statement that reads no rows and waits for none, so that it needs neither a prefix nor a tag.
+// controlTransaction runs a statement such as COMMIT or ROLLBACK as it is. Such a statement reads no rows, so it does not
+// need the settings of server.addOverrides. It waits for no row either, so it does not need the tag by which killAbandoned
+// would find it.
 func (q *session) controlTransaction(ctx context.Context, name string, does intent) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file decides which waiting events a fetch loads. The lanes whose turn has come share its places equally, so a
-// key with 100,000 due events gets no more than a key with ten.
+// This file decides which waiting events a fetch loads. A fetch of 100 events has 100 places. The lanes whose turn has come
+// share the places equally, so a key with 100,000 due events gets no more than a key with ten.
 //
 // For example, 30 places go to three lanes with 500, 500 and 4 due events. The first round gives each lane 10 places.
 // The third lane leaves 6, so a second round gives 3 more to each of the others.
@@ -27,7 +27,9 @@ type share struct {
 	*lane
 }
 
-// loadDue loads events of the lanes that have their turn. The other events keep half of the claim, if there are so many.
+// loadDue loads events of the lanes that have their turn. It leaves up to half of the claim's places to events that are not
+// in lanes: new ones, and those that are ready in the ledger. For example, in a claim of 100 the lanes get 50 places if 500
+// new events wait, and 90 if only 10 do.
 func (f *fetch) loadDue(ctx context.Context) (err error) {
 	places := int64(f.claim.Max) - f.ledger.NewShare(&f.claim)
 	isDue := f.summary.Count > 0 && f.summary.Due <= f.now
@@ -35,8 +37,15 @@ func (f *fetch) loadDue(ctx context.Context) (err error) {
 	if isDue || len(f.lanes) > 0 {
 		busy = f.findBusyKeys()
 	}
-	if isDue || f.summary.Count > 0 && f.summary.InOrder { // if these are all heads, the order needs no other read
-		if f.heads, err = f.storage.Memory.readHeads(ctx, f.source, f.summary, int(places)+len(busy)+len(f.lanes)+f.countClosable()+1); err != nil {
+	// With OrderingKey, the heads help even if no lane is due. If the read returns the heads of all lanes, the claim needs no
+	// other read to tell which events wait behind a row.
+	if isDue || f.summary.Count > 0 && f.summary.InOrder {
+		// Each place may go to another lane, and so needs a head. A head may be of no use if its key is busy, if this fetch has
+		// met its lane already, or if the claim closes its lane. One more head tells when the next lane has its turn.
+		maybeUseless := len(busy) + len(f.lanes) + f.countClosable()
+		wantedHeads := int(places) + maybeUseless + 1
+		f.heads, err = f.storage.Memory.readHeads(ctx, f.source, f.summary, wantedHeads)
+		if err != nil {
 			return err
 		}
 	}
@@ -136,7 +145,7 @@ func (f *fetch) findRoom(head *Row, b busyKey) int64 {
 	return math.MaxInt64
 }
 
-// loadShares gives each lane the same number of places. What one cannot use goes to the others.
+// loadShares gives each lane the same number of places. The places that a lane cannot use go to the other lanes.
 func (f *fetch) loadShares(ctx context.Context, shares []share, places int64) error {
 	var rows []Row
 	for len(shares) > 0 && places > 0 {
