@@ -1,5 +1,14 @@
-// Package observe lets you measure what Rheo does. If you use OpenTelemetry, package rheootel has a ready observer. To write
-// your own, implement [Observer] and set it in rheo.Options.
+// Package observe lets you measure what Rheo does, although Rheo depends on no library for metrics or traces. Rheo tells an
+// [Observer] about each operation, and the observer passes that on to the library of your choice.
+//
+// If you use OpenTelemetry, package rheootel has a ready observer. To write your own, implement [Observer] and set it in
+// rheo.Options. For example, this method of an observer logs slow handlers:
+//
+//	func (slowLog) End(ctx context.Context, operation observe.Operation, result observe.Result) {
+//		if operation.Name == observe.OperationHandle && result.Duration > time.Second {
+//			slog.WarnContext(ctx, "slow handler", "group", operation.Group, "took", result.Duration)
+//		}
+//	}
 package observe
 
 import (

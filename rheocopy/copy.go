@@ -1,5 +1,10 @@
-// Package rheocopy moves a stream to another store, to another name, or to another number of partitions. It also writes and reads exports.
-// The commands rheo copy, rheo export and rheo import use it.
+// Package rheocopy is for a stream that has outgrown its store or its number of partitions. To append its events elsewhere is not
+// enough, because each group must go on where it was. This package moves a stream with its groups to another store, to another
+// name, or to another number of partitions. For example, this copies the stream orders from one store to another:
+//
+//	result, err := rheocopy.Copy(ctx, oldStore, newStore, "orders", nil)
+//
+// It also writes and reads exports. The commands rheo copy, rheo export and rheo import use it.
 //
 // To move a stream with a short stop, run [Follow] while your service works. Then stop the service, call [Copy], and start the service with
 // the new stream. You can end both at any time, also with a kill, and call them again.

@@ -1,5 +1,12 @@
-// Package rheosuture runs consumers under suture (github.com/thejerf/suture/v4). You can start and stop consumers while your program
-// runs. Each one is started again when it fails, and all finish their work when your program stops.
+// Package rheosuture is for programs whose consumers come and go, such as one for each tenant. Something must start each of them,
+// start it again when it fails, and let all finish their work when the program stops. A [Supervisor] does that with suture
+// (github.com/thejerf/suture/v4):
+//
+//	supervisor := rheosuture.New(nil)
+//	if err := supervisor.Start(consumer); err != nil { // also works while Serve runs
+//		return err
+//	}
+//	return supervisor.Serve(ctx)
 //
 // If you know your consumers beforehand and have a suture supervisor already, add each with [Service].
 package rheosuture

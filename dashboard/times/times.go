@@ -1,4 +1,11 @@
-// Package times reads times and durations as people and other programs write them. The dashboard and the command line use it.
+// Package times reads times and durations as people and other programs write them. People paste a time from a log, a database or a
+// spreadsheet, and each has its own format. For example, [Reader.Parse] reads all of these as the same time:
+//
+//	2018-02-01T12:00:00Z
+//	2018-02-01 13:00:00+01
+//	1517486400
+//
+// [Reader.ParseNear] also reads "5m ago". The dashboard and the command line use this package.
 package times
 
 import (

@@ -1,6 +1,10 @@
-// Package jsonscan reads JSON text without building values: it checks that a
-// text is the kind of JSON every store can give back unchanged, and finds the
-// value at a path.
+// Package jsonscan reads JSON text without building values. Each append checks
+// its payloads, and a filter may need one field of each event. To decode them
+// into maps for that would be slow. This package checks that a text is the kind
+// of JSON that every store can give back unchanged, and finds the value at a path:
+//
+//	Validate(`{"total":1e999}`) → an error, because no float64 holds the number
+//	Lookup(`{"items":[{"id":7}]}`, ["items", "0", "id"]) → `7`
 package jsonscan
 
 import (

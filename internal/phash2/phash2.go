@@ -1,4 +1,7 @@
-// Package phash2 chooses the partition of a key.
+// Package phash2 chooses the partition of a key. The events of a key keep their order only if they are in one partition, so all
+// processes and all releases must choose the same one. The hash is therefore fixed. For example, in a stream with 16 partitions:
+//
+//	Partition("abc", 16) → 11
 package phash2
 
 import "encoding/binary"

@@ -1,8 +1,20 @@
-// Package delivery has the procedure of fetch, renew, settle, repair, seek and pending, for all stores that keep a [ledger.Ledger] for each
-// group and partition. It is for people who write stores.
+// Package delivery spares each store the hardest part of its work. Many processes fetch from one group at the same time. They must
+// not lease the same event, and must skip none, even if one of them dies or the database loses its last writes. The rules for that
+// are the same on every database. So this package implements Fetch, Renew, Settle, Repair, Seek and Pending once, for all stores
+// that keep a [ledger.Ledger] for each group and partition. It is for people who write stores.
 //
-// A store embeds an [Engine], and gives it a [Storage] for each group. The storage reads and writes, and decides nothing. Each call carries a
-// whole step, so that the store can send it in one round trip.
+// For example, a group has finished the events up to 20, the partition ends at 100, and a consumer fetches 10 events:
+//
+//	the store   reads the ledger: cursor 20, nothing open
+//	the engine  changes it: cursor 30, events 21..30 leased
+//	the store   writes the ledger, unless another process has changed it, and reads the events 21..30
+//	the engine  checks these events, and returns them
+//
+// # What a store provides
+//
+// A store embeds an [Engine], and gives it a [Storage] for each group. The storage reads and writes, and decides nothing. A
+// step is one round of reading, changing and writing ledgers. The engine asks for all reads of a step in one call, and for
+// all its writes in one call, so that the store can send each in one round trip.
 //
 // A storage writes in one of two ways, or in both. A [Locker] locks ledgers while the engine changes them. A [Swapper] writes a ledger
 // only if it still has the version that was read. For a Swapper the engine caches ledgers, and tries the cheapest way first:
@@ -18,12 +30,17 @@
 //
 // # The rules
 //
-// Finished needs proof. A fetch passes an event without a handler only if the stored filter excludes it, if the store returns it as erased, or
-// if it is not found by a read that follows the write of its lease. An event beyond the end of the partition is never finished.
+// An event counts as finished only with proof. A fetch finishes an event without a handler in three cases: the stored filter
+// excludes it, the store returns it as erased, or a read does not find it after its lease was written. An earlier read is no
+// proof, because it may come from a replica that lags. An event beyond the end of the partition is never finished.
 //
-// What a process remembers is a hint, because a database can go back in time. Versions are random, so a ledger that still has its version
-// has the same past. The end of the log and the keys of events are kept with that version. The write checks the configuration.
+// What a process remembers may be wrong, because a failover or a restore can take the database back in time. Versions are
+// random, and so never repeat: if the stored ledger still has the version that the process knows, the database has lost
+// nothing that came before that version. So the process remembers the end of the log and the keys of events together with
+// the version. It also remembers the configuration of the group, and a write that relies on it checks that it is still the
+// stored one.
 //
-// A fetch returns no event that it has not read and checked. If it fails after it has leased events, it returns [rheo.ErrAmbiguous]. If its
-// report has something that the next fetch would not find again, it returns the report without the error.
+// A fetch returns no event that it has not read and checked. If it fails after it has leased events, it returns
+// [rheo.ErrAmbiguous]. But if it has already found something that the next fetch would not find again, such as missed
+// events, it returns its report without the error, so that the finding is not lost.
 package delivery

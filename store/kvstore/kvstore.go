@@ -1,7 +1,12 @@
-// Package kvstore makes a store out of any database that has sorted keys and serializable transactions. You implement [DB] and [Tx],
-// and this package does the rest. The guide docs/guides/own-store.md shows it for bbolt.
+// Package kvstore helps if Rheo has no store for your database, and a whole [rheo.Store] is too much to write. It makes a store out
+// of any database that has sorted keys and serializable transactions. You implement [DB] and [Tx], and this package does the rest:
 //
-// Use it if Rheo has no store for your database. The other stores are faster, and kvstore cannot append or acknowledge events in
+//	var db kvstore.DB = yourDatabase{}
+//	client := rheo.New(kvstore.New(db, nil), nil)
+//
+// The guide docs/guides/own-store.md shows both interfaces for bbolt.
+//
+// The other stores are faster, and kvstore cannot append or acknowledge events in
 // your own transactions.
 package kvstore
 

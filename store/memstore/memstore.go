@@ -1,4 +1,8 @@
-// Package memstore keeps events in memory, for tests. Everything is lost when the process ends.
+// Package memstore lets you test code that uses Rheo without starting a database or cleaning up after it. It keeps events in
+// memory, so each new store is empty, and everything is lost when the process ends:
+//
+//	client := rheo.New(memstore.New(nil), nil)
+//	orders, err := client.EnsureStream(ctx, "orders", nil)
 package memstore
 
 import (

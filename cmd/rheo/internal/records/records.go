@@ -1,5 +1,11 @@
-// Package records reads JSON values from a file as people save it: JSON lines, JSON, CSV or TSV, in several encodings, and compressed or
-// not. Its memory does not grow with the file. If a file has two meanings, the error names the flag of rheo append that decides.
+// Package records lets rheo append take a file as people save it. An event needs a JSON payload, but a file may be JSON lines, JSON,
+// CSV or TSV, in several encodings, and compressed or not. A [Reader] turns each of them into JSON values. For example:
+//
+//	id,name
+//	a,Ada    →  {"id":"a","name":"Ada"}
+//	b,Bob    →  {"id":"b","name":"Bob"}
+//
+// Its memory does not grow with the file. If a file has two meanings, the error names the flag of rheo append that decides.
 package records
 
 import (
