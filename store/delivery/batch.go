@@ -34,7 +34,7 @@ type batch struct {
 	limit  int // in bytes; 0 means none
 	// events and bytes count what the last read has received.
 	events, bytes int
-	last          *claim // of the last event that was received
+	last          *claim // the claim that has leased the event that was received last
 }
 
 func (b *batch) isFull(bytes int) bool { return b.limit > 0 && bytes >= b.limit }
@@ -114,7 +114,7 @@ func (b *batch) findUnread() (unread []Range) {
 // finishBatch reads and checks the leased events. It returns those that handlers may have, and ends the leases of the others.
 func (f *fetch) finishBatch(ctx context.Context) ([]*rheo.Delivery, error) {
 	b := f.batch
-	slices.SortFunc(b.claims, func(x, y *claim) int { return x.Partition - y.Partition }) // as they are read
+	slices.SortFunc(b.claims, func(x, y *claim) int { return x.Partition - y.Partition }) // the order in which their events are read
 	if b.events == 0 {
 		if err := b.reader.Read(ctx, b.newRequest()); err != nil {
 			return nil, err
@@ -140,7 +140,7 @@ func (f *fetch) finishBatch(ctx context.Context) ([]*rheo.Delivery, error) {
 func (f *fetch) chooseDeliveries() (deliveries []*rheo.Delivery, others []store.Settlement) {
 	b := f.batch
 	bytes := 0
-	deliveries = b.deliveriesOf(b.claims[0])[:0] // reuses the array: the loop writes no further than it has read
+	deliveries = b.deliveriesOf(b.claims[0])[:0] // reuses the array: the loop never overwrites an unread element
 	for _, c := range b.claims {
 		isCut := !f.confirmKeys(c) // once an event goes back, the later ones of the partition do, too
 		for _, d := range b.deliveriesOf(c) {
@@ -165,8 +165,9 @@ func (f *fetch) chooseDeliveries() (deliveries []*rheo.Delivery, others []store.
 	return deliveries, others
 }
 
-// explainUnread reads events again that the first read has not returned. This read cannot be from the past, because the step has first seen the leases, and
-// writes afterwards. So the events that it does not find are gone, and it ends their leases.
+// explainUnread reads events again that the first read has not returned. The first read may have come from a server that
+// lags. The second cannot: it is part of a step that first reads the ledger with the new leases, and then writes that
+// ledger. So the events that the second read does not find are gone, and explainUnread ends their leases.
 func (f *fetch) explainUnread(ctx context.Context, unread []Range) error {
 	b := f.batch
 	q := Query{WithConfig: true, WithBounds: true}
@@ -224,9 +225,9 @@ func (s *step) rewindLedger(ctx context.Context, c *Change) error {
 
 // loss says what has become of the leased events of a partition that the log does not have.
 type loss struct {
-	ended                     []store.Range // their leases
+	ended                     []store.Range // the events whose leases were ended
 	finished, missed, deleted int64
-	isShorter                 bool // some lie beyond the last event
+	isShorter                 bool // some lie beyond the end of the log, so the database has gone back
 	last                      int64
 }
 

@@ -22,10 +22,10 @@ import (
 type partition struct {
 	// swapLock keeps the calls of this process from failing each other's swaps. If you need several, lock them by ascending partition.
 	swapLock storekit.Mutex
-	// cached is the ledger as this process last saw it, or nil. To use it, take it out: a step changes it before anybody knows whether
-	// the store accepts that.
+	// cached is the ledger as this process last saw it, or nil. To use it, swap it for nil. A step changes the ledger in place
+	// before the store has accepted the change, so no other call may see it meanwhile.
 	cached   atomic.Pointer[cachedRow]
-	isQueued atomic.Bool // in the cacheLimit
+	isQueued atomic.Bool // the partition is in the queue of cacheLimit
 	keys     atomic.Pointer[keyMemory]
 	rows     waiting.Memory
 	// ownCursor is the cursor after the last claim of this process.
@@ -33,10 +33,10 @@ type partition struct {
 
 	mu       sync.Mutex
 	end      int64  // the highest last sequence that a fetch has seen
-	endFound uint64 // the tick after that
+	endFound uint64 // the tick at which end was set
 }
 
-// cachedRow is a row with a decoded ledger. If the store still has its version, it has the same ledger.
+// cachedRow is a row with a decoded ledger. If the stored row still has the same version, it also has the same ledger.
 type cachedRow struct {
 	Row
 	isLarge  bool // it costs much to send the ledger
@@ -131,8 +131,8 @@ func (m *memory) lockPartitions(ctx context.Context, partitions []int) error {
 	return nil
 }
 
-// lockPartitionsWithin is like lockPartitions, but gives up after the time, unless that is 0. The caller then goes on all the same: its swap may fail, and
-// nothing else.
+// lockPartitionsWithin is like lockPartitions, but gives up after the time, unless that is 0. The caller then goes on
+// without the locks. That is safe: at worst its swap fails, because another call has changed the version.
 func (m *memory) lockPartitionsWithin(ctx context.Context, partitions []int, limit time.Duration) (end func(), err error) {
 	waiting := ctx
 	if limit > 0 {
@@ -156,7 +156,9 @@ func (m *memory) unlockPartitions(partitions []int) {
 	}
 }
 
-// noteEnd notes the last sequence that a read has returned, which began at the given tick. It reports whether the log has become shorter.
+// noteEnd notes the last sequence of a partition, as a read has returned it. Began is the tick at which that read began. It
+// reports whether the log has become shorter. A lower sequence shows that only if the read began after the known end was
+// found. Otherwise the read was just slow.
 func (m *memory) noteEnd(partition int, last int64, began uint64) (isShorter bool) {
 	p := &m.partitions[partition]
 	p.mu.Lock()
@@ -175,7 +177,7 @@ func (p *partition) knownEnd() int64 {
 	return p.end
 }
 
-// cacheLimit limits how many ledgers a store caches. The ledger that was cached first goes first.
+// cacheLimit limits how many ledgers a store caches. If there are too many, it drops the one that was cached first.
 type cacheLimit struct {
 	mu    sync.Mutex
 	queue []*partition

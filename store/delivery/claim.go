@@ -20,8 +20,9 @@ import (
 // attempt is what a step of a fetch has planned. It counts only for the ledgers that are written.
 type attempt struct {
 	batch *batch
-	// expired has partitions with leases that have ended without an answer, ascending. A transaction may have acknowledged their events, so only
-	// a step that takes leases may claim them. They go first: if there are any, the step has claimed nothing.
+	// expired has partitions with leases that have ended without an answer, ascending. A transaction may have acknowledged
+	// their events in a note, so only a step that sets Query.TakesLeases, and reads the notes, may claim them. Such events come
+	// before all others: if expired is not empty, this step has claimed nothing.
 	expired []int
 }
 
@@ -124,7 +125,7 @@ func (f *fetch) takeResult(s *step, a *attempt) {
 	if b == nil {
 		return
 	}
-	f.report.KeyWaits = f.report.KeyWaits || b.plan.Report().KeyWaits // also of ledgers that have not changed
+	f.report.KeyWaits = f.report.KeyWaits || b.plan.Report().KeyWaits // also counts for ledgers that have not changed
 	b.claims = slices.DeleteFunc(b.claims, func(c *claim) bool { return !c.Written })
 	for _, c := range b.claims {
 		storekit.AddClaimed(f.report, c.Partition, c.Claimed)

@@ -19,8 +19,10 @@ import (
 
 // keyMemory has the keys of the open events in one partition. Never wait for the store while you hold the mutex.
 //
-// If the database has gone back in time, the sequences belong to other events. That is ruled out while only this process has changed
-// the ledger. Otherwise the keys are read again, unless they are many and the newest of their events is still the same.
+// If the database has gone back in time, the sequences belong to other events. That cannot have happened while the ledger
+// has the version that this process has left. If it has another version, the keys are read again. If they are 500 or more,
+// only the newest of their events is read first: a log loses events only at its end, so if that event is the same, all keys
+// are right.
 type keyMemory struct {
 	mu      sync.Mutex
 	known   storekit.KeyMemory
@@ -28,7 +30,7 @@ type keyMemory struct {
 	newest  eventMark
 }
 
-// eventMark tells an event from others that have had its sequence.
+// eventMark identifies an event. The sequence alone is not enough, because another event can get it after a failover.
 type eventMark struct {
 	sequence  int64
 	id        string
@@ -37,7 +39,8 @@ type eventMark struct {
 
 func markOf(e *rheo.Event) eventMark { return eventMark{e.Sequence, e.ID, e.Timestamp.UTC()} }
 
-// followVersion notes that this process replaces a ledger. If the write fails, no ledger will have the new version.
+// followVersion notes that this process replaces a ledger. It is safe to call before the write: if that fails, no ledger
+// will have the new version, and the next fetch checks the keys.
 func (k *keyMemory) followVersion(before, after int64) {
 	if k == nil {
 		return
@@ -49,8 +52,9 @@ func (k *keyMemory) followVersion(before, after int64) {
 	}
 }
 
-// learnKeys reads the keys that the claims need and this process does not know. It needs one read, because others may wait for its locks.
-// That read also checks the memories that may be wrong. If one is, it begins again without it.
+// learnKeys reads the keys that the claims need and this process does not know. It reads them for all partitions at once,
+// because the step may hold locks for which other processes wait. That read also checks each keyMemory that may be wrong. If
+// one is wrong, learnKeys drops it and begins again.
 func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
 	unchecked := f.chooseKeyMemories(claims)
 	var missing []Range
@@ -148,7 +152,7 @@ func (f *fetch) chooseKeyMemories(claims []claim) (unchecked map[int]eventMark) 
 
 // confirmKeys remembers the keys of the events that a claim has read. It returns false if the claim has counted on another key for one of them.
 func (f *fetch) confirmKeys(c *claim) bool {
-	if c.keys == nil || f.swapper == nil && !f.options.LateKeys { // it has read all keys under its lock
+	if c.keys == nil || f.swapper == nil && !f.options.LateKeys { // the claim has read all keys under the ledger's lock
 		return true
 	}
 	c.keys.mu.Lock()

@@ -55,7 +55,7 @@ func readAll(ctx context.Context, reader Reader, ranges []Range, keysOnly bool, 
 	return nil
 }
 
-// compareTo returns 0 if the range has the event, and less if it ends before it.
+// compareTo returns 0 if the range has the event, less than 0 if the range lies before the event, and otherwise more than 0.
 func (r Range) compareTo(partition int, sequence int64) int {
 	return cmp.Or(r.Partition-partition, cmp.Compare(min(max(sequence, r.From), r.To), sequence))
 }

@@ -13,7 +13,9 @@ import (
 // pending events. They are rare, so they use no cached ledger: they read the ledgers from the store, under a lock if it
 // has one.
 
-// Repair implements [rheo.Store]. If it is refused in one partition, it changes none. But many waiting rows take several steps, and each of them counts.
+// Repair implements [rheo.Store]. If one partition refuses the repair, the step changes no partition. But a repair of many
+// waiting rows takes several steps, and the earlier steps stay stored if a later one fails. The error is then
+// [rheo.ErrAmbiguous].
 func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
 	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) (total int64, err error) {
 		q := newRepairQuery(storekit.RepairPartitions(r, len(g.partitions)))

@@ -16,7 +16,8 @@ import (
 // This file has the repairs that need more than a ledger and ranges: the time, or keys. For example, a wake of the key "alice" reads
 // only her waiting rows, and not those of all other keys in the range.
 
-// giveUpInFlight is [storekit.RepairWithRows] for the action [store.GiveUpInFlight], which needs the time. After an error, the ledger is of no use.
+// giveUpInFlight is [storekit.RepairWithRows] for the action [store.GiveUpInFlight], which needs the time. After an error,
+// the ledger may be half changed, so discard it.
 func giveUpInFlight(ctx context.Context, l *ledger.Ledger, source waiting.Source, ranges []store.Range, now time.Time) (storekit.Repaired, error) {
 	repaired, err := storekit.RepairWithRows(ctx, l, source, store.GiveUp, ranges, l.Cursor())
 	if err != nil {
@@ -32,7 +33,8 @@ func giveUpInFlight(ctx context.Context, l *ledger.Ledger, source waiting.Source
 	return repaired, nil
 }
 
-// wakeKeys is [storekit.RepairWithRows] for a [store.Wake] that names keys. After an error, the ledger is of no use.
+// wakeKeys is [storekit.RepairWithRows] for a [store.Wake] that names keys. After an error, the ledger may be half changed,
+// so discard it.
 func wakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range) (storekit.Repaired, error) {
 	var woken int64
 	w, rest, err := waiting.EditLanes(ctx, l, source, listLanes(keys), storekit.LedgerRanges(ranges), func(part []ledger.Range) {
@@ -45,8 +47,9 @@ func wakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys
 	return repaired, err
 }
 
-// openKeys is [storekit.RepairWithRows] for [store.OpenKeys]. Here the ranges, and Rest of the result, only say where to go on. After an error, the ledger is of
-// no use.
+// openKeys is [storekit.RepairWithRows] for [store.OpenKeys]. Here the ranges select no events: From of the first one is the
+// time of the turn at which to go on. Rest of the result has that time for the next step. After an error, the ledger may be
+// half changed, so discard it.
 func openKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range, now time.Time) (storekit.Repaired, error) {
 	if len(ranges) == 0 {
 		return storekit.Repaired{}, nil

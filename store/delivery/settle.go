@@ -21,7 +21,8 @@ func (e *Engine) Settle(ctx context.Context, r store.SettleRequest) ([]error, er
 	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) ([]error, error) { return g.settleLeases(ctx, r, false) })
 }
 
-// settleLeases ends leases. If flushLater is true, a crash of the database may take that back.
+// settleLeases ends leases. If flushLater is true, the store need not wait for the disk, so a crash of the database may undo
+// the settlements.
 func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flushLater bool) (_ []error, err error) {
 	var settlement leaseChange
 	q := &settlement.query
@@ -57,8 +58,8 @@ func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flushLa
 	return plan.Results(), nil
 }
 
-// renewalPatience is how long a renewal waits for a fetch or settlement of its process. If that takes longer, other processes are in its way,
-// and the leases must not expire meanwhile.
+// renewalPatience is how long a renewal waits for a fetch or settlement of its process. If such a call takes longer, it is
+// waiting for other processes. The renewal then goes ahead, so that its leases do not expire meanwhile.
 const renewalPatience = 250 * time.Millisecond
 
 // Renew implements [rheo.Store].
@@ -101,8 +102,10 @@ func (e *Engine) FinishTx(ctx context.Context, stream, group string, leases []st
 	return e.finishNotes(ctx, stream, group, Query{Notes: joined})
 }
 
-// FinishNotes moves all notes of the partitions into their ledgers. The partitions are ascending. Call it before you describe a group.
-// This counts as taking leases away, because their handlers may still be running, and try a second transaction.
+// FinishNotes moves all notes of the partitions into their ledgers. The partitions are ascending. Call it before you
+// describe a group. It sets [Query].TakesLeases, because a handler whose note it removes may still be running. If that
+// handler acknowledges its event in a second transaction, no note stops it any more, so that transaction must check its
+// lease again.
 func (e *Engine) FinishNotes(ctx context.Context, stream, group string, partitions []int) error {
 	return e.finishNotes(ctx, stream, group, Query{Notes: allOf(partitions), TakesLeases: true})
 }

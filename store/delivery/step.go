@@ -28,7 +28,7 @@ type step struct {
 	reader  Reader
 	ledgers []*Change
 	more    bool // see Snapshot
-	// write is what the storage gets. A change sets its options, and newWrite adds the ledgers.
+	// write is what the storage gets. The step's change function sets the options of the write, and newWrite adds the ledgers.
 	write Write
 }
 
@@ -108,7 +108,8 @@ func (g *Group) swapStep(ctx context.Context, s *step, apply change) error {
 	return nil
 }
 
-// runStep reads ledgers from the store, changes them, and writes them. Without a Locker, that may leave conflicts.
+// runStep reads ledgers from the store, changes them, and writes them. Without a Locker, another process may be faster, and
+// then some ledgers are not written; see conflicts.
 func (g *Group) runStep(ctx context.Context, q *Query, apply change) (s *step, err error) {
 	if g.locker == nil {
 		snapshot, err := g.storage.Load(ctx, q)
@@ -120,7 +121,7 @@ func (g *Group) runStep(ctx context.Context, q *Query, apply change) (s *step, e
 		}
 		return s, g.swapStep(ctx, s, apply)
 	}
-	var planned *step // after an error, the storage may still use it
+	var planned *step // not the result s: after an error, the storage may still run the function that sets it
 	asked := g.options.Clock.Now()
 	err = g.locker.Lock(ctx, q, func(ctx context.Context, snapshot Snapshot) (_ *Write, err error) {
 		g.noteLockWait(asked)
@@ -158,7 +159,8 @@ func (s *step) hasWritten() bool {
 	return slices.ContainsFunc(s.write.Changes, func(c *Change) bool { return c.Written })
 }
 
-// updateLedgers runs steps until it has changed all ledgers of the query. For each partition, the last call of apply counts.
+// updateLedgers runs steps until it has changed all ledgers of the query. If a write loses against another process, apply
+// runs again for that partition, so it must overwrite the results of its earlier call.
 func (g *Group) updateLedgers(ctx context.Context, q Query, apply change) error {
 	if err := g.checkPartitions(q.Partitions); err != nil {
 		return err

@@ -37,8 +37,9 @@ type Storage interface {
 
 // Reader reads events.
 type Reader interface {
-	// Read passes on the events of the ranges, also those that are erased, and those that Trim has kept for a group. It may leave out
-	// some, as long as it passes on one if there is one.
+	// Read passes on the events of the ranges, also those that are erased, and those that Trim has kept for a group. It may
+	// stop early, for example at a limit of the server, and the engine asks again for the rest. But if the ranges have any
+	// event, it must pass on at least one.
 	Read(ctx context.Context, r ReadRequest) error
 }
 
@@ -66,8 +67,9 @@ type Plan func(ctx context.Context, s Snapshot) (*Write, error)
 
 // Swapper is a [Storage] that can write without locks.
 type Swapper interface {
-	// Swap stores those changes whose ledger still has its version, each together with its dead letters, and sets Written for them. If it leaves
-	// out others, too, the engine reads them again. After an error, the engine ignores Written.
+	// Swap stores those changes whose ledger still has its version, each together with its dead letters, and sets Written for
+	// them. It may also leave out a change whose version is right. The engine treats that like a lost race, and tries again.
+	// After an error, the engine ignores Written.
 	Swap(ctx context.Context, w *Write) error
 }
 
@@ -82,7 +84,8 @@ type ReadRequest struct {
 	Ranges []Range
 	// KeysOnly says that the type, the metadata and the payload are not needed.
 	KeysOnly bool
-	// Receive gets the events, best in order. It copies the struct, and keeps what that points to. If it returns false, it wants no more.
+	// Receive gets the events. Any order works, and ascending is fastest. It copies the struct but not the payload or the
+	// metadata, so do not use their memory again. If it returns false, it wants no more events.
 	Receive func(*rheo.Event) bool
 }
 
@@ -109,7 +112,8 @@ type Query struct {
 type Due struct {
 	Start int // the partition to begin with; the lower ones come last
 	Max   int // how many events the fetch wants
-	// Ahead is 0, unless the fetch asks for a suspect. Then it wants no new events, but those that are due within so many microseconds.
+	// Ahead is 0, unless the fetch asks for a suspect. Then the fetch wants no new events, only open ones that are due within
+	// Ahead microseconds: an earlier fetch has delayed the suspect to hide it from other processes.
 	Ahead int64
 	// HasFilter says that the fetch may pass events without reading them.
 	HasFilter bool
@@ -117,7 +121,8 @@ type Due struct {
 	Cached []int64
 }
 
-// MaxDue is how many partitions a fetch works on at once. Other calls wait for all of them.
+// MaxDue is how many partitions a fetch works on at once. The limit is there because other calls that need one of these
+// partitions wait until the step has ended.
 const MaxDue = 64
 
 // InTurn yields the partitions in the order in which a fetch tries them. For other steps, it is the ascending order.
@@ -168,7 +173,8 @@ type Row struct {
 	// Version is the NewVersion of the last [Change]. A store that is no [Swapper] may leave it 0. Then each fetch reads the keys again.
 	Version int64
 	Cursor  int64
-	// Encoded is the ledger, unless Ledger is set. The engine changes that one in place, and only under a lock.
+	// A storage sets either Encoded, the bytes of the ledger, or Ledger. The engine changes Ledger in place, and only under a
+	// lock.
 	Encoded []byte
 	Ledger  *ledger.Ledger
 	// IsOmitted says that the row has only the cursor of its ledger. Only Load may omit one, and only for a fetch.
@@ -176,7 +182,8 @@ type Row struct {
 	First, Last int64 // sequences of the partition
 	Notes       []Note
 	Dead        []store.Range
-	// Own is for the storage. The engine caches it with the ledger, as Swap has left it.
+	// Own is any value that the storage wants to keep with the row. The engine does not look at it, and caches it with the
+	// ledger, as Swap has left it.
 	Own any
 
 	writtenAt uint64 // the tick after this process has written the version, or 0
@@ -198,24 +205,26 @@ type Write struct {
 	Config string
 	// TookLeases is the field TakesLeases of the query.
 	TookLeases bool
-	// FlushLater says that a crash of the database may take the write back.
+	// FlushLater says that the store need not wait for the disk: it does no harm if a crash of the database undoes the write.
 	FlushLater bool
 	// Wakes says that events have become available, so consumers should look for them.
 	Wakes bool
-	// Leased asks for the events that a fetch has leased. Read those of the written changes only if that saves a round trip.
+	// Leased asks for the events that a fetch has leased. A storage may ignore it, and the engine then calls Read. If it saves
+	// a round trip, read them together with the write, but only for the changes that were written.
 	Leased ReadRequest
-	// Merges says that the changes concern only events up to the cursors of their ledgers. A [Leaser] then accepts a change whose ledger has only got new
-	// leases from the database since, and keeps those.
+	// Merges says that the changes concern only events up to the cursors of their ledgers. Say that the database has leased new
+	// events on the stored ledger since the engine read it, and nothing else has changed. A [Leaser] then accepts the change
+	// although the version differs, and keeps the new leases.
 	Merges bool
 
 	takesAll bool // see config.takesAllInOrder
 }
 
-// Change replaces the ledger of a row by its field Ledger, and removes the notes of the row.
+// Change tells the storage to replace the stored ledger of a partition with Ledger, and to remove the notes in Notes.
 type Change struct {
 	Row
 	NewVersion int64
-	// Revived has the sequences whose dead letters to remove, and Rejected those to add afterwards.
+	// The storage first removes the dead letters of the sequences in Revived, and then adds those in Rejected.
 	Revived  []store.Range
 	Rejected []ledger.Dead
 	// Waiting changes the rows of the ledger. It is nil if they stay as they are.
@@ -230,7 +239,8 @@ type Change struct {
 	isChanged bool
 }
 
-// NewChange returns a change that has the ledger of the row, on which the events of its notes are finished.
+// NewChange returns a change that begins with the ledger of the row. If the row has notes, it finishes their events on that
+// ledger.
 func NewChange(r Row) (c *Change, err error) {
 	if r.Ledger == nil {
 		if r.Ledger, err = storekit.DecodeLedger(r.Encoded, r.Cursor, r.Partition); err != nil {

@@ -27,7 +27,8 @@ func (s *step) rowsOf(c *Change) (waiting.Source, error) {
 	return nil, nil //nolint:nilnil // a ledger without rows needs none
 }
 
-// prepareRows finds the claims that need rows. They may fail halfway, so then all claims change copies of their ledgers.
+// prepareRows finds the claims that need rows. Such a claim can fail halfway, and a failed step must leave all its ledgers
+// unchanged. So if there is one, all claims of the step work on copies of their ledgers.
 func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err error) {
 	needsRows := false
 	for i := range claims {
@@ -74,7 +75,8 @@ func (m *memory) newRowStorage(reader Reader, partition int, rows waiting.Source
 	return waiting.Storage{Source: rows, Memory: &m.partitions[partition].rows, ReadKeys: readKeys}
 }
 
-// repairLedger changes a copy of the ledger. If events must first make room, all ranges are left for the next step.
+// repairLedger changes a copy of the ledger. If the ledger has too many runs for a replay or redrive, this step only parks
+// events to make room, and returns all ranges in Rest for the next step.
 func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.RepairRequest, ranges []store.Range) (storekit.Repaired, error) {
 	rows, err := s.rowsOf(c)
 	if err != nil {

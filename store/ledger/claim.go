@@ -119,8 +119,8 @@ type Claimed struct {
 	Dead  []Dead
 	// Suspect is true if a suspect is due. Claim has hidden all suspects that are due for [SuspectDelay].
 	Suspect bool
-	// Missed is the number of new events that the partition no longer has, and Unselected the number of those that the filter does not
-	// select. The group has passed both.
+	// Missed is the number of new events that the partition no longer has, and Unselected the number of those that the filter
+	// does not select. The cursor has moved past both, so they count as finished.
 	Missed, Unselected int64
 	// Behind has the new events that now wait behind others with the same key.
 	Behind []Range

@@ -192,7 +192,7 @@ func (f *fetch) endOldLeases(e *editor) {
 }
 
 // passBlocked leaves the first event of the run as it is. But if this claim has taken an earlier event of its key, it ends a lease that has expired.
-// Otherwise the consumer that had both could still renew or finish the later one.
+// Otherwise the consumer that had leased both events could still renew or finish the later one, out of order.
 func (f *fetch) passBlocked(e *editor, key uint64) {
 	if e.cur.State == Leased && f.keys.taken[key] {
 		e.replaceThrough(e.cur.From, e.cur.afterExpiry())

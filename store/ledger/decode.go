@@ -71,7 +71,7 @@ type decoder struct {
 	wrong   string
 	cursor  int64
 	to      int64 // where the last run ended
-	at      int64 // the last that was read
+	at      int64 // the last due time that was read
 	leases  recentLeases
 	strings stringTable
 }

@@ -18,7 +18,7 @@ import "math"
 type editor struct {
 	runs  *runList
 	chunk int   // the chunk under edit; -1 if none
-	end   int64 // the last sequence in that chunk, or in the one before it was left
+	end   int64 // the last sequence of that chunk; if there is none, of the chunk that was edited last
 	// first and pos are indexes in the chunk: out replaces its runs from first up to and including pos.
 	first int
 	pos   int
@@ -33,8 +33,8 @@ func (r *runList) newEditor() editor {
 	return editor{runs: r, chunk: -1, out: r.scratch[:0]}
 }
 
-// close applies what remains and gives the scratch space back, unless it is
-// out of proportion to the list.
+// close applies the remaining changes. It leaves its buffer to the run list for the next editor, unless the buffer is much
+// larger than the list.
 func (e *editor) close() {
 	e.flush()
 	clear(e.out)
@@ -44,10 +44,9 @@ func (e *editor) close() {
 	}
 }
 
-// seek moves to sequence, which must not lie before what has been passed, and
-// keeps everything before it. It reports whether the sequence is open; then
-// cur begins with it. If not, cur is the run that follows, if there is one in
-// the chunk.
+// seek moves forward to sequence, and leaves all events before it as they are. An editor cannot move back. Seek reports
+// whether the event is open. If it is, cur begins with it. If not, cur is the run that follows, if there is one in the
+// chunk.
 func (e *editor) seek(sequence int64) bool {
 	if e.chunk < 0 || sequence > e.end && e.chunk < len(e.runs.chunks)-1 {
 		e.flush()
@@ -75,8 +74,8 @@ func (e *editor) next() bool {
 	return true
 }
 
-// nextDue moves to the next run, from cur on, that is due, past whole chunks
-// where it can.
+// nextDue moves to the first run from cur on that is due, and reports whether there is one. It skips the chunks in which
+// nothing is due.
 func (e *editor) nextDue(now int64) bool {
 	for {
 		for ; e.open; e.keepRun() {

@@ -134,7 +134,7 @@ type encoder struct {
 	b       []byte
 	shift   int   // of the attempt in a head
 	to      int64 // where the last run ended
-	at      int64 // the last that was written
+	at      int64 // the last due time that was written
 	leases  recentLeases
 	strings stringTable
 

@@ -12,6 +12,7 @@ const (
 	// heldMicrosecond is the microsecond of its second at which a held event is due.
 	heldMicrosecond = 999_983
 	// wokenAt is the time at which an event is due after [Ledger.Wake]: in the first second of 1970.
+	// So the event is due at once, and the next claim can still tell that it was held and woken.
 	wokenAt = 999_979
 )
 

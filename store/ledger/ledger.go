@@ -21,7 +21,7 @@ type State uint8
 const (
 	// Available deliveries wait to be fetched.
 	Available State = iota + 1
-	// Leased deliveries were fetched and are not yet settled, in time or not.
+	// Leased deliveries were fetched and are not yet settled. Their lease may have expired.
 	Leased
 )
 

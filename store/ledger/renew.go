@@ -7,7 +7,8 @@ package ledger
 // Renew sets the expiry of leases, and reports for each ref whether its lease was held. A lease is held until its event is settled
 // or another claim takes it, even after it has expired. Refs may repeat and be in any order. Ascending is fastest.
 //
-// If a lease is Alone and its ref is not, the process has begun to handle other events, too, and the lease is an ordinary one.
+// If a lease is Alone and its ref is not, the process has begun to handle other events beside the suspect. Renew then clears
+// Alone, so that a crash costs the event one strike, and not four.
 func (l *Ledger) Renew(refs []Ref, expires int64) []bool {
 	r := renewal{
 		edit:    l.runs.newEditor(),
@@ -32,8 +33,8 @@ type renewal struct {
 	held    []bool
 }
 
-// renewFrom renews the i-th item in order, and with it those after it that
-// continue it in the same run. It returns the index of the item after them.
+// renewFrom renews the i-th ref in the order of sequences. If the next refs name the next sequences of the same run, it
+// renews them in the same edit. It returns the i at which to go on.
 func (r *renewal) renewFrom(i int) int {
 	first := r.refs[indexAt(r.order, i)]
 	if !r.edit.seekLease(first) {

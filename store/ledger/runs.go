@@ -55,10 +55,10 @@ func (c *chunk) findRun(sequence int64) int {
 type runList struct {
 	chunks  []chunk
 	n       int   // runs in all chunks
-	due     int64 // a lower bound of every chunk's due; may lag behind, never ahead
+	due     int64 // no chunk is due before this time; it may be too early, but never too late
 	scratch []Run // an editor's output, kept between edits
 	spare   []Run // the buffer of a removed chunk, kept for the next
-	work    int   // runs and summaries looked at or moved: the tests bound it
+	work    int   // counts the runs and summaries that were read or moved, so that tests can limit the cost
 }
 
 func (r *runList) all() iter.Seq[*Run] {
@@ -102,7 +102,7 @@ func (r *runList) nextDue(i int, now int64) int {
 	return i
 }
 
-// tightenDue makes the lower bound exact.
+// tightenDue sets due to the earliest due time of all chunks. Edits only ever lower it.
 func (r *runList) tightenDue() {
 	r.due = math.MaxInt64
 	for i := range r.chunks {

@@ -22,12 +22,12 @@ type Outcome uint8
 const (
 	// Ack ends the delivery: the event was handled.
 	Ack Outcome = iota + 1
-	// Nack makes it available again from NotBefore on; on the last attempt it
-	// rejects. It clears the strikes, because the process has survived.
+	// Nack makes the event available again from NotBefore on. On the last attempt, it rejects the event. Nack clears the
+	// strikes, because the process has survived.
 	Nack
 	// Reject ends the delivery: the event is a dead letter.
 	Reject
-	// Release makes it available again from NotBefore on, as if it had not been fetched.
+	// Release makes the event available again from NotBefore on, as if it had not been fetched.
 	Release
 )
 
@@ -101,8 +101,8 @@ type settleBatch struct {
 	Settled
 }
 
-// settleFrom settles the i-th item in order, and with it those after it that
-// continue it in the same run. It returns the index of the item after them.
+// settleFrom settles the i-th item in the order of sequences. If the next items settle the next sequences of the same run in
+// the same way, it settles them in the same edit. It returns the i at which to go on.
 func (s *settleBatch) settleFrom(i int) int {
 	at := indexAt(s.order, i)
 	item := &s.batch[at]
@@ -160,7 +160,7 @@ func (s *settleBatch) settleThrough(item *Settlement, to int64) {
 	}
 }
 
-// seekLease moves to the delivery named, and reports whether it is held.
+// seekLease moves to the event of ref, and reports whether it is still leased under the claim of ref.
 func (e *editor) seekLease(ref Ref) bool {
 	return e.seek(ref.Sequence) && e.cur.State == Leased && (e.cur.Claim == ref.Claim || e.cur.isGivenUpUnder(ref.Claim))
 }

@@ -1,8 +1,8 @@
 package ledger
 
 // Normally a process reads a ledger, adds a lease and writes it back. PostgreSQL can save that round trip by adding the
-// lease itself, but decoding a whole ledger in SQL is slow. The tail is the little that it needs to append to the
-// bytes.
+// lease itself, but decoding a whole ledger in SQL is slow. The tail has the few numbers that PostgreSQL needs to append a
+// run to the encoded ledger.
 
 // Tail says how an encoded ledger ends. With it, a database can lease new events without decoding the ledger: it adds one run, and writes
 // the numbers before the runs and the checksum again. For example, a ledger with the cursor 20 whose last run is 11..15 has End 15. So a lease
@@ -10,9 +10,9 @@ package ledger
 type Tail struct {
 	Missed  int64 `json:"missed"`
 	Runs    int   `json:"runs"`
-	Bytes   int   `json:"bytes"`   // that the runs take
-	End     int64 `json:"end"`     // of the last run, or 0
-	Expires int64 `json:"expires"` // of the lease that was introduced last, or 0
+	Bytes   int   `json:"bytes"`   // the size of the encoded runs
+	End     int64 `json:"end"`     // the last sequence of the last run, or 0
+	Expires int64 `json:"expires"` // the expiry of the last lease that was written out in full, or 0
 	// Strings says where the length of each string stands, in bytes from the first run.
 	Strings []int `json:"strings"`
 }

@@ -22,8 +22,9 @@ type systemClock struct{}
 
 func (systemClock) Now() time.Time { return time.Now() }
 
-// DatabaseClock returns the time of the database. It adds the time since the last answer that had the database's time, so it
-// never compares the clocks of two machines. The zero value is ready. It is safe for concurrent use.
+// DatabaseClock returns the time of the database. It takes the time from the last answer of the database, and adds how long
+// ago that was on this machine. So it never compares the clocks of two machines. The zero value is ready. It is safe for
+// concurrent use.
 //
 // Nobody knows when the database has read its clock between a question and the answer. If the answer "12:00:00" arrives after 9 seconds,
 // the time is between 12:00:00 and 12:00:09. So an answer changes the clock only if the clock is outside of these limits, and then as
@@ -39,7 +40,8 @@ type DatabaseClock struct {
 }
 
 const (
-	// maxSampleAge keeps small what the two clocks drift apart, and what a failover to another server changes.
+	// maxSampleAge is how long the clock relies on one answer. It limits how far the two clocks can drift apart, and how long
+	// the clock follows the old server after a failover.
 	maxSampleAge = 10 * time.Second
 	// maxSampleDelay is the longest that an answer may take to show that the clock is right. The clock is wrong by no more than that.
 	maxSampleDelay = 250 * time.Millisecond

@@ -14,9 +14,10 @@ import (
 // the settings are afterwards, for all stores. For example, a group has MaxAttempts 5 and MaxPerKey 2, and the call has
 // only MaxAttempts 10. The result has MaxAttempts 10 and MaxPerKey 2.
 
-// MergeStreamConfig returns the configuration of a stream after EnsureStream. Existing is nil if the stream is new. Fields of wanted that are
-// zero keep their value, and all do if its Revision is not higher than the existing one. It returns [rheo.ErrConflict] if wanted has another
-// number of partitions, or an index that the stream lacks.
+// MergeStreamConfig returns the configuration of a stream after EnsureStream. Existing is nil if the stream is new. A
+// setting keeps its existing value if it is zero in wanted. All settings do so if wanted has a Revision that is not higher
+// than the existing one. It returns [rheo.ErrConflict] if wanted has another number of partitions, or an index that the
+// stream lacks.
 func MergeStreamConfig(existing *rheo.StreamConfig, wanted rheo.StreamConfig) (rheo.StreamConfig, error) {
 	var merged rheo.StreamConfig
 	if existing == nil {
@@ -63,9 +64,10 @@ func mergeRate(existing, wanted rheo.Rate) rheo.Rate {
 	return wanted
 }
 
-// MergeGroupConfig returns the configuration of a group after EnsureGroup. Existing is nil if the group is new. Fields of wanted that are zero
-// keep their value, and all do if its Revision is not higher than the existing one. The start position of an existing group does not matter.
-// It returns [rheo.ErrConflict] if wanted would change the ordering.
+// MergeGroupConfig returns the configuration of a group after EnsureGroup. Existing is nil if the group is new. A setting
+// keeps its existing value if it is zero in wanted. All settings do so if wanted has a Revision that is not higher than the
+// existing one. The start position of an existing group does not matter. It returns [rheo.ErrConflict] if wanted would
+// change the ordering.
 func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo.GroupConfig, error) {
 	merged := rheo.GroupConfig{
 		Start: wanted.Start, Ordering: cmp.Or(wanted.Ordering, rheo.OrderingNone),

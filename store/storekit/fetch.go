@@ -75,7 +75,7 @@ func (f *Fetch) Expires() time.Time { return f.now.Add(f.request.LeaseDuration) 
 func (f *Fetch) Done() bool { return f.missing == 0 }
 
 // DueUntil returns the time until which an event of a ledger must be due to be worth a look; see [ledger.Ledger.Due]. If the
-// request asks for a suspect, new events are not.
+// request asks for a suspect, new events are not worth a look.
 //
 // Deprecated: Embed the engine of package delivery, which says what is due in its query.
 func (f *Fetch) DueUntil() time.Time {
@@ -95,7 +95,8 @@ type PartitionLog struct {
 	// LateKeys is true if the store learns the keys of new events only after the claim, when it reads the events. It
 	// must then release each event for which [ledger.LateKeys.MayKeep] is false. Package delivery does that.
 	LateKeys bool
-	// Skim is how many more keys of new events to read than the fetch wants events; see [waiting.Memory.Skim].
+	// Skim is how many keys of new events to read in addition to those of the events that the fetch wants; see
+	// [waiting.Memory.Skim].
 	Skim int64
 }
 

@@ -13,8 +13,9 @@ import (
 // A name does not identify a stream or a group. Somebody may delete "orders" and create it again, and then sequence 7
 // is another event. So each has an ID, and requests that rely on what they have read earlier carry it.
 
-// Identity returns the ID for [rheo.StreamInfo] or [rheo.GroupInfo]. Own is what the store calls the stream or the group, such as the key
-// of its row. Either argument may come again: a key after a restore, and a time if a test has stopped the clock.
+// Identity returns the ID for [rheo.StreamInfo] or [rheo.GroupInfo]. Own is what the store calls the stream or the group,
+// such as the key of its row. The ID depends on both arguments, because each alone can repeat: a key after a restore, and a
+// time if a test has stopped the clock.
 //
 // Saved positions contain the result, so it must never change.
 func Identity[K int64 | uint32 | string](createdAt time.Time, own K) string {

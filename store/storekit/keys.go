@@ -126,7 +126,8 @@ func (m *KeyMemory) forgetFinished(l *ledger.Ledger) {
 	m.keys = kept
 }
 
-// Learn remembers the keys of events in a row. The key is empty if an event has none, or if the log no longer has the event.
+// Learn remembers the keys of consecutive events, of which the first has the sequence from. The key is empty if an event has
+// none, or if the log no longer has the event.
 func (m *KeyMemory) Learn(from int64, keys []string) {
 	if m.keys == nil {
 		m.keys = make(map[int64]uint64)

@@ -91,7 +91,7 @@ func (m *Mover) MoveForRead(ctx context.Context) (again bool, err error) {
 	isRunning := m.isRunning
 	m.mu.Unlock()
 	if !isRunning {
-		moved, err := m.tryStep(ctx) // the goroutine has ended at its first error, so the caller gets the next one
+		moved, err := m.tryStep(ctx) // an error ends the goroutine in silence, so this step shows it to the caller
 		if err != nil {
 			return false, err
 		}
@@ -202,7 +202,7 @@ type Pace struct {
 	owed time.Time // until when the stream would have to rest to come down to 40 times a second
 }
 
-// Add notes that it has happened, and reports whether the stream is busy.
+// Add counts one occurrence, and reports whether the stream is busy.
 func (p *Pace) Add(now time.Time) (isBusy bool) {
 	const (
 		each  = 25 * time.Millisecond

@@ -23,8 +23,9 @@ func (s *PageSize) Add(e *rheo.Event) {
 // IsFull reports whether the page must end.
 func (s *PageSize) IsFull() bool { return s.events > 1 && s.bytes >= store.MaxPageBytes }
 
-// Page collects one page of a query, within its limits of events and bytes. For a query by time, the events may come in any order: it keeps
-// the first ones, and little more. For other queries they must come in the order of the result.
+// Page collects one page of a query, within its limits of events and bytes. For a query by time, the events may come in any
+// order: the page keeps those that come first in the result, and drops the others from time to time. For other queries they
+// must come in the order of the result.
 type Page struct {
 	plan   *QueryPlan
 	events []rheo.Event
@@ -52,7 +53,8 @@ func (p *Page) EndsBefore(e *rheo.Event) bool {
 	return p.last != nil && p.plan.CompareByTime(p.last, e) < 0
 }
 
-// Add takes an event that the page wants. The page keeps its memory.
+// Add takes an event that the page wants. The page does not copy the payload or the metadata, so do not use their memory
+// again.
 func (p *Page) Add(e rheo.Event) {
 	p.events = append(p.events, e)
 	p.bytes += EventBytes(&e)
@@ -65,8 +67,8 @@ func (p *Page) Add(e rheo.Event) {
 	}
 }
 
-// IsComplete reports whether the page needs no further event, if they come in the order of the result. A page by time never is: see
-// [Page.HasMore].
+// IsComplete reports whether the page needs no further event, if they come in the order of the result. For a query by time
+// it is always false, because an event that belongs on the page may still come; see [Page.HasMore].
 func (p *Page) IsComplete() bool { return p.more && !p.plan.Request.ByTime }
 
 // HasMore reports whether the page is full. If the events of a query by time come in order, it needs no further one then.

@@ -165,8 +165,9 @@ func earlierOf(a, b time.Time) time.Time {
 	return b
 }
 
-// Bounds returns the sequences of a partition that this page can have. Last is the sequence of the partition's last event. If
-// first > last, there are none. Queries by time have to compare with the last event of the page before in addition.
+// Bounds returns the sequences of a partition that this page can have. Last is the sequence of the partition's last event.
+// If first > last, there are none. For a query by time, the bounds include events of earlier pages, so also call
+// [QueryPlan.FollowsPageBefore] for each event.
 func (q *QueryPlan) Bounds(partition int, last int64) (first, lastToRead int64) {
 	first = q.After + 1
 	last = min(last, q.Until)

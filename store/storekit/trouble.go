@@ -18,9 +18,10 @@ import (
 
 // UnknownError returns the error for a code of the server that the store does not know.
 //
-// All stores follow one rule. They list the codes that blame the call, the schema or the account, and only these are [rheo.ErrRefused].
-// They may list codes of passing trouble that has changed nothing, which are [rheo.ErrUnavailable]. Any other code is passing trouble,
-// too: servers and proxies keep inventing new ones. But nobody knows what became of a change then, so it is [rheo.ErrAmbiguous].
+// All stores follow one rule. They list the codes that blame the call, the schema or the account, and only these are
+// [rheo.ErrRefused]. They may list codes of passing trouble that has changed nothing, which are [rheo.ErrUnavailable]. Any
+// other code is passing trouble, too: servers and proxies keep inventing new ones. But if the call was a change, nobody
+// knows whether the server has stored it, so the error is [rheo.ErrAmbiguous].
 func UnknownError(database string, isChange bool, cause error) error {
 	if isChange {
 		return fmt.Errorf("%w: %s did not confirm the change; repeat the call to find out: %w", rheo.ErrAmbiguous, database, cause)
@@ -64,7 +65,8 @@ func (t *Throttle) Allow() bool {
 // DiscardConn makes a pool of database/sql close the connection.
 func DiscardConn(conn *sql.Conn) { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }
 
-// DiscardIdleConns closes the idle connections of a pool. If one leads to a former primary, so do the others, and each would cost a call.
+// DiscardIdleConns closes the idle connections of a pool. If one leads to a former primary, so do the others, and each of
+// them would make one more call fail.
 func DiscardIdleConns(ctx context.Context, db *sql.DB) {
 	for left := db.Stats().Idle; left > 0 && db.Stats().Idle > 0; left-- {
 		conn, err := db.Conn(ctx)

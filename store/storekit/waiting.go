@@ -19,8 +19,8 @@ func (f *Fetch) NeedsRows(l *ledger.Ledger) bool {
 	return f.takesTurns() || waiting.IsNeeded(l, f.group.Ordered, f.group.NeedsKeys())
 }
 
-// ApplyWithRows is [Fetch.Apply] for a ledger that may have rows. Store the write, unless it is nil, together with the ledger. After an error, the
-// ledger is of no use.
+// ApplyWithRows is [Fetch.Apply] for a ledger that may have rows. Store the write, unless it is nil, together with the
+// ledger. After an error, the ledger may be half changed, so discard it.
 func (f *Fetch) ApplyWithRows(ctx context.Context, l *ledger.Ledger, log PartitionLog, s waiting.Storage) (ledger.Claimed, *waiting.Write, error) {
 	s.Turns = f.describeTurns()
 	claimed, w, err := waiting.Claim(ctx, l, f.newClaim(log), s)
@@ -28,7 +28,7 @@ func (f *Fetch) ApplyWithRows(ctx context.Context, l *ledger.Ledger, log Partiti
 	return claimed, w, err
 }
 
-// RepairWithRows is [Repair] for a ledger that may have rows. After an error, the ledger is of no use.
+// RepairWithRows is [Repair] for a ledger that may have rows. After an error, the ledger may be half changed, so discard it.
 func RepairWithRows(
 	ctx context.Context, l *ledger.Ledger, source waiting.Source, action store.RepairAction, ranges []store.Range, last int64,
 ) (repaired Repaired, err error) {
@@ -39,7 +39,7 @@ func RepairWithRows(
 	w, rest, readErr := waiting.Edit(ctx, l, source, LedgerRanges(ranges), func(part []ledger.Range) {
 		done = storeRanges(part)
 		if action == store.Replay {
-			l.Finish(part) // reopened, they are few runs, and stay in the ledger
+			l.Finish(part) // so that Edit does not park them again; Repair reopens them below, as few runs
 		} else {
 			repaired, err = Repair(l, action, done, last)
 		}
@@ -83,7 +83,7 @@ func PendingWithRows(
 	return MergePending(page, PendingEvents(nil, r, partition, parked, now), r.Limit), err
 }
 
-// MergePending returns the first events of two pages. If both have an event, a counts.
+// MergePending returns the first events of two pages. If both have the same event, it takes the entry of page a.
 func MergePending(a, b []store.PendingEvent, limit int) []store.PendingEvent {
 	compare := func(x, y store.PendingEvent) int {
 		return cmp.Or(x.Partition-y.Partition, cmp.Compare(x.Sequence, y.Sequence))

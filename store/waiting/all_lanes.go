@@ -12,8 +12,8 @@ import (
 // events in the lanes of their keys, and then serves the lanes in turn. A lane whose key must wait is closed: its turn
 // is put off until that time.
 
-// Turns has the fields of a store.Turns, with lanes in place of keys. A claim that has it leases no new event directly. It parks them all, so a
-// key with one event gets its turn as soon as a key with a million.
+// Turns has the fields of a store.Turns, with lanes in place of keys. A claim with Turns leases no new event directly. It
+// first parks them all, so a key with one event gets its turn as soon as a key with a million.
 type Turns struct {
 	New, PerKey int
 	Closed      map[int64]int64
@@ -27,7 +27,7 @@ func (f *fetch) claimFromLanes(ctx context.Context) (*Write, error) {
 	}
 	f.claim.Selection = &ledger.Selection{After: math.MaxInt64} // no new events
 	f.claim.TakesTurns = false
-	if f.moved >= maxParked { // the claim would take the rest of the ledger out of turn
+	if f.moved >= maxParked { // events may be left in the ledger, and would be leased before their turn
 		f.claim.Max = 0
 	}
 	if err := f.loadDue(ctx); err != nil {
@@ -43,14 +43,15 @@ func (f *fetch) claimFromLanes(ctx context.Context) (*Write, error) {
 	f.markServed()
 	f.parkLoaded()
 	w, err := f.commit(ctx)
-	hasOtherLanes := f.hasClosed && len(f.claimed.Spans) == 0 && f.ledger.Rows().Due <= f.now // behind those that it has closed
+	hasOtherLanes := f.hasClosed && len(f.claimed.Spans) == 0 && f.ledger.Rows().Due <= f.now // due lanes may follow the closed ones
 	if hasMore || hasOtherLanes {
 		f.claimed.Moved = max(f.moved, 1)
 	}
 	return w, err
 }
 
-// parkAll parks the events that wait in the ledger, and then new ones. HasMore is true if it has left some.
+// parkAll parks the events that wait in the ledger, and then new ones. HasMore is true if it has stopped at a limit, so that
+// more events may be left to park.
 func (f *fetch) parkAll(ctx context.Context) (opened ledger.Claimed, hasMore bool, err error) {
 	every := func(*ledger.Run) bool { return true }
 	f.parksInFront = true // these events have had their turn, and were given back
@@ -67,7 +68,7 @@ func (f *fetch) parkAll(ctx context.Context) (opened ledger.Claimed, hasMore boo
 	return opened, hasMore, f.parkRuns(ctx, firstWaiting(f.ledger, every))
 }
 
-// closeLane puts off the turn of a lane that is due, if the claim says so, and reports whether it did.
+// closeLane puts off the turn of a lane that is due, if Turns.Closed has a later time for it. It reports whether it did.
 func (f *fetch) closeLane(id int64) bool {
 	if f.storage.Turns == nil || f.storage.Turns.Closed[id] <= f.now {
 		return false
@@ -88,7 +89,8 @@ func (f *fetch) countClosable() int {
 	return min(len(f.storage.Turns.Closed), most)
 }
 
-// limitRoom returns how many of the events that a lane could give the claim may have.
+// limitRoom limits room, the number of events that a lane could give, to Turns.PerKey. Events without a key have no such
+// limit.
 func (f *fetch) limitRoom(id, room int64) int64 {
 	if f.storage.Turns == nil || id == 0 {
 		return room
@@ -123,7 +125,7 @@ func OpenLanes(ctx context.Context, l *ledger.Ledger, source Source, ids []int64
 		opened++
 	}
 	if len(ids) == 0 && len(heads) == pageRows {
-		next = heads[pageRows-1].Turn // the opened lanes have left this time, and others may have it, too
+		next = heads[pageRows-1].Turn // not later: unread lanes may have the same turn, and the opened ones no longer do
 		if opened == 0 {
 			next++
 		}

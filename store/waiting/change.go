@@ -20,7 +20,8 @@ import (
 // A lane may have a million rows, so a change knows only its beginning. It must always know the head, because that row
 // carries the lane's turn. If it has used up the rows that it has read, findHeads reads more.
 
-// change moves events between a ledger and its rows. It works on the few rows that it has read, and finds the write at its end.
+// change moves events between a ledger and its rows. It changes the few rows that it has read in memory. At the end, commit
+// computes what the store must write.
 type change struct {
 	ledger *ledger.Ledger
 	source Source
@@ -87,7 +88,8 @@ func (l *lane) findTurnTime(now int64) int64 {
 	return max(now, 1)
 }
 
-// findLane returns a lane. It needs no read if the heads say enough.
+// findLane returns a lane. It never reads. If the heads were read, it takes the lane's head from them, or learns that the
+// lane has no rows.
 func (c *change) findLane(id int64) *lane {
 	l := c.lanes[id]
 	if l == nil {
@@ -112,7 +114,7 @@ func (c *change) isKnownEmpty(id int64) bool {
 	return c.heads != nil && c.heads.areAll() && c.heads.byLane[id].Turn == 0 && c.lanes[id] == nil
 }
 
-// addStored adds a row that was read, unless the change has had it.
+// addStored adds a row that was read, unless the change has read it before.
 func (c *change) addStored(l *lane, r Row) {
 	if _, ok := c.stored[r.To]; ok {
 		return
@@ -124,7 +126,8 @@ func (c *change) addStored(l *lane, r Row) {
 	}
 }
 
-// readLanes reads the beginning of each lane again, with at least so many more rows than before.
+// readLanes reads the beginning of each lane again, and asks for the given number of rows in addition to those that were read
+// before.
 func (c *change) readLanes(ctx context.Context, ids []int64, more int) error {
 	if len(ids) == 0 {
 		return nil

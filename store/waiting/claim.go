@@ -19,7 +19,8 @@ import (
 // behind their keys.
 
 const (
-	// fewBlocked events may wait behind their keys in a ledger, and fewBlockedWithRows if it has rows. A busy group always has some, for a moment.
+	// Up to fewBlocked events may wait behind their keys in a ledger before they are parked, or fewBlockedWithRows if the
+	// ledger has rows already. A busy group always has some that wait for a moment, and to park those would only cost writes.
 	fewBlocked         = 1000
 	fewBlockedWithRows = 16
 	// maxParked is how many events a step parks, and maxSkimmed how many more new events a claim looks at to get past a flood.
@@ -60,7 +61,8 @@ func countWaiting(l *ledger.Ledger) (delayed, others int64) {
 	return delayed, others
 }
 
-// Claim is [ledger.Ledger.Claim] for a ledger that may have rows. The write is nil if no row has changed. After an error, the ledger is of no use.
+// Claim is [ledger.Ledger.Claim] for a ledger that may have rows. The write is nil if no row has changed. After an error,
+// the ledger may be half changed, so discard it.
 func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage) (claimed ledger.Claimed, w *Write, err error) {
 	f := &fetch{change: newChange(l, s.Source, claim.Now), claim: claim, storage: s}
 	before := f.summary
@@ -83,8 +85,9 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 	return f.claimed, w, err
 }
 
-// MakeRoom parks events of a ledger that has half as many runs as it may have, so that a replay can add more. The write is nil if there is nothing to
-// do. Otherwise store it, and call MakeRoom again. InOrder says that the group keeps the order of keys. After an error, the ledger is of no use.
+// MakeRoom parks events of a ledger that has half as many runs as it may have, so that a replay can add more. The write is
+// nil if there is nothing to do. Otherwise store it, and call MakeRoom again. InOrder says that the group keeps the order of
+// keys. After an error, the ledger may be half changed, so discard it.
 func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, now int64) (w *Write, err error) {
 	if l.Len() < ledger.DefaultMaxRuns/2 {
 		return w, nil
@@ -99,7 +102,8 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 	return f.commit(ctx)
 }
 
-// firstWaiting returns up to maxParked events of the runs that it may park, and that are selected.
+// firstWaiting returns the first runs that may be parked and for which isSelected is true, with at most maxParked events in
+// all.
 func firstWaiting(l *ledger.Ledger, isSelected func(*ledger.Run) bool) (runs []ledger.Run) {
 	left := int64(maxParked)
 	for run := range l.All() {
@@ -192,7 +196,7 @@ func (f *fetch) claimInTurns(ctx context.Context) (*Write, error) {
 			return nil, err
 		}
 	}
-	if f.moved >= maxParked || f.moved > 0 && f.claimed.KeyUnknown { // they were in the way of others
+	if f.moved >= maxParked || f.moved > 0 && f.claimed.KeyUnknown { // the parked events may have hidden others, so fetch again
 		f.claimed.Moved = f.moved
 	}
 	return f.commit(ctx)

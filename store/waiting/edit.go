@@ -15,7 +15,7 @@ import (
 // lets the ledger end their wait, and returns 1001..5000 as the rest for the next call.
 
 // Edit applies a change of the ledger to its rows, too. If the ranges have many rows, edit gets only their first part: store the result, and go on
-// with the rest. The ranges are ascending and do not overlap. After an error, the ledger is of no use.
+// with the rest. The ranges are ascending and do not overlap. After an error, the ledger may be half changed, so discard it.
 func Edit(
 	ctx context.Context, l *ledger.Ledger, source Source, ranges []ledger.Range, edit func(part []ledger.Range),
 ) (w *Write, rest []ledger.Range, err error) {
@@ -30,7 +30,8 @@ func Edit(
 	return w, rest, err
 }
 
-// Finish is [ledger.Ledger.Finish] for a ledger that may have rows. It reads all rows of the ranges. After an error, the ledger is of no use.
+// Finish is [ledger.Ledger.Finish] for a ledger that may have rows. It reads all rows of the ranges. After an error, the
+// ledger may be half changed, so discard it.
 func Finish(ctx context.Context, l *ledger.Ledger, source Source, ranges []ledger.Range) (w *Write, changed bool, err error) {
 	if l.Rows().Count == 0 {
 		return nil, l.Finish(ranges), nil
@@ -97,8 +98,8 @@ func splitRanges(ranges []ledger.Range, last int64) (part, rest []ledger.Range) 
 	return part, rest
 }
 
-// OpenIn is [ledger.Ledger.OpenIn] for a ledger that may have rows. Nobody may change the rows meanwhile, or else the caller checks
-// afterwards that the ledger has the same [ledger.Rows].Stamp.
+// OpenIn is [ledger.Ledger.OpenIn] for a ledger that may have rows. The result is right only if the rows do not change
+// meanwhile. So either lock the ledger, or check afterwards that it has the same [ledger.Rows].Stamp.
 func OpenIn(ctx context.Context, l *ledger.Ledger, source Source, first, last int64) ([]int64, error) {
 	open := slices.Collect(l.OpenIn(first, last))
 	summary := l.Rows()

@@ -10,8 +10,8 @@ import (
 // When one customer has recovered, a consumer wakes the events of that key. With Edit, that would rewrite the rows of
 // all other keys in the range, too. EditLanes touches only the lanes that it is given.
 
-// EditLanes is [Edit] for the rows of some lanes, which are ascending. Edit also sees all events that are in the ledger itself, because
-// the ledger does not know their keys.
+// EditLanes is [Edit] for the rows of some lanes, which are ascending. The function edit also sees the events of other keys
+// that are in the ledger itself, because the ledger does not know their keys.
 //
 // Short lanes are read by their index, in one step. If a lane is long, EditLanes goes through all rows by sequence, and writes only those
 // of the lanes.

@@ -17,8 +17,8 @@ type Memory struct {
 	skim atomic.Int64
 }
 
-// heads has the first heads of all lanes, sorted by their turn. It is valid as long as the ledger has the stamp. Nobody
-// changes it, so fetches can share it.
+// heads has the heads of the lanes that are next in turn, sorted by their turn. It is valid as long as the ledger has the
+// same stamp. Nobody changes it, so fetches can share it.
 type heads struct {
 	stamp  int64
 	limit  int
@@ -30,7 +30,9 @@ type heads struct {
 // rows.
 func (h *heads) areAll() bool { return len(h.rows) < h.limit }
 
-// Skim returns how many more keys of new events a fetch should know than it wants events, because the last fetch has parked many.
+// Skim returns how many keys of new events a fetch should read in addition to those of the events that it wants. It is 0
+// unless the last fetch has parked events behind their key. Then one key probably floods the log, and the fetch must look
+// further to find the events of other keys.
 func (m *Memory) Skim(l *ledger.Ledger) int64 {
 	if l.Rows().Count == 0 {
 		return 0
@@ -45,7 +47,7 @@ func (m *Memory) AllowsLateKeys(l *ledger.Ledger) bool {
 	return m.Skim(l) == 0 && (!summary.InOrder || h != nil && h.areAll())
 }
 
-// readHeads returns at least so many heads, if there are so many.
+// readHeads returns at least the next n heads, or all if there are fewer. It reads only if the remembered ones will not do.
 func (m *Memory) readHeads(ctx context.Context, source Source, summary ledger.Rows, n int) (*heads, error) {
 	const spare = 32 // so that the next fetch may want a few more
 	if h := m.heads.Load(); h != nil && h.stamp == summary.Stamp && (h.limit >= n || h.areAll()) {

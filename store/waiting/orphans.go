@@ -14,10 +14,11 @@ import (
 
 // Sets is a table with the rows of many ledgers.
 type Sets interface {
-	// NextSet returns the lowest set above after that has rows, or 0. It also returns the ledger for which they were written, or nothing if
-	// that is gone. It must not read the ledger before the row.
+	// NextSet returns the lowest set above after that has rows, or 0. It also returns the ledger for which they were written,
+	// or nothing if that is gone. It must not read the ledger before the row: an older ledger may not name a new set yet, and
+	// the set would look like an orphan.
 	NextSet(ctx context.Context, after int64) (set int64, encoded []byte, err error)
-	// Rows is that of [Source].
+	// Rows works like the method Rows of [Source].
 	Rows(ctx context.Context, set, from int64, limit int) ([]Row, error)
 	// RemoveRows removes the rows of a set with from <= To <= to. They are few.
 	RemoveRows(ctx context.Context, set, from, to int64) error
@@ -49,7 +50,7 @@ func removeOrphans(ctx context.Context, sets Sets, after int64, steps int) (int6
 		if err != nil || set == 0 {
 			return 0, err
 		}
-		// A ledger that is damaged, or of a newer release, may name the set.
+		// If the ledger cannot be decoded, it is damaged or of a newer release. It may still name the set, so the rows stay.
 		if l := ledger.New(0); len(encoded) == 0 || l.UnmarshalBinary(encoded) == nil && l.Rows().Set != set {
 			steps, err = removeSet(ctx, sets, set, steps)
 			if err != nil || steps == 0 {

@@ -61,9 +61,10 @@ func compareInLane(a, b Row) int { return cmp.Or(cmp.Compare(a.Rank, b.Rank), cm
 
 func compareTurns(a, b Row) int { return cmp.Or(cmp.Compare(a.Turn, b.Turn), cmp.Compare(a.To, b.To)) }
 
-// Source reads the rows of one ledger. Each method needs an index, so that its work does not grow with the number of rows. It returns fewer
-// rows than the limit only if there are no more, and sees all writes up to that of the ledger that the caller has. The caller may keep and
-// change the slices.
+// Source reads the rows of one ledger. Each method needs an index, so that its work does not grow with the number of rows. A
+// method returns fewer rows than the limit only if there are no more. It must not lag behind the ledger that the caller has
+// read: it sees the rows that were written with that ledger, and all earlier writes. The caller may keep and change the
+// slices.
 type Source interface {
 	// Rows returns the first rows with To >= from, sorted by To.
 	Rows(ctx context.Context, set, from int64, limit int) ([]Row, error)

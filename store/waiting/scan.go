@@ -8,9 +8,10 @@ import "slices"
 // For example, it wants 2 rows of each of the lanes 3, 5 and 8, and so asks for 6 rows. If it gets the lanes 3, 5, 5,
 // 5, 5, 5, then lane 5 has used up the limit and hidden lane 8. Only that lane needs the slow query.
 
-// ScanLanes implements [Source.Lanes] for a database in which a limit for each lane is expensive. It gives some lanes at a time to scan,
-// which returns their first rows by Lane, Rank and To, up to a limit for all together. Most lanes are short or empty, so this is usually
-// enough. The lanes that a long one has hidden go to each, which works like Lanes.
+// ScanLanes implements [Source.Lanes] for a database in which a limit for each lane is expensive. You pass two queries. The
+// function scan gets up to 150 lanes, and returns their first rows by Lane, Rank and To, with one limit for all lanes
+// together. Most lanes are short or empty, so this is usually enough. If a long lane uses up that limit, ScanLanes asks the
+// function each for the remaining lanes. That is the slow query, with a limit for each lane.
 func ScanLanes(lanes []int64, limit int, scan, each func(lanes []int64, limit int) ([]Row, error)) (all []Row, err error) {
 	const lanesAtOnce = 150 // from 200 on, MySQL plans by its statistics
 	for some := range slices.Chunk(lanes, lanesAtOnce) {
@@ -25,7 +26,7 @@ func ScanLanes(lanes []int64, limit int, scan, each func(lanes []int64, limit in
 			last := rows[total-1].Lane
 			at, _ := slices.BinarySearch(some, last)
 			if rows[total-limit].Lane == last {
-				at++ // it has got enough
+				at++ // the last lane has all the rows that were wanted
 			}
 			hidden = some[at:]
 		}
