@@ -13,8 +13,8 @@
 // # What a store provides
 //
 // A store embeds an [Engine], and gives it a [Storage] for each group. The storage reads and writes, and decides nothing. A
-// step is one round of reading, changing and writing ledgers. The engine asks for all reads of a step in one call, and for
-// all its writes in one call, so that the store can send each in one round trip.
+// step is one round of reading, changing and writing ledgers. The engine asks for all ledgers of a step in one call, and
+// passes all its changes in one call, so that the store can send each in one round trip.
 //
 // A storage writes in one of two ways, or in both. A [Locker] locks ledgers while the engine changes them. A [Swapper] writes a ledger
 // only if it still has the version that was read. For a Swapper the engine caches ledgers, and tries the cheapest way first:

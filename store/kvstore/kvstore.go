@@ -6,8 +6,7 @@
 //
 // The guide docs/guides/own-store.md shows both interfaces for bbolt.
 //
-// The other stores are faster, and kvstore cannot append or acknowledge events in
-// your own transactions.
+// The other stores are faster, and kvstore cannot append or acknowledge events in your own transactions.
 package kvstore
 
 import (
