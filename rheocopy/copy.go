@@ -1,5 +1,10 @@
-// Package rheocopy moves a stream to another store, to another name, or to another number of partitions. It also writes and reads exports.
-// The commands rheo copy, rheo export and rheo import use it.
+// Package rheocopy is for a stream that has outgrown its store or its number of partitions. To append its events elsewhere is not
+// enough, because each group must go on where it was. This package moves a stream with its groups to another store, to another
+// name, or to another number of partitions. For example, this copies the stream orders from one store to another:
+//
+//	result, err := rheocopy.Copy(ctx, oldStore, newStore, "orders", nil)
+//
+// It also writes and reads exports. The commands rheo copy, rheo export and rheo import use it.
 //
 // To move a stream with a short stop, run [Follow] while your service works. Then stop the service, call [Copy], and start the service with
 // the new stream. You can end both at any time, also with a kill, and call them again.
@@ -59,8 +64,9 @@ var ErrSourceChanged = fmt.Errorf("%w: the source has changed during the copy; s
 // Copy makes the target equal to the source: its events, erased IDs, scheduled events and configuration, and its groups with their
 // unfinished events and dead letters. It continues where an earlier call or [Follow] has stopped, and removes nothing from the source.
 //
-// The events of a key keep their order, and get new sequences. Dead letters keep their reason, and events that wait keep their time, but both
-// count at most one attempt. Groups of the target that have the name of a source group are replaced.
+// The events of a key keep their order, and get new sequences. Dead letters keep their reason, and events that wait keep
+// their time. Their number of attempts is not copied: an event that has failed five times in the source has failed at most
+// once in the target. Groups of the target that have the name of a source group are replaced.
 //
 // After any error, the target keeps what was copied up to there. The errors are those of the stores, and:
 //   - [rheo.ErrAmbiguous]: the copy was interrupted. Call it again.
