@@ -20,7 +20,7 @@ import (
 )
 
 // This file creates and migrates the tables. The migrations are the numbered files in sql/migrations, and a table
-// records which of them were applied. EnsureSchema applies the missing ones in one transaction (schema_change.go),
+// records which of them were applied. EnsureSchema applies the missing ones (schema_change.go),
 // repairs what has been damaged since (schema_inspect.go), and builds the optional index (schema_index.go).
 
 // Migrations returns the name and the SQL of each migration, in order, for your own migration tool. Each migration also records
@@ -28,6 +28,7 @@ import (
 // every call of a store with these options says why.
 //
 // Let your tool run them in a transaction with a short lock_timeout. A migration that waits for a lock stops all who come after it.
+// Commit before and after a migration whose comment asks for a transaction of its own, or simply after each one.
 func Migrations(options *Options) iter.Seq2[string, string] {
 	var o Options
 	if options != nil {
@@ -51,6 +52,22 @@ type migration struct {
 	version int // 0 for the payload index, which is optional
 	name    string
 	sql     string
+}
+
+// ownTransaction is the comment of a migration that can take long. The command "rheo migrate --print" also looks for it.
+const ownTransaction = "-- This migration needs a transaction of its own."
+
+// splitIntoTransactions returns the migrations of each transaction. A transaction keeps its locks until it ends, so a slow migration is alone.
+func splitIntoTransactions(migrations []migration) (transactions [][]migration) {
+	isSlow := func(i int) bool { return strings.Contains(migrations[i].sql, ownTransaction) }
+	for i, m := range migrations {
+		if i == 0 || isSlow(i) || isSlow(i-1) {
+			transactions = append(transactions, nil)
+		}
+		last := len(transactions) - 1
+		transactions[last] = append(transactions[last], m)
+	}
+	return transactions
 }
 
 // allMigrations returns the steps from an empty database to the present schema.
@@ -109,8 +126,12 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(state.missing) > 0 {
-		if err := p.changeSchema(ctx, p.planMigrations); err != nil {
+	for i := range state.planTransactions() {
+		err := p.changeSchema(ctx, p.planMigrations)
+		if err != nil && i > 0 && !errors.Is(err, rheo.ErrAmbiguous) {
+			return fmt.Errorf("%w: only some migrations were applied; call EnsureSchema again: %w", rheo.ErrAmbiguous, err)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -124,13 +145,13 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 	return err
 }
 
-// planMigrations is a [schemaPlan] for the missing migrations.
+// planMigrations is a [schemaPlan] for the first transaction of the missing migrations.
 func (p *pgStore) planMigrations(ctx context.Context, tx pgx.Tx) (steps []string, err error) {
 	state, err := p.querySchemaState(ctx, tx)
-	if err != nil {
+	if err != nil || len(state.missing) == 0 {
 		return nil, err
 	}
-	for _, m := range state.missing {
+	for _, m := range state.planTransactions()[0] {
 		steps = append(steps, m.sql)
 	}
 	if state.isEmpty && p.options.PayloadIndex { // nobody can wait for a table that is just being created
@@ -181,6 +202,14 @@ type schemaState struct {
 	missing []migration
 	isEmpty bool // the database has no migration
 	isNewer bool // the database has migrations that this program does not know
+}
+
+// planTransactions returns the missing migrations of each transaction. In an empty database, no migration is slow.
+func (s schemaState) planTransactions() [][]migration {
+	if s.isEmpty {
+		return [][]migration{s.missing}
+	}
+	return splitIntoTransactions(s.missing)
 }
 
 func (p *pgStore) readSchemaState(ctx context.Context) (state schemaState, err error) {

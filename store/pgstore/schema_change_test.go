@@ -54,6 +54,25 @@ func TestMigrationWaitsAsideForADump(t *testing.T) {
 	}
 }
 
+// The count of the dead letters can take long. An event trigger notes which tables are locked against writes at its end.
+func TestUpgradeCountsDeadLettersWithoutOtherLocks(t *testing.T) {
+	t.Parallel()
+	url := testservers.Postgres(t).Database(t)
+	applyMigrations(t, url, pgstore.Options{}, 16)
+	runSQL(t, url, `CREATE TABLE locked (name text);
+		CREATE FUNCTION note_locks() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+			INSERT INTO locked SELECT c.relname FROM pg_locks l JOIN pg_class c ON c.oid = l.relation, pg_event_trigger_ddl_commands() command
+			WHERE command.object_identity = 'public.rheo_kept_key' AND l.pid = pg_backend_pid() AND c.relkind = 'r'
+			  AND l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock');
+		END $$;
+		CREATE EVENT TRIGGER note_locks ON ddl_command_end EXECUTE FUNCTION note_locks()`)
+	d := openDatabase(t, url, pgstore.Options{}, nil)
+	got := queryValue[string](t, d.pool, "SELECT string_agg(DISTINCT name, ' ' ORDER BY name) FROM locked")
+	if want := "rheo_kept rheo_rejected rheo_rejected_counts"; got != want {
+		t.Errorf("the count has locked %s, want %s", got, want)
+	}
+}
+
 func TestPayloadIndexStopsNoAppends(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -147,25 +147,21 @@ func selectMigrations(script string, after int) (string, error) {
 	if after < 0 || after > latest {
 		return "", usagef("--after is %d, must be 0 to %d, the last version that this rheo knows", after, latest)
 	}
-	if isPostgres := dollarQuote.MatchString(script); isPostgres && after > 0 && len(texts) > 0 {
-		texts = []string{fmt.Sprintf(postgresUpgrade, strings.Join(texts, "\n\n"))}
+	header := "-- +goose Up"
+	isPostgres := dollarQuote.MatchString(script)
+	if isPostgres && after > 0 {
+		texts = joinUpgrade(texts)
+		if len(texts) > 1 {
+			header += "\n-- +goose NO TRANSACTION"
+		}
 	}
 	for i, text := range texts {
 		if dollarQuote.MatchString(text) { // goose would end a statement at each semicolon inside
 			texts[i] = "-- +goose StatementBegin\n" + text + "\n-- +goose StatementEnd"
 		}
 	}
-	return strings.Join(append([]string{"-- +goose Up"}, texts...), "\n\n"), nil
+	return strings.Join(append([]string{header}, texts...), "\n\n"), nil
 }
-
-// postgresUpgrade makes one statement of several migrations. By default psql commits each statement by itself. Then the limit for locks would
-// not apply, or would leave half a migration.
-const postgresUpgrade = `-- This is one statement, so it changes nothing if it does not get a lock in time.
-DO $upgrade$ BEGIN EXECUTE $migrations$
-
-%s
-
-$migrations$; END $upgrade$;`
 
 // surroundMigrations puts statements before and after each migration.
 func surroundMigrations(before string, migrations iter.Seq2[string, string], after string) iter.Seq2[string, string] {

@@ -74,6 +74,41 @@ func TestPrintedUpgradeGivesWayToADump(t *testing.T) {
 	s.createOne(t)
 }
 
+// The count of the dead letters can take long, so the migrations before it must have freed their locks.
+func TestPrintedUpgradeCommitsAroundTheCount(t *testing.T) {
+	t.Parallel()
+	server := testservers.Postgres(t)
+	s := &shellOf{t: t, store: server.Database(t)}
+	old, _, _ := strings.Cut(s.ok("migrate", "--print"), "-- 0017_")
+	s.psql(old)
+	upgrade := s.ok("migrate", "--print", "--after", "16")
+	file := filepath.Join(t.TempDir(), "upgrade.sql")
+	if err := os.WriteFile(file, []byte(upgrade), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	writer, err := pgx.Connect(t.Context(), s.store)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer writer.Close(t.Context())
+	for _, step := range []struct{ table, version string }{{"rheo_ledgers", "16"}, {"rheo_kept", "20"}, {"rheo_groups", "21"}} {
+		if _, err := writer.Exec(t.Context(), "BEGIN; LOCK TABLE "+step.table+" IN ROW EXCLUSIVE MODE"); err != nil {
+			t.Fatal(err)
+		}
+		output, err := server.Run(t.Context(), "psql", "-Xq", "-d", s.store, "-f", file)
+		contains(t, fmt.Sprint(output, err), "lock timeout")
+		if version := askPostgres(t, s.store, "SELECT max(version)::text FROM rheo_migrations")[0]; version != step.version {
+			t.Errorf("with a lock on %s, the upgrade has left version %s, want %s", step.table, version, step.version)
+		}
+		if _, err := writer.Exec(t.Context(), "COMMIT"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	contains(t, upgrade, "\n-- +goose NO TRANSACTION\n")
+	s.psql(upgrade)
+	s.createOne(t)
+}
+
 func TestDoctorNamesWhatMigrateRepairs(t *testing.T) {
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)

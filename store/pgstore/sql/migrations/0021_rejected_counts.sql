@@ -1,5 +1,13 @@
 -- Nobody has to count dead letters. Triggers keep their number, also for processes of earlier releases.
 
+-- This migration needs a transaction of its own.
+-- It reads all dead letters, so it must not hold the locks of other migrations. Only calls that write dead letters or their copies wait for it.
+-- The locks come first, so that a lock timeout wastes no work. LOCK alone would need a transaction block.
+DO $$ BEGIN
+    LOCK TABLE {rejected} IN SHARE ROW EXCLUSIVE MODE;
+    LOCK TABLE {kept} IN SHARE MODE;
+END $$;
+
 CREATE TABLE {rejected_counts} (
     group_id  bigint  NOT NULL,
     letters   bigint  NOT NULL,
@@ -48,7 +56,7 @@ CREATE OR REPLACE TRIGGER {=count_truncated} AFTER TRUNCATE ON {rejected} EXECUT
 INSERT INTO {rejected_counts} (group_id, partition, letters)
 SELECT r.group_id, r.partition, count(*) FROM {rejected} r GROUP BY r.group_id, r.partition;
 
--- An erasure finds the copies of old dead letters without reading them all. Only Trim waits while these are built.
+-- An erasure finds the copies of old dead letters without reading them all.
 CREATE INDEX {=kept_id} ON {kept} (id);
 CREATE INDEX {=kept_key} ON {kept} (key);
 
