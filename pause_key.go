@@ -197,20 +197,3 @@ func appendLimit(limits []Limit, rule rates.Rule, s rates.State, now int64) []Li
 	}
 	return limits
 }
-
-// eraseLimitKeys removes the text of some keys from the records of the groups, and the reasons of their pauses. Their waits go on.
-func (s *Stream) eraseLimitKeys(ctx context.Context, groups []GroupInfo, keys []string) error {
-	keys = slices.DeleteFunc(keys, func(key string) bool { return key == rates.Group })
-	for i := range groups {
-		err := s.Group(groups[i].Name).newLimitRecords(groups[i].ID).editStates(ctx, keys, func(_ string, state *rates.State, _ int64) {
-			if state.Key != "" {
-				state.Key = erasedKey
-				state.PauseReason = ""
-			}
-		})
-		if err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrUnsupported) {
-			return err
-		}
-	}
-	return nil
-}

@@ -337,28 +337,6 @@ func (e *ScheduledEvent) setTimestamp(t time.Time) {
 	}
 }
 
-// eraseScheduled removes the selected events that wait. Call it before you erase the log: an event that it misses is there by then.
-func (s *Stream) eraseScheduled(ctx context.Context, filter Filter) (erased int64, err error) {
-	for page, err := range s.scheduledPages(ctx, filter) {
-		if errors.Is(err, ErrUnsupported) {
-			return erased, nil
-		}
-		if err != nil {
-			return erased, err
-		}
-		scheduler, err := s.findScheduler(ctx, s.client.ownStore, "")
-		if err != nil {
-			return erased, err
-		}
-		ids, err := scheduler.Unschedule(ctx, store.ScheduleRequest{Stream: s.name}, page)
-		erased += int64(len(ids))
-		if err != nil {
-			return erased, err
-		}
-	}
-	return erased, nil
-}
-
 // ScheduleInfo says how many events are scheduled, and whether due ones are late. It counts them, so call it at most every few seconds.
 func (s *Stream) ScheduleInfo(ctx context.Context) (ScheduleInfo, error) {
 	info, err := s.describeScheduled(ctx)

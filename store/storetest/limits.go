@@ -25,6 +25,8 @@ func limitCases() []testCase {
 		{name: "a new group has no records of a deleted one", run: recordsGoWithTheirGroup},
 		{name: "each fetch reports the limits", run: fetchReportsLimits},
 		{name: "the pause of a key can be seen, ended and erased", run: keyPauseIsShown},
+		{name: "a paused key is erased also if the log has no event of it", run: keyWithoutEventsIsErased},
+		{name: "a paused key is erased with its scheduled event", needs: []ability{scheduler}, run: keyOfScheduledIsErased},
 		{name: "the pause of a key lasts over a restart", needs: []ability{durable}, run: keyPauseOutlastsRestart},
 		{name: "a fetch for no event of a key leases nothing", run: fetchOnlyQueues},
 		{name: "keys take turns among the events of a filter", run: turnsFollowFilter},
@@ -222,6 +224,26 @@ func keyPauseIsShown(s *subject) {
 	s.clock.Advance(time.Hour)
 	s.checkLimits()
 	equal(s, "HasLimits", s.groupInfo("g").HasLimits, false)
+}
+
+func keyWithoutEventsIsErased(s *subject) {
+	s.createStream(1, "g")
+	s.noError(s.stream.Group("g").PauseKey(s.Context(), "ann", "unpaid", time.Time{}))
+	_, err := s.stream.Erase(s.Context(), rheo.Filter{Keys: []string{"ann"}, Types: []string{"login"}}) // asks for less than the key
+	s.noError(err)
+	s.checkLimits(rheo.Limit{Key: "ann", Kind: rheo.LimitPause, Reason: "unpaid"})
+	_, err = s.stream.EraseKeys(s.Context(), "ann")
+	s.noError(err)
+	s.checkLimits(rheo.Limit{Key: "(erased)", Kind: rheo.LimitPause})
+}
+
+func keyOfScheduledIsErased(s *subject) {
+	s.createStream(1, "g")
+	s.schedule(rheo.ScheduledEvent{At: s.timeAfter(time.Hour), Event: rheo.Event{Key: "ann", Type: "reminder"}})
+	s.noError(s.stream.Group("g").PauseKey(s.Context(), "ann", "unpaid", time.Time{}))
+	_, err := s.stream.Erase(s.Context(), rheo.Filter{Types: []string{"reminder"}})
+	s.noError(err)
+	s.checkLimits(rheo.Limit{Key: "(erased)", Kind: rheo.LimitPause})
 }
 
 func keyPauseOutlastsRestart(s *subject) {
