@@ -237,7 +237,8 @@ type Settlement struct {
 	InTx bool
 	// After is the sequence of an earlier event that the same fetch has leased, and that must be finished before this one. It is 0 if there is
 	// none. The caller has finished that event, or does so in this request. If it is open nevertheless, the database has lost its settlement,
-	// or its lease was lost. The store then changes nothing for this event, and returns [ErrEarlierOpen]. A release ignores After.
+	// or its lease was lost. The store then changes nothing for this event, and returns [ErrEarlierOpen]. A release ignores After,
+	// unless it has Continues.
 	After int64 `json:",omitzero"`
 }
 

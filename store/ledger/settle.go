@@ -52,7 +52,7 @@ type Settlement struct {
 	Outcome   Outcome
 	NotBefore int64  // Nack and Release; 0 is at once
 	Reason    string // Nack and Reject
-	After     int64  // an earlier event that must be finished first, or 0; Release ignores it
+	After     int64  // an earlier event that must be finished first, or 0; Release ignores it, unless it continues
 	Continues bool   // Release only: Reason replaces the stored one, and the strikes are cleared, because the process has survived
 }
 

@@ -35,7 +35,7 @@ func (l *Ledger) findEarly(batch []Settlement, order []int) (early []int) {
 		if run == nil || run.State != Leased || run.Claim != item.Claim || item.Sequence == settled {
 			continue
 		}
-		if item.After != 0 && item.Outcome != Release && !inRanges(finished, item.After) && l.IsOpen(item.After) {
+		if item.followsEarlier() && !inRanges(finished, item.After) && l.IsOpen(item.After) {
 			early = append(early, at)
 			continue
 		}
@@ -45,6 +45,12 @@ func (l *Ledger) findEarly(batch []Settlement, order []int) (early []int) {
 		}
 	}
 	return early
+}
+
+// followsEarlier reports whether the settlement counts only if its event After is finished. A release that continues stores progress, and
+// that work was done before the earlier event comes again. Other releases store nothing.
+func (a *Settlement) followsEarlier() bool {
+	return a.After != 0 && (a.Outcome != Release || a.Continues)
 }
 
 // inRanges reports whether one of the ranges has the sequence. They are ascending.

@@ -66,7 +66,8 @@ func formatOutcome(s *store.Settlement) string {
 // formatAfters returns the field After for each lease of a run, with spaces between them. It returns "" if none of them counts.
 func formatAfters(run []heldLease, settlements []store.Settlement) string {
 	hasAfter := func(l heldLease) bool { return settlements[l.item].After != 0 }
-	if settlements[run[0].item].Outcome == store.Release || !slices.ContainsFunc(run, hasAfter) {
+	first := &settlements[run[0].item]
+	if first.Outcome == store.Release && !first.Continues || !slices.ContainsFunc(run, hasAfter) {
 		return ""
 	}
 	var text []byte

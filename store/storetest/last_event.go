@@ -113,3 +113,22 @@ func lastEventAfterRestore(s *subject, ordering rheo.Ordering) {
 	s.fetchAll("g", 1, 2, 3)
 	s.checkDeadLetters("g")
 }
+
+// The database keeps the leases of two events, and loses the acknowledgement of the first. The second must then begin again.
+func progressAfterRestore(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.appendKeys("aa")
+	receiver, d := s.receiveAll(2)
+	restore := s.backUp()
+	s.noError(receiver.Settle(s.Context(), nil, d[0]))
+	restore()
+
+	if receiver.Settle(s.Context(), rheo.Continue("page 7"), d[1]) == nil {
+		s.Errorf("a step of event 2 has counted before event 1")
+	}
+	s.noError(receiver.Close())
+	s.expireLeases()
+	equal(s, "the first event", s.handleNext(nil).Sequence, 1)
+	equal(s, "progress of the second event", s.handleNext(nil).Progress, "")
+}

@@ -21,6 +21,7 @@ func progressCases() []testCase {
 		{name: "a replay and a redrive start from the beginning", run: replayForgetsProgress},
 		{name: "an erasure removes the progress", run: eraseRemovesProgress},
 		{name: "the next event of the key waits for the last step", run: keyWaitsForLastStep},
+		{name: "a step does not count while the event before it is open", run: stepWaitsForEarlier},
 		{name: "the progress lasts while keys take turns", needs: []ability{limitKeeper}, run: progressOutlastsTurns},
 	})
 }
@@ -130,6 +131,21 @@ func keyWaitsForLastStep(s *subject) {
 	s.clock.Advance(2 * time.Minute)
 	equal(s, "progress", s.handleNext(nil).Progress, "page 1")
 	equal(s, "event after the last step", s.handleNext(nil).ID, "mail")
+}
+
+func stepWaitsForEarlier(s *subject) {
+	s.createKeyed("aaa")
+	d := s.fetchUpTo(10, 1, 2, 3)
+	steps := []store.Settlement{following(d[0], d[1], store.Release), following(d[1], d[2], store.Release)}
+	for i := range steps {
+		steps[i].Continues = true
+		steps[i].Reason = "page 7"
+	}
+	s.checkEarly("a step", s.settle("g", steps[0])[0])
+	s.ack(d[0])
+	results := s.settle("g", steps...)
+	s.noError(results[0])
+	s.checkEarly("a step behind a step", results[1])
 }
 
 // If a group has limits, its events wait in a queue for each key.

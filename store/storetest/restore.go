@@ -17,6 +17,7 @@ func restoreCases() []testCase {
 		{name: "processes keep the order of keys after the database has gone back", needs: []ability{shared}, run: keysGoBack},
 		{name: "the last event of a key is handled last", run: func(s *subject) { lastEventAfterRestore(s, rheo.OrderingKey) }},
 		{name: "the last event of an ordered partition is handled last", run: func(s *subject) { lastEventAfterRestore(s, rheo.OrderingPartition) }},
+		{name: "an event keeps no progress from before an earlier event of its key", needs: []ability{progressKeeper}, run: progressAfterRestore},
 		{name: "a warning says that the log has become shorter", run: warnOfShorterLog},
 		{name: "a warning says that the log of a group with a filter has become shorter", run: warnOfShorterFilteredLog},
 	})

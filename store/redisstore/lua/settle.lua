@@ -213,7 +213,7 @@ local function settle_run(token, first, last, outcome, delay, is_held, reason, a
   local sequences, attempts, given_up = find_held(tonumber(token), first, last)
   end_given_up(given_up, outcome)
   if afters ~= '' then
-    sequences, attempts = remove_early(sequences, attempts, first, last, afters, outcome ~= 'retry')
+    sequences, attempts = remove_early(sequences, attempts, first, last, afters, outcome == 'acknowledge' or outcome == 'reject')
   end
   if #sequences > 0 then
     call('HDEL', batches, token)
