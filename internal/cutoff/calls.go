@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/rates"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -25,6 +26,8 @@ type call struct {
 	runsAlone bool
 	// checkCut checks what must hold before the call is repeated. If it is set, the answer of each command is lost once. Optional.
 	checkCut func(s *setup, where string)
+	// describe returns lines about a change that no description shows. Optional.
+	describe func(s *setup) []string
 	// prepare adds to the setup. Optional.
 	prepare func(s *setup)
 	// run makes the call. It must be safe to repeat.
@@ -35,10 +38,14 @@ type call struct {
 
 var calls = []call{
 	{name: "create a stream", beginsEmpty: true, run: createStream},
+	{name: "change a stream", run: changeStream},
 	{name: "create a group", run: createGroup},
 	{name: "change a group", changesSettings: true, run: changeGroup},
 	{name: "set the ordering", changesSettings: true, run: setOrdering},
 	{name: "pause", run: pause},
+	{name: "resume", prepare: pauseAndThrottle, run: resume},
+	{name: "pause a key", run: pauseKey},
+	{name: "resume a key", prepare: pausePerson, run: resumeKey},
 	{name: "append", run: appendToBoth, compete: appendBeside},
 	{name: "settle", prepare: leaseEverything, run: settleHeld},
 	{name: "seek", run: seek},
@@ -47,19 +54,23 @@ var calls = []call{
 	{name: "discard", run: repair(store.Discard)},
 	{name: "retry now", run: repair(store.RetryNow)},
 	{name: "give up", run: repair(store.GiveUp)},
+	{name: "give up in flight", run: giveUpHeld, describe: describeHeld},
 	{name: "schedule", prepare: scheduleSome, run: scheduleMore},
 	{name: "cancel", prepare: scheduleSome, run: cancelOne},
 	{name: "append due events", prepare: scheduleSome, run: appendDue, compete: cancelLater},
 	{name: "trim", prepare: limitEvents, run: trim, compete: trimNothing},
 	{name: "erase", prepare: spreadPerson, run: erase, compete: rejectPerson},
-	{name: "delete a group", run: deleteGroup},
-	{name: "delete a stream", prepare: scheduleSome, run: deleteStream},
+	{name: "delete a group", prepare: pausePerson, run: deleteGroup},
+	{name: "delete a stream", prepare: addAllRecords, run: deleteStream},
 	{name: "copy", beginsEmpty: true, isLong: true, runsAlone: true, prepare: fillSource, run: copySource},
 	{name: "import", prepare: exportSource, run: importSource, checkCut: checkStandIns},
 
 	{name: "trim many", isLarge: true, prepare: finishMany, run: trim},
 	{name: "erase many", isLarge: true, prepare: appendMany, run: erase},
 	{name: "erase many keys", isLarge: true, run: eraseManyKeys},
+	{name: "erase a key without events", isLarge: true, prepare: nameStranger, run: eraseStranger},
+	{name: "erase an event of a paused key", isLarge: true, prepare: pausePerson, run: eraseOne},
+	{name: "redrive many", isLarge: true, prepare: rejectMany, run: redriveListed},
 	{name: "append many due events", isLarge: true, prepare: scheduleMany, run: appendDue},
 	{name: "delete a large stream", isLarge: true, prepare: appendMany, run: deleteStream},
 }
@@ -69,6 +80,11 @@ const many = 1100
 
 func createStream(ctx context.Context, s *setup, by process) error {
 	_, err := by.client.EnsureStream(ctx, s.name, &rheo.StreamConfig{Partitions: partitions, IndexKeys: true})
+	return err
+}
+
+func changeStream(ctx context.Context, s *setup, by process) error {
+	_, err := by.client.EnsureStream(ctx, s.name, &rheo.StreamConfig{Partitions: partitions, IndexKeys: true, MaxEvents: 1000})
 	return err
 }
 
@@ -88,6 +104,28 @@ func setOrdering(ctx context.Context, _ *setup, by process) error {
 
 func pause(ctx context.Context, _ *setup, by process) error {
 	return by.group.Pause(ctx, "maintenance", time.Time{})
+}
+
+// pauseAndThrottle stops the whole group in both ways that Resume ends.
+func pauseAndThrottle(s *setup) {
+	s.must(pause(s.t.Context(), s, s.other))
+	state := rates.State{ThrottledUntil: s.start.Add(time.Hour).UnixMicro()}
+	record := store.LimitRecord{ID: 0, Version: 1, Expires: state.Expires(), Value: string(rheo.JSON(state))} // the group has the ID 0
+	group := store.LimitGroup{Stream: s.name, Group: groupName}
+	_, err := s.other.store.(store.LimitKeeper).SwapLimits(s.t.Context(), group, []store.LimitSwap{{LimitRecord: record}})
+	s.must(err)
+}
+
+func resume(ctx context.Context, _ *setup, by process) error { return by.group.Resume(ctx) }
+
+func pauseKey(ctx context.Context, _ *setup, by process) error {
+	return by.group.PauseKey(ctx, person, "has not paid", time.Time{})
+}
+
+func pausePerson(s *setup) { s.must(pauseKey(s.t.Context(), s, s.other)) }
+
+func resumeKey(ctx context.Context, _ *setup, by process) error {
+	return by.group.ResumeKey(ctx, person)
 }
 
 // keyOf has a key for each partition.
@@ -137,6 +175,15 @@ func repair(action store.RepairAction) func(context.Context, *setup, process) er
 		_, err := by.store.Repair(ctx, store.RepairRequest{Stream: s.name, Group: groupName, Action: action})
 		return err
 	}
+}
+
+func giveUpHeld(ctx context.Context, s *setup, by process) error {
+	var events []rheo.PendingEvent
+	for _, d := range s.held {
+		events = append(events, rheo.PendingEvent{Event: d.Event})
+	}
+	_, err := by.group.GiveUpInFlight(ctx, events...)
+	return err
 }
 
 func (s *setup) newScheduled(id, key, name string, after time.Duration) rheo.ScheduledEvent {
@@ -208,6 +255,17 @@ func rejectPerson(ctx context.Context, s *setup) error {
 
 func deleteGroup(ctx context.Context, _ *setup, by process) error { return by.group.Delete(ctx) }
 
+// addAllRecords adds what the setup lacks, and a deletion must remove: scheduled events, a limit and a time mark.
+func addAllRecords(s *setup) {
+	scheduleSome(s)
+	pausePerson(s)
+	log, err := s.other.store.(rheo.Searcher).OpenLog(s.t.Context(), s.name)
+	s.must(err)
+	marks, err := log.MeasureMarks(s.t.Context(), []store.Block{{Partition: 0, First: 1, Last: 64}})
+	s.must(err)
+	s.must(log.SaveMarks(s.t.Context(), marks))
+}
+
 func deleteStream(ctx context.Context, _ *setup, by process) error { return by.stream.Delete(ctx) }
 
 func appendMany(s *setup) {
@@ -230,6 +288,49 @@ func eraseManyKeys(ctx context.Context, _ *setup, by process) error {
 		keys = append(keys, fmt.Sprint("unknown-", i))
 	}
 	_, err := by.stream.EraseKeys(ctx, append(keys, "bob")...)
+	return err
+}
+
+// stranger is a key of which the stream has no event.
+const stranger = "kim"
+
+// nameStranger writes the key into a limit and a hold.
+func nameStranger(s *setup) {
+	s.must(s.other.group.PauseKey(s.t.Context(), stranger, "has not paid", time.Time{}))
+	holds := []rheo.Hold{{Kind: rheo.HoldKey, Key: stranger, Reason: "declined", Since: s.start}}
+	s.must(s.other.store.(rheo.HoldKeeper).SaveHolds(s.t.Context(), s.name, groupName, "test", holds, time.Hour))
+}
+
+func eraseStranger(ctx context.Context, _ *setup, by process) error {
+	_, err := by.stream.EraseKeys(ctx, stranger)
+	return err
+}
+
+func eraseOne(ctx context.Context, _ *setup, by process) error {
+	_, err := by.stream.Erase(ctx, rheo.Filter{IDs: []string{"0-new-0"}})
+	return err
+}
+
+// rejectMany makes dead letters with a finished event between each two.
+func rejectMany(s *setup) {
+	events := make([]rheo.Event, 2*many)
+	for i := range events {
+		events[i] = s.newEvent(0, fmt.Sprint("many-", i), "new", person)
+	}
+	s.appendEvents(s.other, events...)
+	var settlements []store.Settlement
+	for i, d := range s.fetchAll(s.other) {
+		outcome := store.Acknowledge
+		if i%2 == 0 {
+			outcome = store.Reject
+		}
+		settlements = append(settlements, newSettlement(d, outcome))
+	}
+	s.must(s.settle(s.t.Context(), s.other, settlements))
+}
+
+func redriveListed(ctx context.Context, _ *setup, by process) error {
+	_, err := by.group.RedriveAll(ctx, rheo.Filter{Keys: []string{person}})
 	return err
 }
 

@@ -38,11 +38,12 @@ type Config struct {
 	Clock  *Clock
 	// Caller makes the calls that are cut off, and Cutter sees its commands. Other competes with it, and looks at the results.
 	Caller, Other rheo.Store
-	// CountRecords returns how many events, ledgers, waiting rows and dead letters the database has, also of deleted streams.
+	// CountRecords returns how many events, ledgers, waiting rows, dead letters, limits and time marks the database has, also of deleted streams.
 	CountRecords func(ctx context.Context) (int, error)
 	// AwaitWrites returns when the store has finished the write that a call has left behind. Optional.
 	AwaitWrites func(ctx context.Context) error
-	// WithLargeCalls adds calls that take several steps only because they concern thousands of events. They are slow on a server.
+	// WithLargeCalls adds calls that take several steps only because they concern thousands of events, and more
+	// kinds of erasures, whose steps are the same on all stores. They are slow on a server.
 	WithLargeCalls bool
 }
 

@@ -1,12 +1,14 @@
 package cutoff
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/rates"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -31,7 +33,25 @@ func (s *setup) describe() []string {
 	for i := range groups {
 		lines = append(lines, s.describeGroup(&groups[i])...)
 	}
+	if s.call.describe != nil {
+		lines = append(lines, s.call.describe(s)...)
+	}
 	slices.Sort(lines)
+	return lines
+}
+
+// describeHeld says which of the held events were given up. Only a renewal shows that. It changes no lease, because the clock stands still.
+func describeHeld(s *setup) (lines []string) {
+	s.t.Helper()
+	request := store.RenewRequest{Stream: s.name, Group: groupName, LeaseDuration: time.Hour}
+	for _, d := range s.held {
+		request.Leases = append(request.Leases, d.Lease)
+	}
+	results, err := s.other.store.Renew(s.t.Context(), request)
+	s.must(err)
+	for i, result := range results {
+		lines = append(lines, fmt.Sprintf("the renewal of %s returns %v", s.held[i].ID, result))
+	}
 	return lines
 }
 
@@ -71,6 +91,25 @@ func (s *setup) describeGroup(g *rheo.GroupInfo) []string {
 	for i := range letters {
 		letter := &letters[i]
 		lines = append(lines, fmt.Sprintf("%s has dead %s after %d attempts: %s", g.Name, describeEvent(&letter.Event), letter.Attempts, letter.Reason))
+	}
+	for _, hold := range g.Holds {
+		lines = append(lines, fmt.Sprintf("%s holds back %s %q: %s", g.Name, hold.Kind, hold.Key, hold.Reason))
+	}
+	return append(lines, s.describeLimits(g)...)
+}
+
+// describeLimits reads the records, because Group.Limits shows none before they are announced.
+func (s *setup) describeLimits(g *rheo.GroupInfo) []string {
+	s.t.Helper()
+	request := store.ReadLimitsRequest{LimitGroup: store.LimitGroup{Stream: s.name, Group: g.Name}, Latest: 10}
+	records, _, err := s.other.store.(store.LimitKeeper).ReadLimits(s.t.Context(), request)
+	s.must(err)
+	lines := []string{fmt.Sprintf("%s announces limits: %t", g.Name, g.HasLimits)}
+	for _, record := range records {
+		var state rates.State
+		s.must(json.Unmarshal([]byte(record.Value), &state))
+		lines = append(lines, fmt.Sprintf("%s limits %q: paused %t, throttled %t: %s",
+			g.Name, state.Key, state.PausedUntil != 0, state.ThrottledUntil != 0, state.PauseReason))
 	}
 	return lines
 }

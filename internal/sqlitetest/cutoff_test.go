@@ -34,7 +34,7 @@ func TestCutOff(t *testing.T) {
 	config.Other = other
 	config.CountRecords = func(ctx context.Context) (n int, err error) {
 		var counts []string
-		for _, table := range []string{"events", "ledgers", "waiting", "dead_letters", "scheduled"} {
+		for _, table := range []string{"events", "ledgers", "waiting", "dead_letters", "scheduled", "limits", "time_marks"} {
 			counts = append(counts, "(SELECT count(*) FROM rheo_"+table+")")
 		}
 		err = db.QueryRowContext(ctx, "SELECT "+strings.Join(counts, " + ")).Scan(&n)

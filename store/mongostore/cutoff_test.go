@@ -39,7 +39,7 @@ func TestCutOff(t *testing.T) {
 	config.Other = open(database)
 	config.CountRecords = func(ctx context.Context) (total int, err error) {
 		notClosing := bson.M{"last": bson.M{"$ne": int64(math.MaxInt64)}}
-		for _, suffix := range []string{"log", "groups", "ledgers", "waiting", "dead_letters", "scheduled"} {
+		for _, suffix := range []string{"log", "groups", "ledgers", "waiting", "dead_letters", "scheduled", "limits", "time_marks"} {
 			n, err := database.Collection(o.Prefix+suffix).CountDocuments(ctx, notClosing)
 			if err != nil {
 				return 0, err

@@ -34,7 +34,7 @@ func TestCutOff(t *testing.T) {
 	config.Other = open(db)
 	config.CountRecords = func(ctx context.Context) (n int, err error) {
 		var counts []string
-		for _, table := range []string{"events", "keys", "kept", "ledgers", "waiting", "rejected", "scheduled"} {
+		for _, table := range []string{"events", "keys", "kept", "ledgers", "waiting", "rejected", "scheduled", "limits", "time_marks"} {
 			counts = append(counts, "(SELECT count(*) FROM rheo_"+table+")")
 		}
 		err = db.QueryRowContext(ctx, "SELECT "+strings.Join(counts, " + ")).Scan(&n)
