@@ -13,7 +13,7 @@ import (
 // becomes "crowded/seek - all leases end".
 
 // crowdedGroups are the groups whose cases run in a crowded partition, too.
-var crowdedGroups = []string{"replay", "seek", "deadletters", "pending", "missing", "restore", "retention", "erase", "transactions"}
+var crowdedGroups = []string{"replay", "seek", "deadletters", "pending", "give-up", "progress", "missing", "restore", "retention", "erase", "transactions"}
 
 // neverCrowded has the cases that would gain nothing from a second run: they have no group, or take long and have many events of their own.
 var neverCrowded = []string{
@@ -24,6 +24,7 @@ var neverCrowded = []string{
 	"pending - a loop over pending events reaches all of them",
 	"deadletters - all dead letters are found page by page",
 	"deadletters - a loop over dead letters can end early",
+	"progress - the next event of the key waits for the last step",
 	"missing - created again in an emptied database: readers end",
 	"missing - created again in an emptied database: each call finds the new stream",
 	"retention - Trim removes no more events than its limit",
@@ -46,6 +47,8 @@ var neverCrowded = []string{
 
 // alsoCrowded has the cases of other groups that run a second time. Most cases of scheduled events have no group.
 var alsoCrowded = []string{
+	"limits - the pause of a key can be seen, ended and erased",
+	"limits - the events of one key can be retried and given up",
 	"wait - Wait passes over other events that fail",
 	"wait - Wait waits again after a replay, a redrive or a seek",
 	"schedule - a scheduled event is appended once, and never early",

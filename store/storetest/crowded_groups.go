@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -236,6 +238,9 @@ func (c crowdedStore) Pending(ctx context.Context, r store.PendingRequest) (page
 }
 
 func (c crowdedStore) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
+	if r.Action == store.OpenKeys { // it has no ranges
+		return c.Store.Repair(ctx, r)
+	}
 	if r.Ranges == nil {
 		info, err := c.findStream(ctx, r.Stream)
 		if err != nil {
@@ -261,4 +266,38 @@ func (c crowdedStore) DeadLetters(ctx context.Context, stream, group string, aft
 		letters[i].Sequence -= crowdSize
 	}
 	return letters, err
+}
+
+// The records of limits have no sequences, so these calls only pass them on.
+
+func (c crowdedStore) ReadLimits(ctx context.Context, r store.ReadLimitsRequest) ([]store.LimitRecord, time.Time, error) {
+	keeper, ok := wrapped.As[store.LimitKeeper](c.Store)
+	if !ok {
+		return nil, time.Time{}, rheo.ErrUnsupported
+	}
+	return keeper.ReadLimits(ctx, r)
+}
+
+func (c crowdedStore) SwapLimits(ctx context.Context, g store.LimitGroup, swaps []store.LimitSwap) ([]bool, error) {
+	keeper, ok := wrapped.As[store.LimitKeeper](c.Store)
+	if !ok {
+		return nil, rheo.ErrUnsupported
+	}
+	return keeper.SwapLimits(ctx, g, swaps)
+}
+
+func (c crowdedStore) RemoveLimits(ctx context.Context, g store.LimitGroup, limit int) (int, error) {
+	keeper, ok := wrapped.As[store.LimitKeeper](c.Store)
+	if !ok {
+		return 0, rheo.ErrUnsupported
+	}
+	return keeper.RemoveLimits(ctx, g, limit)
+}
+
+func (c crowdedStore) AnnounceLimits(ctx context.Context, g store.LimitGroup, a store.Announcement) error {
+	keeper, ok := wrapped.As[store.LimitKeeper](c.Store)
+	if !ok {
+		return rheo.ErrUnsupported
+	}
+	return keeper.AnnounceLimits(ctx, g, a)
 }
