@@ -28,6 +28,9 @@ func scheduleCases() []testCase {
 		{name: "Erase removes scheduled events", run: scheduledAreErased},
 		{name: "scheduled events end with their stream", run: scheduledEndWithStream},
 		{name: "Repeat gives each key an event at each time, once", run: repeatForEachKey},
+		{name: "Repeat warns if its waiting event was cancelled", run: warnOfCancelledRepeat},
+		{name: "Repeat warns if it is later than retention", run: warnOfSkippedTimes},
+		{name: "Repeat warns if the database has lost its events", needs: []ability{restorable}, run: warnOfLostTimes},
 		{name: "a warning says that a scheduled event was dropped", run: warnOfDroppedScheduled},
 	})
 }

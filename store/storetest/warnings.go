@@ -48,11 +48,16 @@ func (w *warnings) countNotices(kind observe.Kind) int {
 
 // recordWarnings gives the case a client whose warnings are recorded.
 func (s *subject) recordWarnings() *warnings {
+	client, w := newRecordingClient(s.store)
+	s.client = client
+	s.stream = client.Stream(s.stream.Name())
+	return w
+}
+
+func newRecordingClient(of rheo.Store) (*rheo.Client, *warnings) {
 	w := &warnings{notices: make(map[observe.Kind]int)}
 	logger := slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	s.client = rheo.New(s.store, &rheo.Options{Logger: logger, Observer: w})
-	s.stream = s.client.Stream(s.stream.Name())
-	return w
+	return rheo.New(of, &rheo.Options{Logger: logger, Observer: w}), w
 }
 
 // checkWarning fails the test unless there is exactly one warning, which has all the parts.
