@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/rates"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -109,8 +108,8 @@ func pause(ctx context.Context, _ *setup, by process) error {
 // pauseAndThrottle stops the whole group in both ways that Resume ends.
 func pauseAndThrottle(s *setup) {
 	s.must(pause(s.t.Context(), s, s.other))
-	state := rates.State{ThrottledUntil: s.start.Add(time.Hour).UnixMicro()}
-	record := store.LimitRecord{ID: 0, Version: 1, Expires: state.Expires(), Value: string(rheo.JSON(state))} // the group has the ID 0
+	state := limitState{ThrottledUntil: s.start.Add(time.Hour).UnixMicro()}
+	record := store.LimitRecord{ID: 0, Version: 1, Expires: state.ThrottledUntil, Value: string(rheo.JSON(state))} // the group has the ID 0
 	group := store.LimitGroup{Stream: s.name, Group: groupName}
 	_, err := s.other.store.(store.LimitKeeper).SwapLimits(s.t.Context(), group, []store.LimitSwap{{LimitRecord: record}})
 	s.must(err)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/rates"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -98,6 +97,14 @@ func (s *setup) describeGroup(g *rheo.GroupInfo) []string {
 	return append(lines, s.describeLimits(g)...)
 }
 
+// limitState has some fields of the value of a [store.LimitRecord].
+type limitState struct {
+	Key            string `json:"key,omitempty"`
+	ThrottledUntil int64  `json:"throttled_until,omitempty"`
+	PausedUntil    int64  `json:"paused_until,omitempty"`
+	PauseReason    string `json:"pause_reason,omitempty"`
+}
+
 // describeLimits reads the records, because Group.Limits shows none before they are announced.
 func (s *setup) describeLimits(g *rheo.GroupInfo) []string {
 	s.t.Helper()
@@ -106,7 +113,7 @@ func (s *setup) describeLimits(g *rheo.GroupInfo) []string {
 	s.must(err)
 	lines := []string{fmt.Sprintf("%s announces limits: %t", g.Name, g.HasLimits)}
 	for _, record := range records {
-		var state rates.State
+		var state limitState
 		s.must(json.Unmarshal([]byte(record.Value), &state))
 		lines = append(lines, fmt.Sprintf("%s limits %q: paused %t, throttled %t: %s",
 			g.Name, state.Key, state.PausedUntil != 0, state.ThrottledUntil != 0, state.PauseReason))
