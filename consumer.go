@@ -58,7 +58,7 @@ type ConsumerOptions struct {
 	// have more than 16 MiB.
 	BatchSize int
 	// BatchWait is the longest time that an event waits for its batch to fill up. If all handlers are busy, it waits until one is
-	// free. Default: 1s.
+	// free. Under a [Rate], an event waits at most 10ms, and at most 1s while the group has a throttle or a paused key. Default: 1s.
 	BatchWait time.Duration
 }
 

@@ -11,7 +11,8 @@ import (
 
 // A BatchHandler gets many events in one call, for example to write 100 rows with one INSERT. One goroutine, the
 // collector, stands between the fetch loop and the workers, and passes on a batch when it has BatchSize events or its
-// first event has waited for BatchWait.
+// first event has waited for BatchWait. While the group has limits, it waits less: events that were spread over five
+// seconds to keep a rate must not reach the handler in one call.
 //
 // If a batch fails, nobody knows which event was the reason. So each of its events comes alone the next time, and only
 // the bad one fails again.
@@ -57,7 +58,7 @@ func (c *collector) collectBatches(queue <-chan []*heldLease) {
 				batch = leases
 				due = false
 				bytes = countBytes(leases)
-				timer.Reset(c.wait)
+				timer.Reset(c.chooseWait(batch))
 			case len(batch)+len(leases) > c.size:
 				next = leases
 			default:
@@ -71,9 +72,17 @@ func (c *collector) collectBatches(queue <-chan []*heldLease) {
 			next = nil
 			due = false
 			bytes = countBytes(batch)
-			timer.Reset(c.wait)
+			timer.Reset(c.chooseWait(batch))
 		}
 	}
+}
+
+// chooseWait returns how long a new batch may wait for more events.
+func (c *collector) chooseWait(batch []*heldLease) time.Duration {
+	if len(batch) == 0 || batch[0].permit.batchEnds.IsZero() {
+		return c.wait
+	}
+	return min(c.wait, time.Until(batch[0].permit.batchEnds))
 }
 
 func countBytes(leases []*heldLease) (bytes int) {

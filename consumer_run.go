@@ -41,7 +41,6 @@ func newConsumerRun(r *run, c *Consumer, o *ConsumerOptions) *consumerRun {
 		queue: make(chan []*heldLease, o.MaxInFlight), demand: newDemand(o, r.wakeups.room, &r.pace),
 	}
 	r.limits.demand = cr.demand
-	r.limits.batchWait = o.BatchWait
 	if o.RateLimit > 0 {
 		r.rate.perSecond = o.RateLimit
 		// If events piled up while the handlers are stuck, they would all be handled at once afterwards.

@@ -27,10 +27,9 @@ type limiter struct {
 	throttles throttles
 
 	// These are set before the fetch loop begins.
-	to        dispatcher
-	records   limitRecords
-	demand    *demand       // nil for a receiver
-	batchWait time.Duration // how long events may wait for their batch
+	to      dispatcher
+	records limitRecords
+	demand  *demand // nil for a receiver
 
 	mu        sync.Mutex   // the settler also uses the next fields
 	limits    store.Limits // as the last fetch has reported them
@@ -63,6 +62,8 @@ type unchecked struct {
 // permit lets a handler begin with an event while the group has limits.
 type permit struct {
 	ends time.Time
+	// batchEnds is when the event stops waiting for its batch to fill up, so that it begins before the permit ends.
+	batchEnds time.Time
 	// throttles is the number of [throttles].saves at the time when the records were read.
 	throttles int64
 }
@@ -226,7 +227,7 @@ func (m *limiter) nextStep() time.Time {
 func (m *limiter) admit(ctx context.Context, u unchecked) error {
 	const precision = 5000 // of the store's clock, in microseconds
 	began := time.Now()
-	validFor := m.checkTime.estimate + m.rule.Lateness() + m.batchWait // a delay that all events have does not bring them together
+	validFor := m.checkTime.estimate + m.rule.Lateness() // a delay that all events have does not bring them together
 	granted := permit{ends: began.Add(validFor), throttles: m.throttles.saves.Load()}
 	rule := m.rule
 	if u.reservedAt > 0 && began.Sub(u.at) <= rule.Lateness() { // otherwise the events need another place
@@ -347,6 +348,7 @@ func cutAtKeys(counts []int, batches [][]string, keys []string) {
 }
 
 func (m *limiter) passOn(batches [][]*heldLease, granted permit) {
+	granted.batchEnds = time.Now().Add(m.rule.BatchTime())
 	for _, batch := range batches {
 		for _, l := range batch {
 			l.permit = granted

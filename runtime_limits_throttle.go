@@ -121,7 +121,7 @@ func (m *limiter) saveThrottles(ctx context.Context, batch []queuedSettlement) {
 	if err != nil {
 		m.run.report.logger.LogAttrs(ctx, slog.LevelDebug, "cannot store a throttle, so only its event waits", slog.Any("error", err))
 	}
-	m.throttles.noteSaved(slices.Collect(maps.Keys(delays)), m.batchWait+maxCallTime)
+	m.throttles.noteSaved(slices.Collect(maps.Keys(delays)), maxCallTime)
 	trySend(m.run.wakeups.room)
 	for i := range batch {
 		if p := &batch[i]; p.asksThrottle() {

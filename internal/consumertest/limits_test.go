@@ -1,6 +1,7 @@
 package consumertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -260,6 +261,69 @@ func TestRateCountsRetriesAndBatchesAndReceivers(t *testing.T) {
 			t.Errorf("a receiver has needed %v for 21 events", took)
 		}
 		b.expectLag(79)
+	})
+}
+
+// Events that wait for their batch must not add up to more than the burst.
+func TestBatchesKeepRates(t *testing.T) {
+	t.Parallel()
+	for _, config := range []rheo.GroupConfig{
+		{Rate: perSecond(10)},
+		{Rate: perSecond(200)},
+		{RatePerKey: perSecond(19), Ordering: rheo.OrderingKey},
+	} {
+		rate := cmp.Or(config.Rate, config.RatePerKey)
+		t.Run(rate.String(), func(t *testing.T) {
+			t.Parallel()
+			withConfig(t, 1, config, func(b *testbed) {
+				b.appendFor(30*rate.Events, "ann")
+				var handled keyCalls
+				var calls atomic.Int64
+				handler := func(ctx context.Context, batch []*rheo.Delivery) error {
+					calls.Add(1)
+					for _, d := range batch {
+						b.must(handled.of(finishEvent)(ctx, d))
+					}
+					return nil
+				}
+				var runs []*running
+				for range 3 {
+					group := b.newProcess(func(*process) {}).client.Stream("stream").Group("group")
+					runs = append(runs, b.run(rheo.NewBatchConsumer(group, handler, &rheo.ConsumerOptions{BatchWait: 5 * time.Second})))
+				}
+				b.pass(20 * time.Second)
+				for _, run := range runs {
+					run.stop()
+				}
+				handled.expectRate(b, "ann", rate)
+				handled.expect(b, "ann", 18*rate.Events, 21*rate.Events)
+				if n := calls.Load(); n > 400 {
+					t.Errorf("%d calls, so the events of one fetch have not stayed together", n)
+				}
+			})
+		})
+	}
+}
+
+func TestPauseOfKeyDoesNotWaitForBatch(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.must(b.direct.PauseKey(b.t.Context(), "bob", "unpaid", time.Time{}))
+		var events atomic.Int64
+		run := b.startBatches(func(_ context.Context, batch []*rheo.Delivery) error {
+			events.Add(int64(len(batch)))
+			return nil
+		}, &rheo.ConsumerOptions{BatchWait: time.Minute})
+		b.appendFor(5, "ann")
+		b.pass(time.Second / 2)
+		b.must(b.direct.PauseKey(b.t.Context(), "ann", "unpaid", time.Time{}))
+		b.pass(2 * time.Second)
+		before := events.Load()
+		b.pass(2 * time.Minute)
+		if late := events.Load() - before; late > 0 {
+			t.Errorf("%d events have begun long after the pause of their key", late)
+		}
+		run.stop()
 	})
 }
 

@@ -90,6 +90,15 @@ func (r Rule) Lateness() time.Duration {
 	return time.Duration(most) * time.Microsecond
 }
 
+// BatchTime returns how long an event that may go can wait for its batch to fill up. It is a part of the lateness. Under a rate, it is only
+// enough to bring the events of one fetch together: an ordered key gets no further events meanwhile, and would not use its rate.
+func (r Rule) BatchTime() time.Duration {
+	if r == (Rule{}) {
+		return maxLateness / 2
+	}
+	return 10 * time.Millisecond
+}
+
 // Spread returns a time over which processes may spread their fetches when the time of the group has come. The credit makes up for it, and
 // for the calls to the store that follow.
 func (r Rule) Spread() time.Duration {
