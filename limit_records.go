@@ -23,6 +23,9 @@ import (
 // writes these records. There is no lock: a write names the version that was read, and fails if another process has
 // written since. The caller then reads and decides again.
 
+// recordsPerCall is how many records one call of the store removes or rewrites.
+const recordsPerCall = 1000
+
 // limitRecords reads and writes the states of package rates in the store: one record for each key that has one.
 type limitRecords struct {
 	client *Client
@@ -81,6 +84,20 @@ func (r limitRecords) readRecords(ctx context.Context, request store.ReadLimitsR
 	return records, now, err
 }
 
+// swapRecords sorts the swaps, and then reports for each whether it was stored.
+func (r limitRecords) swapRecords(ctx context.Context, swaps []store.LimitSwap) (stored []bool, err error) {
+	slices.SortFunc(swaps, func(a, b store.LimitSwap) int { return cmp.Compare(a.ID, b.ID) })
+	err = r.callStore(ctx, "store.swap_limits", func(ctx context.Context) error {
+		stored, err = r.keeper.SwapLimits(ctx, r.group, swaps)
+		return err
+	})
+	return stored, err
+}
+
+func encodeState(id int64, state rates.State) store.LimitRecord {
+	return store.LimitRecord{ID: id, Version: randomVersion(), Expires: state.Expires(), Value: string(JSON(state))}
+}
+
 func decodeState(record *store.LimitRecord) (state rates.State, err error) {
 	if err := json.Unmarshal([]byte(record.Value), &state); err != nil {
 		return state, fmt.Errorf("%w: cannot decode the record %d among the limits of the group; delete it: %w", ErrRefused, record.ID, err)
@@ -118,16 +135,11 @@ func (r limitRecords) writeStates(ctx context.Context, read *keyStates, changes 
 	byID := make(map[int64]string, len(changes))
 	swaps := make([]store.LimitSwap, 0, len(changes))
 	for key, state := range changes {
-		record := store.LimitRecord{ID: recordID(key), Version: randomVersion(), Expires: state.Expires(), Value: string(JSON(state))}
+		record := encodeState(recordID(key), state)
 		byID[record.ID] = key
 		swaps = append(swaps, store.LimitSwap{LimitRecord: record, Replaces: read.versions[key]})
 	}
-	slices.SortFunc(swaps, func(a, b store.LimitSwap) int { return cmp.Compare(a.ID, b.ID) })
-	var stored []bool
-	err = r.callStore(ctx, "store.swap_limits", func(ctx context.Context) error {
-		stored, err = r.keeper.SwapLimits(ctx, r.group, swaps)
-		return err
-	})
+	stored, err := r.swapRecords(ctx, swaps)
 	if err != nil {
 		return nil, err
 	}
@@ -176,6 +188,68 @@ func (r limitRecords) removeExpired(ctx context.Context, limit int) (removed int
 		return err
 	})
 	return removed, err
+}
+
+// removeAllExpired is for a call that ends a limit. If that was the last one, no consumer would remove the records.
+func (r limitRecords) removeAllExpired(ctx context.Context) error {
+	for {
+		removed, err := r.removeExpired(ctx, recordsPerCall)
+		if err != nil || removed < recordsPerCall {
+			return err
+		}
+	}
+}
+
+// forgetKeyRates removes what RatePerKey has written before the call. Throttles and pauses stay.
+//
+// A store lists only the records that expire last. A record without its rate expires at once, and leaves that list. Those with a throttle or a
+// pause stay in it, so the page grows until it reaches past them.
+func (r limitRecords) forgetKeyRates(ctx context.Context) error {
+	var began int64
+	limit := recordsPerCall
+	for {
+		if err := r.removeAllExpired(ctx); err != nil {
+			return err
+		}
+		records, now, err := r.readRecords(ctx, store.ReadLimitsRequest{Latest: limit})
+		if err != nil {
+			return err
+		}
+		began = cmp.Or(began, now.UnixMicro())
+		swaps, err := dropKeyRates(records, began)
+		if err != nil {
+			return err
+		}
+		if len(swaps) == 0 && len(records) < limit {
+			return nil
+		}
+		for some := range slices.Chunk(swaps, recordsPerCall) {
+			if _, err := r.swapRecords(ctx, some); err != nil {
+				return err
+			}
+		}
+		limit = recordsPerCall + 2*(len(records)-len(swaps))
+	}
+}
+
+// dropKeyRates returns the swaps that remove the rate from the records of keys. It leaves out those that were charged after a time, because
+// somebody may have set a rate again.
+func dropKeyRates(records []store.LimitRecord, through int64) (swaps []store.LimitSwap, err error) {
+	for i := range records {
+		record := &records[i]
+		state, err := decodeState(record)
+		if err != nil {
+			return nil, err
+		}
+		if record.ID == recordID(rates.Group) || state.Count == 0 || state.Start > through {
+			continue
+		}
+		state.Start = 0
+		state.Count = 0
+		state.IdleAt = 0
+		swaps = append(swaps, store.LimitSwap{LimitRecord: encodeState(record.ID, state), Replaces: record.Version})
+	}
+	return swaps, nil
 }
 
 // openKeys undoes [store.Turns].Closed for some keys, or for all.

@@ -69,6 +69,9 @@ func (g *Group) resumeKey(ctx context.Context, key string) error {
 	if err == nil {
 		err = records.announceLastResume(ctx)
 	}
+	if err == nil {
+		err = records.removeAllExpired(ctx)
+	}
 	return markAmbiguous(err, true)
 }
 

@@ -95,13 +95,20 @@ func (g *Group) checkRates(c *GroupConfig) error {
 	return g.newLimitRecords("").checkStore()
 }
 
-// followRateChange lets the keys go on that wait for their time under an earlier RatePerKey.
+// followRateChange lets the keys go on that wait for their time under an earlier RatePerKey. If the rate is removed, it removes their
+// records, because the consumers of a group without limits do not look at these.
 func (g *Group) followRateChange(ctx context.Context, before, after Rate) error {
 	if before == (Rate{}) || before == after {
 		return nil
 	}
 	if err := g.openKeys(ctx, nil); err != nil {
 		return fmt.Errorf("%w: RatePerKey is changed, but keys that wait may follow it only after %v: %w", ErrAmbiguous, maxClosedTime, err)
+	}
+	if after.Events > 0 {
+		return nil
+	}
+	if err := g.newLimitRecords("").forgetKeyRates(ctx); err != nil {
+		return fmt.Errorf("%w: RatePerKey is removed, but records of its keys may be left; to remove them, set a rate and remove it again: %w", ErrAmbiguous, err)
 	}
 	return nil
 }

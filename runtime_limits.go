@@ -37,7 +37,9 @@ type limiter struct {
 	storeNow  int64        // the time of the store's clock at readAt
 	readAt    time.Time    // zero before the first read
 	closed    closedKeys
-	expiresBy int64 // the records that this process has written have expired by then
+	expiresBy int64 // it removes expired records until this time, by which those that it has written have expired
+	sweptAt   time.Time
+	hasLimits bool // like isLimited, but false for a wait that may be over long ago
 
 	// Only the fetch loop uses the other fields.
 	rule      rates.Rule
@@ -45,9 +47,8 @@ type limiter struct {
 	turns     store.Turns // of the last fetch
 	hasMore   bool        // the last fetch has left new events that it could have queued
 	fetchedAt time.Time
-	restUntil time.Time // the group gets nothing before, or its record is to be read again then
-	wasShut   bool      // at the last look, the group had to wait
-	sweptAt   time.Time
+	restUntil time.Time  // the group gets nothing before, or its record is to be read again then
+	wasShut   bool       // at the last look, the group had to wait
 	checkTime recentTime // from the read of the records until events are passed on
 }
 
@@ -76,8 +77,8 @@ func newLimiter(r *run) *limiter {
 func (m *limiter) start(to dispatcher) dispatcher {
 	config := m.run.config.Load()
 	m.to = to
-	m.sweptAt = time.Now()
 	m.mu.Lock()
+	m.sweptAt = time.Now()
 	m.records = m.run.group.newLimitRecords(m.run.groupID)
 	m.mu.Unlock()
 	m.followLimits(store.Limits{Rate: store.Rate(config.Rate), RatePerKey: store.Rate(config.RatePerKey)})
@@ -106,12 +107,19 @@ func (m *limiter) followLimits(limits store.Limits) {
 	m.updateLimited()
 }
 
-// updateLimited sets isLimited. The caller holds the lock.
+// updateLimited sets isLimited. If limits begin or end for this run, it makes a sweep due: the run may be too short for a regular one, and a group
+// without limits has none. The caller holds the lock.
 func (m *limiter) updateLimited() {
 	waitsUntil := max(m.limits.WaitsUntil, m.announced)
 	mayWait := waitsUntil > 0 && m.records.keeper != nil && (m.readAt.IsZero() || m.estimateNow() < waitsUntil)
 	hasRate := m.limits.Rate.Events > 0 || m.limits.RatePerKey.Events > 0
 	m.isLimited.Store(hasRate || m.limits.HasPausedKeys || mayWait)
+	hasLimits := hasRate || m.limits.HasPausedKeys || mayWait && !m.readAt.IsZero()
+	if hasLimits != m.hasLimits && m.records.keeper != nil {
+		m.hasLimits = hasLimits
+		m.sweptAt = time.Time{}
+		m.expiresBy = max(m.expiresBy, 1)
+	}
 }
 
 // estimateNow returns the time of the store's clock. The caller holds the lock.

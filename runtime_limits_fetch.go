@@ -249,12 +249,11 @@ func (m *limiter) checkClosed(ctx context.Context, closed map[string]int64) erro
 
 // removeExpired removes one page of records. If there may be more, the next step of the loop goes on.
 func (m *limiter) removeExpired(ctx context.Context) error {
-	const page = 1000
 	m.mu.Lock()
 	began := m.estimateNow()
 	m.mu.Unlock()
-	removed, err := m.records.removeExpired(ctx, page)
-	if removed == page {
+	removed, err := m.records.removeExpired(ctx, recordsPerCall)
+	if removed == recordsPerCall {
 		return err
 	}
 	m.mu.Lock()

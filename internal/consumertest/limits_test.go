@@ -459,6 +459,81 @@ func TestKeysWithRateLeaveNothingBehind(t *testing.T) {
 	})
 }
 
+func (b *testbed) expectRecords(when string, want int) {
+	b.t.Helper()
+	group := store.LimitGroup{Stream: "stream", Group: "group"}
+	records, _, err := b.inner.ReadLimits(b.t.Context(), store.ReadLimitsRequest{LimitGroup: group, Latest: store.MaxBatch})
+	b.must(err)
+	if len(records) != want {
+		b.t.Errorf("%d records %s, want %d", len(records), when, want)
+	}
+}
+
+func TestShortRunsRemoveRecords(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{RatePerKey: perSecond(1)}, func(b *testbed) {
+		for _, prefix := range []string{"first", "second", "third"} {
+			b.appendFor(1, numbered(prefix, 1500)...)
+			run := b.start(finishEvent, nil)
+			b.pass(time.Second)
+			run.stop()
+			b.expectRecords("after the "+prefix+" run", 1500)
+			b.pass(time.Minute)
+		}
+	})
+}
+
+func TestRemovedRateLeavesOnlyPauses(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1, Per: time.Hour}}, func(b *testbed) {
+		const paused = 1100 // more than a page
+		keys := numbered("key", 2500)
+		b.appendFor(1, keys...)
+		run := b.start(finishEvent, nil)
+		b.pass(time.Second)
+		run.stop()
+		for _, key := range keys[:paused] {
+			b.must(b.direct.PauseKey(b.t.Context(), key, "unpaid", time.Time{}))
+		}
+		b.expectRecords("under the rate", len(keys))
+		b.change(rheo.GroupConfig{RatePerKey: rheo.Rate{Events: -1}})
+		b.expectRecords("without the rate", paused)
+	})
+}
+
+func TestEndedPauseLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.must(b.direct.PauseKey(b.t.Context(), "ann", "unpaid", time.Time{}))
+		b.must(b.direct.ResumeKey(b.t.Context(), "ann"))
+		b.expectRecords("after ResumeKey", 0)
+	})
+	withGroup(t, func(b *testbed) {
+		b.must(b.direct.PauseKey(b.t.Context(), "ann", "moves", time.Now().Add(time.Minute)))
+		b.appendFor(1, "ann")
+		run := b.start(finishEvent, nil)
+		b.pass(10 * time.Minute)
+		run.stop()
+		b.expectRecords("after the end of a pause", 0)
+	})
+}
+
+func TestRunAfterLimitsRemovesNoRecords(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.must(b.direct.PauseKey(b.t.Context(), "ann", "moves", time.Now().Add(time.Minute)))
+		b.pass(time.Hour)
+		b.appendFor(1, "ann")
+		before := b.store.Count(faultstore.Limits)
+		run := b.start(finishEvent, nil)
+		b.pass(time.Hour)
+		run.stop()
+		if calls := b.store.Count(faultstore.Limits) - before; calls != 1 {
+			t.Errorf("%d calls, want only the one that learns that the pause is over", calls)
+		}
+	})
+}
+
 func TestGroupWithoutLimitsMakesNoCallsForThem(t *testing.T) {
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
