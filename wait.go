@@ -9,8 +9,8 @@ import (
 )
 
 // A request that appends an order may want to show it at once, from a table that a group keeps. Wait lets it read its
-// own write. The work has three parts: wait_waiter.go is one call, wait_watch.go polls for all calls of a group, and
-// wait_look.go is one such poll. docs/design/waits.md has an example.
+// own write. The work has four parts: wait_waiter.go is one call, wait_watch.go polls for all calls of a group,
+// wait_look.go is one such poll, and wait_search.go finds events with old IDs. docs/design/waits.md has an example.
 
 // ErrDeadLetter means that [Group.Wait] has ended because the group has given up on the event. [DeadLetterError] has the reason.
 var ErrDeadLetter = errors.New("dead letter")
@@ -45,7 +45,8 @@ func (e *DeadLetterError) Unwrap() error { return ErrDeadLetter }
 // group of a client share their reads. The errors are:
 //   - [ErrDeadLetter]: the group has given up on one of the events. The error is a [*DeadLetterError].
 //   - the error of ctx, with a message that says why the event still waits. The group handles it later.
-//   - [ErrNotFound]: the group does not exist or was deleted, or the stream does not have the event, as after a rollback.
+//   - [ErrNotFound]: the group does not exist or was deleted, or the stream does not have the event, as after a rollback. Without its
+//     sequence, an event that retention has removed may not be found either.
 //   - [ErrInvalid]: an event has neither a sequence nor an ID. Or ctx comes from a handler of this group, and the event cannot be finished
 //     before this handler returns.
 func (g *Group) Wait(ctx context.Context, events ...Event) error {
@@ -56,14 +57,32 @@ func (g *Group) waitForEvents(ctx context.Context, events []Event) error {
 	if err := g.checkCall(ctx); err != nil || len(events) == 0 {
 		return err
 	}
-	w := newWaiter(ctx, g)
+	awaited := make([]awaitedEvent, len(events))
 	for i := range events {
 		e := &events[i]
 		if err := g.checkAwaited(e); err != nil {
 			return nameEvent(e, i, len(events), err)
 		}
-		w.events = append(w.events, awaitedEvent{id: e.ID, key: e.Key, place: place{e.Partition, e.Sequence}})
-		w.ids = append(w.ids, e.ID)
+		awaited[i] = awaitedEvent{id: e.ID, key: e.Key, place: place{e.Partition, e.Sequence}}
+	}
+	for {
+		err := g.waitOnce(ctx, awaited)
+		var unknown *unknownIDsError
+		if !errors.As(err, &unknown) {
+			return err
+		}
+		awaited = unknown.events
+		if err := g.stream.searchSequences(ctx, awaited); err != nil {
+			return err
+		}
+	}
+}
+
+func (g *Group) waitOnce(ctx context.Context, events []awaitedEvent) error {
+	w := newWaiter(ctx, g)
+	for _, e := range events {
+		w.events = append(w.events, e)
+		w.ids = append(w.ids, e.id)
 	}
 	return g.stream.client.watches.wait(ctx, g, w)
 }

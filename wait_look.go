@@ -3,7 +3,6 @@ package rheo
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -173,7 +172,10 @@ func findInPages[T any](places []place, limit int, readPage func(after place) ([
 	return found, nil
 }
 
-// findSequences looks up the events that have only a key and an ID. It ends the waiters whose event the stream does not have.
+// idsPerCall is low enough for the number of values that a database allows in one statement.
+const idsPerCall = 1000
+
+// findSequences looks up the events that have only a key and an ID. It ends the waiters with an ID that the store does not know.
 func (g *Group) findSequences(ctx context.Context, waiters []*waiter, partitions int) error {
 	wanted := make(map[eventID]bool)
 	for _, w := range waiters {
@@ -185,7 +187,6 @@ func (g *Group) findSequences(ctx context.Context, waiters []*waiter, partitions
 		}
 	}
 	sequences := make(map[eventID]int64, len(wanted))
-	const idsPerCall = 1000 // a database limits the values in one statement
 	for some := range slices.Chunk(slices.Collect(maps.Keys(wanted)), idsPerCall) {
 		events, err := g.stream.readByID(ctx, some)
 		if err != nil {
@@ -196,16 +197,19 @@ func (g *Group) findSequences(ctx context.Context, waiters []*waiter, partitions
 		}
 	}
 	for _, w := range waiters {
+		hasUnknown := false
 		for i := range w.events {
 			e := &w.events[i]
 			if e.sequence > 0 {
 				continue
 			}
 			sequence, isStored := sequences[eventID{e.partition, e.id}]
-			if !isStored {
-				w.end(fmt.Errorf("%w: the stream does not have %v with the key %q; wait only after its transaction has committed", ErrNotFound, e, e.key))
-			}
 			e.sequence = sequence
+			e.isUnknown = !isStored
+			hasUnknown = hasUnknown || e.isUnknown
+		}
+		if hasUnknown {
+			w.end(&unknownIDsError{events: slices.Clone(w.events)})
 		}
 	}
 	return nil

@@ -33,7 +33,8 @@ type waiter struct {
 // awaitedEvent names an event. Its sequence is 0 until a look has found it by its key and ID.
 type awaitedEvent struct {
 	place
-	id, key string
+	id, key   string
+	isUnknown bool // the last look has not found its ID
 }
 
 func (e *awaitedEvent) String() string {

@@ -23,6 +23,8 @@ func groupWaitCases() []testCase {
 		{name: "Wait finds its events among many that wait", run: waitAmongMany},
 		{name: "Wait returns the reason of a dead letter", run: waitForDeadLetter},
 		{name: "Wait finds an event by its key and ID", run: waitByID},
+		{name: "Wait finds an old event by its key and ID", run: waitByOldID},
+		{name: "Wait needs the sequence of an event that is removed, and not of one that is erased", run: waitForRemoved},
 		{name: "Wait returns for events that are filtered or erased", run: waitForSkipped},
 		{name: "Wait waits again after a replay, a redrive or a seek", run: waitAfterReplay},
 		{name: "Wait ends if the group is deleted", run: waitForDeleted},
@@ -198,6 +200,34 @@ func waitByID(s *subject) {
 	s.checkError("an unknown ID", s.tryWait(rheo.Event{ID: "o-2", Key: "alice"}), rheo.ErrNotFound)
 	s.checkError("a sequence after the end", s.tryWait(rheo.Event{Sequence: 3}), rheo.ErrNotFound)
 	s.checkInvalid("an event without an ID", s.tryWait(rheo.Event{Key: "alice"}), "ID")
+}
+
+// A store may forget an ID earlier than its event, as Redis does after two days.
+func waitByOldID(s *subject) {
+	s.createStream(1, "g")
+	events := []rheo.Event{{ID: "o-1", Key: "alice"}, {ID: "o-2", Key: "bob"}, {ID: "without a key"}}
+	s.appendEvents(events...)
+	s.clock.Advance(7 * 24 * time.Hour)
+	s.appendEvents(rheo.Event{ID: "o-3", Key: "alice"})
+	result := s.beginWait(s.Context(), forEvents(events[:2]...))
+	s.finishAll("g")
+	s.noError(result())
+	s.noError(s.tryWait(events...))
+	s.checkError("an unknown ID beside an old one", s.tryWait(events[0], rheo.Event{ID: "o-4", Key: "alice"}), rheo.ErrNotFound)
+}
+
+func waitForRemoved(s *subject) {
+	s.createStream(1, "g")
+	events := []rheo.Event{{ID: "removed", Key: "alice"}, {ID: "erased", Key: "bob"}}
+	stored := s.appendEvents(slices.Clone(events)...)
+	s.finishAll("g")
+	s.trimAll(1)
+	s.erase("bob")
+	s.clock.Advance(7 * 24 * time.Hour)
+	s.appendEvents(newEvent("later"))
+	s.noError(s.tryWait(stored...))
+	s.checkError("the ID of a removed event", s.tryWait(events[0]), rheo.ErrNotFound)
+	s.noError(s.tryWait(events[1]))
 }
 
 func waitForSkipped(s *subject) {
