@@ -116,13 +116,20 @@ func listEndpoints(ctx context.Context, tx *sql.Tx) (names []string, err error) 
 	return names, rows.Err()
 }
 
+// errOwnFailure delivers the event again without counting the attempt, because the customer has not caused the failure.
+var errOwnFailure = rheo.Release(time.Second)
+
 func (s *shop) findEndpoint(ctx context.Context, name string) (rheohttp.Endpoint, error) {
 	var url, secret string
 	err := s.db.QueryRowContext(ctx, "SELECT url, secret FROM endpoints WHERE name = $1 AND enabled", name).Scan(&url, &secret)
 	if errors.Is(err, sql.ErrNoRows) {
 		return rheohttp.Endpoint{}, rheohttp.ErrDisabled
 	}
-	return rheohttp.Endpoint{URL: url, Secrets: []string{secret}}, err
+	if err != nil {
+		fmt.Fprintf(s.out, "cannot read the endpoint %s: %v\n", name, err)
+		return rheohttp.Endpoint{}, errOwnFailure
+	}
+	return rheohttp.Endpoint{URL: url, Secrets: []string{secret}}, nil
 }
 
 // disableDead disables an endpoint that is gone or keeps failing. Its event and all later ones are then finished without a request.
@@ -131,7 +138,7 @@ func (s *shop) disableDead(send rheo.Handler) rheo.Handler {
 		failure := send(ctx, d)
 		var reply *rheohttp.StatusError
 		isGone := errors.As(failure, &reply) && reply.Status == http.StatusGone
-		keepsFailing := failure != nil && d.Attempt >= attemptsUntilDisabled && ctx.Err() == nil
+		keepsFailing := isEndpointFailure(failure) && d.Attempt >= attemptsUntilDisabled && ctx.Err() == nil
 		if !isGone && !keepsFailing {
 			return failure
 		}
@@ -141,6 +148,15 @@ func (s *shop) disableDead(send rheo.Handler) rheo.Handler {
 		fmt.Fprintf(s.out, "disabled %s\n", d.Key) // tell the customer here
 		return nil
 	}
+}
+
+// isEndpointFailure reports whether an error may mean that the endpoint is dead. An endpoint that rejects one event or asks for a pause is alive.
+func isEndpointFailure(err error) bool {
+	var reply *rheohttp.StatusError
+	if errors.As(err, &reply) {
+		return !reply.Rejects() && reply.Status != http.StatusTooManyRequests && reply.RetryAfter == 0
+	}
+	return err != nil && !errors.Is(err, errOwnFailure)
 }
 
 // enableEndpoint enables an endpoint, and sends it all events since a time again.
