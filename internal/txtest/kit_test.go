@@ -130,6 +130,16 @@ func TestKitOnMySQL(t *testing.T) {
 		client, db := mysqlstoretest.New(t, server.DSN("ignored"), "sales")
 		useKit(t, kitStore{client, db, func(tx *sql.Tx) rheo.Tx { return mysqlstore.SQLTx(tx) }, mysqlstore.HandleSQLTx(db, bookSale)})
 	})
+	for name, url := range map[string]string{
+		"URL":         server.URL("ignored") + "?rheo_prefix=ignored_&wait_timeout=77",
+		"URL, socket": "mariadb://root@/?wait_timeout=77&socket=" + server.Socket(),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, db := mysqlstoretest.New(t, url, "sales")
+			expectCount(t, db, "SELECT @@wait_timeout", 77)
+		})
+	}
 	t.Run("a transaction is left open", func(t *testing.T) {
 		t.Parallel()
 		var tx *sql.Tx
@@ -220,6 +230,7 @@ func TestKitExplainsBadArguments(t *testing.T) {
 		"cannot read the URL": func(tb testing.TB) { tb.Helper(); pgstoretest.NewSQL(tb, "postgres://%") },
 		"the DSN is empty":    func(tb testing.TB) { tb.Helper(); mysqlstoretest.New(tb, " ") },
 		"cannot read the DSN": func(tb testing.TB) { tb.Helper(); mysqlstoretest.New(tb, "no slash") },
+		"write mysql://USER":  func(tb testing.TB) { tb.Helper(); mysqlstoretest.New(tb, "mysql://app:100%@127.0.0.1/") },
 		"unknown driver":      func(tb testing.TB) { tb.Helper(); sqlitestoretest.New(tb, "missing") },
 	} {
 		r := fatalRecorder{TB: t, message: make(chan string, 1)}

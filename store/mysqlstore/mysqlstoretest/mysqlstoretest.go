@@ -28,7 +28,8 @@ import (
 
 // New returns a client that has the given streams, each with one partition, and a pool for your own statements. There is nothing to close.
 //
-// The DSN is one of the driver, such as "app:secret@tcp(localhost)/". New keeps its parameters, and ignores its database. The user needs all
+// The DSN is a URL as for the command line tool, such as "mysql://app:secret@localhost/", or one of the driver, such as
+// "app:secret@tcp(localhost)/". New keeps its parameters, and ignores its database and rheo_prefix. The user needs all
 // privileges on the databases whose names begin with rheo_test_.
 func New(tb testing.TB, dsn string, streams ...string) (*rheo.Client, *sql.DB) {
 	tb.Helper()
@@ -59,7 +60,7 @@ func New(tb testing.TB, dsn string, streams ...string) (*rheo.Client, *sql.DB) {
 // openPool returns a pool for a database, which is closed when the test has ended.
 func openPool(tb testing.TB, dsn, database string) *sql.DB {
 	tb.Helper()
-	config, err := mysql.ParseDSN(dsn)
+	config, err := parseAddress(dsn)
 	requireNoError(tb, "read the DSN", err)
 	config.DBName = database
 	connector, err := mysql.NewConnector(config)
