@@ -192,17 +192,22 @@ func reportRate(b *testing.B, name string, rate rheo.Rate, lists ...[]int64) {
 	if burst := (rate.Events + 3) / 4; peak > rate.Events+burst {
 		b.Errorf("%s: %d calls in one period of the rate %v", name, peak, rate)
 	}
+	if used < 0.9 {
+		b.Errorf("%s: a backlog has used %.2f of the rate %v, want at least 0.9", name, used, rate)
+	}
 }
 
-// BenchmarkRateBehindBacklog reports how long a customer waits behind 100,000 events of another one, from the start of the consumer.
+// BenchmarkRateBehindBacklog reports how long a customer waits behind 100,000 events of another one, from the start of the consumer. It fails
+// after 10 seconds.
 func BenchmarkRateBehindBacklog(b *testing.B) {
+	const limit = 10 * time.Second
 	withRatedStream(b, newPlace(b, *storeFlag), 1, func(stream *rheo.Stream) {
 		appendForKeys(b, stream, 100_000, "large")
 		appendForKeys(b, stream, 1, "small")
 		for name, config := range ratedGroups {
 			group, err := stream.EnsureGroup(b.Context(), name, &config)
 			failOn(b, err)
-			ctx, stop := context.WithCancel(b.Context())
+			ctx, stop := context.WithTimeout(b.Context(), limit)
 			began := time.Now()
 			failOn(b, rheo.NewConsumer(group, func(_ context.Context, d *rheo.Delivery) error {
 				if d.Key == "small" {
@@ -211,6 +216,9 @@ func BenchmarkRateBehindBacklog(b *testing.B) {
 				}
 				return nil
 			}, nil).Run(ctx))
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				b.Errorf("%s: the small customer has got nothing within %v", name, limit)
+			}
 			stop()
 		}
 	})

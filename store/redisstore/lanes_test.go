@@ -2,6 +2,7 @@ package redisstore_test
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -137,6 +138,67 @@ func TestParkedEventsCostNoCommandForEachKey(t *testing.T) {
 	if commands := m.readScriptCommands(t, s); n != keys || len(commands) > keys/3 {
 		t.Errorf("a fetch of %d events has run %v", n, commands)
 	}
+}
+
+// TestBacklogOfClosedKeyIsNotRewritten fetches as a consumer under RatePerKey does, while a key with a backlog is closed and opened again and again.
+// To park an event takes three writes: into the pending list, the hash and the sorted set. No further write may follow while it waits.
+func TestBacklogOfClosedKeyIsNotRewritten(t *testing.T) {
+	t.Parallel()
+	const backlog = 3000
+	server := testservers.OwnRedis(t)
+	clock := newTestClock()
+	s := openSubject(t, newClient(t, server.URL()), redisstore.Options{Clock: clock, WithoutBlockingReads: true})
+	s.createKeyed(t, rheo.GroupConfig{})
+	s.appendKeyed(t, backlog, oneKey("large"))
+	m := newMonitor(t, server)
+	fetch := func(closed map[string]int64) []*rheo.Delivery {
+		request := fetchRequest("g", 10)
+		request.Turns = &store.Turns{New: 1000, PerKey: 1, Closed: closed}
+		deliveries, _, err := s.Fetch(t.Context(), request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return deliveries
+	}
+	const rounds = 20
+	for i := range int64(rounds) {
+		deliveries := fetch(nil)
+		expectSequences(t, "the open key", deliveries, i+1)
+		s.acknowledge(t, deliveries...)
+		expectSequences(t, "the closed key", fetch(map[string]int64{"large": clock.Now().Add(time.Second).UnixMicro()}))
+		clock.advance(2 * time.Second)
+	}
+	writes := countEventWrites(m.readLines(t, s, "end"))
+	for sequence := rounds + 1; sequence <= backlog; sequence++ {
+		if n := writes[sequence]; n < 1 || n > 3 {
+			t.Fatalf("event %d was written %d times, want 1 to 3", sequence, n)
+		}
+	}
+}
+
+// eventWrites has the commands that write events, and the form in which their arguments name a sequence.
+var eventWrites = map[*regexp.Regexp]*regexp.Regexp{
+	regexp.MustCompile(`"XCLAIM" "[^"]*" "[^"]*" "[^"]*" "0"(.*?) "[A-Z]+"`): regexp.MustCompile(`"(\d+)(?:-0)?"`),
+	regexp.MustCompile(`"HSET" "[^"]*parked:g"(.*)`):                         regexp.MustCompile(`"(\d+)" "[^"]{18,}"`),
+	regexp.MustCompile(`"ZADD" "[^"]*lanes:g"(.*)`):                          regexp.MustCompile(`"[^"]{32}(\d{16})"`),
+}
+
+// countEventWrites returns how often each sequence is written in the lines of a monitor.
+func countEventWrites(lines []string) map[int]int {
+	writes := make(map[int]int)
+	for _, line := range lines {
+		for command, argument := range eventWrites {
+			found := command.FindStringSubmatch(line)
+			if found == nil {
+				continue
+			}
+			for _, match := range argument.FindAllStringSubmatch(found[1], -1) {
+				sequence, _ := strconv.Atoi(match[1])
+				writes[sequence]++
+			}
+		}
+	}
+	return writes
 }
 
 // readScriptCommands returns the names of the commands that scripts have run.
