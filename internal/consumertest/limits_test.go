@@ -1,6 +1,7 @@
 package consumertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -263,6 +264,69 @@ func TestRateCountsRetriesAndBatchesAndReceivers(t *testing.T) {
 	})
 }
 
+// Events that wait for their batch must not add up to more than the burst.
+func TestBatchesKeepRates(t *testing.T) {
+	t.Parallel()
+	for _, config := range []rheo.GroupConfig{
+		{Rate: perSecond(10)},
+		{Rate: perSecond(200)},
+		{RatePerKey: perSecond(19), Ordering: rheo.OrderingKey},
+	} {
+		rate := cmp.Or(config.Rate, config.RatePerKey)
+		t.Run(rate.String(), func(t *testing.T) {
+			t.Parallel()
+			withConfig(t, 1, config, func(b *testbed) {
+				b.appendFor(30*rate.Events, "ann")
+				var handled keyCalls
+				var calls atomic.Int64
+				handler := func(ctx context.Context, batch []*rheo.Delivery) error {
+					calls.Add(1)
+					for _, d := range batch {
+						b.must(handled.of(finishEvent)(ctx, d))
+					}
+					return nil
+				}
+				var runs []*running
+				for range 3 {
+					group := b.newProcess(func(*process) {}).client.Stream("stream").Group("group")
+					runs = append(runs, b.run(rheo.NewBatchConsumer(group, handler, &rheo.ConsumerOptions{BatchWait: 5 * time.Second})))
+				}
+				b.pass(20 * time.Second)
+				for _, run := range runs {
+					run.stop()
+				}
+				handled.expectRate(b, "ann", rate)
+				handled.expect(b, "ann", 18*rate.Events, 21*rate.Events)
+				if n := calls.Load(); n > 400 {
+					t.Errorf("%d calls, so the events of one fetch have not stayed together", n)
+				}
+			})
+		})
+	}
+}
+
+func TestPauseOfKeyDoesNotWaitForBatch(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.must(b.direct.PauseKey(b.t.Context(), "bob", "unpaid", time.Time{}))
+		var events atomic.Int64
+		run := b.startBatches(func(_ context.Context, batch []*rheo.Delivery) error {
+			events.Add(int64(len(batch)))
+			return nil
+		}, &rheo.ConsumerOptions{BatchWait: time.Minute})
+		b.appendFor(5, "ann")
+		b.pass(time.Second / 2)
+		b.must(b.direct.PauseKey(b.t.Context(), "ann", "unpaid", time.Time{}))
+		b.pass(2 * time.Second)
+		before := events.Load()
+		b.pass(2 * time.Minute)
+		if late := events.Load() - before; late > 0 {
+			t.Errorf("%d events have begun long after the pause of their key", late)
+		}
+		run.stop()
+	})
+}
+
 // Events that were fetched ahead must not all begin when stuck handlers become free.
 func TestRateHoldsAfterHandlersWereStuck(t *testing.T) {
 	t.Parallel()
@@ -392,6 +456,81 @@ func TestKeysWithRateLeaveNothingBehind(t *testing.T) {
 			t.Errorf("%d records during the period, and %d after it", during, after)
 		}
 		run.stop()
+	})
+}
+
+func (b *testbed) expectRecords(when string, want int) {
+	b.t.Helper()
+	group := store.LimitGroup{Stream: "stream", Group: "group"}
+	records, _, err := b.inner.ReadLimits(b.t.Context(), store.ReadLimitsRequest{LimitGroup: group, Latest: store.MaxBatch})
+	b.must(err)
+	if len(records) != want {
+		b.t.Errorf("%d records %s, want %d", len(records), when, want)
+	}
+}
+
+func TestShortRunsRemoveRecords(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{RatePerKey: perSecond(1)}, func(b *testbed) {
+		for _, prefix := range []string{"first", "second", "third"} {
+			b.appendFor(1, numbered(prefix, 1500)...)
+			run := b.start(finishEvent, nil)
+			b.pass(time.Second)
+			run.stop()
+			b.expectRecords("after the "+prefix+" run", 1500)
+			b.pass(time.Minute)
+		}
+	})
+}
+
+func TestRemovedRateLeavesOnlyPauses(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1, Per: time.Hour}}, func(b *testbed) {
+		const paused = 1100 // more than a page
+		keys := numbered("key", 2500)
+		b.appendFor(1, keys...)
+		run := b.start(finishEvent, nil)
+		b.pass(time.Second)
+		run.stop()
+		for _, key := range keys[:paused] {
+			b.must(b.direct.PauseKey(b.t.Context(), key, "unpaid", time.Time{}))
+		}
+		b.expectRecords("under the rate", len(keys))
+		b.change(rheo.GroupConfig{RatePerKey: rheo.Rate{Events: -1}})
+		b.expectRecords("without the rate", paused)
+	})
+}
+
+func TestEndedPauseLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.must(b.direct.PauseKey(b.t.Context(), "ann", "unpaid", time.Time{}))
+		b.must(b.direct.ResumeKey(b.t.Context(), "ann"))
+		b.expectRecords("after ResumeKey", 0)
+	})
+	withGroup(t, func(b *testbed) {
+		b.must(b.direct.PauseKey(b.t.Context(), "ann", "moves", time.Now().Add(time.Minute)))
+		b.appendFor(1, "ann")
+		run := b.start(finishEvent, nil)
+		b.pass(10 * time.Minute)
+		run.stop()
+		b.expectRecords("after the end of a pause", 0)
+	})
+}
+
+func TestRunAfterLimitsRemovesNoRecords(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		b.must(b.direct.PauseKey(b.t.Context(), "ann", "moves", time.Now().Add(time.Minute)))
+		b.pass(time.Hour)
+		b.appendFor(1, "ann")
+		before := b.store.Count(faultstore.Limits)
+		run := b.start(finishEvent, nil)
+		b.pass(time.Hour)
+		run.stop()
+		if calls := b.store.Count(faultstore.Limits) - before; calls != 1 {
+			t.Errorf("%d calls, want only the one that learns that the pause is over", calls)
+		}
 	})
 }
 
