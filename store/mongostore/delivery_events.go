@@ -118,14 +118,19 @@ func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eve
 	s := g.group.stream
 	erasedAt := s.erasedAt.Load()
 	cached := make(map[int64]*commit)
-	filters := make(bson.A, len(ranges))
+	widened := slices.Clone(ranges) // to whole commits, so that the ranges of one commit join: MongoDB plans each filter by itself
 	count := int64(0)
 	for i, r := range ranges {
-		filters[i] = r.selectCommits(log)
 		count = add(count, add(r.to-r.from, 1))
 		for c := s.commits.findCommit(log, r.partition, r.from); c != nil && c.First <= r.to; c = s.commits.findCommit(log, r.partition, c.Last+1) {
 			cached[c.revision()] = c
+			widened[i].from = min(widened[i].from, c.First)
+			widened[i].to = max(widened[i].to, c.Last)
 		}
+	}
+	var filters bson.A
+	for _, r := range joinRanges(widened) {
+		filters = append(filters, r.selectCommits(log))
 	}
 	delete(cached, 0)
 	o := options.Find().SetSort(bson.D{{Key: "partition", Value: 1}, {Key: "last", Value: 1}}).SetProjection(projectUnless(slices.Collect(maps.Keys(cached))))

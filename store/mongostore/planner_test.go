@@ -2,6 +2,7 @@ package mongostore_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -74,5 +75,39 @@ func TestManyPartitions(t *testing.T) {
 		if n := reader.countExamined(t, call); n > 2*partitions {
 			t.Errorf("%s has looked at %d of %d commits", name, n, rounds*partitions)
 		}
+	}
+}
+
+// MongoDB plans each branch of a filter by itself. With hundreds of them, that takes longer than to read the events.
+func TestScatteredRetriesOfOneCommitShareABranch(t *testing.T) {
+	t.Parallel()
+	const events = 60
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1, "g")
+	ids := make([]string, events)
+	for i := range ids {
+		ids[i] = fmt.Sprint(i)
+	}
+	s.append(t, "s", eventsFor(0, ids...)...)
+	var settlements []store.Settlement
+	for i, d := range s.fetch(t, "s") {
+		outcome := []store.Outcome{store.Acknowledge, store.Retry}[i%2]
+		settlements = append(settlements, store.Settlement{Lease: d.Lease, Outcome: outcome})
+	}
+	if err := s.trySettle(t.Context(), "s", settlements...); err != nil {
+		t.Fatal(err)
+	}
+
+	var most atomic.Int64
+	s.proxy.watchRequests(func(_ string, body bson.Raw) {
+		if array, ok := body.Lookup("filter", "$or").ArrayOK(); ok {
+			branches, _ := array.Values()
+			most.Store(max(most.Load(), int64(len(branches))))
+		}
+	})
+	retries := s.fetch(t, "s")
+	s.proxy.watchRequests(nil)
+	if len(retries) != events/2 || most.Load() > 2 {
+		t.Errorf("got %d retries with a filter of %d branches, want %d with at most 2", len(retries), most.Load(), events/2)
 	}
 }
