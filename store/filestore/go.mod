@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261227122326-0ea534ef9a9b
+	github.com/rheo-go/rheo v0.0.0-20261228012258-9b2784ef0aaf
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
