@@ -62,6 +62,18 @@ type savedByProgram struct {
 	Later time.Time
 }
 
+// clockAfterRecording returns a clock that begins a minute after the data was written. Otherwise the result would depend on today's date:
+// Redis forgets IDs after two days, and the leases and retries of the data end after a year.
+func (s *savedByProgram) clockAfterRecording() lateClock {
+	recorded := s.Lease.ExpiresAt.Add(-store.MaxDelay)
+	return lateClock{by: time.Since(recorded) - time.Minute}
+}
+
+// lateClock runs behind the clock of the machine.
+type lateClock struct{ by time.Duration }
+
+func (c lateClock) Now() time.Time { return time.Now().Add(-c.by) }
+
 const (
 	savedFile  = "saved.json"
 	exportFile = "orders.ndjson.gz"
@@ -208,9 +220,9 @@ func checkReleasedData(t *testing.T, d dumpedStore, dir string) {
 	t.Helper()
 	var saved savedByProgram
 	must(t, json.Unmarshal(value(os.ReadFile(filepath.Join(dir, savedFile)))(t), &saved))
-	opened, closeStore := d.open()
-	defer func() { must(t, closeStore()) }()
-	s, client := openReleased(t, opened)
+	_, closeMigrated := d.open()
+	must(t, closeMigrated())
+	s, client := openReleased(t, d.openAt(saved.clockAfterRecording()))
 	s.checkBilling(saved.Lease)
 	s.checkOrders()
 	s.checkVisits(saved.Position)

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/redis/go-redis/v9"
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -27,22 +28,28 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/kvstore"
+	"github.com/rheo-go/rheo/store/mongostore"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
+	"github.com/rheo-go/rheo/store/redisstore"
+	"github.com/rheo-go/rheo/store/sqlitestore"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // dumpedStore is an empty database whose content can be saved in a folder, and restored from there.
 type dumpedStore struct {
 	url           string                                         // empty if the command cannot open it
 	open          func() (s rheo.Store, closeStore func() error) // also migrates
+	openAt        func(clock storekit.Clock) rheo.Store          // does not migrate; the end of the test closes the store
 	dump, restore func(dir string)
 	begin         func() (tx rheo.Tx, commit func() error) // nil if a transaction leaves nothing to collect
 }
 
 var dumpedStores = map[string]func(*testing.T) dumpedStore{
-	"file":     func(t *testing.T) dumpedStore { t.Helper(); return dumpedFiles(t, "file:", "") },
-	"sqlite":   func(t *testing.T) dumpedStore { t.Helper(); return dumpedFiles(t, "sqlite:", "/shop.db") },
+	"file":     dumpedDirectory,
+	"sqlite":   dumpedSQLite,
 	"postgres": dumpedPostgres,
 	"mysql":    dumpedMySQL,
 	"redis":    dumpedRedis,
@@ -59,10 +66,39 @@ func dumpedAt(t *testing.T, url string) dumpedStore {
 	}}
 }
 
-func dumpedFiles(t *testing.T, scheme, file string) dumpedStore {
+// closeAfterTest returns c, and closes it when the test ends.
+func closeAfterTest[C io.Closer](t *testing.T, c C) C {
+	t.Helper()
+	t.Cleanup(func() { must(t, c.Close()) })
+	return c
+}
+
+func dumpedDirectory(t *testing.T) dumpedStore {
 	t.Helper()
 	data := t.TempDir()
-	d := dumpedAt(t, scheme+data+file)
+	d := dumpedFiles(t, "file:"+data, data)
+	d.openAt = func(clock storekit.Clock) rheo.Store {
+		return closeAfterTest(t, filestore.New(data, &filestore.Options{Clock: clock}))
+	}
+	return d
+}
+
+func dumpedSQLite(t *testing.T) dumpedStore {
+	t.Helper()
+	data := t.TempDir()
+	file := filepath.Join(data, "shop.db")
+	d := dumpedFiles(t, "sqlite:"+file, data)
+	d.openAt = func(clock storekit.Clock) rheo.Store {
+		db := closeAfterTest(t, value(sql.Open("sqlite", file))(t))
+		return closeAfterTest(t, sqlitestore.New(db, &sqlitestore.Options{Clock: clock}))
+	}
+	return d
+}
+
+// dumpedFiles is for a store that keeps everything in the folder data.
+func dumpedFiles(t *testing.T, url, data string) dumpedStore {
+	t.Helper()
+	d := dumpedAt(t, url)
 	d.dump = func(dir string) {
 		out := value(os.Create(filepath.Join(dir, "data.zip")))(t)
 		archive := zip.NewWriter(out)
@@ -86,6 +122,11 @@ func dumpedPostgres(t *testing.T) dumpedStore {
 	t.Helper()
 	ctx, server := t.Context(), testservers.Postgres(t)
 	d := dumpedAt(t, server.Database(t))
+	d.openAt = func(clock storekit.Clock) rheo.Store {
+		pool := value(pgxpool.New(ctx, d.url))(t)
+		t.Cleanup(pool.Close)
+		return closeAfterTest(t, pgstore.New(pool, &pgstore.Options{Clock: clock}))
+	}
 	d.dump = func(dir string) {
 		saveSQL(t, dir, value(server.Run(ctx, "pg_dump", "--no-owner", "--inserts", d.url))(t))
 	}
@@ -108,6 +149,10 @@ func dumpedMySQL(t *testing.T) dumpedStore {
 	ctx, server := t.Context(), testservers.MySQL(t)
 	name := server.CreateDatabase(t)
 	d := dumpedAt(t, server.URL(name))
+	d.openAt = func(clock storekit.Clock) rheo.Store {
+		db := closeAfterTest(t, value(sql.Open("mysql", server.DSN(name)))(t))
+		return closeAfterTest(t, mysqlstore.New(db, &mysqlstore.Options{Clock: clock}))
+	}
 	d.dump = func(dir string) {
 		dump := exec.CommandContext(ctx, "mariadb-dump", "--no-defaults", "--socket="+server.Socket(), "--user=root", "--hex-blob", name)
 		saveSQL(t, dir, string(value(dump.Output())(t)))
@@ -152,6 +197,9 @@ func dumpedRedis(t *testing.T) dumpedStore {
 	client := redis.NewClient(&redis.Options{Addr: server.Address()})
 	t.Cleanup(func() { _ = client.Close() })
 	d := dumpedAt(t, server.URL())
+	d.openAt = func(clock storekit.Clock) rheo.Store {
+		return closeAfterTest(t, redisstore.New(client, &redisstore.Options{Clock: clock}))
+	}
 	d.dump = func(dir string) {
 		keys := keyDump{}
 		for _, key := range value(client.Keys(ctx, "*").Result())(t) {
@@ -185,6 +233,9 @@ func dumpedMongo(t *testing.T) dumpedStore {
 		must(t, client.Disconnect(ctx))
 	})
 	d := dumpedAt(t, regexp.MustCompile(`(//[^/?]*)[^?]*`).ReplaceAllString(address, "${1}/"+db.Name()))
+	d.openAt = func(clock storekit.Clock) rheo.Store {
+		return closeAfterTest(t, mongostore.New(db, &mongostore.Options{Clock: clock}))
+	}
 	d.dump = func(dir string) {
 		var text []byte
 		add := func(line mongoLine) {
@@ -217,21 +268,28 @@ func dumpedMongo(t *testing.T) dumpedStore {
 func dumpedKV(t *testing.T) dumpedStore {
 	t.Helper()
 	keys := keyDump{}
+	openAt := func(clock storekit.Clock) rheo.Store { return kvstore.New(keyDatabase{keys, clock}, nil) }
 	return dumpedStore{
-		open:    func() (rheo.Store, func() error) { return kvstore.New(keys, nil), func() error { return nil } },
+		open:    func() (rheo.Store, func() error) { return openAt(storekit.SystemClock()), func() error { return nil } },
+		openAt:  openAt,
 		dump:    func(dir string) { keys.save(t, dir) },
 		restore: func(dir string) { keys.load(t, dir) },
 	}
 }
 
-// A keyDump is also a database for kvstore, if only one goroutine uses it and no call fails.
+// keyDatabase is a database for kvstore, if only one goroutine uses it and no call fails.
+type keyDatabase struct {
+	keyDump
+	clock storekit.Clock
+}
 
-func (k keyDump) View(_ context.Context, run func(kvstore.Tx) error) error   { return run(k) }
-func (k keyDump) Update(_ context.Context, run func(kvstore.Tx) error) error { return run(k) }
-func (k keyDump) Now() (time.Time, error)                                    { return time.Now(), nil }
-func (k keyDump) Get(key string) ([]byte, error)                             { return k[key], nil }
-func (k keyDump) Put(key string, value []byte) error                         { k[key] = value; return nil }
-func (k keyDump) Delete(key string) error                                    { delete(k, key); return nil }
+func (k keyDatabase) View(_ context.Context, run func(kvstore.Tx) error) error   { return run(k) }
+func (k keyDatabase) Update(_ context.Context, run func(kvstore.Tx) error) error { return run(k) }
+func (k keyDatabase) Now() (time.Time, error)                                    { return k.clock.Now(), nil }
+
+func (k keyDump) Get(key string) ([]byte, error)     { return k[key], nil }
+func (k keyDump) Put(key string, value []byte) error { k[key] = value; return nil }
+func (k keyDump) Delete(key string) error            { delete(k, key); return nil }
 
 func (k keyDump) Scan(from, to string, limit int) (entries []kvstore.Entry, _ error) {
 	for _, key := range slices.Sorted(maps.Keys(k)) {
