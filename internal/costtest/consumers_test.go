@@ -91,6 +91,21 @@ func (s *shop) deliverEvent(stream *rheo.Stream) {
 	}
 }
 
+// awaitFirstTrim waits for the round of retention with which a receiver starts. That round reads all groups in the background, and
+// would count for the calls that are measured meanwhile.
+func (s *shop) awaitFirstTrim() {
+	s.t.Helper()
+	limit := time.After(2 * time.Minute)
+	poll := time.Tick(time.Millisecond)
+	for len(s.client.TrimBacklog()) == 0 {
+		select {
+		case <-poll:
+		case <-limit:
+			s.t.Fatal("retention has not looked at the orders")
+		}
+	}
+}
+
 // measureReceive returns the cost of receiving and finishing one new event. Billing must have no other event.
 func (s *shop) measureReceive(receiver *rheo.Receiver, inTx bool) cost {
 	s.t.Helper()

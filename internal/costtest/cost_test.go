@@ -107,6 +107,7 @@ func (c comparison) measureAll(s *shop) map[string]cost {
 	check(s.t, s.billing.Seek(s.t.Context(), rheo.End))
 	receiver := rheo.NewReceiver(s.billing, nil)
 	s.measureReceive(receiver, false) // it starts the receiver
+	s.awaitFirstTrim()
 	measure(receiveAndSettle, slack, func() cost { return s.measureReceive(receiver, false) })
 	if s.inTx != nil {
 		measure(ackTx, slack, func() cost { return s.measureReceive(receiver, true) })
