@@ -63,7 +63,8 @@ func newTestShop(t *testing.T, reply http.HandlerFunc) (*shop, rheo.Handler) {
 	must(t, err)
 	send, err := rheohttp.NewWebhooks(s.findEndpoint, &rheohttp.WebhooksOptions{AllowAddress: netip.Addr.IsLoopback, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
-	return s, s.disableDead(send)
+	handler := s.disableDead(send)
+	return s, handler
 }
 
 func (s *shop) isEnabled(t *testing.T) (enabled bool) {
