@@ -46,7 +46,7 @@ func (e *DeadLetterError) Unwrap() error { return ErrDeadLetter }
 //   - [ErrDeadLetter]: the group has given up on one of the events. The error is a [*DeadLetterError].
 //   - the error of ctx, with a message that says why the event still waits. The group handles it later.
 //   - [ErrNotFound]: the group does not exist or was deleted, or the stream does not have the event, as after a rollback. Without its
-//     sequence, an event that retention has removed may not be found either.
+//     sequence, an event that retention has removed may not be found either. Nor is an erased one, if the store is no [Scheduler].
 //   - [ErrInvalid]: an event has neither a sequence nor an ID. Or ctx comes from a handler of this group, and the event cannot be finished
 //     before this handler returns.
 func (g *Group) Wait(ctx context.Context, events ...Event) error {

@@ -24,7 +24,8 @@ func groupWaitCases() []testCase {
 		{name: "Wait returns the reason of a dead letter", run: waitForDeadLetter},
 		{name: "Wait finds an event by its key and ID", run: waitByID},
 		{name: "Wait finds an old event by its key and ID", run: waitByOldID},
-		{name: "Wait needs the sequence of an event that is removed, and not of one that is erased", run: waitForRemoved},
+		{name: "Wait needs the sequence of an event that is removed", run: waitForRemoved},
+		{name: "Wait finds an erased event by its key and ID", needs: []ability{scheduler}, run: waitByErasedID},
 		{name: "Wait returns for events that are filtered or erased", run: waitForSkipped},
 		{name: "Wait waits again after a replay, a redrive or a seek", run: waitAfterReplay},
 		{name: "Wait ends if the group is deleted", run: waitForDeleted},
@@ -227,7 +228,18 @@ func waitForRemoved(s *subject) {
 	s.appendEvents(newEvent("later"))
 	s.noError(s.tryWait(stored...))
 	s.checkError("the ID of a removed event", s.tryWait(events[0]), rheo.ErrNotFound)
-	s.noError(s.tryWait(events[1]))
+}
+
+// A query leaves erased events out, so only Scheduler.FindIDs can find them by their ID.
+func waitByErasedID(s *subject) {
+	s.createStream(1, "g")
+	event := rheo.Event{ID: "erased", Key: "bob"}
+	s.appendEvents(event)
+	s.finishAll("g")
+	s.erase("bob")
+	s.clock.Advance(7 * 24 * time.Hour)
+	s.appendEvents(newEvent("later"))
+	s.noError(s.tryWait(event))
 }
 
 func waitForSkipped(s *subject) {
