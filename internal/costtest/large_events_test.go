@@ -24,7 +24,7 @@ const (
 )
 
 func TestLargeEvents(t *testing.T) {
-	stores := []string{"sqlite"}
+	stores := []string{"redis", "sqlite"}
 	if *wholeFlag {
 		stores = slices.Sorted(maps.Keys(databases))
 	}

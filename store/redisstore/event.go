@@ -50,7 +50,10 @@ func encodeEvent(e *rheo.Event) string {
 
 // decodeEvent reads what encodeEvent has written.
 func decodeEvent(e *rheo.Event, text string) error {
-	const parts = 6
+	const (
+		parts        = 6
+		largePayload = 4096 // bytes
+	)
 	var part [parts]string
 	for i := range part {
 		before, after, found := strings.Cut(text, separator)
@@ -68,6 +71,11 @@ func decodeEvent(e *rheo.Event, text string) error {
 	e.ID = part[1]
 	e.Key = part[2]
 	e.Type = part[3]
+	if len(part[5]) > largePayload { // as parts of the reply, these strings would keep a second copy of the payload in memory
+		e.ID = strings.Clone(e.ID)
+		e.Key = strings.Clone(e.Key)
+		e.Type = strings.Clone(e.Type)
+	}
 	e.Payload = nil
 	if part[5] != "" { // it is empty if the event was erased
 		e.Payload = json.RawMessage(part[5])
