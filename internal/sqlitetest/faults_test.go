@@ -173,6 +173,7 @@ func TestLocked(t *testing.T) {
 	for _, s := range settings() {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
+			s.timeout = int(time.Hour.Milliseconds()) // a call that waits in SQLite, and ignores its context, does not return
 			db := s.open(t, newPath(t))
 			client, _ := newClient(t, db)
 			stream := ensureStream(t, client, "s")
@@ -180,17 +181,7 @@ func TestLocked(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-			defer cancel()
-			start := time.Now()
-			_, err = stream.Append(ctx, newEvent("1"))
-			expectError(t, "while locked", err, context.DeadlineExceeded, "another connection")
-			if errors.Is(err, rheo.ErrAmbiguous) {
-				t.Errorf("nothing was written, but the error is %v", err)
-			}
-			if took := time.Since(start); took > time.Second {
-				t.Errorf("the error came after %v", took)
-			}
+			checkAppendNamesLock(t, stream)
 			done := make(chan error, 1)
 			go func() {
 				_, err := stream.Append(t.Context(), newEvent("2"))
@@ -208,6 +199,25 @@ func TestLocked(t *testing.T) {
 			}
 		})
 	}
+}
+
+// checkAppendNamesLock appends to a locked database until its context ends. On a busy machine, that can happen before the call has reached
+// the lock. So each further try gets twice the time.
+func checkAppendNamesLock(t *testing.T, stream *rheo.Stream) {
+	t.Helper()
+	var err error
+	for timeout := 50 * time.Millisecond; timeout < time.Minute; timeout *= 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		_, err = stream.Append(ctx, newEvent("1"))
+		cancel()
+		if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, rheo.ErrAmbiguous) {
+			t.Fatalf("got %v, want the error of the context, because nothing was written", err)
+		}
+		if strings.Contains(err.Error(), "another connection") {
+			return
+		}
+	}
+	t.Errorf("the error does not name the lock: %v", err)
 }
 
 // TestConnectionSettings checks that the store leaves the settings of your connections as they were.
