@@ -1,8 +1,8 @@
 // Package retention measures a long run on PostgreSQL in which old events are removed while new ones come. It has only a benchmark.
 //
 // Four writers append batches of 100 events with 200 bytes each, and one process handles them. Rheo keeps them for a minute with MaxAge. River
-// does the same work, and keeps its completed jobs for as long. Each has a server of its own, with fsync and autovacuum. They run one after
-// the other, because each uses all processors:
+// does the same work, and keeps its completed jobs for as long. Each has a server of its own, with fsync and autovacuum. Each uses all processors
+// that it gets. So run them one after the other, or give each its own with taskset:
 //
 //	GOWORK=off go test ./retention -run '^$' -bench Rheo -benchtime 1x -timeout 0 -results /tmp/retention
 //	GOWORK=off go test ./retention -run '^$' -bench River -benchtime 1x -timeout 0 -results /tmp/retention
