@@ -74,8 +74,20 @@ func TestWrongDatabase(t *testing.T) {
 // unknown, because a consumer ends at every other error.
 func TestServerAway(t *testing.T) {
 	t.Parallel()
-	s := newProcessAt(t, newProxy(t), func(o *options.ClientOptions) { o.SetServerSelectionTimeout(50 * time.Millisecond) }, mongostore.Options{})
+	s := newProcess(t, mongostore.Options{})
 	s.create(t, "s", 1, "g")
+	s.proxy = newProxy(t) // the first client needs its proxy to disconnect
+	s.database = connect(t, s.proxy, func(o *options.ClientOptions) {
+		o.SetServerSelectionTimeout(50 * time.Millisecond)
+	}).Database(s.database.Name())
+	s.open(t)
+	for try := 1; ; try++ { // on a busy machine, the first connection can take longer than the timeout
+		_, err := s.tryFetch(t.Context(), "s", 1)
+		if !errors.Is(err, rheo.ErrUnavailable) || try == 1000 {
+			noError(t, err)
+			break
+		}
+	}
 	const callers, failures = 20, 5
 	var started, wg sync.WaitGroup
 	started.Add(callers)
