@@ -12,7 +12,7 @@ import (
 //
 // The context of such a handler ends within five seconds, with the cause [ErrGivenUp], and [AckTx] fails at once. The event becomes a dead letter
 // when the handler has returned, even if it returns nil. Until then it stays in flight, so the next event of its key or partition does not begin.
-// If its process has ended, the event becomes a dead letter with the first fetch after its lease.
+// If the handler's process has ended, the event stays in flight until its lease expires. The group's next fetch then makes it a dead letter.
 //
 // If the handler has called AckTx already, its commit fails on PostgreSQL. On MySQL, SQLite and MongoDB, GiveUpInFlight waits for that transaction,
 // and does not give up the event if it commits. SQLite has one writer, so there it waits for any transaction that writes.

@@ -56,8 +56,8 @@ type WebhooksOptions struct {
 }
 
 // NewWebhooks returns a handler that posts each event to the endpoint of its key, signed as Standard Webhooks specifies. Use it for URLs
-// that your customers choose. Append a copy of an event for each endpoint, with the endpoint as the key. Then order, rates, pauses and
-// replays of a key apply to one endpoint. The guide docs/guides/webhooks.md has the whole path.
+// that your customers choose. Append a copy of an event for each endpoint, with your name or ID for the endpoint as the key. Then order,
+// rates, pauses and replays of a key apply to one endpoint. The guide docs/guides/webhooks.md shows each step.
 //
 // The handler calls find for each attempt, so a change in your table counts at once. If find returns [ErrDisabled], the event is finished
 // without a request. Any other error means the same as that of a [rheo.Handler]. An event without a key is rejected.
@@ -124,5 +124,6 @@ func (w *webhooks) deliver(ctx context.Context, d *rheo.Delivery) error {
 	}
 	err = w.sender.post(ctx, to, messageID(&d.Event), body)
 	warnIfGone(ctx, w.logger, d, err)
+	// If the endpoint asks for a break, as with the status 429, only its key is throttled. The other customers go on.
 	return outcomeOf(err, rheo.Throttle)
 }

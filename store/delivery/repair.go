@@ -45,6 +45,8 @@ func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, erro
 	})
 }
 
+// newRepairQuery returns the query for a repair or a seek. Both can take leases from consumers and make finished events open again,
+// so the storage must guard against acknowledgements in open transactions and against Trim; see [Query].
 func newRepairQuery(partitions []int) Query {
 	return Query{Partitions: partitions, WithConfig: true, WithBounds: true, TakesLeases: true, Reopens: true}
 }
@@ -62,7 +64,7 @@ func (g *Group) repairLedgers(ctx context.Context, s *step, r store.RepairReques
 			return err
 		}
 		c.Rejected = repaired.Dead
-		c.Revived = repaired.Removed
+		c.Revived = repaired.Removed // the dead letters to remove, also if they are only discarded
 		c.Waiting = repaired.Waiting
 		results[c.Partition] = repaired
 		c.isChanged = c.isChanged || repaired.Count > 0 || repaired.Waiting != nil
@@ -83,6 +85,7 @@ func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) 
 			for _, c := range s.ledgers {
 				c.Ledger = ledger.New(max(after[c.Partition], c.First-1))
 				c.isChanged = true
+				// The events after the new cursor will be delivered again, so their dead letters are removed.
 				c.Revived = []store.Range{{From: c.Ledger.Cursor() + 1, To: math.MaxInt64}}
 			}
 			return nil
@@ -90,7 +93,10 @@ func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) 
 	})
 }
 
-// RewriteLedgers writes all ledgers of a group as they are. If your store keeps [ledger.Ledger.Held] beside them, or has waiting rows, call it after a change of the ordering.
+// RewriteLedgers writes all ledgers of a group again with the same progress, and makes the next fetch look at their waiting rows.
+//
+// Call it after a change of the ordering, if your store has waiting rows or stores the result of [ledger.Ledger.Held]. Otherwise events could
+// go on waiting because of the old ordering. An error is marked as [rheo.ErrAmbiguous], because the new ordering is stored already.
 func (e *Engine) RewriteLedgers(ctx context.Context, stream, group string) error {
 	err := e.changeGroup(ctx, stream, group, func(g *Group) error {
 		return g.updateLedgers(ctx, Query{Partitions: g.all, WithConfig: true}, func(_ context.Context, s *step) error {

@@ -38,7 +38,8 @@ func (k *kvStore) DeleteGroup(ctx context.Context, streamName, name string) erro
 	}))
 }
 
-// finishDeletion gets the result of deleting a name. If the name was not found, an earlier deletion may have left keys behind.
+// finishDeletion removes the keys that are left after the name of a stream or group was deleted. result is the error of that deletion.
+// It also removes keys if the name was not found, because the caller may be repeating a deletion that was interrupted.
 func (k *kvStore) finishDeletion(ctx context.Context, result error) error {
 	if result != nil && !errors.Is(result, rheo.ErrNotFound) {
 		return result

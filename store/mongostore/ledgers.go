@@ -50,16 +50,18 @@ type ledgerDocument struct {
 	Pages   []pageInfo  `bson:"pages"`   // where to find more dead letters
 	Letters int64       `bson:"letters"` // the number of all dead letters
 
-	// ErasedAt is streamDocument.ErasedAt. Each fetch reads the ledger, and so learns that its process must forget events.
+	// ErasedAt is a copy of streamDocument.ErasedAt, the time of the last Erase. It is here because each fetch reads the ledger. If the
+	// time has advanced, the process drops the stream's events from its cache, so that it delivers no erased content.
 	ErasedAt int64 `bson:"erased_at,omitempty"`
 	// Pause is the pause of the group. It is here for the same reason.
 	Pause storekit.Pause `bson:"pause"`
 	// Config is a hash of the group's configuration. Whoever changes that sets it to 0, so that each process reads the group again.
 	Config int64 `bson:"config,omitempty"`
-	// Waiting lists the rows that this version adds and removes, until that is done.
+	// Waiting lists the waiting rows that this version adds and removes. They are in another collection, so the swap cannot change them.
+	// The writer applies the list after the swap. If it fails, the next readLedgers does; see waiting.go.
 	Waiting *rowChanges `bson:"waiting,omitempty"`
 
-	notes []note // that were read together with the ledger
+	notes []note // acknowledgements by users' transactions, read together with the ledger
 }
 
 // maxVersionsBefore is the number of versions in ledgerDocument.Before.
@@ -87,6 +89,8 @@ func (m *mongoStore) readLedgers(ctx context.Context, g *group, partitions []int
 	return documents, m.applyRows(ctx, documents...)
 }
 
+// readLedgersIn is like readLedgers, but does not apply ledgerDocument.Waiting. It takes the collection so that the caller can
+// choose the read concern.
 func (m *mongoStore) readLedgersIn(
 	ctx context.Context, ledgers *mongo.Collection, g *group, partitions []int, notes []delivery.Range,
 ) ([]*ledgerDocument, error) {
@@ -147,6 +151,7 @@ func (m *mongoStore) findLedgers(
 	notesOf := make(map[int][]note)
 	for i := range found {
 		d := &found[i].Ledger
+		// Ledgers and notes share the collection, and only a note has a sequence.
 		if found[i].Note.Sequence == 0 {
 			documents[index[d.Partition]] = d
 		} else {
@@ -292,7 +297,8 @@ func (m *mongoStore) writeLedgers(ctx context.Context, updates []*ledgerUpdate) 
 	return m.finishRows(ctx, updates)
 }
 
-// swapLedgers replaces the documents, again if a reply is lost, and sets written.
+// swapLedgers replaces the documents, and sets written. If a reply is lost, it sends the command again. That is safe, because a
+// document that was replaced no longer has the old version.
 func (m *mongoStore) swapLedgers(ctx context.Context, updates []*ledgerUpdate) error {
 	for lostReplies := 0; ; lostReplies++ {
 		count, err := m.replaceLedgers(ctx, updates)
@@ -302,11 +308,11 @@ func (m *mongoStore) swapLedgers(ctx context.Context, updates []*ledgerUpdate) e
 				u.written = true
 			}
 			return nil
-		case err == nil && len(updates) == 1 && lostReplies == 0:
+		case err == nil && len(updates) == 1 && lostReplies == 0: // another process has changed the only ledger first
 			return nil
-		case err == nil:
+		case err == nil: // the count does not say which ledgers were written, and omits those of a try whose reply was lost
 			return m.findWritten(ctx, updates)
-		case !m.mayBeDone(ctx, err):
+		case !m.mayBeDone(ctx, err): // a definite failure, but an earlier try or a part of this one may have been written
 			return markAmbiguous(m.writeError(ctx, err), lostReplies > 0 || len(updates) > 1)
 		case lostReplies == maxLostReplies || hasConcernError(err):
 			return m.writeError(ctx, err)
@@ -330,6 +336,8 @@ func (m *mongoStore) replaceLedgers(ctx context.Context, updates []*ledgerUpdate
 }
 
 // findWritten finds out which of the updates were written, and sets written for these.
+// It sees only the last maxVersionsBefore earlier versions. If a ledger has changed more often since, its update counts as not
+// written.
 func (m *mongoStore) findWritten(ctx context.Context, updates []*ledgerUpdate) error {
 	ids := make([]string, len(updates))
 	byID := make(map[string]*ledgerUpdate, len(updates))

@@ -26,7 +26,8 @@ type script struct {
 type step struct {
 	statement clause
 	isQuery   bool // the statement selects one column of numbers, which are added to the result of the script
-	// If failure is set, the step is a check, and its statement is what follows FROM. The script fails unless that has so many rows.
+	// If failure is set, the step is a check: it runs "SELECT COUNT(*) FROM <statement>". If the count differs from rows, the script
+	// rolls back and returns failure.
 	rows    int
 	failure error
 }
@@ -56,6 +57,8 @@ func (m *mysqlStore) findScriptForm(ctx context.Context) (form scriptForm, err e
 			return err
 		}
 		if server.scriptForm() == unknownForm {
+			// findServer has chosen asBlock already if the server allows it. Here, two statements in one text show whether multiStatements is
+			// on: without it, they are a syntax error.
 			switch err := q.controlTransaction(ctx, "two-statements", reading); {
 			case err == nil:
 				server.form.Store(int32(withSemicolons))
@@ -125,6 +128,9 @@ func (q *session) runSteps(ctx context.Context, steps []step) (result []int64, e
 }
 
 // sendScript runs a script in one round trip.
+//
+// MySQL has IF and SIGNAL only in stored procedures. So a failing check stops the script with a subquery that returns two rows, which is the
+// error codeManyRows. Each check saves its index and its count in session variables, from which findFailure learns which one has failed.
 func (q *session) sendScript(ctx context.Context, form scriptForm, sc script) (result []int64, err error) {
 	m := q.store
 	server := q.store.server.Load()

@@ -15,6 +15,9 @@ import (
 // This file has the two ways to remove events. Trim deletes old ones from the beginning of each partition. An event
 // that a group still needs, such as a dead letter, keeps its row below the partition's first sequence, until a later
 // Trim finds it unneeded. Erase empties the content of events, and finishes them for every group.
+//
+// A place is the primary key of an event: its stream, partition and sequence in one number; see placeOf. The statements trim-events and
+// keep-events take a range of places without its lower bound. delete-events excludes both bounds, and erase-events includes both.
 
 // Trim implements [rheo.Store].
 func (s *sqliteStore) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
@@ -46,7 +49,8 @@ type removal struct {
 // stepSize is the number of rows that a step usually removes at most. Others wait for the write lock meanwhile.
 const stepSize = 250
 
-// usualTrimLimit is the limit of a request while retention keeps up.
+// usualTrimLimit is the TrimRequest.Limit that the client normally sends (trimStep in package rheo). It sends a higher one if old events
+// pile up faster than it removes them.
 const usualTrimLimit = 1000
 
 func (c *removal) runStep(ctx context.Context, step func(ctx context.Context, tx *transaction) error) error {
@@ -65,7 +69,9 @@ func (c *removal) explainError(err error) error {
 
 func (c *removal) trimEvents(ctx context.Context, s *stream, r store.TrimRequest) (removed int64, err error) {
 	size := int64(stepSize)
-	if r.Limit > usualTrimLimit { // Retention is behind. A step shares its transaction with appends, so it must remove more than they add.
+	if r.Limit > usualTrimLimit {
+		// Retention is behind. The writer runs a step in one transaction with the appends that are waiting. To catch up, the step must
+		// remove more events than they add.
 		size = r.Limit / 2
 	}
 	for removed < r.Limit {
@@ -112,6 +118,7 @@ func (t *transaction) trimEvents(ctx context.Context, s *stream, r store.TrimReq
 		}
 		after := s.placeOf(p, ends.first-1)
 		until := s.placeOf(p, through[p])
+		// trim-events spares dead letters and the events that keepOpen has marked as kept. keep-events then marks the dead letters, too.
 		if _, err := t.write(ctx, "trim-events", after, until, s.id, after, until); err != nil {
 			return 0, err
 		}
@@ -264,7 +271,7 @@ func (t *transaction) finishEvents(ctx context.Context, g *group, partition int,
 	if err != nil {
 		return err
 	}
-	finished := l.Clone() // other calls go on with the ledger after an error
+	finished := l.Clone() // the calls in this transaction share l, so an error must not leave it half changed
 	rows, changed, err := waiting.Finish(ctx, finished, waitingRows{t.session}, storekit.LedgerRanges(ranges))
 	if err != nil {
 		return err

@@ -14,6 +14,9 @@ import (
 
 // One call settles many leases. These cases check that each gets its own outcome and its own result, whatever happens
 // to the others.
+//
+// The helpers fetchNext, fetchAll and checkDeadLetters are assertions, and their numbers are the expected sequences. So
+// fetchAll("g", 2, 4) checks that the group "g" gets only the events 2 and 4, and fetchAll("g") that it gets nothing.
 
 func settleCases() []testCase {
 	return []testCase{
@@ -289,7 +292,8 @@ func errorTextsAreKept(s *subject) {
 	}
 }
 
-// Four callers settle events that lie between those of the other callers.
+// Four callers settle neighbouring events at the same time. Each takes every fourth delivery, in batches of three: the first caller
+// settles 0, 4 and 8, while the second settles 1, 5 and 9.
 func concurrentBatches(s *subject) {
 	s.createStream(2, "g")
 	n := s.scaleCount(200)

@@ -7,14 +7,14 @@ import (
 	"syscall"
 )
 
-// A proof may run in production, so it must not disturb the server or the network. It makes its faults inside this
+// `rheo prove` may run in production, so it must not disturb the server or the network. It makes its faults inside this
 // process instead: it wraps its own connections, and closes one in the middle of a request.
 
 const (
-	// wantedCuts is the number of connections that a campaign cuts.
+	// wantedCuts is the number of connections to cut during the campaign: the part of the proof that appends and consumes under faults.
 	wantedCuts = 30
-	// loginWrites is more than a driver needs for TLS and the login. No connection is cut before that, because a server may block a
-	// machine whose logins fail.
+	// loginWrites is how many writes of each connection are never cut. A driver needs fewer for TLS and the login. Logins must
+	// succeed, because a server may block a machine whose logins fail.
 	loginWrites = 12
 )
 
@@ -31,7 +31,7 @@ func (c *cutter) wrapConn(conn net.Conn) net.Conn {
 type cutConn struct {
 	net.Conn
 	cutter    *cutter
-	lastWrite int64
+	lastWrite int64 // the number of the write at which the connection is cut
 	writes    atomic.Int64
 	isCut     atomic.Bool
 }
