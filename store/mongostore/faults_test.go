@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/mongostore"
@@ -173,6 +176,36 @@ func TestLostReplyAndOtherWriter(t *testing.T) {
 	if err := s.tryAcknowledge(t.Context(), "s", deliveries[1]); err != nil {
 		t.Error(err)
 	}
+	s.expectLag(t, "s", 0)
+}
+
+// If the ledger has forgotten the version of a settle whose reply was lost, the settle must not say that its lease is stale.
+func TestLostReplyAndManyOtherWrites(t *testing.T) {
+	t.Parallel()
+	withoutRetries := func(o *options.ClientOptions) { o.SetRetryWrites(false) } // or the server would repeat its first reply
+	s := newProcessAt(t, newProxy(t), withoutRetries, mongostore.Options{})
+	s.create(t, "s", 1, "g")
+	s.append(t, "s", eventsFor(0, strings.Split("abcdefghijklmnopqrst", "")...)...)
+	deliveries := s.fetch(t, "s")
+	other := s.newNeighbor(t)
+	updates := 0
+	s.proxy.setFate(func(command string) fate {
+		if command != "update" {
+			return pass
+		}
+		updates++
+		if updates == 1 {
+			return loseReply
+		}
+		for _, d := range deliveries[1:] {
+			if err := other.tryAcknowledge(t.Context(), "s", d); err != nil {
+				t.Error(err)
+			}
+		}
+		return pass
+	})
+	expectError(t, s.tryAcknowledge(t.Context(), "s", deliveries[0]), rheo.ErrAmbiguous, "too often")
+	s.proxy.setFate(nil)
 	s.expectLag(t, "s", 0)
 }
 

@@ -308,10 +308,12 @@ func (m *mongoStore) swapLedgers(ctx context.Context, updates []*ledgerUpdate) e
 				u.written = true
 			}
 			return nil
-		case err == nil && len(updates) == 1 && lostReplies == 0: // another process has changed the only ledger first
+		case err == nil && lostReplies > 0: // the count omits what an earlier try has written
+			return m.findWritten(ctx, updates, len(updates))
+		case err == nil && count == 0: // other processes have changed all ledgers first
 			return nil
-		case err == nil: // the count does not say which ledgers were written, and omits those of a try whose reply was lost
-			return m.findWritten(ctx, updates)
+		case err == nil:
+			return m.findWritten(ctx, updates, count)
 		case !m.mayBeDone(ctx, err): // a definite failure, but an earlier try or a part of this one may have been written
 			return markAmbiguous(m.writeError(ctx, err), lostReplies > 0 || len(updates) > 1)
 		case lostReplies == maxLostReplies || hasConcernError(err):
@@ -335,10 +337,9 @@ func (m *mongoStore) replaceLedgers(ctx context.Context, updates []*ledgerUpdate
 	return int(result.MatchedCount), nil
 }
 
-// findWritten finds out which of the updates were written, and sets written for these.
-// It sees only the last maxVersionsBefore earlier versions. If a ledger has changed more often since, its update counts as not
-// written.
-func (m *mongoStore) findWritten(ctx context.Context, updates []*ledgerUpdate) error {
+// findWritten finds out which of the updates were written, and sets written for these. The caller knows that they are atMost.
+// If others have changed a ledger so often that it can no longer tell, the error is [rheo.ErrAmbiguous].
+func (m *mongoStore) findWritten(ctx context.Context, updates []*ledgerUpdate, atMost int) error {
 	ids := make([]string, len(updates))
 	byID := make(map[string]*ledgerUpdate, len(updates))
 	for i, u := range updates {
@@ -354,9 +355,24 @@ func (m *mongoStore) findWritten(ctx context.Context, updates []*ledgerUpdate) e
 	if err != nil {
 		return markAmbiguous(m.readError(ctx, err), true)
 	}
+	written := 0
+	hasForgotten := false
 	for i := range found {
-		u := byID[found[i].ID]
-		u.written = found[i].Version == u.new.Version || slices.Contains(found[i].Before, u.new.Version)
+		d := &found[i]
+		u := byID[d.ID]
+		u.written = d.knowsVersion(u.new.Version)
+		if u.written {
+			written++
+		} else if len(d.Before) == maxVersionsBefore && !d.knowsVersion(u.old.Version) {
+			hasForgotten = true
+		}
+	}
+	if hasForgotten && written < atMost {
+		return fmt.Errorf("%w: other processes have changed the group too often to tell whether this change was stored; repeat it", rheo.ErrAmbiguous)
 	}
 	return nil
+}
+
+func (d *ledgerDocument) knowsVersion(version int64) bool {
+	return d.Version == version || slices.Contains(d.Before, version)
 }
