@@ -61,23 +61,41 @@ func (m *mysqlStore) readLimits(ctx context.Context, g *group, ids []int64) (rec
 	return records, nil
 }
 
-// SwapLimits implements [store.LimitKeeper]. The number of changed rows depends on a setting of the connection, so it reads the records again.
+// SwapLimits implements [store.LimitKeeper].
 func (m *mysqlStore) SwapLimits(ctx context.Context, name store.LimitGroup, swaps []store.LimitSwap) ([]bool, error) {
 	g, err := m.findLimitGroup(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	var ids []int64
+	var affected int64
+	hasWritten := false
 	for some := range splitBySize(swaps, func(s store.LimitSwap) int { return len(s.Value) }) {
-		if err := m.writeLimits(ctx, g, some); err != nil {
-			if len(ids) > 0 {
-				err = partlyDone("some of the records may be stored", err)
-			}
+		rows, err := m.writeLimits(ctx, g, some)
+		if err != nil && hasWritten {
+			return nil, partlyDone("some of the records may be stored", err)
+		}
+		if err != nil {
 			return nil, err
 		}
-		for _, swap := range some {
-			ids = append(ids, swap.ID)
-		}
+		affected += rows
+		hasWritten = true
+	}
+	// A replaced row counts as 2, and a new one as 1. An unchanged row counts as 0, or as 1 with clientFoundRows.
+	switch affected {
+	case 0:
+		return make([]bool, len(swaps)), nil
+	case 2 * int64(len(swaps)):
+		return slices.Repeat([]bool{true}, len(swaps)), nil
+	}
+	return m.findStoredLimits(ctx, g, swaps)
+}
+
+// findStoredLimits reads which swaps were stored. If another process has replaced a record again, its swap seems to have failed. That costs one
+// place in a rate.
+func (m *mysqlStore) findStoredLimits(ctx context.Context, g *group, swaps []store.LimitSwap) ([]bool, error) {
+	ids := make([]int64, len(swaps))
+	for i, swap := range swaps {
+		ids[i] = swap.ID
 	}
 	records, err := m.readLimits(ctx, g, ids)
 	if err != nil {
@@ -94,15 +112,14 @@ func (m *mysqlStore) SwapLimits(ctx context.Context, name store.LimitGroup, swap
 	return stored, nil
 }
 
-func (m *mysqlStore) writeLimits(ctx context.Context, g *group, swaps []store.LimitSwap) error {
+func (m *mysqlStore) writeLimits(ctx context.Context, g *group, swaps []store.LimitSwap) (affected int64, err error) {
 	var rows []clause
 	var replaced []int64
 	for _, swap := range swaps {
 		rows = append(rows, newRow(g.id, swap.ID, swap.Version, swap.Expires, swap.Value))
 		replaced = append(replaced, swap.Replaces)
 	}
-	_, err := m.pool.exec(ctx, "swap-limits", commaList(rows), commaList(replaced))
-	return err
+	return m.pool.exec(ctx, "swap-limits", commaList(rows), commaList(replaced))
 }
 
 // RemoveLimits implements [store.LimitKeeper].
