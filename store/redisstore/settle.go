@@ -2,6 +2,7 @@ package redisstore
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -63,7 +64,8 @@ func formatOutcome(s *store.Settlement) string {
 	return string(s.Outcome)
 }
 
-// formatAfters returns the field After for each lease of a run, with spaces between them. It returns "" if none of them counts.
+// formatAfters returns the field After of each lease of a run, or "" if none of them counts. If some lie before the run, their range comes
+// first. For the events 10 to 13, "4-7: 7 0 4 10" says that 10 follows 7, 12 follows 4, and 13 follows 10.
 func formatAfters(run []heldLease, settlements []store.Settlement) string {
 	hasAfter := func(l heldLease) bool { return settlements[l.item].After != 0 }
 	first := &settlements[run[0].item]
@@ -71,11 +73,19 @@ func formatAfters(run []heldLease, settlements []store.Settlement) string {
 		return ""
 	}
 	var text []byte
+	var beforeRun []int64
 	for _, l := range run {
-		text = strconv.AppendInt(text, settlements[l.item].After, 10)
+		after := settlements[l.item].After
 		text = append(text, ' ')
+		text = strconv.AppendInt(text, after, 10)
+		if after != 0 && after < run[0].sequence {
+			beforeRun = append(beforeRun, after)
+		}
 	}
-	return string(text)
+	if len(beforeRun) == 0 {
+		return string(text)
+	}
+	return fmt.Sprintf("%d-%d:%s", slices.Min(beforeRun), slices.Max(beforeRun), text)
 }
 
 // Renew implements [rheo.Store].

@@ -49,10 +49,19 @@ func newSilentSubject(t *testing.T, prepare func(*subject)) (silent, direct *sub
 // After a call has timed out, the others do not have to try one dead connection after the other.
 func TestDeadConnectionsAreDropped(t *testing.T) {
 	t.Parallel()
-	s, _ := newSilentSubject(t, func(*subject) {})
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if _, err := s.orders.Append(ctx, rheo.Event{ID: "maybe"}); !errors.Is(err, rheo.ErrAmbiguous) {
+	var s *subject
+	var err error
+	// On a slow machine, the time may be up before the call has sent anything.
+	for limit := 50 * time.Millisecond; limit < 10*time.Second; limit *= 4 {
+		s, _ = newSilentSubject(t, func(*subject) {})
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		_, err = s.orders.Append(ctx, rheo.Event{ID: "maybe"})
+		cancel()
+		if errors.Is(err, rheo.ErrAmbiguous) || !errors.Is(err, context.DeadlineExceeded) {
+			break
+		}
+	}
+	if !errors.Is(err, rheo.ErrAmbiguous) {
 		t.Fatalf("on a dead connection: %v", err)
 	}
 	waitUntil(t, "the dead connections are closed", func() bool {

@@ -1,7 +1,7 @@
 -- Ends leases in one partition.
 -- KEYS: log, group, reasons, dead letters, untouched batches, strikes
 -- ARGV: group, time in tests; then, for each run of leases that end alike, token, first and last sequence, outcome or 'continue', delay in ms,
---       1 if the events are held back, reason, and for each of its events the sequence that must be finished before it or 0, or '' if there are none
+--       1 if the events are held back, reason, and the events that must be finished before them; formatAfters in settle.go has the format
 -- Returns which leases are lost: their places, counted through all runs. The place is negative if an earlier event is open. A list follows,
 -- with the places of the acknowledgements that do not count because their events were given up.
 --
@@ -58,10 +58,16 @@ local function find_held(token, first, last)
   return sequences, attempts, given_up
 end
 
+-- may_follow_open returns whether a run may have to wait for an event before its first one. It needs one command for the whole run.
+local function may_follow_open(afters)
+  local lowest, highest = string.match(afters, '^(%d+)%-(%d+):')
+  return lowest ~= nil and #call('XPENDING', log, group, lowest, highest, 1) > 0
+end
+
 -- remove_early takes the result of find_held, and leaves out the events that follow an open one. Package ledger explains why.
 local function remove_early(sequences, attempts, first, last, afters, finishes)
   local after_of, kept, kept_attempts, finished = {}, {}, {}, {}
-  for after in string.gmatch(afters, '%d+') do
+  for after in string.gmatch(afters, ' (%d+)') do
     after_of[#after_of + 1] = tonumber(after)
   end
   for i, sequence in ipairs(sequences) do
@@ -206,13 +212,14 @@ local function continue_events(sequences, attempts, delay, reason)
 end
 
 local function settle_run(token, first, last, outcome, delay, is_held, reason, afters)
-  local may_be_untouched = outcome == 'acknowledge' and last > first and (afters == '' or find_frontier(log, group, position) >= first - 1)
-  if may_be_untouched and acknowledge_untouched(token, first, last) then
+  local acknowledges_in_order = outcome == 'acknowledge' and not may_follow_open(afters)
+  if acknowledges_in_order and last > first and acknowledge_untouched(token, first, last) then
     return
   end
   local sequences, attempts, given_up = find_held(tonumber(token), first, last)
   end_given_up(given_up, outcome)
-  if afters ~= '' then
+  local holds_all = #sequences == last - first + 1
+  if afters ~= '' and not (acknowledges_in_order and holds_all) then
     sequences, attempts = remove_early(sequences, attempts, first, last, afters, outcome == 'acknowledge' or outcome == 'reject')
   end
   if #sequences > 0 then
