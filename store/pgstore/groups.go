@@ -229,16 +229,19 @@ type groupRow struct {
 	unfinished *time.Time
 	dead       int64
 	failedAt   *time.Time // of the last dead letter
+	hasNotes   bool       // transactions have acknowledged events, and the ledger does not know it yet
 }
 
-// readGroupInfos returns a function that reads rows, which are sorted by group and partition.
-func readGroupInfos(streams map[int64]string, infos *[]rheo.GroupInfo) func(pgx.Rows) error {
+// readGroupInfos returns a function that reads rows, which are sorted by group and partition. It fills infos, and acked with the
+// partitions that have notes.
+func readGroupInfos(streams map[int64]string, infos *[]rheo.GroupInfo, acked map[groupKey][]int) func(pgx.Rows) error {
 	*infos = nil
+	clear(acked)
 	return func(rows pgx.Rows) error {
 		var r groupRow
 		targets := []any{
 			&r.stream, &r.id, &r.name, &r.config, &r.createdAt, &r.seenAt, &r.ledger.Partition, &r.ledger.Cursor, &r.ledger.Encoded,
-			&r.ledger.First, &r.ledger.Last, &r.now, &r.unfinished, &r.dead, &r.failedAt,
+			&r.ledger.First, &r.ledger.Last, &r.now, &r.unfinished, &r.dead, &r.failedAt, &r.hasNotes,
 		}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
 			if n := len(*infos); n == 0 || (*infos)[n-1].Name != r.name || (*infos)[n-1].Stream != streams[r.stream] {
@@ -254,6 +257,10 @@ func readGroupInfos(streams map[int64]string, infos *[]rheo.GroupInfo) func(pgx.
 				config.Describe(&(*infos)[n], now)
 			}
 			info := &(*infos)[len(*infos)-1]
+			if r.hasNotes {
+				key := groupKey{info.Stream, info.Name}
+				acked[key] = append(acked[key], r.ledger.Partition)
+			}
 			info.DeadLetters += r.dead
 			if r.failedAt != nil {
 				storeparts.NoteFailure(info, *r.failedAt)

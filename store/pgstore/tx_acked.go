@@ -72,20 +72,9 @@ func (p *pgStore) readGroups(
 	for round := 1; ; round++ {
 		acked := make(map[groupKey][]int) // partitions by group
 		err := read(func(batch *pgx.Batch) {
-			batch.Queue(p.sql("acked_groups"), ids, names).Query(func(rows pgx.Rows) error {
-				clear(acked)
-				var stream int64
-				var name string
-				var partition int
-				_, err := pgx.ForEachRow(rows, []any{&stream, &name, &partition}, func() error {
-					key := groupKey{streams[stream], name}
-					acked[key] = append(acked[key], partition)
-					return nil
-				})
-				return err
-			})
+			batch.Queue(useGenericPlans)
 			batch.Queue(p.sql("lookups_begin"))
-			batch.Queue(p.sql("groups"), ids, names, p.clock.NowParameter(), storeparts.LastDeadLetters).Query(readGroupInfos(streams, &infos))
+			batch.Queue(p.sql("groups"), ids, names, p.clock.NowParameter(), storeparts.LastDeadLetters).Query(readGroupInfos(streams, &infos, acked))
 		})
 		if err != nil || len(acked) == 0 || round > 1 {
 			return infos, err

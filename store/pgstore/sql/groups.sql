@@ -1,19 +1,31 @@
--- $4 is the number of dead letters that count for the time of the last one.
+-- $2 has the names of the groups, or is NULL for all. $4 is the number of dead letters that count for the time of the last one.
+--
+-- The server plans this once for a connection, perhaps while the tables are still small. OFFSET 0 makes each join a lookup, whatever it expects.
 SELECT g.stream_id, g.id, g.name, g.config, g.created_at, g.seen_at, l.partition, l.cursor, l.ledger, p.first, p.high,
        coalesce($3::bigint, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint),
-       e.ts, coalesce(c.letters, 0),
+       e.ts,
+       coalesce(c.letters, 0),
        (SELECT max(d.rejected_at) FROM (
             SELECT d.rejected_at FROM {rejected} d WHERE c.letters > 0 AND d.group_id = l.group_id AND d.partition = l.partition
-            ORDER BY d.sequence DESC LIMIT $4::integer) d)
-FROM {groups} g
-JOIN {ledgers} l ON l.group_id = g.id
-JOIN {partitions} p ON p.stream_id = g.stream_id AND p.partition = l.partition
-LEFT JOIN {rejected_counts} c ON c.group_id = l.group_id AND c.partition = l.partition
+            ORDER BY d.sequence DESC LIMIT $4::integer) d),
+       EXISTS (
+            SELECT FROM {acked} a
+            WHERE a.group_id = l.group_id AND a.partition = l.partition AND a.sequence > l.frontier AND a.sequence <= l.cursor)
+FROM unnest($1::bigint[]) AS s(id)
+CROSS JOIN LATERAL (
+    SELECT g.* FROM {groups} g WHERE $2::text[] IS NULL AND g.stream_id = s.id AND g.name IS NOT NULL
+    UNION ALL
+    SELECT g.* FROM (SELECT DISTINCT unnest($2::text[])) AS wanted(name)
+    CROSS JOIN LATERAL (SELECT * FROM {groups} g WHERE g.stream_id = s.id AND g.name = wanted.name OFFSET 0) g
+    OFFSET 0
+) g
+CROSS JOIN LATERAL (SELECT * FROM {ledgers} l WHERE l.group_id = g.id OFFSET 0) l
+CROSS JOIN LATERAL (SELECT * FROM {partitions} p WHERE p.stream_id = g.stream_id AND p.partition = l.partition OFFSET 0) p
+LEFT JOIN LATERAL (SELECT * FROM {rejected_counts} c WHERE c.group_id = l.group_id AND c.partition = l.partition OFFSET 0) c ON true
 CROSS JOIN LATERAL (SELECT greatest(l.frontier + 1, CASE WHEN l.frontier = l.cursor THEN p.first END) AS sequence) oldest
 LEFT JOIN LATERAL (
     SELECT e.ts FROM {events} e
     WHERE e.stream_id = g.stream_id AND e.partition = l.partition AND e.sequence BETWEEN oldest.sequence AND oldest.sequence
     ORDER BY e.sequence LIMIT 1 -- see read_each.sql
 ) e ON true
-WHERE g.stream_id = ANY ($1::bigint[]) AND g.name IS NOT NULL AND ($2::text[] IS NULL OR g.name = ANY ($2::text[]))
 ORDER BY g.stream_id, g.name, l.partition
