@@ -49,6 +49,7 @@ type limiter struct {
 	fetchedAt time.Time
 	restUntil time.Time  // the group gets nothing before, or its record is to be read again then
 	wasShut   bool       // at the last look, the group had to wait
+	mayQueue  bool       // the next fetch need not wait for a free time of the group; see [rates.Rule.HasShortQueue]
 	checkTime recentTime // from the read of the records until events are passed on
 }
 
@@ -264,6 +265,8 @@ func (m *limiter) admit(ctx context.Context, u unchecked) error {
 	default:
 		m.checkTime.add(time.Since(began))
 		m.passOn(allowed, granted)
+		group := read.states[rates.Group]
+		m.mayQueue = u.reservedAt > 0 && m.rule.HasShortQueue(&group, max(read.now, u.reservedAt))
 	}
 	return nil
 }

@@ -72,6 +72,9 @@ func (d *demand) countRoom(inRow int) int { return max(d.handlers*inRow-int(d.he
 // isGroupOpen reports whether the group may get events now. Other processes use its rate, too, so it asks the store first.
 func (m *limiter) isGroupOpen(ctx context.Context) (bool, error) {
 	switch {
+	case m.mayQueue:
+		m.mayQueue = false
+		return true, nil
 	case time.Now().Before(m.restUntil):
 		return false, nil
 	case len(m.queue) > 0:

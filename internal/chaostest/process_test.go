@@ -35,7 +35,7 @@ type assignment struct {
 	Schedules         bool   // the process runs only runScheduling
 	KeepsIDs          bool   // in that campaign, the stream has no limit
 	HasEffects        bool   // the process runs only runWithEffects
-	LogsCalls         bool   // the process runs only runLoggingCalls
+	RatedGroup        string // if it is set, the process runs only runLoggingCalls
 	Deadline          time.Time
 }
 
@@ -109,8 +109,8 @@ func (a *assignment) run(ctx context.Context) (isFinished bool, err error) {
 	if a.Schedules {
 		return false, a.runScheduling(ctx, s, j)
 	}
-	if a.LogsCalls {
-		return false, runLoggingCalls(ctx, s)
+	if a.RatedGroup != "" {
+		return false, runLoggingCalls(ctx, s, a.RatedGroup)
 	}
 	if a.HasEffects {
 		return a.runWithEffects(ctx, s)

@@ -25,28 +25,19 @@ import (
 
 var ratedKeys = []string{"ann", "bob", "cid", "dan"}
 
-// ratedGroups run side by side in each process.
+// ratedGroups run one after the other. On MongoDB, twenty processes of one group already need one core.
 var ratedGroups = map[string]rheo.GroupConfig{
 	"rate":         {Rate: rheo.Rate{Events: 10, Per: time.Second}},
 	"rate-per-key": {RatePerKey: rheo.Rate{Events: 2, Per: time.Second}, Ordering: rheo.OrderingKey},
 }
 
 // runLoggingCalls writes a line to stderr for each call of a handler: the time, the group and the key.
-func runLoggingCalls(ctx context.Context, s rheo.Store) error {
+func runLoggingCalls(ctx context.Context, s rheo.Store, name string) error {
 	stream := rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).Stream(streamName)
-	ended := make(chan error, len(ratedGroups))
-	for name := range ratedGroups {
-		consumer := rheo.NewConsumer(stream.Group(name), func(_ context.Context, d *rheo.Delivery) error {
-			_, err := fmt.Fprintln(os.Stderr, time.Now().UnixMicro(), name, d.Key)
-			return err
-		}, &rheo.ConsumerOptions{LeaseDuration: time.Second})
-		go func() { ended <- consumer.Run(ctx) }()
-	}
-	var err error
-	for range ratedGroups {
-		err = errors.Join(err, <-ended)
-	}
-	return err
+	return rheo.NewConsumer(stream.Group(name), func(_ context.Context, d *rheo.Delivery) error {
+		_, err := fmt.Fprintln(os.Stderr, time.Now().UnixMicro(), name, d.Key)
+		return err
+	}, &rheo.ConsumerOptions{LeaseDuration: time.Second}).Run(ctx)
 }
 
 // withRatedStream creates a stream in the store of the flag -store, and closes the store after use.
@@ -84,7 +75,7 @@ func failOn(b *testing.B, err error) {
 }
 
 // BenchmarkRateOfFleet reports the most calls in one period, and the share of the rate that a backlog has used. Every 5 seconds a process is
-// replaced, and every other time it is killed. It takes 20 seconds for each number of processes.
+// replaced, and every other time it is killed. It takes 20 seconds for each group and number of processes.
 func BenchmarkRateOfFleet(b *testing.B) {
 	for _, processes := range []int{1, 3, 20} {
 		if processes > 1 && *storeFlag == fileStore {
@@ -99,8 +90,9 @@ func BenchmarkRateOfFleet(b *testing.B) {
 				}
 				appendForKeys(b, stream, 500, ratedKeys...)
 			})
-			calls := runRatedFleet(b, place, processes)
+			calls := runRatedFleet(b, place, "rate", processes)
 			reportRate(b, "rate", ratedGroups["rate"].Rate, calls["rate"])
+			calls = runRatedFleet(b, place, "rate-per-key", processes)
 			var ofKeys [][]int64
 			for _, key := range ratedKeys {
 				ofKeys = append(ofKeys, calls["rate-per-key "+key])
@@ -111,13 +103,13 @@ func BenchmarkRateOfFleet(b *testing.B) {
 }
 
 // runRatedFleet returns the times of the calls, by "GROUP" and by "GROUP KEY".
-func runRatedFleet(b *testing.B, place string, count int) map[string][]int64 {
+func runRatedFleet(b *testing.B, place, group string, count int) map[string][]int64 {
 	b.Helper()
 	path := filepath.Join(b.TempDir(), "calls")
 	log, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	failOn(b, err)
 	defer log.Close()
-	a := assignment{Store: *storeFlag, Place: place, Dir: b.TempDir(), LogsCalls: true, Deadline: time.Now().Add(time.Minute)}
+	a := assignment{Store: *storeFlag, Place: place, Dir: b.TempDir(), RatedGroup: group, Deadline: time.Now().Add(time.Minute)}
 	start := func() *exec.Cmd {
 		a.Lives++
 		cmd, err := a.start(b.Context(), log)

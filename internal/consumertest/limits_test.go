@@ -200,6 +200,22 @@ func TestProcessesShareRates(t *testing.T) {
 	}
 }
 
+// If all processes came for the same free time of the group, most of their swaps would fail, and be repeated.
+func TestProcessesDoNotAllCompeteForARate(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{Rate: perSecond(10)}, func(b *testbed) {
+		b.store.Inject(faultstore.Delay(10 * time.Millisecond))
+		b.appendFor(1000, "ann")
+		var handled keyCalls
+		b.runFleet(20, false, handled.of(finishEvent))
+		handled.expect(b, "*", 580, 620)
+		handled.expectRate(b, "*", perSecond(10))
+		if calls := len(b.store.Calls(faultstore.Limits)); calls > 8*600 {
+			t.Errorf("%d calls for the records of 600 events, want at most 8 for each", calls)
+		}
+	})
+}
+
 func TestSmallCustomerPassesBacklog(t *testing.T) {
 	t.Parallel()
 	for _, config := range []rheo.GroupConfig{

@@ -145,6 +145,13 @@ func (r Rule) Until(key string, s *State, now int64) int64 {
 	return max(r.RateUntil(key, s, now), s.ThrottledUntil, s.PausedUntil)
 }
 
+// HasShortQueue reports whether a few processes have reserved later times of the group. A process whose reserved time has come then reserves
+// the next one at once. So a few take turns, and the others find no free time for which they would all compete.
+func (r Rule) HasShortQueue(group *State, now int64) bool {
+	const short = 400 * time.Millisecond // besides the time between two events
+	return r.Rate.Events > 0 && group.Start > now && group.Start <= now+findCost(r.Rate, 1)+short.Microseconds()
+}
+
 // charge returns the state of a key after some events have used its rate.
 func (r Rule) charge(key string, s State, events int, now int64) State {
 	rate := r.rateOf(key)
