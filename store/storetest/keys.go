@@ -24,6 +24,7 @@ func keyCases() []testCase {
 		{name: "a later event in flight holds up an earlier one of its key", run: laterEventHoldsKey},
 		{name: "a process that has lost an event of a key cannot keep the next one", run: lostKeyStaysLost},
 		{name: "a process that has lost a suspect cannot finish the next event of its key", run: lostSuspectStaysLost},
+		{name: "one crash gives the event behind a suspect one strike", run: oneStrikeBehindSuspect},
 		{name: "a replay waits for events of its keys in flight", run: replayWaitsForKey},
 		{name: "a busy key does not hide the events behind it", run: busyKeyHidesNothing},
 		{name: "each empty fetch reports that a key waits", run: emptyFetchReportsKey},
@@ -184,6 +185,19 @@ func lostKeyStaysLost(s *subject) {
 	s.fetchUpTo(10)
 	s.ack(first...)
 	s.fetchUpTo(10, 2)
+}
+
+// A fetch of suspects is the first to find the expired leases. Event 1 has been through two crashes, and event 2 only through one.
+func oneStrikeBehindSuspect(s *subject) {
+	s.createKeyed("aa")
+	s.fetchUpTo(1, 1)
+	s.expireLeases()
+	s.fetchUpTo(2, 1, 2)
+	s.expireLeases()
+	s.ack(s.fetchSuspects("g", 1)...)
+	s.release(s.fetchUpTo(1, 2)...)
+	s.fetchNoSuspect("g")
+	s.fetchUpTo(1, 2)
 }
 
 // Event 1 becomes a suspect while a process has it together with event 2.

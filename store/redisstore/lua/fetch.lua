@@ -73,8 +73,11 @@ local function end_old_leases()
   end
   local n = #suspected
   for key, b in pairs(blockers) do
-    for _, p in pairs(b and (leased_keys[key] or hidden_keys[key]) and b.expired or {}) do
-      take_expired(p, true)
+    if b and (leased_keys[key] or hidden_keys[key]) then
+      for _, p in pairs(b.expired) do
+        take_expired(p, true)
+      end
+      b.expired = {} -- a fetch of suspects comes here twice
     end
   end
   if #suspected > n then
