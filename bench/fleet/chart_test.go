@@ -10,7 +10,7 @@ import (
 const (
 	panelWidth, panelHeight  = 290, 220
 	panelLeft, panelTop      = 60, 70
-	panelDistance            = 410
+	panelDistance            = 435
 	mostProcesses, mostRates = 20, 2000
 )
 
