@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
@@ -143,6 +144,23 @@ func (s *process) expectWorks(t *testing.T, stream string) {
 	t.Fatalf("the group cannot finish its events: %+v", s.groupInfo(t, stream))
 }
 
+// loseFirstUpdateReply loses the reply to the next update, and calls meanwhile before each later one. The result counts the updates.
+func (p *proxy) loseFirstUpdateReply(meanwhile func()) *atomic.Int64 {
+	updates := new(atomic.Int64)
+	p.setFate(func(command string) fate {
+		if command != "update" {
+			return pass
+		}
+		number := updates.Add(1)
+		if number == 1 {
+			return loseReply
+		}
+		meanwhile()
+		return pass
+	})
+	return updates
+}
+
 // TestLostReplyAndOtherWriter loses the reply of a settle, and lets another process change the same ledger before the settle asks
 // again. It must still notice that it has succeeded.
 func TestLostReplyAndOtherWriter(t *testing.T) {
@@ -152,25 +170,16 @@ func TestLostReplyAndOtherWriter(t *testing.T) {
 	s.append(t, "s", eventsFor(0, "a", "b")...)
 	deliveries := s.fetch(t, "s")
 	other := s.newNeighbor(t)
-	updates := 0
-	s.proxy.setFate(func(command string) fate {
-		if command != "update" {
-			return pass
-		}
-		updates++
-		if updates == 1 {
-			return loseReply
-		}
+	updates := s.proxy.loseFirstUpdateReply(func() {
 		if err := other.tryRenew(t.Context(), "s", deliveries[1]); err != nil {
 			t.Error(err)
 		}
-		return pass
 	})
 	if err := s.tryAcknowledge(t.Context(), "s", deliveries[0]); err != nil {
 		t.Error(err)
 	}
-	if updates != 2 {
-		t.Errorf("there were %d updates", updates)
+	if updates.Load() != 2 {
+		t.Errorf("there were %d updates", updates.Load())
 	}
 	s.proxy.setFate(nil)
 	if err := s.tryAcknowledge(t.Context(), "s", deliveries[1]); err != nil {
@@ -188,21 +197,12 @@ func TestLostReplyAndManyOtherWrites(t *testing.T) {
 	s.append(t, "s", eventsFor(0, strings.Split("abcdefghijklmnopqrst", "")...)...)
 	deliveries := s.fetch(t, "s")
 	other := s.newNeighbor(t)
-	updates := 0
-	s.proxy.setFate(func(command string) fate {
-		if command != "update" {
-			return pass
-		}
-		updates++
-		if updates == 1 {
-			return loseReply
-		}
+	s.proxy.loseFirstUpdateReply(func() {
 		for _, d := range deliveries[1:] {
 			if err := other.tryAcknowledge(t.Context(), "s", d); err != nil {
 				t.Error(err)
 			}
 		}
-		return pass
 	})
 	expectError(t, s.tryAcknowledge(t.Context(), "s", deliveries[0]), rheo.ErrAmbiguous, "too often")
 	s.proxy.setFate(nil)
