@@ -337,7 +337,7 @@ func (m *mongoStore) replaceLedgers(ctx context.Context, updates []*ledgerUpdate
 	return int(result.MatchedCount), nil
 }
 
-// findWritten finds out which of the updates were written, and sets written for these. The caller knows that they are atMost.
+// findWritten finds out which of the updates were written, and sets written for these. No more than atMost were written.
 // If others have changed a ledger so often that it can no longer tell, the error is [rheo.ErrAmbiguous].
 func (m *mongoStore) findWritten(ctx context.Context, updates []*ledgerUpdate, atMost int) error {
 	ids := make([]string, len(updates))
