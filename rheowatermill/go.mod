@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/rheo-go/rheo v0.0.0-20261228092425-c53e56e17a94
+	github.com/rheo-go/rheo v0.0.0-20261228103745-6236a9642bcd
 	go.uber.org/goleak v1.3.0
 )
 
