@@ -37,11 +37,11 @@ func (s scene) String() string {
 func listScenes() (all []scene) {
 	for _, delay := range []time.Duration{time.Millisecond, 10 * time.Millisecond} {
 		for _, processes := range []int{2, 5, 10, 20, 40} {
-			for _, system := range []string{"postgres", "river", "postgres-key", "postgres-tx", "mariadb", "mongodb", "redis"} {
+			for _, system := range []string{"postgres", "river", "postgres-key", "postgres-tx", "mariadb", "mariadb-tx", "mongodb", "redis"} {
 				all = append(all, scene{system, backlog, processes, delay, 1})
 			}
 		}
-		for _, system := range []string{"postgres", "postgres-key", "postgres-tx", "mariadb", "mongodb"} {
+		for _, system := range []string{"postgres", "postgres-key", "postgres-tx", "mariadb", "mariadb-tx", "mongodb"} {
 			all = append(all, scene{system, backlog, 20, delay, 16})
 		}
 		for _, load := range []string{trickle, flow, slow} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -36,7 +37,7 @@ type result struct {
 // possibleRate returns how many events a second the handlers could do. BEGIN and COMMIT are a part of a handler's time.
 func (s scene) possibleRate() float64 {
 	each := meanWork
-	if s.system == "postgres-tx" {
+	if strings.HasSuffix(s.system, "-tx") {
 		each += 4 * s.delay
 	}
 	return float64(s.processes*handlers) / each.Seconds()

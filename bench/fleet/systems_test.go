@@ -70,7 +70,7 @@ func (r *servers) prepare(tb testing.TB, s scene, logger *slog.Logger, handle fu
 	switch s.system {
 	case "river":
 		return g.prepareRiver(r.postgres())
-	case "mariadb":
+	case "mariadb", "mariadb-tx":
 		server := testservers.MySQL(tb)
 		return g.prepareRheo(server.Address(), server.DSN(server.CreateDatabase(tb)), g.openMySQL)
 	case "mongodb":
@@ -180,10 +180,19 @@ func (g group) openPool(url string, size int) *pgxpool.Pool {
 func (g group) openMySQL(dsn string) (rheo.Store, rheo.Handler) {
 	db, err := sql.Open("mysql", dsn)
 	g.check(err)
-	db.SetMaxOpenConns(poolSize)
-	db.SetMaxIdleConns(poolSize)
 	g.closeLater(db)
-	return mysqlstore.New(db, nil), g.plainHandler()
+	size := poolSize
+	handler := g.plainHandler()
+	if g.scene.system == "mariadb-tx" {
+		size += handlers
+		handler = mysqlstore.HandleSQLTx(db, func(_ context.Context, _ *sql.Tx, _ *rheo.Delivery, o order) error {
+			g.handle(o.Number)
+			return nil
+		})
+	}
+	db.SetMaxOpenConns(size)
+	db.SetMaxIdleConns(size)
+	return mysqlstore.New(db, nil), handler
 }
 
 func (g group) openMongo(url string) (rheo.Store, rheo.Handler) {
