@@ -18,7 +18,7 @@ import (
 var wholeSuite = flag.Bool("whole", false, "run the whole conformance suite with each connection string, and on Galera")
 
 // dataTables has all tables except the list of migrations.
-var dataTables = []string{"streams", "partitions", "events", "keys", "kept", "pending", "groups", "ledgers", "rejected", "rejected_counts", "deleted", "scheduled", "time_marks", "limits", "waiting"}
+var dataTables = []string{"streams", "partitions", "events", "keys", "kept", "pending", "groups", "ledgers", "ledger_queues", "rejected", "rejected_counts", "deleted", "scheduled", "time_marks", "limits", "waiting"}
 
 // emptySchemas lends each case of the suite tables that no other case uses at the same time. Most cases take less time than it takes
 // to create the tables, so the next case gets them again.

@@ -54,12 +54,16 @@ func (q *session) execInRanges(ctx context.Context, name string, id int64, range
 
 // insertRows runs a statement whose argument is a list of rows, as often as their size requires.
 func (q *session) insertRows(ctx context.Context, name string, rows []clause, maxRowBytes int) error {
+	_, err := q.runSteps(ctx, q.store.listRowInserts(name, rows, maxRowBytes))
+	return err
+}
+
+// listRowInserts returns the statements of insertRows.
+func (m *mysqlStore) listRowInserts(name string, rows []clause, maxRowBytes int) (steps []step) {
 	for some := range splitBySize(rows, func(clause) int { return maxRowBytes }) {
-		if _, err := q.exec(ctx, name, commaList(some)); err != nil {
-			return err
-		}
+		steps = append(steps, step{statement: m.newStatement(name, commaList(some))})
 	}
-	return nil
+	return steps
 }
 
 func (q *session) execStatement(ctx context.Context, statement clause) (result sql.Result, err error) {
@@ -264,6 +268,11 @@ func (q *session) runTransaction(ctx context.Context, level isolation, run func(
 	if err == nil {
 		err = run()
 	}
+	return q.endTransaction(ctx, err)
+}
+
+// endTransaction rolls back if the transaction has failed with err. Otherwise it commits, unless a script has done so.
+func (q *session) endTransaction(ctx context.Context, err error) error {
 	if err == nil && q.inTransaction {
 		err = q.controlTransaction(ctx, "commit", writing)
 	}

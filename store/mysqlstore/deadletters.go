@@ -14,18 +14,18 @@ import (
 // A dead letter is a row with the group, the partition and sequence of the event, its attempts and its reason. Its
 // content is read separately: from the log, or from the kept copies if retention has removed it there.
 
-// addDeadLetters adds a dead letter for each event that the ledgers have rejected.
-func (g *group) addDeadLetters(ctx context.Context, q *session, changes []*delivery.Change) error {
+// listNewLetters returns the statements that add a dead letter for each event that the ledgers have rejected.
+func (g *group) listNewLetters(m *mysqlStore, changes []*delivery.Change) []step {
 	var rows []clause
 	for _, c := range changes {
 		for _, d := range c.Rejected {
 			for sequence := d.From; sequence <= d.To; sequence++ {
-				rows = append(rows, newRow(g.id, c.Partition, sequence, d.Attempts, d.Reason, q.store.nowInSQL()))
+				rows = append(rows, newRow(g.id, c.Partition, sequence, d.Attempts, d.Reason, m.nowInSQL()))
 			}
 		}
 	}
 	g.addedLetters.Add(int64(len(rows)))
-	return q.insertRows(ctx, "add-dead-letters", rows, store.MaxReasonBytes)
+	return m.listRowInserts("add-dead-letters", rows, store.MaxReasonBytes)
 }
 
 // DeadLetters implements [rheo.Store].

@@ -145,8 +145,7 @@ func (q *session) removeSomeRows(ctx context.Context, id int64) (isDone bool, er
 	const limit = 2000
 	for _, statement := range []string{
 		"remove-deleted-events", "remove-deleted-keys", "remove-deleted-kept", "remove-deleted-letters", "remove-deleted-scheduled",
-		"remove-deleted-time-marks",
-		"remove-deleted-limits",
+		"remove-deleted-time-marks", "remove-deleted-limits", "remove-deleted-queues",
 	} {
 		if n, err := q.exec(ctx, statement, id, limit); err != nil || n == limit {
 			return false, err

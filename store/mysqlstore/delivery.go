@@ -16,10 +16,10 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Package delivery decides what fetches, renewals and settlements do. This file is its storage on MySQL: it reads and
-// locks the ledgers, which are one row for each group and partition. delivery_write.go writes them.
+// Package delivery decides what fetches, renewals and settlements do. This file is its storage on MySQL: it reads
+// the ledgers, which are one row for each group and partition. delivery_lock.go locks them, and delivery_write.go writes them.
 
-// groupStorage is a [delivery.Locker] and a [delivery.Swapper]. To swap one ledger without dead letters and waiting rows takes one round trip.
+// groupStorage is a [delivery.Locker] and a [delivery.Swapper].
 type groupStorage struct {
 	eventSource
 	group *group
@@ -64,21 +64,35 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Sn
 func (g *group) readSnapshot(
 	ctx context.Context, from *session, q *delivery.Query, condition clause, maxBytes int,
 ) (s delivery.Snapshot, hasStaged bool, err error) {
-	type row struct {
-		delivery.Row
-		isSelected bool
-		now        int64
-		config     string
-	}
+	query := func(read clause) ([]snapshotRow, error) { return queryStatement(ctx, from, scanSnapshotRow, read) }
+	return g.querySnapshot(from.store, q, condition, maxBytes, query)
+}
+
+// snapshotRow is a row of the statement due-ledgers.
+type snapshotRow struct {
+	delivery.Row
+	isSelected bool
+	now        int64
+	config     string
+	hasStaged  bool
+}
+
+func scanSnapshotRow(rows *sql.Rows, r *snapshotRow) error {
+	return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.isSelected, &r.now, &r.config, &r.hasStaged)
+}
+
+// querySnapshot is readSnapshot with a function that runs the statement.
+func (g *group) querySnapshot(
+	m *mysqlStore, q *delivery.Query, condition clause, maxBytes int, query func(clause) ([]snapshotRow, error),
+) (s delivery.Snapshot, hasStaged bool, err error) {
 	sent := time.Now()
-	rows, err := queryRows(ctx, from, func(rows *sql.Rows, r *row) error {
-		return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.isSelected, &r.now, &r.config, &hasStaged)
-	}, "due-ledgers", g.stream.id, g.id, from.store.nowInSQL(), condition, maxBytes)
+	rows, err := query(m.newStatement("due-ledgers", g.stream.id, g.id, m.nowInSQL(), condition, maxBytes))
 	for i := range rows {
 		r := &rows[i]
 		if r.Partition == 0 {
-			s.Now = from.store.clock.AddSample(sent, r.now)
+			s.Now = m.clock.AddSample(sent, r.now)
 			s.Config = r.config
+			hasStaged = r.hasStaged
 		}
 		if _, isWanted := slices.BinarySearch(q.Partitions, r.Partition); isWanted && r.isSelected {
 			r.IsOmitted = r.Encoded == nil
@@ -91,75 +105,10 @@ func (g *group) readSnapshot(
 	return s, hasStaged, nil
 }
 
-// Lock implements [delivery.Locker]. If events become open again, it locks the stream, so that Trim does not remove them.
-func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
-	m := g.session.store
-	if q.Reopens {
-		return m.changeStream(ctx, g.stream, func(tx *session) error { return g.group.changeLocked(ctx, tx, q, plan) })
-	}
-	form, err := m.findScriptForm(ctx)
-	if err != nil {
-		return err
-	}
-	var w *delivery.Write
-	err = m.runTransaction(ctx, anyLevel, func(tx *session) (err error) {
-		w, err = g.group.planLocked(ctx, tx, q, plan)
-		if w == nil {
-			return err
-		}
-		return g.group.writeLocked(ctx, tx, form, w)
-	})
-	g.wakeAfter(w, err)
-	return err
-}
-
 func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
 	if err == nil && w != nil && w.Wakes {
 		g.session.store.watcher.wakeStream(g.stream.name)
 	}
-}
-
-// changeLocked locks the rows of the ledgers in a transaction, changes the ledgers, and writes them.
-func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query, plan delivery.Plan) error {
-	w, err := g.planLocked(ctx, tx, q, plan)
-	if w == nil {
-		return err
-	}
-	return g.writeLocked(ctx, tx, oneByOne, w)
-}
-
-// planLocked locks the rows of the ledgers in a transaction, and returns what the plan wants to write. That may be nil.
-func (g *group) planLocked(ctx context.Context, tx *session, q *delivery.Query, plan delivery.Plan) (*delivery.Write, error) {
-	rows, err := queryRows(ctx, tx, func(rows *sql.Rows, r *delivery.Row) error {
-		return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded)
-	}, "lock-ledgers", g.id, commaList(q.Partitions))
-	if err != nil || len(rows) < len(q.Partitions) {
-		return nil, cmp.Or(err, storekit.ErrNoGroup)
-	}
-	var s delivery.Snapshot
-	if q.WithConfig || q.WithBounds { // in another statement, because the first read without a lock may make the snapshot of the transaction
-		if s, _, err = g.readSnapshot(ctx, tx, q, newClause("l.part IN ($1)", commaList(q.Partitions)), -1); err != nil {
-			return nil, err
-		}
-	}
-	places, err := queryInRanges(ctx, tx, scanPlace, "dead-letters-in", g.id, groupRanges(q.Dead))
-	if err != nil {
-		return nil, err
-	}
-	dead := rangesOf(places)
-	for i := range rows {
-		r := &rows[i]
-		if at := slices.IndexFunc(s.Rows, func(other delivery.Row) bool { return other.Partition == r.Partition }); at >= 0 {
-			r.First = s.Rows[at].First
-			r.Last = s.Rows[at].Last
-		} else if q.WithBounds {
-			return nil, storekit.ErrNoStream
-		}
-		r.Dead = dead[r.Partition]
-	}
-	s.Rows = rows
-	s.Reader = eventSource{g.stream, tx}
-	return plan(ctx, s)
 }
 
 // Select implements [delivery.Storage].

@@ -20,7 +20,7 @@ var errOutdated = fmt.Errorf("%w: another process has changed the ledger; try ag
 
 // Swap implements [delivery.Swapper].
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
-	form, err := g.session.store.findScriptForm(ctx)
+	form, err := g.prepareWrite(ctx)
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	if form != oneByOne && len(w.Changes) > 1 && len(updates) == 1 && changesOnlyLedgers(w) {
 		err = g.swapEach(ctx, updates[0])
 	} else {
-		err = g.swapAll(ctx, w, updates)
+		err = g.swapAll(ctx, form, w, updates)
 	}
 	if errors.Is(err, errOutdated) {
 		return nil
@@ -37,22 +37,25 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	return err
 }
 
+// prepareWrite returns the form in which a write travels. It needs round trips only the first time.
+func (g *groupStorage) prepareWrite(ctx context.Context) (scriptForm, error) {
+	m := g.session.store
+	if err := g.group.ensureQueues(ctx, m); err != nil {
+		return unknownForm, err
+	}
+	return m.findScriptForm(ctx)
+}
+
 func changesOnlyLedgers(w *delivery.Write) bool {
 	return !slices.ContainsFunc(w.Changes, func(c *delivery.Change) bool { return len(c.Rejected) > 0 || c.Waiting != nil })
 }
 
 // swapAll writes all changes, or none and returns errOutdated.
-func (g *groupStorage) swapAll(ctx context.Context, w *delivery.Write, updates []ledgerUpdate) (err error) {
-	write := func(q *session) error {
-		if err := q.updateLedgers(ctx, updates); err != nil {
-			return err
-		}
-		return g.group.writeBesideLedgers(ctx, q, w.Changes)
-	}
+func (g *groupStorage) swapAll(ctx context.Context, form scriptForm, w *delivery.Write, updates []ledgerUpdate) (err error) {
 	if len(w.Changes) == 1 && changesOnlyLedgers(w) {
-		err = write(g.session)
+		err = g.session.updateLedgers(ctx, updates)
 	} else {
-		err = g.session.store.runTransaction(ctx, anyLevel, write)
+		err = g.swapInTransaction(ctx, form, w, updates)
 	}
 	for _, c := range w.Changes {
 		c.Written = err == nil
@@ -60,10 +63,41 @@ func (g *groupStorage) swapAll(ctx context.Context, w *delivery.Write, updates [
 	return err
 }
 
+// swapInTransaction is swapAll for a write that needs several statements. It removes no dead letters: only repairs do that, and they lock.
+func (g *groupStorage) swapInTransaction(ctx context.Context, form scriptForm, w *delivery.Write, updates []ledgerUpdate) error {
+	m := g.session.store
+	others := g.group.listBesideLedgers(m, w.Changes)
+	if form != oneByOne {
+		var steps []step
+		for _, u := range updates {
+			steps = append(steps, g.group.listCheckedUpdate(m, u)...)
+		}
+		_, err := m.runScript(ctx, script{steps: append(steps, others...)})
+		if !errors.Is(err, errTooLarge) {
+			return err
+		}
+	}
+	return m.runTransaction(ctx, anyLevel, func(tx *session) error { return tx.writeOneByOne(ctx, updates, others) })
+}
+
+// listCheckedUpdate returns steps that end a script with errOutdated if the update leaves out a ledger.
+func (g *group) listCheckedUpdate(m *mysqlStore, u ledgerUpdate) []step {
+	versions := make([]int64, len(u.changes))
+	for i, c := range u.changes {
+		versions[i] = c.NewVersion
+	}
+	written := m.newStatement("locked-ledgers", g.id, newTable("part", u.partitions), newClause("l.version IN ($1)", commaList(versions)))
+	return []step{
+		newCheck(g.lockedLedgers(m, noQueue, u.partitions), len(versions), errOutdated), // only a check has the tag for killAbandoned
+		{statement: u.statement},
+		newCheck(written, len(versions), errOutdated),
+	}
+}
+
 // swapEach writes the ledgers that nobody else has changed, in one round trip. It returns errOutdated if there are none.
 func (g *groupStorage) swapEach(ctx context.Context, u ledgerUpdate) error {
 	m := g.session.store
-	locked := m.newStatement("locked-ledgers", g.group.id, commaList(u.partitions))
+	locked := g.group.lockedLedgers(m, noQueue, u.partitions)
 	versions, err := m.runScript(ctx, script{steps: []step{
 		newCheck(locked, len(u.partitions), storekit.ErrNoGroup),
 		{statement: u.statement},
@@ -81,28 +115,41 @@ func (g *groupStorage) swapEach(ctx context.Context, u ledgerUpdate) error {
 	return nil
 }
 
-// writeLocked writes changes whose ledgers the transaction has locked. Unless the form is oneByOne, it may also commit.
+// writeLocked writes changes whose ledgers the transaction has locked, if there are any. Unless the form is oneByOne, it may also commit.
 func (g *group) writeLocked(ctx context.Context, tx *session, form scriptForm, w *delivery.Write) error {
-	if err := g.writeBesideLedgers(ctx, tx, w.Changes); err != nil {
+	if w == nil {
+		return nil
+	}
+	if err := g.removeDeadLetters(ctx, tx, w.Changes); err != nil {
 		return err
 	}
 	updates := g.listUpdates(tx.store, w, false)
-	if form == oneByOne || len(updates) != 1 {
-		return tx.updateLedgers(ctx, updates)
+	others := g.listBesideLedgers(tx.store, w.Changes)
+	if form != oneByOne {
+		var steps []step
+		for _, u := range updates {
+			steps = append(steps, step{statement: u.statement})
+		}
+		_, err := tx.sendScript(ctx, form, script{steps: append(steps, others...)})
+		if !errors.Is(err, errTooLarge) {
+			return err
+		}
 	}
-	_, err := tx.sendScript(ctx, form, script{steps: []step{{statement: updates[0].statement}}})
-	return err
+	return tx.writeOneByOne(ctx, updates, others)
 }
 
-// writeBesideLedgers writes the waiting rows and dead letters of changes.
-func (g *group) writeBesideLedgers(ctx context.Context, q *session, changes []*delivery.Change) error {
-	if err := g.writeWaiting(ctx, q, changes); err != nil {
+// listBesideLedgers returns the statements that write the waiting rows and the new dead letters of changes.
+func (g *group) listBesideLedgers(m *mysqlStore, changes []*delivery.Change) []step {
+	return append(g.listWaitingChanges(m, changes), g.listNewLetters(m, changes)...)
+}
+
+// writeOneByOne writes ledgers, and then runs the other steps.
+func (q *session) writeOneByOne(ctx context.Context, updates []ledgerUpdate, others []step) error {
+	if err := q.updateLedgers(ctx, updates); err != nil {
 		return err
 	}
-	if err := g.removeDeadLetters(ctx, q, changes); err != nil {
-		return err
-	}
-	return g.addDeadLetters(ctx, q, changes)
+	_, err := q.runSteps(ctx, others)
+	return err
 }
 
 // ledgerUpdate is one statement that writes the ledgers of some changes.

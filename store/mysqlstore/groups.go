@@ -30,6 +30,7 @@ type group struct {
 	delivery *delivery.Group
 	// addedLetters is the number of dead letters that this process has added since it has last had them counted.
 	addedLetters atomic.Int64
+	hasQueues    atomic.Bool // see delivery_queue.go
 }
 
 // groupRow is a group as the database has it.
@@ -38,10 +39,11 @@ type groupRow struct {
 	createdAt int64
 	config    settings.Group
 	encoded   []byte // the configuration
+	hasQueues bool
 }
 
 func scanGroup(rows *sql.Rows, r *groupRow) error {
-	if err := rows.Scan(&r.id, &r.createdAt, &r.encoded); err != nil {
+	if err := rows.Scan(&r.id, &r.createdAt, &r.encoded, &r.hasQueues); err != nil {
 		return err
 	}
 	return r.decode()
@@ -74,6 +76,7 @@ func (q *session) editGroupRow(ctx context.Context, row *groupRow, edit settings
 
 func (m *mysqlStore) newGroup(s *stream, name string, row *groupRow) *group {
 	g := &group{id: row.id, identity: row.identity(), stream: s, name: name}
+	g.hasQueues.Store(row.hasQueues)
 	g.delivery = m.NewGroup(&groupStorage{eventSource{s, m.pool}, g}, delivery.Options{
 		Name: name, ID: row.identity(), Partitions: s.partitions, Config: string(row.encoded), LateKeys: true, Appended: s.appended,
 		Clock: m.options.Clock,
@@ -95,6 +98,7 @@ func (m *mysqlStore) readGroup(ctx context.Context, streamName, name string) (*g
 		return nil, err
 	}
 	if cached, ok := s.groups.Load(name); ok && cached.(*group).id == row.id {
+		cached.(*group).hasQueues.Store(row.hasQueues) // a failover may have lost them
 		return cached.(*group), nil
 	}
 	g := m.newGroup(s, name, row)
@@ -161,8 +165,10 @@ func (s *stream) createGroup(ctx context.Context, q *session, name string, wante
 	for partition, cursor := range cursors {
 		ledgers[partition] = newRow(id, partition, storekit.RandomVersion(), cursor, cursor, "")
 	}
-	_, err = q.exec(ctx, "create-ledgers", commaList(ledgers))
-	return err
+	if _, err := q.exec(ctx, "create-ledgers", commaList(ledgers)); err != nil {
+		return err
+	}
+	return q.createQueues(ctx, id)
 }
 
 // findCursors returns the cursors of a group that continues after these sequences, or with the first events that the log still has.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -18,5 +19,37 @@ import (
 //
 // Do not commit or roll back in handle. For other libraries or a [rheo.BatchHandler], call [rheo.AckTx] yourself.
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
-	return storekit.HandleSQLTx(db, func(tx *sql.Tx) rheo.Tx { return SQLTx(tx) }, handle)
+	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
+		return storekit.RunSQLTx(ctx, db, func(tx *sql.Tx) error {
+			if err := handle(ctx, tx, d, payload); err != nil {
+				return err
+			}
+			var last lastWrite
+			if err := rheo.AckTx(ctx, sqlTx{tx: tx, last: &last}, d); err != nil {
+				return err
+			}
+			return last.send(ctx, db)
+		})
+	})
+}
+
+// lastWrite is the change of a locked ledger that ends a transaction. If it travels with the commit, others wait for one round trip in place of two.
+// It is sent only after AckTx has succeeded, because a refused acknowledgement must commit nothing.
+type lastWrite struct {
+	group *group
+	tx    *session
+	write *delivery.Write
+}
+
+// send writes the ledger, and commits if the connection takes scripts. The store knows that only of its own pool.
+func (l *lastWrite) send(ctx context.Context, db *sql.DB) error {
+	if l.write == nil {
+		return nil
+	}
+	m := l.tx.store
+	form := m.server.Load().scriptForm()
+	if db != m.db || form == unknownForm {
+		form = oneByOne
+	}
+	return l.group.writeLocked(ctx, l.tx, form, l.write)
 }

@@ -152,12 +152,8 @@ func (q *session) sendScript(ctx context.Context, form scriptForm, sc script) (r
 		statements = append(statements, server.addOverrides(count), m.newStatement("fail-unless-count", s.rows))
 	}
 	statements = append(statements, m.newStatement("commit"))
-	whole := newClause("$1", joinList(";\n", statements))
-	if form == asBlock {
-		whole = m.newStatement("block", whole)
-	}
 	isSent := false
-	err = q.sendText(ctx, server, whole, writing, func(conn SQLExecutor, text string, _ []any) (err error) {
+	err = q.sendText(ctx, server, m.joinStatements(form, statements), writing, func(conn SQLExecutor, text string, _ []any) (err error) {
 		isSent = true
 		result, err = readAllNumbers(ctx, conn, text)
 		return err
@@ -174,6 +170,33 @@ func (q *session) sendScript(ctx context.Context, form scriptForm, sc script) (r
 		return nil, cmp.Or(q.findFailure(ctx, steps), err)
 	}
 	return nil, err
+}
+
+// joinStatements returns one text with all statements.
+func (m *mysqlStore) joinStatements(form scriptForm, statements []clause) clause {
+	whole := newClause("$1", joinList(";\n", statements))
+	if form == asBlock {
+		return m.newStatement("block", whole)
+	}
+	return whole
+}
+
+// beginAndQuery begins a transaction, runs a statement that locks, and then one that reads, all in one round trip. The transaction stays open. It
+// makes its snapshot only when it has the locks, so it reads what the last holder of these has written.
+func beginAndQuery[T any](ctx context.Context, q *session, form scriptForm, lock clause, scan scanner[T], read clause) (all []T, err error) {
+	m := q.store
+	server := m.server.Load()
+	var statements []clause
+	if server.needsLevel(anyLevel) {
+		statements = append(statements, m.newStatement("read-committed"))
+	}
+	statements = append(statements, server.addOverrides(m.newStatement("begin")), server.addOverrides(lock), server.addOverrides(read))
+	q.inTransaction = true
+	err = q.sendText(ctx, server, m.joinStatements(form, statements), reading, func(conn SQLExecutor, text string, _ []any) (err error) {
+		all, err = scanRows(ctx, conn, scan, text, nil)
+		return err
+	})
+	return all, err
 }
 
 // findFailure returns the error of the check that has ended a script, or nil if its last check has passed.

@@ -98,6 +98,16 @@ func commaList[T any](items []T) list { return joinList(",", items) }
 // newRow returns the values in parentheses.
 func newRow(values ...any) clause { return newClause("($1)", list{",", values}) }
 
+// newTable returns a query whose one column has the numbers, in their order.
+func newTable[Number int | int64](column string, numbers []Number) list {
+	rows := make([]clause, len(numbers))
+	text := "SELECT $1 AS " + column
+	for i, n := range numbers {
+		rows[i] = newClause(text, n)
+	}
+	return joinList(" UNION ALL ", rows)
+}
+
 // matchNames returns a condition that selects rows by their name, or all rows if there are no names.
 func matchNames(names []string) clause {
 	if len(names) == 0 {

@@ -31,7 +31,7 @@ import (
 //
 // If a call returns [rheo.ErrUnavailable] or [rheo.ErrRefused], roll back. After a deadlock MySQL has ended your transaction, and would
 // commit each later statement by itself.
-func SQLTx(tx SQLExecutor) rheo.Tx { return sqlTx{tx} }
+func SQLTx(tx SQLExecutor) rheo.Tx { return sqlTx{tx: tx} }
 
 // SQLExecutor runs statements in your transaction. It must also have the method Commit, so that a database is not mistaken for a
 // transaction.
@@ -40,7 +40,10 @@ type SQLExecutor interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-type sqlTx struct{ tx SQLExecutor }
+type sqlTx struct {
+	tx   SQLExecutor
+	last *lastWrite // if it is set, an acknowledgement leaves its write here
+}
 
 // Bind implements [rheo.Tx].
 func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
@@ -58,7 +61,7 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	if isPlain {
 		q.tag = newTag()
 	}
-	return &txStore{own.mysql, q}, nil
+	return &txStore{own.mysql, q, t.last}, nil
 }
 
 // txStore is the store with its Streams, Append and Settle in your transaction. Rheo calls no other method of it. It uses no other
@@ -66,7 +69,8 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 // snapshot, and may roll back.
 type txStore struct {
 	*mysqlStore
-	tx *session
+	tx   *session
+	last *lastWrite
 }
 
 // Streams implements [rheo.Store]. It returns only what an append needs.
@@ -135,7 +139,7 @@ func (t *txStore) findDeliveryInTx(ctx context.Context, stream, name string, fre
 	if err != nil {
 		return nil, err
 	}
-	return g.delivery.With(&txStorage{&groupStorage{eventSource{g.stream, t.tx}, g}, g, t.tx}), nil
+	return g.delivery.With(&txStorage{&groupStorage{eventSource{g.stream, t.tx}, g}, g, t.tx, t.last}), nil
 }
 
 // txStorage is a [delivery.Locker] in your transaction.
@@ -143,11 +147,24 @@ type txStorage struct {
 	delivery.Storage
 	group *group
 	tx    *session
+	last  *lastWrite
 }
 
 // Lock implements [delivery.Locker].
 func (s *txStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
-	return s.group.changeLocked(ctx, s.tx, q, plan)
+	locked, err := s.group.lockLedgers(ctx, s.tx, txQueue, q)
+	if err != nil {
+		return err
+	}
+	w, err := s.group.planLocked(ctx, s.tx, q, locked, plan)
+	if err != nil {
+		return err
+	}
+	if s.last != nil {
+		*s.last = lastWrite{group: s.group, tx: s.tx, write: w}
+		return nil
+	}
+	return s.group.writeLocked(ctx, s.tx, oneByOne, w)
 }
 
 func (t *txStore) readGroupInTx(ctx context.Context, streamName, name string) (*group, error) {

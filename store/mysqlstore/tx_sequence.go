@@ -210,11 +210,7 @@ func (m *mysqlStore) listMoves(s *stream, removed, added []stagedRow) (steps []s
 
 // newRemoval returns a statement that removes staged events.
 func (m *mysqlStore) newRemoval(arrivals []int64) clause {
-	rows := make([]clause, len(arrivals))
-	for i, arrival := range arrivals {
-		rows[i] = newClause("SELECT $1 AS arrival", arrival)
-	}
-	return m.newStatement("remove-staged", joinList(" UNION ALL ", rows))
+	return m.newStatement("remove-staged", newTable("arrival", arrivals))
 }
 
 func (q *session) removeStaged(ctx context.Context, arrivals []int64) error {

@@ -45,8 +45,8 @@ func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit 
 	})
 }
 
-// writeWaiting changes the rows of ledgers that the transaction has written.
-func (g *group) writeWaiting(ctx context.Context, q *session, changes []*delivery.Change) error {
+// listWaitingChanges returns the statements that change the rows of ledgers.
+func (g *group) listWaitingChanges(m *mysqlStore, changes []*delivery.Change) (steps []step) {
 	var added []clause
 	longest := 0
 	for _, c := range changes {
@@ -59,16 +59,14 @@ func (g *group) writeWaiting(ctx context.Context, q *session, changes []*deliver
 			for i := range some {
 				lasts[i] = some[i].To
 			}
-			if _, err := q.exec(ctx, "remove-waiting", w.Set, commaList(lasts)); err != nil {
-				return err
-			}
+			steps = append(steps, step{statement: m.newStatement("remove-waiting", w.Set, commaList(lasts))})
 		}
 		for _, r := range w.Add {
 			added = append(added, newRow(w.Set, g.id, c.Partition, r.From, r.To, r.Lane, r.Rank, r.Turn, r.Due, r.Attempt, r.Reason))
 			longest = max(longest, len(r.Reason))
 		}
 	}
-	return q.insertRows(ctx, "add-waiting", added, longest)
+	return append(steps, m.listRowInserts("add-waiting", added, longest)...)
 }
 
 // Seek implements [rheo.Store].

@@ -1,14 +1,21 @@
 -- name: find-group
-SELECT id, created_at, config FROM {groups} WHERE stream_id = $1 AND name = $2;
+SELECT id, created_at, config, EXISTS (SELECT 1 FROM {ledger_queues} q WHERE q.group_id = g.id) FROM {groups} g WHERE stream_id = $1 AND name = $2;
 
 -- name: list-groups
-SELECT id, created_at, config FROM {groups} WHERE stream_id = $1 ORDER BY id;
+SELECT id, created_at, config, EXISTS (SELECT 1 FROM {ledger_queues} q WHERE q.group_id = g.id) FROM {groups} g WHERE stream_id = $1 ORDER BY id;
 
 -- name: create-group
 INSERT INTO {groups} (id, stream_id, name, config, created_at, seen_at) VALUES ($1, $2, $3, $4, $5, $5);
 
 -- name: create-ledgers
 INSERT INTO {ledgers} (group_id, part, version, cursor_seq, frontier, ledger) VALUES $1;
+
+-- name: create-queues
+INSERT IGNORE INTO {ledger_queues} (group_id, queue, part)
+SELECT l.group_id, q.queue, l.part FROM {ledgers} l, (SELECT $2 AS queue UNION ALL SELECT $3) q WHERE l.group_id = $1 ORDER BY l.part, q.queue;
+
+-- name: remove-deleted-queues
+DELETE FROM {ledger_queues} WHERE group_id = $1 ORDER BY queue, part LIMIT $2;
 
 -- name: configure-group
 UPDATE {groups} SET config = $2, paused_until = $3 WHERE id = $1;
@@ -55,10 +62,20 @@ FROM {ledgers} l STRAIGHT_JOIN {partitions} p ON p.stream_id = $1 AND p.part = l
 WHERE l.group_id = $2 AND (l.part = 0 OR $4);
 
 -- name: lock-ledgers
-SELECT part, version, cursor_seq, ledger FROM {ledgers} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND part IN ($2) ORDER BY part FOR UPDATE;
+SELECT l.part, l.version, l.cursor_seq, l.ledger FROM $1;
 
 -- name: locked-ledgers
-{ledgers} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND part IN ($2) FOR UPDATE;
+-- $2 selects the partitions. With WHERE part IN (...), the server may lock all rows of the group, and the gaps beside them.
+($2) wanted STRAIGHT_JOIN {ledgers} l FORCE INDEX (PRIMARY) ON l.group_id = $1 AND l.part = wanted.part WHERE $3 FOR UPDATE;
+
+-- name: ledgers-behind-queue
+($2) wanted
+STRAIGHT_JOIN {ledger_queues} q FORCE INDEX (PRIMARY) ON q.group_id = $1 AND q.queue = $3 AND q.part = wanted.part
+STRAIGHT_JOIN {ledgers} l FORCE INDEX (PRIMARY) ON l.group_id = $1 AND l.part = wanted.part FOR UPDATE;
+
+-- name: and-all-counted
+-- For a statement that follows count-for-check.
+$1 AND @rheo_count = $2;
 
 -- name: versions
 SELECT version FROM $1;

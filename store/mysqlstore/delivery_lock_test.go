@@ -1,0 +1,179 @@
+package mysqlstore_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/mysqlstore"
+)
+
+// settleLocked settles as after a handler whose transaction has failed. Such a call always takes the lock.
+func (p *process) settleLocked(outcome store.Outcome, leases []store.Lease) error {
+	r := store.SettleRequest{Stream: p.stream.Name(), Group: "g"}
+	for _, lease := range leases {
+		r.Settlements = append(r.Settlements, store.Settlement{Lease: lease, Outcome: outcome, InTx: true})
+	}
+	results, err := p.store.Settle(p.tb.Context(), r)
+	return errors.Join(append(results, err)...)
+}
+
+// waitForLockers waits until so many statements are locking ledgers.
+func (p *process) waitForLockers(n int) {
+	p.tb.Helper()
+	const count = "SELECT COUNT(*) FROM information_schema.processlist WHERE db = DATABASE() AND id <> CONNECTION_ID() AND info LIKE '%FOR UPDATE%'"
+	waitUntil(p.tb, fmt.Sprint(n, " statements wait"), func() bool { return queryValue[int](p.tb, p.db, count) == n })
+}
+
+// checkQueues lets a settlement arrive behind six transactions. Only the first two may go before it, so the others commit only afterwards.
+func checkQueues(t *testing.T, p *process) {
+	t.Helper()
+	const queued = 5
+	p.db.SetMaxOpenConns(0)
+	p.appendTo(make([]int, 2+queued)...)
+	leases := p.fetchLeases(2 + queued)
+	first := beginTx(t, p.db)
+	noError(t, p.ackInTx(first, leases[:1]))
+	locked := make(chan *sql.Tx, queued)
+	var calls sync.WaitGroup
+	for _, lease := range leases[2:] {
+		tx := beginTx(t, p.db)
+		calls.Go(func() {
+			checkEqual(t, "AckTx", p.ackInTx(tx, []store.Lease{lease}), nil)
+			locked <- tx
+		})
+	}
+	p.waitForLockers(queued)
+	var isSettled atomic.Bool
+	calls.Go(func() {
+		checkEqual(t, "Settle", p.settleLocked(store.Reject, leases[1:2]), nil)
+		isSettled.Store(true)
+	})
+	p.waitForLockers(queued + 1)
+	noError(t, first.Commit())
+	noError(t, (<-locked).Commit())
+	waitUntil(t, "the settlement has passed the transactions", isSettled.Load)
+	for range queued - 1 {
+		noError(t, (<-locked).Commit())
+	}
+	calls.Wait()
+}
+
+func TestCallsDoNotWaitBehindAllTransactions(t *testing.T) {
+	forEachForm(t, allForms, func(t *testing.T, dsn string) {
+		t.Helper()
+		checkQueues(t, newProcess(t, dsn, nil))
+	})
+}
+
+func TestGroupOfEarlierReleaseGetsQueues(t *testing.T) {
+	dsn := newDatabase(t)
+	execSQL(t, newProcess(t, dsn, nil).db, "DELETE FROM rheo_ledger_queues")
+	checkQueues(t, newProcess(t, dsn, nil))
+}
+
+// A failover can lose the queues of a process that knows of them. Its statement then locks nothing, so it must not go on.
+func TestLostQueuesComeBack(t *testing.T) {
+	forEachForm(t, allForms, func(t *testing.T, dsn string) {
+		t.Helper()
+		p := newProcess(t, dsn, nil)
+		p.appendTo(0, 1)
+		leases := p.fetchLeases(2)
+		execSQL(t, p.db, "DELETE FROM rheo_ledger_queues")
+		noError(t, p.settleLocked(store.Release, leases))
+		checkEqual(t, "queues", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_ledger_queues"), 4)
+		p.fetchLeases(2)
+	})
+}
+
+func TestTransactionLocksOnlyItsOwnQueues(t *testing.T) {
+	p := newProcess(t, newDatabase(t), nil)
+	p.appendTo(0, 1)
+	noError(t, p.ackInTx(beginTx(t, p.db), p.fetchLeases(2)))
+	checkEqual(t, "free queues", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_ledger_queues FOR UPDATE SKIP LOCKED"), 2)
+	for i := range 10 { // their random IDs lie before and behind that of the locked group
+		_, err := p.stream.EnsureGroup(t.Context(), fmt.Sprint("other-", i), nil)
+		noError(t, err)
+	}
+}
+
+// countLockedTrips returns how many round trips of the call begin while a ledger is locked.
+func countLockedTrips(direct *process, proxy *testservers.Proxy, call func()) int64 {
+	var trips atomic.Int64
+	proxy.BetweenTrips(func() {
+		_, err := direct.db.Exec("SELECT 1 FROM rheo_ledgers FOR UPDATE NOWAIT")
+		if err != nil {
+			trips.Add(1)
+		}
+	}, call)
+	return trips.Load()
+}
+
+func TestLedgerIsLockedForAtMostOneTrip(t *testing.T) {
+	forEachForm(t, oneTripForms, func(t *testing.T, dsn string) {
+		t.Helper()
+		direct := newProcess(t, dsn, nil)
+		p, proxy := newProxiedProcess(t, dsn)
+		check := func(what string, want int64, call func() error) {
+			t.Helper()
+			checkEqual(t, what, countLockedTrips(direct, proxy, func() { noError(t, call()) }), want)
+		}
+		p.appendTo(0, 0, 0)
+		leases := p.fetchLeases(3)
+		check("a swap with a dead letter", 0, func() error { return p.settleIn(p.store, store.Reject, leases[:1]) })
+		check("a lock with a dead letter", 1, func() error { return p.settleLocked(store.Reject, leases[1:2]) })
+		check("a lock that reads the configuration", 1, func() error { return p.settleLocked(store.Retry, leases[2:]) })
+		checkEqual(t, "dead letters", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_rejected"), 2)
+	})
+}
+
+// handleOne runs a consumer until it has called the handler once, and returns the result of that.
+func (p *process) handleOne(handler rheo.Handler) (result error) {
+	p.tb.Helper()
+	ctx, stop := context.WithCancel(p.tb.Context())
+	defer stop()
+	var once sync.Once
+	noError(p.tb, rheo.NewConsumer(p.stream.Group("g"), func(ctx context.Context, d *rheo.Delivery) error {
+		defer stop()
+		once.Do(func() { result = handler(ctx, d) })
+		return result
+	}, &rheo.ConsumerOptions{Concurrency: 1}).Run(ctx))
+	return result
+}
+
+func TestHandleSQLTxCommitsWithItsAcknowledgement(t *testing.T) {
+	forEachForm(t, oneTripForms, func(t *testing.T, dsn string) {
+		t.Helper()
+		direct := newProcess(t, dsn, nil)
+		p, proxy := newProxiedProcess(t, dsn)
+		p.db.SetMaxOpenConns(1) // so the consumer makes no trips while the transaction is open
+		execSQL(t, p.db, "CREATE TABLE effects (n INT)")
+		handler := mysqlstore.HandleSQLTx(p.db, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, _ int) error {
+			_, err := tx.ExecContext(ctx, "INSERT INTO effects VALUES (1)")
+			return err
+		})
+		p.appendTo(0)
+		noError(t, p.handleOne(func(ctx context.Context, d *rheo.Delivery) (err error) {
+			checkEqual(t, "trips with a lock", countLockedTrips(direct, proxy, func() { err = handler(ctx, d) }), 1)
+			checkEqual(t, "a second transaction is refused", errors.Is(handler(ctx, d), rheo.ErrStaleLease), true)
+			return err
+		}))
+		checkEqual(t, "effects", queryValue[int](t, p.db, "SELECT COUNT(*) FROM effects"), 1)
+	})
+}
+
+// The guide advises multiStatements only for the pool of the store.
+func TestHandleSQLTxOnAnotherPool(t *testing.T) {
+	dsn := newDatabase(t)
+	p := newProcess(t, dsn+withSemicolons, nil)
+	p.appendTo(0)
+	noError(t, p.handleOne(mysqlstore.HandleSQLTx(openPool(t, dsn), func(context.Context, *sql.Tx, *rheo.Delivery, int) error { return nil })))
+	checkEqual(t, "finished events", queryValue[int](t, p.db, "SELECT SUM(frontier) FROM rheo_ledgers"), 1)
+}
