@@ -44,6 +44,9 @@ func listScenes() (all []scene) {
 		for _, system := range []string{"postgres", "postgres-key", "postgres-tx", "mariadb", "mariadb-tx", "mongodb"} {
 			all = append(all, scene{system, backlog, 20, delay, 16})
 		}
+		for _, system := range []string{"postgres", "mariadb", "mongodb", "redis"} {
+			all = append(all, scene{system, rare, 2, delay, 1}, scene{system, rare, 20, delay, 1}, scene{system, trickle, 2, delay, 1})
+		}
 		for _, load := range []string{trickle, flow, slow} {
 			for _, system := range []string{"postgres", "river", "mariadb", "mongodb", "redis"} {
 				all = append(all, scene{system, load, 20, delay, 1})

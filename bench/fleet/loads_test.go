@@ -16,6 +16,7 @@ const (
 	backlog = "backlog" // more events wait than the handlers can do; the result is events a second
 	trickle = "trickle" // 20 events a second; the result is the median time until a handler begins
 	flow    = "flow"    // the same with 1,000 events a second, in appends of 50
+	rare    = "rare"    // one event a second; the result is the round trips for each, without those of idle time
 	slow    = "slow"    // the last 400 events of a backlog take 2 s each; the result is the time for these, at best 4 s
 )
 
@@ -50,6 +51,8 @@ func (s scene) run(tb testing.TB, running *servers) result {
 		return s.runBacklog(tb, running)
 	case trickle:
 		return s.runLive(tb, running, 1)
+	case rare:
+		return s.runRare(tb, running)
 	case flow:
 		return s.runLive(tb, running, 50)
 	}
@@ -90,6 +93,32 @@ func (s scene) runLive(tb testing.TB, running *servers, size int) result {
 	f.work.waitFor(tb, appends*size)
 	trips := float64(f.proxy.Trips() - tripsBefore)
 	return f.stop(result{value: quantile(f.work.listWaits(), 0.5), unit: "ms", tripsPerEvent: trips / float64((appends-warmUp)*size)})
+}
+
+func (s scene) runRare(tb testing.TB, running *servers) result {
+	tb.Helper()
+	const (
+		warmUp   = 6
+		measured = 9 // seconds; a multiple of all intervals of polls
+	)
+	f := startFleet(tb, s, running, 0)
+	appendEachSecond := func(first, count int) {
+		for n := range count {
+			f.publish(first+n, 1)
+			passTime(time.Second)
+		}
+	}
+	passTime(time.Second)
+	appendEachSecond(0, warmUp)
+	passTime(3 * time.Second)
+	beforeIdle := f.proxy.Trips()
+	passTime(measured * time.Second)
+	beforeEvents := f.proxy.Trips()
+	appendEachSecond(warmUp, measured)
+	idle := float64(beforeEvents-beforeIdle) / measured
+	trips := float64(f.proxy.Trips()-beforeEvents) / measured
+	f.work.waitFor(tb, warmUp+measured)
+	return f.stop(result{value: trips - idle, unit: "trips", tripsPerEvent: trips})
 }
 
 func (s scene) runSlow(tb testing.TB, running *servers) result {
