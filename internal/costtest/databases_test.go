@@ -38,6 +38,8 @@ type database struct {
 	store rheo.Store
 	url   string             // for the command line; empty if that cannot reach the store
 	proxy *testservers.Proxy // nil if the store has no server
+	// join opens the store again, as another process. It is nil if no test needs that.
+	join func() rheo.Store
 	// countRows returns how many rows the server has read so far.
 	countRows func() int64
 	// extraRows is by how many more rows than on other stores a cost may grow.
@@ -226,11 +228,16 @@ func openMySQL(t *testing.T, c *clock) database {
 	admin, err := sql.Open("mysql", server.DSN(name))
 	check(t, err)
 	closeAtEnd(t, admin)
-	s := mysqlstore.New(db, &mysqlstore.Options{Clock: c})
-	closeAtEnd(t, s)
+	open := func() *mysqlstore.Store {
+		s := mysqlstore.New(db, &mysqlstore.Options{Clock: c})
+		closeAtEnd(t, s)
+		return s
+	}
+	s := open()
+	join := func() rheo.Store { return open() }
 	check(t, s.EnsureSchema(t.Context()))
 	return database{
-		store: s, url: proxy.URL(t, server.URL(name)), proxy: proxy,
+		store: s, join: join, url: proxy.URL(t, server.URL(name)), proxy: proxy,
 		countRows: func() int64 { return countMySQLRows(t, admin) },
 		analyze:   func() { analyzeMySQL(t, admin) },
 		inTx:      runSQLTx(db, func(tx *sql.Tx) rheo.Tx { return mysqlstore.SQLTx(tx) }),
@@ -270,9 +277,14 @@ func openRedis(t *testing.T, c *clock) database {
 	closeAtEnd(t, client)
 	admin := redis.NewClient(&redis.Options{Addr: server.Address()})
 	closeAtEnd(t, admin)
-	s := redisstore.New(client, &redisstore.Options{Clock: c})
-	closeAtEnd(t, s)
-	return database{store: s, url: "redis://" + proxy.Address(), proxy: proxy, countRows: func() int64 {
+	open := func() *redisstore.Store {
+		s := redisstore.New(client, &redisstore.Options{Clock: c})
+		closeAtEnd(t, s)
+		return s
+	}
+	s := open()
+	join := func() rheo.Store { return open() }
+	return database{store: s, join: join, url: "redis://" + proxy.Address(), proxy: proxy, countRows: func() int64 {
 		info, err := admin.Info(t.Context(), "stats").Result()
 		check(t, err)
 		n, err := strconv.ParseInt(commandsProcessed.FindStringSubmatch(info)[1], 10, 64)
@@ -296,11 +308,16 @@ func openMongo(t *testing.T, c *clock) database {
 	admin := connect(server.Host)
 	_, port, _ := strings.Cut(proxy.Address(), ":")
 	name := "costs" + port
-	s := mongostore.New(client.Database(name), &mongostore.Options{Clock: c})
-	closeAtEnd(t, s)
+	open := func() *mongostore.Store {
+		s := mongostore.New(client.Database(name), &mongostore.Options{Clock: c})
+		closeAtEnd(t, s)
+		return s
+	}
+	s := open()
+	join := func() rheo.Store { return open() }
 	check(t, s.EnsureSchema(t.Context()))
 	return database{
-		store: s, url: "mongodb://" + proxy.Address() + "/" + name + "?directConnection=true", proxy: proxy,
+		store: s, join: join, url: "mongodb://" + proxy.Address() + "/" + name + "?directConnection=true", proxy: proxy,
 		countRows: func() int64 { return countMongoRows(t, admin) },
 		extraRows: 600, // a read also passes the index entries of the next appends, and the test itself makes more and more of them
 		inTx: func(ctx context.Context, run func(rheo.Tx) error) error {

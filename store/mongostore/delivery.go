@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -44,6 +46,13 @@ func hashConfig(encoded string) int64 {
 	hash := fnv.New64a()
 	_, _ = hash.Write([]byte(encoded)) // a hash takes everything
 	return int64(hash.Sum64() | 1)
+}
+
+// Fetch implements [rheo.Store].
+func (m *mongoStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	deliveries, report, err := m.Engine.Fetch(ctx, r)
+	m.hubs.NoteFetch(&r, len(deliveries), &report, err)
+	return deliveries, report, err
 }
 
 // findDelivery is a [delivery.Finder].
@@ -155,11 +164,16 @@ func (g *groupStorage) readBounds(ctx context.Context) error {
 // loadDue reads the ledgers of some partitions at a time, until one has something to fetch.
 func (g *groupStorage) loadDue(ctx context.Context, q *delivery.Query) (s delivery.Snapshot, err error) {
 	const partitionsAtOnce = 128
-	for rest := slices.Collect(q.InTurn()); len(rest) > 0 && len(s.Rows) == 0; {
+	var cursors int64
+	rest := slices.Collect(q.InTurn())
+	for len(rest) > 0 && len(s.Rows) == 0 {
 		var documents []*ledgerDocument
 		n := min(len(rest), partitionsAtOnce)
 		if s, documents, err = g.readDocuments(ctx, q, rest[:n]); err != nil {
 			return s, err
+		}
+		for _, d := range documents {
+			cursors += d.Cursor
 		}
 		documents = slices.DeleteFunc(documents, func(d *ledgerDocument) bool { return d.Pause.IsActive(s.Now) })
 		if s, err = g.chooseDue(ctx, q, s, documents); err != nil {
@@ -167,6 +181,9 @@ func (g *groupStorage) loadDue(ctx context.Context, q *delivery.Query) (s delive
 		}
 		rest = rest[n:]
 		s.More = s.More || len(rest) > 0
+	}
+	if len(rest) == 0 && len(q.Partitions) == g.group.plan.Partitions {
+		g.hubs.NoteCursors(g.group.stream.name, g.group.name, cursors)
 	}
 	return s, nil
 }

@@ -33,6 +33,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -100,6 +101,7 @@ type backend interface {
 	store.LimitKeeper
 	rheo.Scheduler
 	store.Notifier
+	store.GroupNotifier
 	store.DueFinder
 	store.KeptFinder
 	store.QuietFinder
@@ -153,7 +155,7 @@ type mongoStore struct {
 	settings    storekit.SettingsCheck
 	life        storekit.Lifetime
 
-	hubs       storekit.Hubs
+	hubs       storeparts.Hints
 	listening  sync.Once   // begins with the first call of Notify
 	isWatching atomic.Bool // the change stream is open
 	streams    sync.Map    // name → *stream

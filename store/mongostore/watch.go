@@ -15,15 +15,27 @@ import (
 // inserts into the log with a change stream, and wakes the consumers of that stream. It is only a hint: without it, the
 // consumers still poll, and no event is missed.
 
-// Notify implements [store.Notifier]. The first call opens the change stream, through which the store learns of the appends of
-// other processes.
+// Notify implements [store.Notifier].
 func (m *mongoStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
+	hints, stop = m.hubs.Stream(stream).Watch()
+	m.startListening()
+	return hints, stop
+}
+
+// NotifyGroup implements [store.GroupNotifier].
+func (m *mongoStore) NotifyGroup(stream, group string) (hints <-chan struct{}, stop func()) {
+	hints, stop = m.hubs.Stream(stream).WatchGroup(group, m.options.PollInterval)
+	m.startListening()
+	return hints, stop
+}
+
+// startListening opens the change stream, through which the store learns of the appends of other processes. Only the first call does so.
+func (m *mongoStore) startListening() {
 	if m.err == nil && !m.options.WithoutChangeStream {
 		m.listening.Do(func() {
 			m.life.Go(func() { storekit.Reconnect(m.life.Context(), m.watchLog) })
 		})
 	}
-	return m.hubs.Stream(stream).Watch()
 }
 
 // watchLog passes on what the change stream reports, until the connection is lost.
@@ -37,7 +49,7 @@ func (m *mongoStore) watchLog(ctx context.Context) error {
 	}
 	changes, err := m.collections.log.Watch(ctx, mongo.Pipeline{
 		{{Key: "$match", Value: bson.D{{Key: "operationType", Value: "insert"}}}},
-		{{Key: "$project", Value: bson.D{{Key: "fullDocument.stream", Value: 1}}}},
+		{{Key: "$project", Value: bson.D{{Key: "fullDocument.stream", Value: 1}, {Key: "fullDocument.first", Value: 1}, {Key: "fullDocument.last", Value: 1}}}},
 	})
 	if err != nil {
 		return err
@@ -48,14 +60,12 @@ func (m *mongoStore) watchLog(ctx context.Context) error {
 	m.hubs.WakeAll() // there may be events from the time without a connection
 	for changes.Next(ctx) {
 		var change struct {
-			Document struct {
-				Stream string `bson:"stream"`
-			} `bson:"fullDocument"`
+			Commit commit `bson:"fullDocument"`
 		}
 		if err := changes.Decode(&change); err != nil {
 			return err
 		}
-		m.hubs.Stream(streamOf(change.Document.Stream)).Wake()
+		m.hubs.Stream(streamOf(change.Commit.Stream)).Hear(change.Commit.Last - change.Commit.First + 1)
 	}
 	return changes.Err()
 }

@@ -25,6 +25,13 @@ type groupStorage struct {
 	group *group
 }
 
+// Fetch implements [rheo.Store].
+func (m *mysqlStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	deliveries, report, err := m.Engine.Fetch(ctx, r)
+	m.watcher.hubs.NoteFetch(&r, len(deliveries), &report, err)
+	return deliveries, report, err
+}
+
 // findDelivery is a [delivery.Finder].
 func (m *mysqlStore) findDelivery(ctx context.Context, stream, name string, fresh bool) (*delivery.Group, error) {
 	g, err := m.findGroup(ctx, stream, name, fresh, m.readGroup)
@@ -75,18 +82,27 @@ type snapshotRow struct {
 	now        int64
 	config     string
 	hasStaged  bool
+	cursors    int64
 }
 
 func scanSnapshotRow(rows *sql.Rows, r *snapshotRow) error {
-	return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.isSelected, &r.now, &r.config, &r.hasStaged)
+	return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.isSelected, &r.now, &r.config, &r.hasStaged, &r.cursors)
 }
 
 // querySnapshot is readSnapshot with a function that runs the statement.
 func (g *group) querySnapshot(
 	m *mysqlStore, q *delivery.Query, condition clause, maxBytes int, query func(clause) ([]snapshotRow, error),
 ) (s delivery.Snapshot, hasStaged bool, err error) {
+	isWholeFetch := q.Due != nil && len(q.Partitions) == g.stream.partitions
+	cursors := newClause("l.cursor_seq")
+	if isWholeFetch && g.stream.partitions > 1 {
+		cursors = m.newStatement("sum-of-cursors", g.id)
+	}
 	sent := time.Now()
-	rows, err := query(m.newStatement("due-ledgers", g.stream.id, g.id, m.nowInSQL(), condition, maxBytes))
+	rows, err := query(m.newStatement("due-ledgers", g.stream.id, g.id, m.nowInSQL(), condition, maxBytes, cursors))
+	if isWholeFetch && len(rows) > 0 {
+		m.watcher.hubs.NoteCursors(g.stream.name, g.name, rows[0].cursors)
+	}
 	for i := range rows {
 		r := &rows[i]
 		if r.Partition == 0 {

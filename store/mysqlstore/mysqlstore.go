@@ -80,6 +80,7 @@ type backend interface {
 	store.LimitKeeper
 	rheo.Scheduler
 	store.Notifier
+	store.GroupNotifier
 	store.DueFinder
 	store.KeptFinder
 	store.DropNotifier

@@ -29,7 +29,7 @@ type stagedMove struct {
 
 func (m *mysqlStore) newMover(s *stream) *storekit.Mover {
 	move := &stagedMove{store: m, stream: s, limit: 128}
-	return storekit.NewMover(&m.life, m.watcher.hubs.Stream(s.name), move.step)
+	return storekit.NewMover(&m.life, m.watcher.hubs.Stream(s.name).Hub(), move.step)
 }
 
 var errStagedFirst = errors.New("the stream may have staged events")

@@ -8,17 +8,18 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Consumers should get a new event soon, and MySQL cannot notify them. So one goroutine asks for a counter of changes
 // of each stream that has consumers: every 10 ms while something happens, and up to every 250 ms when nothing does. It
-// wakes the consumers of the streams whose counter has changed.
+// wakes the consumers of the streams whose counter has changed. Events that other processes take care of do not make it ask
+// more often.
 
 // watcher sends hints to the consumers of this process. MySQL has no notifications. So while there are consumers, one goroutine asks for the
 // changes of other processes.
 type watcher struct {
-	hubs storekit.Hubs
+	hubs storeparts.Hints
 
 	mu        sync.Mutex
 	consumers map[string]int // by stream
@@ -30,13 +31,24 @@ func (w *watcher) wakeStream(name string) { w.hubs.Stream(name).Wake() }
 // Notify implements [store.Notifier].
 func (m *mysqlStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
 	hints, unwatch := m.watcher.hubs.Stream(stream).Watch()
+	return hints, m.pollStream(stream, unwatch)
+}
+
+// NotifyGroup implements [store.GroupNotifier].
+func (m *mysqlStore) NotifyGroup(stream, group string) (hints <-chan struct{}, stop func()) {
+	hints, unwatch := m.watcher.hubs.Stream(stream).WatchGroup(group, m.options.PollInterval)
+	return hints, m.pollStream(stream, unwatch)
+}
+
+// pollStream asks for the changes of a stream until stop is called. Stop also calls unwatch.
+func (m *mysqlStore) pollStream(stream string, unwatch func()) (stop func()) {
 	if m.err != nil || m.options.WatchInterval < 0 {
-		return hints, unwatch
+		return unwatch
 	}
-	if mustStart := m.watcher.addConsumer(stream); mustStart {
+	if m.watcher.addConsumer(stream) {
 		m.life.Go(func() { m.pollChanges(m.life.Context()) })
 	}
-	return hints, sync.OnceFunc(func() {
+	return sync.OnceFunc(func() {
 		unwatch()
 		m.watcher.removeConsumer(stream)
 	})
@@ -73,7 +85,7 @@ func (w *watcher) continuePolling() []string {
 
 func (m *mysqlStore) pollChanges(ctx context.Context) {
 	const delayAfterFailure = time.Second
-	counters := make(map[string]int64)
+	counters := make(map[string]streamCounters)
 	var chooser streamChooser
 	shortest := m.options.WatchInterval
 	for delay := shortest; ; {
@@ -103,32 +115,50 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 	}
 }
 
-// wakeChanged starts the movers of streams that have staged events. It wakes the consumers of streams whose counter of changes has grown,
-// and updates the counters. It returns the streams of both kinds.
-func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]int64) (changed []string, err error) {
+// streamCounters counts what has happened to a stream.
+type streamCounters struct{ events, otherChanges int64 }
+
+// wakeChanged sends hints for the streams whose counters have changed, updates these, and starts the movers of streams that have staged
+// events. It returns the streams of both kinds, unless all their consumers stand by.
+func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]streamCounters) (changed []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the network may have lost the connection without a word
 	defer cancel()
 	type row struct {
 		stream    string
-		counter   int64
+		counters  streamCounters
 		hasStaged bool
 	}
 	rows, err := queryRows(ctx, m.pool, func(rows *sql.Rows, r *row) error {
-		return rows.Scan(&r.stream, &r.counter, &r.hasStaged)
+		return rows.Scan(&r.stream, &r.counters.otherChanges, &r.counters.events, &r.hasStaged)
 	}, "count-changes", commaList(streams))
 	for _, r := range rows {
-		s := m.cachedStream(r.stream)
-		if r.hasStaged && s != nil {
-			s.mover.Hint()
+		hints := m.watcher.hubs.Stream(r.stream)
+		before := counters[r.stream]
+		counters[r.stream] = r.counters
+		switch {
+		case r.counters.otherChanges != before.otherChanges || r.counters.events < before.events:
+			hints.Wake()
+		case r.counters.events > before.events:
+			hints.Hear(r.counters.events - before.events)
 		}
-		hasGrown := r.counter != counters[r.stream]
-		counters[r.stream] = r.counter
-		if hasGrown || r.hasStaged && s == nil {
-			m.watcher.wakeStream(r.stream)
+		if !hints.IsAwaited() {
+			continue
 		}
-		if hasGrown || r.hasStaged {
+		if r.hasStaged {
+			m.hintStaged(r.stream)
+		}
+		if r.hasStaged || r.counters != before {
 			changed = append(changed, r.stream)
 		}
 	}
 	return changed, err
+}
+
+func (m *mysqlStore) hintStaged(name string) {
+	s := m.cachedStream(name)
+	if s == nil {
+		m.watcher.wakeStream(name) // their next call finds the stream and its events
+		return
+	}
+	s.mover.Hint()
 }

@@ -37,8 +37,9 @@ const maxSequential = 2
 func (rs *redisStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	deliveries, report, err := rs.fetchEvents(ctx, r)
 	if r.GroupID == "" && errors.Is(err, rheo.ErrNotFound) { // the cached group was deleted, and the name may have a new one
-		return rs.fetchEvents(ctx, r)
+		deliveries, report, err = rs.fetchEvents(ctx, r)
 	}
+	rs.hubs.NoteFetch(&r, len(deliveries), &report, err)
 	return deliveries, report, err
 }
 
@@ -68,6 +69,9 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 	if len(f.deliveries)+len(f.report.Dead) > 0 || f.report.SuspectDue || f.report.Skipped > 0 {
 		err = nil // because the fetch has changed something; the next one will return the error if it lasts
 	}
+	if len(f.deliveries) == 0 { // then it has seen all partitions
+		rs.hubs.NoteCursors(r.Stream, r.Group, f.positions)
+	}
 	return f.deliveries, f.report, err
 }
 
@@ -80,6 +84,7 @@ type fetch struct {
 	deliveries []*rheo.Delivery
 	bytes      int // of the events, as Redis has them
 	report     store.FetchReport
+	positions  int64 // the sum of the group's positions in the partitions that the fetch is done with
 }
 
 func (f *fetch) isFull() bool {
@@ -135,6 +140,9 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 	if f.group.stream.lasts[partition].CompareAndSwap(known, numbers.last) && numbers.last < known {
 		f.report.Shortened = append(f.report.Shortened, partition)
 	}
+	if numbers.next == nil {
+		f.positions += numbers.position
+	}
 	return numbers.next, err
 }
 
@@ -151,8 +159,11 @@ func (f *fetch) findPartitions(ctx context.Context, partitions []int) ([]int, er
 	}
 	var found []int
 	for i, c := range calls {
-		if c.reply == int64(1) {
+		position, _ := c.reply.(int64)
+		if position < 0 {
 			found = append(found, partitions[i])
+		} else {
+			f.positions += position
 		}
 	}
 	return found, nil
@@ -164,21 +175,22 @@ type fetchNumbers struct {
 	suspectDue               bool
 	skipped, missed, deleted int64
 	keyWaits                 bool
+	position                 int64     // of the group
 	next                     *newRange // nil unless Rheo must compare new events with the filter
 }
 
 func parseFetchNumbers(reply any) *fetchNumbers {
 	const (
-		count         = 6
-		countWithNext = 9
+		count         = 7
+		countWithNext = 10
 	)
 	n := leadingIntegers(reply)
 	if len(n) != count && len(n) != countWithNext {
 		return nil
 	}
-	numbers := &fetchNumbers{last: n[0], suspectDue: n[1] == 1, skipped: n[2], missed: n[3], deleted: n[4], keyWaits: n[5] == 1}
+	numbers := &fetchNumbers{last: n[0], suspectDue: n[1] == 1, skipped: n[2], missed: n[3], deleted: n[4], keyWaits: n[5] == 1, position: n[6]}
 	if len(n) == countWithNext {
-		numbers.next = &newRange{after: n[6], cursor: n[7], last: numbers.last, isFilterKnown: n[8] == 1}
+		numbers.next = &newRange{after: n[7], cursor: n[8], last: numbers.last, isFilterKnown: n[9] == 1}
 	}
 	return numbers
 }

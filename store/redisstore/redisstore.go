@@ -35,6 +35,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -73,6 +74,7 @@ type backend interface {
 	store.LimitKeeper
 	rheo.Scheduler
 	store.Notifier
+	store.GroupNotifier
 	store.DueFinder
 	store.QuietFinder
 }
@@ -118,7 +120,7 @@ type redisStore struct {
 
 	streams  sync.Map // name → *stream
 	groups   sync.Map // groupName → *group
-	hubs     storekit.Hubs
+	hubs     storeparts.Hints
 	listener listener
 	resets   storekit.Throttle
 	settings storekit.SettingsCheck

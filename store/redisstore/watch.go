@@ -41,18 +41,20 @@ const unwatchedGrace = time.Minute
 
 // Notify implements [store.Notifier].
 func (rs *redisStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
-	hints, stopHints := rs.hubs.Stream(stream).Watch()
-	stopListening := rs.listenTo(stream)
-	return hints, func() {
-		stopHints()
-		stopListening()
-	}
+	hints, unwatch := rs.hubs.Stream(stream).Watch()
+	return hints, rs.listenTo(stream, unwatch)
 }
 
-// listenTo makes the listener wait for events of a stream until stop is called.
-func (rs *redisStore) listenTo(stream string) (stop func()) {
+// NotifyGroup implements [store.GroupNotifier].
+func (rs *redisStore) NotifyGroup(stream, group string) (hints <-chan struct{}, stop func()) {
+	hints, unwatch := rs.hubs.Stream(stream).WatchGroup(group, rs.options.PollInterval)
+	return hints, rs.listenTo(stream, unwatch)
+}
+
+// listenTo makes the listener wait for events of a stream until stop is called. Stop also calls unwatch.
+func (rs *redisStore) listenTo(stream string, unwatch func()) (stop func()) {
 	if rs.options.WithoutBlockingReads || rs.beginCall(rs.life.Context()) != nil {
-		return func() {}
+		return unwatch
 	}
 	l := &rs.listener
 	l.mu.Lock()
@@ -73,6 +75,7 @@ func (rs *redisStore) listenTo(stream string) (stop func()) {
 	}
 	w.watchers++
 	return sync.OnceFunc(func() {
+		unwatch()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		w.watchers--
@@ -268,8 +271,14 @@ func (b *blockingRead) run(ctx context.Context, rs *redisStore, client redis.Uni
 // blockTime is how long one read waits. Each costs two commands.
 const blockTime = 3 * time.Second
 
-// awaitEvents waits for new events, and returns the indexes of their partitions. It returns none if there were none for a while.
-func (b *blockingRead) awaitEvents(ctx context.Context, client redis.UniversalClient) (found []int, err error) {
+// newEntries says that a read has found entries in a partition.
+type newEntries struct {
+	index      int  // of the partition
+	isNextOnly bool // it has found the next event and no other, so it knows the end of the partition
+}
+
+// awaitEvents waits for new events. It returns nothing if there were none for a while.
+func (b *blockingRead) awaitEvents(ctx context.Context, client redis.UniversalClient) (found []newEntries, err error) {
 	ctx, cancel := context.WithTimeout(ctx, blockTime+replyTimeout)
 	defer cancel()
 	args := b.xreadArgs(blockTime)
@@ -278,28 +287,39 @@ func (b *blockingRead) awaitEvents(ctx context.Context, client redis.UniversalCl
 		return nil, nil
 	}
 	for _, log := range logs {
-		found = append(found, slices.Index(args.Streams, log.Stream))
+		index := slices.Index(args.Streams, log.Stream)
+		next := formatInt(b.last[index]+1) + "-0"
+		found = append(found, newEntries{index: index, isNextOnly: len(log.Messages) == 1 && log.Messages[0].ID == next})
 	}
 	return found, err
 }
 
-// wakeGrown sends hints for those of the partitions with these indexes that have new events.
-func (b *blockingRead) wakeGrown(ctx context.Context, rs *redisStore, found []int) (hasGrown bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
-	defer cancel()
-	parts := make([]part, len(found))
-	for i, at := range found {
-		parts[i] = b.parts[at]
-	}
-	lasts, err := rs.readLast(ctx, parts)
+// wakeGrown sends hints for those of the partitions that have new events.
+func (b *blockingRead) wakeGrown(ctx context.Context, rs *redisStore, found []newEntries) (hasGrown bool, err error) {
+	lasts, err := b.findLasts(ctx, rs, found)
 	for i, last := range lasts {
-		if at := found[i]; last > b.last[at] {
+		at := found[i].index
+		if last > b.last[at] {
+			rs.hubs.Stream(b.parts[at].name).Hear(last - b.last[at])
 			b.last[at] = last
-			rs.hubs.Stream(parts[i].name).Wake()
 			hasGrown = true
 		}
 	}
 	return hasGrown, err
+}
+
+// findLasts returns the last sequences of the partitions. A single event needs no round trip.
+func (b *blockingRead) findLasts(ctx context.Context, rs *redisStore, found []newEntries) ([]int64, error) {
+	if len(found) == 1 && found[0].isNextOnly {
+		return []int64{b.last[found[0].index] + 1}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
+	defer cancel()
+	parts := make([]part, len(found))
+	for i, entries := range found {
+		parts[i] = b.parts[entries.index]
+	}
+	return rs.readLast(ctx, parts)
 }
 
 // checkStreams returns false if a stream was deleted and created again.
@@ -316,7 +336,7 @@ func (b *blockingRead) checkStreams(ctx context.Context, rs *redisStore) (isSame
 }
 
 func (b *blockingRead) xreadArgs(block time.Duration) *redis.XReadArgs {
-	args := &redis.XReadArgs{Count: 1, Block: block}
+	args := &redis.XReadArgs{Count: 2, Block: block} // the second entry shows that there are more
 	for _, p := range b.parts {
 		args.Streams = append(args.Streams, p.keys().log)
 	}

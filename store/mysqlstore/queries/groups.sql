@@ -56,10 +56,14 @@ WHERE s.name IN ($1) AND (s.name, g.name) IN ($2)
 
 -- name: due-ledgers
 -- Partition 0 is always in the result, and has what concerns the whole group. $4 selects the others. $5 is the size of the largest ledger to send.
+-- $6 is the sum of all cursors, if that is needed.
 SELECT l.part, l.version, l.cursor_seq, IF(LENGTH(l.ledger) <= $5, l.ledger, NULL), p.first_seq, p.last_seq,
-       $4, $3, COALESCE(IF(l.part = 0, (SELECT config FROM {groups} WHERE id = $2), NULL), ''), EXISTS (SELECT 1 FROM {pending} WHERE stream_id = $1)
+       $4, $3, COALESCE(IF(l.part = 0, (SELECT config FROM {groups} WHERE id = $2), NULL), ''), EXISTS (SELECT 1 FROM {pending} WHERE stream_id = $1), $6
 FROM {ledgers} l STRAIGHT_JOIN {partitions} p ON p.stream_id = $1 AND p.part = l.part
 WHERE l.group_id = $2 AND (l.part = 0 OR $4);
+
+-- name: sum-of-cursors
+(SELECT SUM(cursor_seq) FROM {ledgers} WHERE group_id = $1);
 
 -- name: lock-ledgers
 SELECT l.part, l.version, l.cursor_seq, l.ledger FROM $1;

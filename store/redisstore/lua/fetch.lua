@@ -456,5 +456,5 @@ end
 if leased == 0 then
   call('HDEL', state, '') -- changes nothing, but fails on a former master, whose log may be shorter than that of the new one
 end
-local numbers = {high, reports_suspects and 1 or 0, skipped, missed, deleted, key_waits and 1 or 0, unpack(comparison)}
+local numbers = {high, reports_suspects and 1 or 0, skipped, missed, deleted, key_waits and 1 or 0, position, unpack(comparison)}
 return {expires, redelivered, new, places, rejected, numbers, saved.limits or '', leased > 0 and saved.ordered or nil}

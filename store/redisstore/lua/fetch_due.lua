@@ -44,7 +44,7 @@ end
 
 -- leased_nothing returns the reply of a fetch that ends early.
 local function leased_nothing(skipped)
-  return {expires, {}, {}, {}, {}, {high, 0, skipped, 0, 0, 0}, saved.limits or ''}
+  return {expires, {}, {}, {}, {}, {high, 0, skipped, 0, 0, 0, tonumber(saved.position)}, saved.limits or ''}
 end
 
 if is_paused(saved.paused_until, now) or is_paused(saved.seeks_until, now) then

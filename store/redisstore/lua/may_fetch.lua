@@ -1,6 +1,7 @@
 -- Reports whether a fetch may find events in a partition. It changes nothing.
 -- KEYS: metadata, group
 -- ARGV: time in tests, 1 if the fetch asks for a suspect
+-- Returns -1 if it may, and otherwise the position of the group.
 local high = tonumber(call('HGET', KEYS[1], 'high'))
 if not high then
   return missing_key('LOSTMETA', KEYS[1])
@@ -9,13 +10,14 @@ local state = call('HMGET', KEYS[2], 'position', 'waits', 'lapses', 'ordered', '
 if not state[1] then
   return missing_key('LOSTGROUP', KEYS[2])
 end
+local position = tonumber(state[1])
 local now = current_time(ARGV[1])
 if is_paused(state[7], now) then
-  return 0
+  return position
 end
 local suspects, lapses = tonumber(state[5] or NEVER), parse_lapses(state[3])
 if ARGV[2] == '1' then
-  return (suspects < NEVER or lapses <= now) and 1 or 0
+  return (suspects < NEVER or lapses <= now) and -1 or position
 end
-local due = tonumber(state[1]) < high or min(tonumber(state[2]), lapses, suspects) <= now
-return (due or state[4] == '1' or state[6] == '1') and 1 or 0
+local due = position < high or min(tonumber(state[2]), lapses, suspects) <= now
+return (due or state[4] == '1' or state[6] == '1') and -1 or position

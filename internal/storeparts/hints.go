@@ -1,0 +1,148 @@
+package storeparts
+
+import (
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// This file passes the hints of a store on to the readers and consumers of its process. Readers get all of them. The consumers of a group
+// get those about the events of other processes only as standby.go says.
+
+// Hints has the hints of all streams. The zero value is ready. It is safe for concurrent use.
+type Hints struct{ byStream sync.Map }
+
+// Stream returns the hints of a stream.
+func (h *Hints) Stream(name string) *StreamHints {
+	hints, found := h.byStream.Load(name)
+	if !found {
+		hints, _ = h.byStream.LoadOrStore(name, &StreamHints{groups: make(map[string]*groupHints)})
+	}
+	return hints.(*StreamHints)
+}
+
+// WakeAll wakes the watchers of all streams. Call it when hints may have been missed.
+func (h *Hints) WakeAll() {
+	for _, hints := range h.byStream.Range {
+		hints.(*StreamHints).Wake()
+	}
+}
+
+// NoteFetch notes the result of a fetch. Call it after each one.
+func (h *Hints) NoteFetch(r *store.FetchRequest, leased int, report *store.FetchReport, err error) {
+	isPartial := len(r.Partitions) > 0 // the others may not serve these partitions
+	if leased > 0 || report.Skipped > 0 || err != nil || isPartial {
+		h.Stream(r.Stream).changeStandby(r.Group, func(s *standby) { s.noteWork(leased >= r.Max) })
+	}
+}
+
+// NoteCursors notes the sum of all cursors of a group, as a fetch has found them. Call it before NoteFetch.
+func (h *Hints) NoteCursors(stream, group string, sum int64) {
+	h.Stream(stream).changeStandby(group, func(s *standby) { s.noteCursors(sum) })
+}
+
+// StreamHints has the hints of one stream.
+type StreamHints struct {
+	all storekit.Hub // consumers watch it, too, but do not read from it
+
+	mu      sync.Mutex
+	readers int
+	groups  map[string]*groupHints // those that have consumers
+}
+
+type groupHints struct {
+	hub       storekit.Hub
+	consumers int
+	standby   standby
+}
+
+// Hub is for a [storekit.Mover], which runs only while the stream has watchers.
+func (h *StreamHints) Hub() *storekit.Hub { return &h.all }
+
+// Watch returns a channel with all hints.
+func (h *StreamHints) Watch() (hints <-chan struct{}, stop func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.readers++
+	hints, unwatch := h.all.Watch()
+	return hints, sync.OnceFunc(func() {
+		unwatch()
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.readers--
+	})
+}
+
+// WatchGroup returns the hints for a consumer that also polls at this interval. If that is long, the consumer gets all hints, because it
+// would be too late for an event that the others leave. Zero stands for the default of the store.
+func (h *StreamHints) WatchGroup(group string, poll time.Duration) (hints <-chan struct{}, stop func()) {
+	const longestPoll = 3 * time.Second
+	if poll > longestPoll {
+		return h.Watch()
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	g := h.groups[group]
+	if g == nil {
+		g = &groupHints{standby: newStandby()}
+		h.groups[group] = g
+	}
+	g.consumers++
+	hints, unwatchGroup := g.hub.Watch()
+	_, unwatchStream := h.all.Watch()
+	return hints, sync.OnceFunc(func() {
+		unwatchGroup()
+		unwatchStream()
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		g.consumers--
+		if g.consumers == 0 {
+			delete(h.groups, group)
+		}
+	})
+}
+
+// Wake sends a hint to every watcher. It is for what this process has done, and for changes other than new events.
+func (h *StreamHints) Wake() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, g := range h.groups {
+		g.hub.Wake()
+	}
+	h.all.Wake()
+}
+
+// Hear passes on that so many events were appended. Other processes hear that, too.
+func (h *StreamHints) Hear(events int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, g := range h.groups {
+		if g.standby.hear(events) {
+			g.hub.Wake()
+		}
+	}
+	h.all.Wake()
+}
+
+// IsAwaited reports whether the stream has a reader, or a group that does not stand by.
+func (h *StreamHints) IsAwaited() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, g := range h.groups {
+		if !g.standby.isOn() {
+			return true
+		}
+	}
+	return h.readers > 0
+}
+
+func (h *StreamHints) changeStandby(group string, change func(*standby)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	g := h.groups[group]
+	if g != nil {
+		change(&g.standby)
+	}
+}

@@ -1,0 +1,61 @@
+package storeparts
+
+import "math/rand/v2"
+
+// All processes of a group hear of a new event, but one is enough to fetch it. This file is the rule for stores on which a process cannot
+// tell the others that it has done so, without a round trip for each of them.
+//
+// A process that keeps finding the cursors moved by others stands by. It then answers the hints for only one of 32 events, so a burst
+// still wakes all processes. Its polls go on. They find what the others leave, and the first fetch that finds events ends the standby.
+//
+// The rule keeps one property: the process that was the last to move a cursor does not stand by. So one that is alone never does.
+const (
+	lossesToStandBy = 3
+	eventsPerAnswer = 32
+	// lossesAfterFull is how many losses do not count after a fetch that got all that it wanted. One process is not enough for such work.
+	lossesAfterFull = 40
+)
+
+// standby decides whether this process answers the hints for one group.
+type standby struct {
+	losses     int   // how often others have moved the cursors since this process has
+	cursors    int64 // their sum, as a fetch has last seen it
+	hasCursors bool
+	untilNext  int64 // how many more events it takes until the process answers although it stands by
+}
+
+func newStandby() standby {
+	return standby{untilNext: 1 + rand.Int64N(eventsPerAnswer)} // processes that have started together answer at different events
+}
+
+func (s *standby) isOn() bool { return s.losses >= lossesToStandBy }
+
+// hear reports whether the process answers a hint about so many new events.
+func (s *standby) hear(events int64) bool {
+	if !s.isOn() {
+		return true
+	}
+	s.untilNext -= events
+	if s.untilNext > 0 {
+		return false
+	}
+	s.untilNext = eventsPerAnswer + s.untilNext%eventsPerAnswer
+	return true
+}
+
+func (s *standby) noteCursors(sum int64) {
+	if s.hasCursors && sum > s.cursors {
+		s.losses++
+	}
+	s.cursors = sum
+	s.hasCursors = true
+}
+
+// noteWork notes a fetch that may have moved a cursor.
+func (s *standby) noteWork(isFull bool) {
+	s.hasCursors = false
+	s.losses = min(s.losses, 0)
+	if isFull {
+		s.losses = -lossesAfterFull
+	}
+}
