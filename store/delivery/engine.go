@@ -83,6 +83,7 @@ type memory struct {
 	fetchCount atomic.Uint64 // how often the process has fetched
 	isIdle     atomic.Bool   // the last fetch has found nothing
 	fullAlone  atomic.Int64  // fetches in a row that have got all that they wanted, and have met no other process
+	foundAlone atomic.Int64  // fetches that have found events since one has met another process
 	isShared   atomic.Bool   // see noteSharing
 	fetching   atomic.Int64  // how many fetches are under way
 	queueUntil atomic.Int64  // in microseconds; see noteLockWait

@@ -30,11 +30,11 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		err := f.leaseEvents(ctx)
 		report.Limits = g.config.Load().limits
 		if err != nil || f.batch == nil {
-			g.noteFetch(false)
+			g.noteFetch(0, f.request.Max)
 			return nil, err
 		}
 		deliveries, err := f.finishBatch(ctx)
-		g.noteFetch(len(deliveries) >= f.request.Max)
+		g.noteFetch(len(deliveries), f.request.Max)
 		return deliveries, markAmbiguous(err, true)
 	})
 	if report.SuspectDue || len(report.Dead) > 0 || report.Skipped > 0 {

@@ -27,6 +27,8 @@ import (
 type Leaser interface {
 	// LeasesNew reports whether the database may lease events of the group. It needs no round trip.
 	LeasesNew() bool
+	// IsNear reports whether another round trip takes less time than a lease by the database. It needs no round trip.
+	IsNear() bool
 	// LoadAndLease is Load for a fetch. In the same round trip, and before it loads, it may lease new events in the partitions that [Query.InTurn]
 	// yields first. It must not pass over events that are due, unless another call has locked their partition, or n.PassesDue is true.
 	LoadAndLease(ctx context.Context, q *Query, n *NewEvents) (Snapshot, error)
@@ -62,7 +64,7 @@ func (c *config) takesAllInOrder() bool {
 
 // AllowsLeasing reports whether the database may lease new events on the ledger of a change, while none of its open events is due.
 func (w *Write) AllowsLeasing(c *Change) bool {
-	return w.takesAll && !waiting.IsNeeded(c.Ledger, false, false)
+	return w.expectsLeases && !waiting.IsNeeded(c.Ledger, false, false)
 }
 
 // leasesNew reports whether the database may lease events of the group.
@@ -71,21 +73,28 @@ func (g *Group) leasesNew() bool {
 	return g.leaser != nil && c.encoded != "" && c.takesAllInOrder() && g.leaser.LeasesNew()
 }
 
-// isAloneInBacklog reports whether plain swaps serve best. They cost the database less than its own leases and merges. And nobody makes them
-// fail, or waits for the round trip that they may need in addition.
+// prefersSwaps reports whether plain swaps serve best. They cost the database less than its own leases and merges, and nobody makes them fail
+// while the process is alone. They may need another round trip. In a backlog nobody waits for that, and beside the database it is short.
 //
 // One fetch that meets nobody proves little: the others may just be busy, and a plain swap would make their next settlement fail.
-func (m *memory) isAloneInBacklog() bool {
+func (g *Group) prefersSwaps() bool {
 	const enoughFetches = 8
-	return m.fullAlone.Load() >= enoughFetches
+	isNear := g.leaser != nil && g.leaser.IsNear()
+	return g.fullAlone.Load() >= enoughFetches || isNear && g.foundAlone.Load() >= enoughFetches
 }
 
-// noteFetch counts for isAloneInBacklog. A fetch is full if it has got all that it wanted.
-func (m *memory) noteFetch(isFull bool) {
-	if isFull && !m.isShared.Load() {
+// noteFetch counts for prefersSwaps.
+func (m *memory) noteFetch(found, wanted int) {
+	isAlone := !m.isShared.Load()
+	if isAlone && found >= wanted {
 		m.fullAlone.Add(1)
 	} else {
 		m.fullAlone.Store(0)
+	}
+	if !isAlone {
+		m.foundAlone.Store(0)
+	} else if found > 0 {
+		m.foundAlone.Add(1)
 	}
 }
 
@@ -94,7 +103,7 @@ func (f *fetch) mayLeaseNew(partitions []int) bool {
 	if f.hasSibling && !f.isShared.Load() {
 		return false // the fetches of one process are faster if they share its cache
 	}
-	if f.request.Turns != nil || f.isAloneInBacklog() {
+	if f.request.Turns != nil || f.prefersSwaps() {
 		return false
 	}
 	return f.leasesNew() && !f.request.Alone && len(partitions) <= MaxDue && !f.hasFilter(f.config.Load())

@@ -78,7 +78,7 @@ func sortRows(q *Query, rows []Row) {
 func (g *Group) newWrite(s *step) *Write {
 	w := &s.write
 	w.Ordered = s.config.settings.Ordered
-	w.takesAll = s.config.takesAllInOrder()
+	w.expectsLeases = s.config.takesAllInOrder() && !g.prefersSwaps()
 	for _, c := range s.ledgers {
 		if !c.isChanged {
 			continue

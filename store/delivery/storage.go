@@ -217,7 +217,7 @@ type Write struct {
 	// although the version differs, and keeps the new leases.
 	Merges bool
 
-	takesAll bool // see config.takesAllInOrder
+	expectsLeases bool // the next fetch probably asks the database to lease events
 }
 
 // Change tells the storage to replace the stored ledger of a partition with Ledger, and to remove the notes in Notes.

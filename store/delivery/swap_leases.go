@@ -85,7 +85,7 @@ func (g *Group) swapLeases(ctx context.Context, c *leaseChange) (written []int, 
 		if err := swaps.beginTry(ctx); err != nil {
 			return written, err
 		}
-		s := &step{config: config, ledgers: ledgers, write: Write{Merges: !g.isAloneInBacklog()}}
+		s := &step{config: config, ledgers: ledgers, write: Write{Merges: !g.prefersSwaps()}}
 		if checksConfig {
 			s.write.Config = config.encoded
 		}

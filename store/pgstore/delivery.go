@@ -49,6 +49,7 @@ func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Sn
 			batch.Queue(useGenericPlans)
 		}
 		g.queueLoad(batch, q, &r, hasStaged)
+		g.queueOwedReport(batch)
 	})
 	if err != nil {
 		return delivery.Snapshot{}, err
@@ -178,6 +179,7 @@ func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
 	}
 	if len(w.Leased.Ranges) > 0 && slices.ContainsFunc(w.Changes, func(c *delivery.Change) bool { return c.Written }) {
 		g.noteServed(leavesEvents(w))
+		g.group.owesReport.Store(!leavesEvents(w) && g.IsNear())
 	}
 }
 
@@ -221,6 +223,7 @@ func (r *reply) finishSnapshot() (delivery.Snapshot, error) {
 // queueGroup queues a statement that reads the time and the configuration, and whether the stream has staged events.
 func (g *groupStorage) queueGroup(batch *pgx.Batch, r *reply, hasStaged *bool) {
 	sent := time.Now()
+	began := g.localTime()
 	var micros int64
 	var found bool
 	scan := scanRow(&found, nil, &micros, hasStaged, &r.Config)
@@ -229,6 +232,7 @@ func (g *groupStorage) queueGroup(batch *pgx.Batch, r *reply, hasStaged *bool) {
 		r.isMissing = !found
 		if found {
 			r.Now = g.clock.AddSample(sent, micros)
+			g.distance.noteAnswer(g.localTime().Sub(began))
 		}
 		return err
 	})
@@ -310,7 +314,7 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, statement
 		g.queueBesideLedger(batch, g.group.id, c)
 	}
 	g.queueEvents(batch, w.Leased, func(partition int) bool { return *written[partition] })
-	if len(w.Leased.Ranges) > 0 && !leavesEvents(w) {
+	if len(w.Leased.Ranges) > 0 && !leavesEvents(w) && !g.IsNear() {
 		g.queueServed(batch, w.Changes[0].NewVersion)
 	}
 }

@@ -29,6 +29,8 @@ type group struct {
 	delivery *delivery.Group
 	// listsLeases is true if this process fills the column leases of the ledgers. Only the commits of [HandlePgxTx] need it.
 	listsLeases atomic.Bool
+	// owesReport is true if a fetch has left it to the next one to report the group as served.
+	owesReport atomic.Bool
 }
 
 type groupKey struct{ stream, group string }

@@ -32,6 +32,7 @@ func (g *groupStorage) LoadAndLease(ctx context.Context, q *delivery.Query, n *d
 			g.queueLease(batch, q, n)
 			g.queueLoad(batch, q, &r, &hasStaged)
 			g.queueServed(batch, n.Version)
+			g.queueOwedReport(batch)
 		})
 	}
 	if err := send(); err != nil {

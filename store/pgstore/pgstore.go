@@ -135,6 +135,7 @@ type pgStore struct {
 	names    names
 	err      error // what is wrong with the arguments of New; each call returns it
 	clock    storekit.DatabaseClock
+	distance distance
 	life     storekit.Lifetime
 	settings storekit.SettingsCheck
 	orphans  waiting.Orphans

@@ -104,6 +104,16 @@ func (g *groupStorage) queueServed(batch *pgx.Batch, version int64) {
 	batch.Queue(g.sql("notify_served"), s.id, g.group.id, g.clock.NowParameter(), version, g.names.notifyChannel(), payload)
 }
 
+// queueOwedReport is queueServed for an earlier fetch. Beside the database, the next fetch follows soon enough, and no event waits for its end.
+func (g *groupStorage) queueOwedReport(batch *pgx.Batch) {
+	const anyVersion = 0
+	isOwed := g.group.owesReport.Swap(false)
+	if isOwed && !g.options.WithoutNotify {
+		batch.Queue(g.sql("settings"), true, true)
+		g.queueServed(batch, anyVersion)
+	}
+}
+
 // noteServed notes that this process has fetched events of the group, and whether it has left some for others.
 func (g *groupStorage) noteServed(leavesEvents bool) {
 	for _, w := range g.groupWatchers.inStream(g.group.stream.name) {
