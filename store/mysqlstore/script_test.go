@@ -36,7 +36,7 @@ var (
 func TestConformanceWithoutBlocks(t *testing.T) {
 	for name, parameters := range map[string]string{"semicolons": withSemicolons, "one by one": oneByOne} {
 		t.Run(name, func(t *testing.T) {
-			runGroups(t, newSuite(false, openPool(t, newDatabase(t)+parameters)), "append", "index", "schedule")
+			runGroups(t, newSuite(false, openPool(t, newDatabase(t)+parameters)), "append", "index", "schedule", "settle", "sharing")
 		})
 	}
 }
