@@ -361,7 +361,7 @@ type Notifier interface {
 
 // GroupNotifier is a [Notifier] that can keep one event from waking the consumers of a group in all processes.
 type GroupNotifier interface {
-	// NotifyGroup is like Notify, but may leave out a value if another process has fetched the events for the group.
+	// NotifyGroup is like Notify, but may leave out values while another process fetches the events for the group.
 	NotifyGroup(stream, group string) (hints <-chan struct{}, stop func())
 }
 
