@@ -49,7 +49,7 @@ type StreamHints struct {
 
 	mu      sync.Mutex
 	readers int
-	groups  map[string]*groupHints // those that have consumers
+	groups  map[string]*groupHints // only groups with consumers
 }
 
 type groupHints struct {
@@ -119,7 +119,7 @@ func (h *StreamHints) Hear(events int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, g := range h.groups {
-		if g.standby.hear(events) {
+		if g.standby.countEvents(events) {
 			g.hub.Wake()
 		}
 	}

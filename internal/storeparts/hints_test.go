@@ -129,10 +129,10 @@ func TestWhoStandsBy(t *testing.T) {
 		backlog    int64
 		want       int
 	}{
-		"a process that keeps losing":  {want: lossesToStandBy + 1},
-		"not one that seldom polls":    {poll: time.Minute, want: events},
-		"not one with some partitions": {partitions: []int{1}, want: events},
-		"not one that was full":        {backlog: 10, want: events},
+		"a process that keeps losing":    {want: lossesToStandBy + 1},
+		"a process that seldom polls":    {poll: time.Minute, want: events},
+		"a process with some partitions": {partitions: []int{1}, want: events},
+		"a process after a full fetch":   {backlog: 10, want: events},
 	} {
 		f := newFleet(t, 1, 1, c.poll)
 		p := f.processes[0]

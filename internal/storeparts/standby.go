@@ -8,7 +8,7 @@ import "math/rand/v2"
 // A process that keeps finding the cursors moved by others stands by. It then answers the hints for only one of 32 events, so a burst
 // still wakes all processes. Its polls go on. They find what the others leave, and the first fetch that finds events ends the standby.
 //
-// The rule keeps one property: the process that was the last to move a cursor does not stand by. So one that is alone never does.
+// The rule keeps one property: the process that was the last to move a cursor does not stand by. So a lone process never does.
 const (
 	lossesToStandBy = 3
 	eventsPerAnswer = 32
@@ -30,8 +30,8 @@ func newStandby() standby {
 
 func (s *standby) isOn() bool { return s.losses >= lossesToStandBy }
 
-// hear reports whether the process answers a hint about so many new events.
-func (s *standby) hear(events int64) bool {
+// countEvents counts the new events of a hint, and reports whether the process answers it.
+func (s *standby) countEvents(events int64) (answers bool) {
 	if !s.isOn() {
 		return true
 	}

@@ -10,7 +10,7 @@ import "context"
 // And your transactions can be many more than the calls of the store. A renewal that waited behind 200 of them would come too late.
 //
 // So each ledger has two rows in the table rheo_ledger_queues. A call locks one of them first, and the ledger then. Only the first of each
-// queue waits for the ledger, so the two take turns. No promise depends on these rows: swaps, repairs and earlier releases pass them by.
+// queue waits for the ledger, so the two take turns. No promise depends on these rows: swaps, replays and earlier releases pass them by.
 
 // ledgerQueue says where a call waits for a ledger. The numbers are stored.
 type ledgerQueue int
@@ -29,7 +29,7 @@ func (g *group) lockedLedgers(m *mysqlStore, queue ledgerQueue, partitions []int
 	return m.newStatement("ledgers-behind-queue", g.id, newTable("part", partitions), int(queue))
 }
 
-// ensureQueues gives queues to a group that an earlier release has created. Each write of a ledger calls it, so a group has its queues before
+// ensureQueues gives queues to a group that an earlier release has created. Each fetch calls it before it writes, so a group has its queues before
 // a transaction gets one of its events.
 func (g *group) ensureQueues(ctx context.Context, m *mysqlStore) error {
 	if g.hasQueues.Load() {

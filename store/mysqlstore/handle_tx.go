@@ -28,7 +28,7 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 			if err := rheo.AckTx(ctx, sqlTx{tx: tx, last: &last}, d); err != nil {
 				return err
 			}
-			return last.send(ctx, db)
+			return last.writeLedger(ctx, db)
 		})
 	})
 }
@@ -41,8 +41,8 @@ type lastWrite struct {
 	write *delivery.Write
 }
 
-// send writes the ledger, and commits if the connection takes scripts. The store knows that only of its own pool.
-func (l *lastWrite) send(ctx context.Context, db *sql.DB) error {
+// writeLedger writes the ledger, and commits if the connection takes scripts. The store knows that only of its own pool.
+func (l *lastWrite) writeLedger(ctx context.Context, db *sql.DB) error {
 	if l.write == nil {
 		return nil
 	}
