@@ -9,8 +9,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/excerpt"
-	"github.com/rheo-go/rheo/internal/wrapped"
-	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -323,14 +321,8 @@ func (g *Group) storeOrdering(ctx context.Context, ordering Ordering) error {
 	if err := cmp.Or(g.checkCall(ctx), checkOrdering("ordering", ordering)); err != nil {
 		return err
 	}
-	c := g.stream.client
-	reorderer, ok := wrapped.As[Reorderer](c.ownStore)
-	if !ok {
-		return fmt.Errorf("%w: the store %T cannot change the ordering of a group; create a new group", ErrUnsupported, c.ownStore)
-	}
-	call := func(ctx context.Context) error { return reorderer.SetOrdering(ctx, g.stream.name, g.name, ordering) }
 	_, err := g.changeConfig(ctx, func(ctx context.Context) error {
-		return c.observePlain(ctx, observe.Operation{Name: "store.set_ordering", Stream: g.stream.name, Group: g.name}, call)
+		return g.stream.client.store.SetOrdering(ctx, g.stream.name, g.name, ordering)
 	})
 	return err
 }

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/heartbeat"
-	"github.com/rheo-go/rheo/internal/wrapped"
-	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -43,11 +41,6 @@ type FullPool struct {
 	NeededSize int `json:"needed_size"`
 	// Setting names what changes the size, such as pool_max_conns or SetMaxOpenConns.
 	Setting string `json:"setting"`
-}
-
-func (c *Client) newHeartbeatWriter() *heartbeat.Writer {
-	keeper, _ := wrapped.As[store.HeartbeatKeeper](c.ownStore)
-	return heartbeat.NewWriter(keeper, c.process, c.describeWork)
 }
 
 // describeWork describes the handlers of each group that this process runs.
@@ -93,16 +86,8 @@ func (m *maintenance) sendHeartbeats(ctx context.Context) {
 			}
 			save = func(ctx context.Context) error { return c.heartbeats.SaveBefore(ctx, keepAlive) }
 		}
-		_ = c.maintainStore(ctx, &saves, func(ctx context.Context) error { return ignoreUnsupported(save(ctx)) })
+		_ = c.maintainStore(ctx, &saves, save)
 	}
-}
-
-// ignoreUnsupported is for a store that passes calls on to an earlier release, as package filestore does.
-func ignoreUnsupported(err error) error {
-	if errors.Is(err, ErrUnsupported) {
-		return nil
-	}
-	return err
 }
 
 // saveLastHeartbeat tells the store that a consumer has stopped. If that fails, the heartbeat expires.
@@ -115,15 +100,10 @@ func (c *Client) saveLastHeartbeat() {
 
 // addProcesses adds the heartbeats to groups that the store has described. AskedAt is when that call began, by the clock of this process.
 func (c *Client) addProcesses(ctx context.Context, infos []GroupInfo, askedAt time.Time) error {
-	keeper, ok := wrapped.As[store.HeartbeatKeeper](c.ownStore)
-	if !ok || len(infos) == 0 {
+	if len(infos) == 0 {
 		return nil
 	}
-	var now time.Time
-	records, err := observeOptional(ctx, c, observe.Operation{Name: "store.heartbeats"}, func(ctx context.Context) (records []store.Heartbeat, err error) {
-		records, now, err = keeper.Heartbeats(ctx)
-		return records, err
-	})
+	records, now, err := c.store.Heartbeats(ctx)
 	if errors.Is(err, ErrUnsupported) || errors.Is(err, ErrRefused) {
 		return nil // for example, the role of a monitor may not read them
 	}

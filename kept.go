@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -16,11 +15,7 @@ import (
 
 // countKept returns the number of copies. IsKnown is false if the store cannot count them.
 func (s *Stream) countKept(ctx context.Context) (n int64, isKnown bool, err error) {
-	counter, ok := wrapped.As[store.KeptCounter](s.client.ownStore)
-	if !ok {
-		return 0, false, nil
-	}
-	n, err = counter.CountKept(ctx, s.name)
+	n, err = s.client.store.CountKept(ctx, s.name)
 	if errors.Is(err, ErrUnsupported) {
 		return 0, false, nil
 	}

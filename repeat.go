@@ -124,14 +124,14 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 	}
 	readAt := time.Now()
 	r.noteStart(&info, due.now)
-	if err := r.reopenLostTimes(ctx, due.scheduler, info.Last[r.partition]); err != nil {
+	if err := r.reopenLostTimes(ctx, info.Last[r.partition]); err != nil {
 		return 0, err
 	}
 	next, err := r.openPassedTimes(due.now)
 	if err != nil {
 		return 0, err
 	}
-	if err := r.appendOpenTimes(ctx, due.scheduler, info.First[r.partition]); err != nil {
+	if err := r.appendOpenTimes(ctx, info.First[r.partition]); err != nil {
 		return 0, err
 	}
 	switch {
@@ -147,7 +147,7 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 	// A backlog of due events, or a transaction that has locked the waiting event, must not delay the next time.
 	limited, cancelLimited := context.WithTimeout(ctx, max(time.Until(nextOnMachine), idleDueWait))
 	defer cancelLimited()
-	err = r.keepScheduled(limited, due.scheduler, next)
+	err = r.keepScheduled(limited, next)
 	if errors.Is(limited.Err(), context.DeadlineExceeded) {
 		return 0, nil // the next call tries again
 	}
@@ -196,10 +196,10 @@ func (r *repetition) openPassedTimes(now time.Time) (next time.Time, err error) 
 }
 
 // appendOpenTimes appends the events that the log lacks. First is the sequence of the first event that retention has left.
-func (r *repetition) appendOpenTimes(ctx context.Context, scheduler Scheduler, first int64) error {
+func (r *repetition) appendOpenTimes(ctx context.Context, first int64) error {
 	for len(r.open) > 0 {
 		times := r.open[:min(len(r.open), timesPerAppend)]
-		sequences, err := r.findSequences(ctx, scheduler, times)
+		sequences, err := r.findSequences(ctx, times)
 		if err != nil {
 			return err
 		}
@@ -234,9 +234,9 @@ func (r *repetition) appendOpenTimes(ctx context.Context, scheduler Scheduler, f
 }
 
 // reopenLostTimes opens the times again whose events the database has lost by going back. Last is the sequence of the last event.
-func (r *repetition) reopenLostTimes(ctx context.Context, scheduler Scheduler, last int64) error {
+func (r *repetition) reopenLostTimes(ctx context.Context, last int64) error {
 	older := r.logged[:max(0, len(r.logged)-checkedTimes)]
-	kept, lost, err := r.checkLogged(ctx, scheduler, r.logged[len(older):], last)
+	kept, lost, err := r.checkLogged(ctx, r.logged[len(older):], last)
 	if err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func (r *repetition) reopenLostTimes(ctx context.Context, scheduler Scheduler, l
 		r.logged = slices.Concat(older, kept)
 		return nil
 	}
-	kept, lost, err = r.checkLogged(ctx, scheduler, r.logged, last)
+	kept, lost, err = r.checkLogged(ctx, r.logged, last)
 	if err != nil {
 		return err
 	}
@@ -259,13 +259,13 @@ func (r *repetition) reopenLostTimes(ctx context.Context, scheduler Scheduler, l
 // checkLogged sorts the times by whether their events are still in their place, or lost. It leaves out a time if the log has only
 // forgotten its ID, for example by retention.
 func (r *repetition) checkLogged(
-	ctx context.Context, scheduler Scheduler, logged []loggedTime, last int64,
+	ctx context.Context, logged []loggedTime, last int64,
 ) (kept []loggedTime, lost []time.Time, err error) {
 	times := make([]time.Time, len(logged))
 	for i := range logged {
 		times[i] = logged[i].at
 	}
-	sequences, err := r.findSequences(ctx, scheduler, times)
+	sequences, err := r.findSequences(ctx, times)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -297,9 +297,9 @@ func (r *repetition) checkLogged(
 }
 
 // keepScheduled makes sure that the event of the next time waits in the store.
-func (r *repetition) keepScheduled(ctx context.Context, scheduler Scheduler, next time.Time) error {
+func (r *repetition) keepScheduled(ctx context.Context, next time.Time) error {
 	if next.Equal(r.scheduled) {
-		waits, err := r.stillWaits(ctx, scheduler)
+		waits, err := r.stillWaits(ctx)
 		if waits || err != nil {
 			return err
 		}
@@ -312,7 +312,7 @@ func (r *repetition) keepScheduled(ctx context.Context, scheduler Scheduler, nex
 		r.mayBeOverdue = false
 	}
 	waiting := ScheduledEvent{At: next, Name: r.name, Event: r.eventAt(next)}
-	scheduled, err := r.stream.scheduleIn(ctx, r.stream.client.ownStore, "", []ScheduledEvent{waiting})
+	scheduled, err := r.stream.scheduleIn(ctx, r.stream.client.store, []ScheduledEvent{waiting})
 	if errors.Is(err, ErrConflict) { // the log has this time already
 		return nil
 	}
@@ -323,9 +323,9 @@ func (r *repetition) keepScheduled(ctx context.Context, scheduler Scheduler, nex
 }
 
 // stillWaits reports whether the store still has the event that this process has scheduled. If another one has replaced it, it logs that.
-func (r *repetition) stillWaits(ctx context.Context, scheduler Scheduler) (bool, error) {
+func (r *repetition) stillWaits(ctx context.Context) (bool, error) {
 	const limit = 20 // thousands of keys may wait for the same time, and each of them has a Repeat that reads this page
-	page, err := scheduler.Scheduled(ctx, store.ScheduledRequest{
+	page, err := r.stream.client.store.Scheduled(ctx, store.ScheduledRequest{
 		Stream: r.stream.name, AfterTime: storedTime(r.scheduled), Until: r.scheduled.Add(time.Microsecond), Limit: limit, Bytes: scheduledPageBytes,
 	})
 	if err != nil {
@@ -347,12 +347,12 @@ func (r *repetition) stillWaits(ctx context.Context, scheduler Scheduler) (bool,
 }
 
 // findSequences returns the sequences of the events that the log has of these times, by their IDs.
-func (r *repetition) findSequences(ctx context.Context, scheduler Scheduler, times []time.Time) (map[string]int64, error) {
+func (r *repetition) findSequences(ctx context.Context, times []time.Time) (map[string]int64, error) {
 	events := make([]ScheduledEvent, len(times))
 	for i, at := range times {
 		events[i].Event = Event{ID: r.idAt(at), Partition: r.partition}
 	}
-	found, err := r.stream.findLogged(ctx, scheduler, events)
+	found, err := r.stream.findLogged(ctx, r.stream.client.store, events)
 	sequences := make(map[string]int64, len(times))
 	for id := range found {
 		sequences[id.id] = found[id].Sequence

@@ -12,7 +12,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/internal/timing"
-	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -55,7 +54,7 @@ type ScheduleInfo struct {
 // IDs work as in [Stream.Append]. If the log has the ID already, nothing is scheduled, and the returned event has its sequence. So if
 // you use a name again and again, leave the ID empty. The errors are those of Append, and [ErrUnsupported] if the store is no [Scheduler].
 func (s *Stream) Schedule(ctx context.Context, events ...ScheduledEvent) ([]ScheduledEvent, error) {
-	scheduled, err := s.scheduleIn(ctx, s.client.ownStore, "", events)
+	scheduled, err := s.scheduleIn(ctx, s.client.store, events)
 	if err != nil && scheduled == nil {
 		scheduled = slices.Clone(events) // an empty result would lose them when the caller repeats the call
 	}
@@ -65,20 +64,19 @@ func (s *Stream) Schedule(ctx context.Context, events ...ScheduledEvent) ([]Sche
 // ScheduleTx is like [Stream.Schedule], in your transaction. The events are scheduled if and only if it commits. For tx see
 // [Stream.AppendTx].
 func (s *Stream) ScheduleTx(ctx context.Context, tx Tx, events ...ScheduledEvent) error {
-	bound, err := s.client.bindOwnStore(ctx, tx)
+	bound, err := s.client.bindTx(ctx, tx)
 	if err == nil {
-		_, err = s.scheduleIn(ctx, bound, txSuffix, events)
+		_, err = s.scheduleIn(ctx, bound, events)
 	}
 	return s.wrapError("schedule in", err)
 }
 
-func (s *Stream) scheduleIn(ctx context.Context, in Store, suffix string, events []ScheduledEvent) (scheduled []ScheduledEvent, err error) {
-	scheduler, err := s.findScheduler(ctx, in, suffix)
-	if err != nil {
+func (s *Stream) scheduleIn(ctx context.Context, in *backend, events []ScheduledEvent) (scheduled []ScheduledEvent, err error) {
+	if err := s.checkScheduling(ctx); err != nil {
 		return nil, err
 	}
 	err = s.withPartitions(ctx, in, func(partitions int) (err error) {
-		scheduled, err = s.scheduleEvents(ctx, scheduler, partitions, events)
+		scheduled, err = s.scheduleEvents(ctx, in, partitions, events)
 		return err
 	})
 	return scheduled, err
@@ -101,12 +99,12 @@ func (s *Stream) withPartitions(ctx context.Context, in Store, do func(partition
 	return do(partitions)
 }
 
-func (s *Stream) scheduleEvents(ctx context.Context, scheduler Scheduler, partitions int, events []ScheduledEvent) ([]ScheduledEvent, error) {
+func (s *Stream) scheduleEvents(ctx context.Context, in *backend, partitions int, events []ScheduledEvent) ([]ScheduledEvent, error) {
 	prepared, withID, err := s.prepareScheduled(ctx, events, partitions)
 	if err != nil {
 		return nil, err
 	}
-	logged, err := s.findLogged(ctx, scheduler, withID)
+	logged, err := s.findLogged(ctx, in, withID)
 	if err != nil {
 		return prepared, err
 	}
@@ -122,7 +120,7 @@ func (s *Stream) scheduleEvents(ctx context.Context, scheduler Scheduler, partit
 	if len(waiting) == 0 {
 		return prepared, nil
 	}
-	if err := scheduler.Schedule(ctx, store.ScheduleRequest{Stream: s.name, Partitions: partitions}, waiting); err != nil {
+	if err := in.Schedule(ctx, store.ScheduleRequest{Stream: s.name, Partitions: partitions}, waiting); err != nil {
 		return prepared, err
 	}
 	s.client.noteScheduled(waiting)
@@ -195,7 +193,7 @@ type eventID struct {
 func idOf(e *Event) eventID { return eventID{e.Partition, e.ID} }
 
 // findLogged returns the events of the log that have the same IDs.
-func (s *Stream) findLogged(ctx context.Context, scheduler Scheduler, events []ScheduledEvent) (map[eventID]Event, error) {
+func (s *Stream) findLogged(ctx context.Context, in *backend, events []ScheduledEvent) (map[eventID]Event, error) {
 	if len(events) == 0 {
 		return nil, nil //nolint:nilnil // a nil map can be read
 	}
@@ -207,7 +205,7 @@ func (s *Stream) findLogged(ctx context.Context, scheduler Scheduler, events []S
 		slices.Sort(list)
 		ids[partition] = slices.Compact(list)
 	}
-	found, err := scheduler.FindIDs(ctx, s.name, ids)
+	found, err := in.FindIDs(ctx, s.name, ids)
 	logged := make(map[eventID]Event, len(found))
 	for i := range found {
 		logged[idOf(&found[i])] = found[i]
@@ -232,35 +230,29 @@ func checkSameContent(logged, given *Event) error {
 // If it returns true, the event is never appended. If it returns false, no such event waits: it has been appended, or was cancelled
 // before, or was never scheduled. After [ErrAmbiguous], call it again, and if that returns false, query the stream to see which.
 func (s *Stream) Cancel(ctx context.Context, key, name string) (cancelled bool, err error) {
-	cancelled, err = s.cancelIn(ctx, s.client.ownStore, false, key, name)
+	cancelled, err = s.cancelIn(ctx, s.client.store, key, name)
 	return cancelled, s.wrapError("cancel an event of", err)
 }
 
 // CancelTx is like [Stream.Cancel], in your transaction. If it returns true, the event is not appended while the transaction is open. If
 // the transaction rolls back, the event waits as before.
 func (s *Stream) CancelTx(ctx context.Context, tx Tx, key, name string) (cancelled bool, err error) {
-	bound, err := s.client.bindOwnStore(ctx, tx)
+	bound, err := s.client.bindTx(ctx, tx)
 	if err == nil {
-		cancelled, err = s.cancelIn(ctx, bound, true, key, name)
+		cancelled, err = s.cancelIn(ctx, bound, key, name)
 	}
 	return cancelled, s.wrapError("cancel an event of", err)
 }
 
-// cancelIn cancels an event through the given store. InTx says that this store runs in a transaction of the caller.
-func (s *Stream) cancelIn(ctx context.Context, in Store, inTx bool, key, name string) (bool, error) {
-	suffix := ""
-	if inTx {
-		suffix = txSuffix
-	}
-	scheduler, err := s.findScheduler(ctx, in, suffix)
-	if err := cmp.Or(err, checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
+func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (bool, error) {
+	if err := cmp.Or(s.checkScheduling(ctx), checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
 		return false, err
 	}
 	named := []ScheduledEvent{{Name: name, Event: Event{Key: key}}}
 	var ids []string
-	err = s.withPartitions(ctx, in, func(partitions int) (err error) {
+	err := s.withPartitions(ctx, in, func(partitions int) (err error) {
 		named[0].Partition = partitionOf(cmp.Or(key, name), partitions)
-		ids, err = scheduler.Unschedule(ctx, store.ScheduleRequest{Stream: s.name, Partitions: partitions}, named)
+		ids, err = in.Unschedule(ctx, store.ScheduleRequest{Stream: s.name, Partitions: partitions}, named)
 		return err
 	})
 	if err != nil || len(ids) == 0 {
@@ -268,8 +260,8 @@ func (s *Stream) cancelIn(ctx context.Context, in Store, inTx bool, key, name st
 	}
 	// An event waits and is in the log, too, if it was scheduled again at the moment when it was appended.
 	named[0].ID = ids[0]
-	logged, err := s.findLogged(ctx, scheduler, named)
-	if err != nil && !inTx { // a transaction can still roll the removal back
+	logged, err := s.findLogged(ctx, in, named)
+	if err != nil && !in.inTx { // a transaction can still roll the removal back
 		err = fmt.Errorf("%w: the event no longer waits, but the log cannot be read: %w", ErrAmbiguous, err)
 	}
 	return err == nil && len(logged) == 0, err
@@ -301,9 +293,8 @@ const (
 // scheduledPages yields the selected events of each page that has some. An error comes last, without events.
 func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]ScheduledEvent, error] {
 	return func(yield func([]ScheduledEvent, error) bool) {
-		scheduler, err := s.findScheduler(ctx, s.client.ownStore, "")
 		where, invalid := filter.parse()
-		if err = cmp.Or(err, invalid); err != nil {
+		if err := cmp.Or(s.checkScheduling(ctx), invalid); err != nil {
 			yield(nil, err)
 			return
 		}
@@ -312,7 +303,7 @@ func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]
 		}
 		r := store.ScheduledRequest{Stream: s.name, Until: endTimestamp.Add(-time.Second), Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
 		for {
-			page, err := scheduler.Scheduled(ctx, r)
+			page, err := s.client.store.Scheduled(ctx, r)
 			if err != nil {
 				yield(nil, err)
 			}
@@ -346,15 +337,14 @@ func (s *Stream) ScheduleInfo(ctx context.Context) (ScheduleInfo, error) {
 }
 
 func (s *Stream) describeScheduled(ctx context.Context) (info ScheduleInfo, err error) {
-	scheduler, err := s.findScheduler(ctx, s.client.ownStore, "")
-	if err != nil {
+	if err := s.checkScheduling(ctx); err != nil {
 		return ScheduleInfo{}, err
 	}
-	info.Waiting, err = scheduler.CountScheduled(ctx, s.name)
+	info.Waiting, err = s.client.store.CountScheduled(ctx, s.name)
 	if err != nil || info.Waiting == 0 {
 		return ScheduleInfo{}, err
 	}
-	next, now, err := scheduler.NextScheduled(ctx, []string{s.name})
+	next, now, err := s.client.store.NextScheduled(ctx, []string{s.name})
 	info.Next = next[s.name]
 	if err != nil || info.Next.IsZero() {
 		return ScheduleInfo{}, err
@@ -363,20 +353,9 @@ func (s *Stream) describeScheduled(ctx context.Context) (info ScheduleInfo, err 
 	return info, nil
 }
 
-// findScheduler returns the store as a scheduler, observed if there is an observer. The suffix ends the names of its operations.
-func (s *Stream) findScheduler(ctx context.Context, in Store, suffix string) (Scheduler, error) {
-	if err := s.checkCall(ctx); err != nil {
-		return nil, err
-	}
-	scheduler, ok := wrapped.As[Scheduler](in)
-	switch {
-	case !ok:
-		return nil, fmt.Errorf("%w: the store %T cannot keep scheduled events; if it wraps another store, give it a method Unwrap() rheo.Store",
-			ErrUnsupported, s.client.ownStore)
-	case s.client.observer != nil:
-		return &observedScheduler{scheduler, &observedStore{observer: s.client.observer, suffix: suffix}}, nil
-	}
-	return scheduler, nil
+// checkScheduling returns why no call for scheduled events can be made, if so.
+func (s *Stream) checkScheduling(ctx context.Context) error {
+	return cmp.Or(s.checkCall(ctx), s.client.store.checkScheduler())
 }
 
 // No process is the leader for scheduled events. Each process with a consumer of the stream asks once a second when the
@@ -400,20 +379,18 @@ func (s *Stream) AppendDue(ctx context.Context) (appended int, err error) {
 // dueEvents appends the events of a stream that are due at one time of the store's clock. Any number of processes may do so at once: the
 // store appends only what still waits unchanged.
 type dueEvents struct {
-	stream    *Stream
-	scheduler Scheduler
-	now       time.Time
-	first     time.Time // when the first scheduled event is due; zero if there is none
-	appended  int
+	stream   *Stream
+	now      time.Time
+	first    time.Time // when the first scheduled event is due; zero if there is none
+	appended int
 }
 
 func (s *Stream) findDue(ctx context.Context) (dueEvents, error) {
-	scheduler, err := s.findScheduler(ctx, s.client.ownStore, "")
-	if err != nil {
+	if err := s.checkScheduling(ctx); err != nil {
 		return dueEvents{}, err
 	}
-	next, now, err := scheduler.NextScheduled(ctx, []string{s.name})
-	return dueEvents{stream: s, scheduler: scheduler, now: now, first: next[s.name]}, err
+	next, now, err := s.client.store.NextScheduled(ctx, []string{s.name})
+	return dueEvents{stream: s, now: now, first: next[s.name]}, err
 }
 
 // hasAny reports whether an event waits that is due at this time.
@@ -426,7 +403,7 @@ func (d *dueEvents) appendPages(ctx context.Context) (more bool, err error) {
 	// Beginning at the first event keeps a database from reading through rows that it has deleted, but must keep for an old snapshot.
 	r := store.ScheduledRequest{Stream: d.stream.name, AfterTime: d.first, Until: d.now, Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
 	for pages := 0; pages < maxPages; {
-		page, err := d.scheduler.Scheduled(ctx, r)
+		page, err := d.stream.client.store.Scheduled(ctx, r)
 		if err != nil || len(page) == 0 {
 			return false, err
 		}
@@ -451,7 +428,7 @@ func (d *dueEvents) appendPages(ctx context.Context) (more bool, err error) {
 // stillWaits reports whether the page still begins with this version. Then an open transaction holds its events, and later ones go first.
 func (d *dueEvents) stillWaits(ctx context.Context, r store.ScheduledRequest, version string) (bool, error) {
 	r.Limit = 1
-	page, err := d.scheduler.Scheduled(ctx, r)
+	page, err := d.stream.client.store.Scheduled(ctx, r)
 	return err == nil && len(page) > 0 && page[0].Version == version, err
 }
 
@@ -473,7 +450,7 @@ func (d *dueEvents) appendPage(ctx context.Context, page []ScheduledEvent) error
 		page[i].setTimestamp(storedTime(d.now))
 	}
 	for len(page) > 0 {
-		n, conflict := d.scheduler.AppendScheduled(ctx, d.stream.name, page)
+		n, conflict := d.stream.client.store.AppendScheduled(ctx, d.stream.name, page)
 		d.appended += n
 		if !errors.Is(conflict, ErrConflict) {
 			return conflict
@@ -492,7 +469,7 @@ func (d *dueEvents) appendPage(ctx context.Context, page []ScheduledEvent) error
 
 // dropConflicts removes and reports the events whose ID another event has taken while they waited. It returns the others.
 func (d *dueEvents) dropConflicts(ctx context.Context, page []ScheduledEvent) (rest []ScheduledEvent, err error) {
-	logged, err := d.stream.findLogged(ctx, d.scheduler, page)
+	logged, err := d.stream.findLogged(ctx, d.stream.client.store, page)
 	if err != nil {
 		return nil, err
 	}
@@ -502,7 +479,7 @@ func (d *dueEvents) dropConflicts(ctx context.Context, page []ScheduledEvent) (r
 			rest = append(rest, *e)
 			continue
 		}
-		removed, err := d.scheduler.Unschedule(ctx, store.ScheduleRequest{Stream: d.stream.name}, page[i:i+1])
+		removed, err := d.stream.client.store.Unschedule(ctx, store.ScheduleRequest{Stream: d.stream.name}, page[i:i+1])
 		if err != nil {
 			return nil, err
 		}
@@ -523,11 +500,11 @@ const (
 )
 
 // appendDueEvents appends the due events of all streams whose groups run here. While none is due, that costs one call a second.
-func (m *maintenance) appendDueEvents(ctx context.Context, scheduler Scheduler) {
+func (m *maintenance) appendDueEvents(ctx context.Context) {
 	failures := failureLog{logger: m.client.logger, message: "cannot append scheduled events; trying again every second"}
 	var lastDue time.Time
 	for {
-		wait, wasDue, err := m.client.appendDueOnce(ctx, scheduler)
+		wait, wasDue, err := m.client.appendDueOnce(ctx)
 		if !errors.Is(err, ErrUnsupported) {
 			m.client.noteMaintenance(ctx, &failures, err)
 		}
@@ -548,10 +525,10 @@ func (m *maintenance) appendDueEvents(ctx context.Context, scheduler Scheduler) 
 }
 
 // appendDueOnce gives each stream with due events one turn. It returns the time until the next round.
-func (c *Client) appendDueOnce(ctx context.Context, scheduler Scheduler) (wait time.Duration, wasDue bool, failure error) {
+func (c *Client) appendDueOnce(ctx context.Context) (wait time.Duration, wasDue bool, failure error) {
 	names := c.listRunningStreams()
 	limited, cancel := context.WithTimeout(ctx, timing.MaxCallTime)
-	next, now, err := scheduler.NextScheduled(limited, names)
+	next, now, err := c.store.NextScheduled(limited, names)
 	cancel()
 	if err != nil {
 		return idleDueWait, false, err
@@ -563,12 +540,8 @@ func (c *Client) appendDueOnce(ctx context.Context, scheduler Scheduler) (wait t
 			continue
 		}
 		due := dueEvents{stream: c.Stream(name), now: now, first: first}
-		more := false
 		limited, cancel := context.WithTimeout(ctx, timing.MaxCallTime)
-		due.scheduler, err = due.stream.findScheduler(ctx, c.ownStore, "")
-		if err == nil {
-			more, err = due.appendPages(limited)
-		}
+		more, err := due.appendPages(limited)
 		cancel()
 		wasDue = true
 		switch {

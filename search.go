@@ -11,8 +11,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/marks"
 	"github.com/rheo-go/rheo/internal/timing"
-	"github.com/rheo-go/rheo/internal/wrapped"
-	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -38,7 +36,7 @@ func (s *Stream) choosePages(ctx context.Context, r *store.QueryRequest) (readPa
 	if !needsSearch(r) {
 		return s.client.store.Query, nil
 	}
-	log, err := s.openLog(ctx)
+	log, err := s.client.store.OpenLog(ctx, s.name)
 	if err != nil || log == nil {
 		return s.client.store.Query, err
 	}
@@ -313,59 +311,12 @@ type SearchLog interface {
 	Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []Event, more bool, err error)
 }
 
-// openLog returns nil if the store is no [Searcher].
-func (s *Stream) openLog(ctx context.Context) (SearchLog, error) {
-	searcher, ok := wrapped.As[Searcher](s.client.ownStore)
-	if !ok {
-		return nil, nil
-	}
-	log, err := searcher.OpenLog(ctx, s.name)
-	if errors.Is(err, ErrUnsupported) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	log = optionalMarks{log}
-	if s.client.observer != nil {
-		log = observedLog{SearchLog: log, stream: s.name, calls: &observedStore{observer: s.client.observer}}
-	}
-	return log, nil
-}
-
 // checkSameStream returns an error if the log is not that of the described stream.
 func checkSameStream(log SearchLog, info *StreamInfo) error {
 	if log.StreamID() != info.ID {
 		return fmt.Errorf("%w: the stream was deleted and created again", ErrNotFound)
 	}
 	return nil
-}
-
-// optionalMarks lets a search go on if the database refuses to read marks, as it does before their migration, or for a role without the right.
-type optionalMarks struct{ SearchLog }
-
-func (m optionalMarks) ReadMarks(ctx context.Context, blocks []store.Block) ([]store.TimeMark, error) {
-	found, err := m.SearchLog.ReadMarks(ctx, blocks)
-	if errors.Is(err, ErrRefused) {
-		return nil, nil
-	}
-	return found, err
-}
-
-// observedLog reports each query to an observer, as observedStore does.
-type observedLog struct {
-	SearchLog
-	stream string
-	calls  *observedStore
-}
-
-func (l observedLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []Event, more bool, err error) {
-	operation := observe.Operation{Name: "store.query", Stream: l.stream, Count: r.Limit}
-	events, err = observeCall(ctx, l.calls, operation, func(ctx context.Context) ([]Event, error) {
-		events, more, err = l.SearchLog.Query(ctx, r, within)
-		return events, err
-	}, describeCount)
-	return events, more, err
 }
 
 // The log is sorted by sequence, and timestamps only mostly follow it. To sort by time without reading everything, a
@@ -486,7 +437,7 @@ func (s *Stream) markAppended(ctx context.Context, stored []Event) {
 	}
 	ctx, cancel := context.WithTimeout(store.AllowPending(ctx), maxMarkTime)
 	defer cancel()
-	log, _ := s.openLog(ctx)
+	log, _ := s.client.store.OpenLog(ctx, s.name)
 	if log == nil || !log.MeasuresCheaply() {
 		return
 	}
@@ -537,7 +488,7 @@ func (s *Stream) markAll(ctx context.Context, info *StreamInfo) error {
 	const share = 4
 	ctx, cancel := context.WithTimeout(store.AllowPending(ctx), timing.MaxCallTime) // the next round continues
 	defer cancel()
-	log, err := s.openLog(ctx)
+	log, err := s.client.store.OpenLog(ctx, s.name)
 	if log == nil {
 		return err
 	}
@@ -553,7 +504,7 @@ func (s *Stream) markAll(ctx context.Context, info *StreamInfo) error {
 
 // findFirst returns the first event of each partition that has one of the times, or the last one. It looks no further than the sequences in until.
 func (s *Stream) findFirst(ctx context.Context, info *StreamInfo, until []int64, times marks.Times, isLast bool) ([]marks.Found, error) {
-	log, err := s.openLog(ctx)
+	log, err := s.client.store.OpenLog(ctx, s.name)
 	if err != nil {
 		return nil, err
 	}

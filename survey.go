@@ -2,14 +2,10 @@ package rheo
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/rheo-go/rheo/internal/wrapped"
-	"github.com/rheo-go/rheo/observe"
 )
 
 // A service with a stream for each tenant has thousands of streams. If the dashboard asked for each of them, a database with 10 ms of latency
@@ -44,28 +40,12 @@ func (c *Client) Groups(ctx context.Context, streams ...string) ([]GroupInfo, er
 	return infos, nil
 }
 
-func (c *Client) describeGroups(ctx context.Context, names []string) (all []GroupInfo, err error) {
-	names, err = c.checkStreamNames(ctx, names)
+func (c *Client) describeGroups(ctx context.Context, names []string) ([]GroupInfo, error) {
+	names, err := c.checkStreamNames(ctx, names)
 	if err != nil {
 		return nil, err
 	}
-	if surveyor, ok := wrapped.As[Surveyor](c.ownStore); ok {
-		return observeOptional(ctx, c, observe.Operation{Name: "store.groups_of"}, func(ctx context.Context) ([]GroupInfo, error) {
-			return surveyor.GroupsOf(ctx, names...)
-		})
-	}
-	streams, err := c.store.Streams(ctx, names...)
-	if err != nil {
-		return nil, err
-	}
-	for i := range streams {
-		groups, err := c.store.Groups(ctx, streams[i].Name)
-		if err != nil && !errors.Is(err, ErrNotFound) {
-			return nil, err
-		}
-		all = append(all, groups...)
-	}
-	return all, nil
+	return c.store.GroupsOf(ctx, names...)
 }
 
 // ScheduleInfos is [Stream.ScheduleInfo] for any number of streams, with a few round trips. The result leaves out streams that have no
@@ -83,16 +63,15 @@ func (c *Client) describeSchedules(ctx context.Context, names []string) (map[str
 	if err != nil || len(names) == 0 {
 		return nil, err
 	}
-	scheduler, err := c.Stream(names[0]).findScheduler(ctx, c.ownStore, "")
-	if err != nil {
+	if err := c.store.checkScheduler(); err != nil {
 		return nil, err
 	}
-	counts, err := c.countScheduled(ctx, scheduler, names)
+	counts, err := c.store.CountScheduledOf(ctx, names...)
 	maps.DeleteFunc(counts, func(_ string, n int64) bool { return n == 0 })
 	if err != nil || len(counts) == 0 {
 		return nil, err
 	}
-	next, now, err := scheduler.NextScheduled(ctx, slices.Sorted(maps.Keys(counts)))
+	next, now, err := c.store.NextScheduled(ctx, slices.Sorted(maps.Keys(counts)))
 	if err != nil {
 		return nil, err
 	}
@@ -101,21 +80,6 @@ func (c *Client) describeSchedules(ctx context.Context, names []string) (map[str
 		infos[name] = ScheduleInfo{Waiting: counts[name], Next: first, Late: max(0, now.Sub(first))}
 	}
 	return infos, nil
-}
-
-func (c *Client) countScheduled(ctx context.Context, scheduler Scheduler, names []string) (map[string]int64, error) {
-	if surveyor, ok := wrapped.As[Surveyor](c.ownStore); ok {
-		return surveyor.CountScheduledOf(ctx, names...)
-	}
-	counts := make(map[string]int64)
-	for _, name := range names {
-		n, err := scheduler.CountScheduled(ctx, name)
-		if err != nil && !errors.Is(err, ErrNotFound) {
-			return nil, err
-		}
-		counts[name] = n
-	}
-	return counts, nil
 }
 
 // checkStreamNames returns the names sorted, and each once. Without names, it returns nil.

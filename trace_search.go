@@ -371,7 +371,7 @@ func (s *Stream) hasIndexFor(ctx context.Context, filter Filter) (bool, error) {
 	if err != nil || len(filter.IDs) > 0 { // a trace searches for IDs only if the store has forgotten them
 		return false, err
 	}
-	log, err := s.openLog(ctx)
+	log, err := s.client.store.OpenLog(ctx, s.name)
 	if err != nil || log == nil {
 		return false, err
 	}

@@ -11,8 +11,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/internal/rates"
-	"github.com/rheo-go/rheo/internal/wrapped"
-	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -371,15 +369,7 @@ func explainTurn(info *GroupInfo, p *PartitionInfo, e *Event) string {
 
 // changeHistory does nothing if the store keeps no history.
 func (g *Group) changeHistory(ctx context.Context, change store.HistoryChange) error {
-	c := g.stream.client
-	keeper, ok := wrapped.As[store.HistoryKeeper](c.ownStore)
-	if !ok {
-		return nil
-	}
-	err := c.observePlain(ctx, observe.Operation{Name: "store.change_history", Stream: g.stream.name, Group: g.name}, func(ctx context.Context) error {
-		return keeper.ChangeHistory(ctx, g.stream.name, g.name, change)
-	})
-	return ignoreUnsupported(err)
+	return g.stream.client.store.ChangeHistory(ctx, g.stream.name, g.name, change)
 }
 
 // noteRepair is called before each step of a repair.

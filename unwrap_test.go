@@ -4,10 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -81,24 +77,5 @@ func TestWrappedStoreKeepsItsAbilities(t *testing.T) {
 				t.Errorf("SetOrdering returns %v, want %v", err, tt.ordering)
 			}
 		})
-	}
-}
-
-// A plain type assertion on the store would miss the ability of a wrapped store.
-func TestEachAbilityIsLookedForThroughWrappers(t *testing.T) {
-	t.Parallel()
-	assertion := regexp.MustCompile(`ownStore\.\(.*`)
-	files, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range files {
-		code, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if found := assertion.Find(code); found != nil && !strings.HasSuffix(file, "_test.go") {
-			t.Errorf("%s has %s; use wrapped.As", file, found)
-		}
 	}
 }

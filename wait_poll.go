@@ -12,7 +12,6 @@ import (
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/internal/timing"
-	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -400,14 +399,13 @@ func (s *Stream) readByID(ctx context.Context, wanted []eventID) ([]Event, error
 		all = append(all, e.id)
 		byPartition[e.partition] = append(byPartition[e.partition], e.id)
 	}
-	scheduler, ok := wrapped.As[Scheduler](s.client.ownStore)
-	if !ok {
+	if !s.client.store.canSchedule() {
 		return Collect(s.query(ctx, Filter{IDs: all}, QueryOptions{}))
 	}
 	for _, ids := range byPartition {
 		slices.Sort(ids)
 	}
-	return scheduler.FindIDs(ctx, s.name, byPartition)
+	return s.client.store.FindIDs(ctx, s.name, byPartition)
 }
 
 // A look knows events by their places. But a failover can lose event 87, and the next append then gets that sequence. So
@@ -461,7 +459,7 @@ func (g *Group) verifyPlaces(ctx context.Context, waiters []*waiter, look *group
 func (s *Stream) identifyEvents(ctx context.Context, events []*awaitedEvent) (sequences map[eventID]int64, ids map[place]string, err error) {
 	sequences = make(map[eventID]int64)
 	ids = make(map[place]string)
-	if _, ok := wrapped.As[Scheduler](s.client.ownStore); ok { // on other stores, to find an ID may read the whole log
+	if s.client.store.canSchedule() { // on other stores, to find an ID may read the whole log
 		wanted := make(map[eventID]bool)
 		for _, e := range events {
 			wanted[eventID{e.partition, e.id}] = true

@@ -44,7 +44,7 @@ const (
 
 // Operation is something that takes time.
 type Operation struct {
-	// Name is one of the constants above, or "store." and the name of a method of rheo.Store, such as "store.fetch". If the method
+	// Name is one of the constants above, or "store." and the name of a method of the store, such as "store.fetch". If the method
 	// runs in your transaction, which may still roll back, the name ends in "_tx", such as "store.settle_tx".
 	Name string
 	// Stream, Group and Consumer are empty if they do not apply.

@@ -18,7 +18,7 @@ const keepAliveTime = 5 * time.Second
 
 // Writer saves the record of one client. It is safe for concurrent use.
 type Writer struct {
-	keeper store.HeartbeatKeeper // nil if the store is none
+	keeper store.HeartbeatKeeper
 	id     int64
 	name   string
 	// listRunning returns the groups that the client runs now.
@@ -31,7 +31,7 @@ type Writer struct {
 	keptAliveAt time.Time
 }
 
-// NewWriter returns a writer for the process with this name. If keeper is nil, it saves nothing.
+// NewWriter returns a writer for the process with this name.
 func NewWriter(keeper store.HeartbeatKeeper, name string, listRunning func() map[store.GroupName]Work) *Writer {
 	return &Writer{
 		keeper: keeper, id: 1 + rand.Int64N(math.MaxInt64), name: name, listRunning: listRunning,
@@ -78,9 +78,6 @@ func (w *Writer) inTurn(ctx context.Context, call func() error) error {
 }
 
 func (w *Writer) save(ctx context.Context, running map[store.GroupName]Work) error {
-	if w.keeper == nil {
-		return nil
-	}
 	now := time.Now()
 	for g := range w.running {
 		w.stoppedAt[g] = now

@@ -157,7 +157,7 @@ func (m *Limiter) IsLimited() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l := &m.group.Limits
-	mayWait := l.WaitsUntil > 0 && rates.Time(l.WaitsUntil) > m.clock.now() && m.group.Records.Keeper != nil // a throttle or timed pause may last
+	mayWait := l.WaitsUntil > 0 && rates.Time(l.WaitsUntil) > m.clock.now() && m.group.Records.Unsupported == nil // a throttle or timed pause may last
 	return l.Rate.Events > 0 || l.RatePerKey.Events > 0 || l.HasPausedKeys || mayWait
 }
 
@@ -200,7 +200,7 @@ const (
 // (TestShortRunsRemoveRecords), and a group without limits has no regular sweeps.
 func (m *Limiter) planSweep() timing.Deadline {
 	isCertain := m.rule.HasRate() || m.clock.isKnown // without the store's time, Limits.WaitsUntil may be long past
-	hasLimits := m.IsLimited() && isCertain && m.group.Records.Keeper != nil
+	hasLimits := m.IsLimited() && isCertain && m.group.Records.Unsupported == nil
 	if hasLimits != m.hadLimits {
 		m.hadLimits = hasLimits
 		m.sweepAt = timing.After(0)

@@ -18,7 +18,7 @@ import (
 // A change must keep that every wait is announced for as long as it lasts. To announce too long only costs reads.
 
 func (r Records) announce(ctx context.Context, a store.Announcement) error {
-	return r.callStore(ctx, "store.announce_limits", func(ctx context.Context) error { return r.Keeper.AnnounceLimits(ctx, r.Group, a) })
+	return r.Keeper.AnnounceLimits(ctx, r.Group, a)
 }
 
 // AnnounceWait makes all consumers of the group check their events with the records until a time, which may be [rates.Never].

@@ -22,12 +22,8 @@ const recordsPerCall = 1000
 
 // RemoveExpired removes up to 1,000 records, and reports whether more may be left.
 func (r Records) RemoveExpired(ctx context.Context) (hasMore bool, err error) {
-	err = r.callStore(ctx, "store.remove_limits", func(ctx context.Context) error {
-		removed, err := r.Keeper.RemoveLimits(ctx, r.Group, recordsPerCall)
-		hasMore = removed == recordsPerCall
-		return err
-	})
-	return hasMore, err
+	removed, err := r.Keeper.RemoveLimits(ctx, r.Group, recordsPerCall)
+	return removed == recordsPerCall, err
 }
 
 // RemoveAllExpired is for a call that ends a limit. Consumers remove records regularly only while their group has limits.
