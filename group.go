@@ -34,6 +34,13 @@ type GroupConfig struct {
 	// MaxPerKey limits how many events with the same key are handled at the same time, in all processes together. So one customer cannot
 	// keep all handlers busy. It needs [OrderingNone]. If it is -1, there is no limit. Default: no limit.
 	MaxPerKey int `json:"max_per_key,omitempty"`
+	// MaxConcurrent limits how many handlers run at the same time, in all processes together. Set it if the handler
+	// calls a service that takes only so many calls at once. A batch counts once, and an event of a [Receiver] until it
+	// is settled. Keys take turns, as under Rate. It may be up to 10,000, or -1 for no limit. Default: no limit.
+	//
+	// A process that cannot reach the store for nine tenths of its LeaseDuration cancels the contexts of its handlers
+	// with [ErrStaleLease], because other processes may then begin theirs.
+	MaxConcurrent int `json:"max_concurrent,omitempty"`
 	// Rate is a rate limit for the handlers of all processes together, retries included. Set it if the handler calls a service with a
 	// quota. Keys then take turns, so a small customer does not wait for the backlog of a large one. An event that waits occupies no handler and
 	// loses no attempt. Default: no limit.
@@ -109,7 +116,7 @@ type GroupInfo struct {
 	Estimated bool `json:"estimated,omitempty"`
 	// Claimable is the number of events that one more process could take, so it is the figure for an autoscaler. It is NotReached plus
 	// Ready, without the partitions that are busy under [OrderingPartition]. It is 0 while the whole group is paused or throttled, and at
-	// most what Config.Rate allows in a second.
+	// most what Config.Rate allows in a second. With Config.MaxConcurrent, it is at most that limit minus InFlight.
 	Claimable int64 `json:"claimable"`
 	// Retrying is Ready plus WaitingForTime plus WaitingForKey, so it also counts events that have never failed. It includes Behind and
 	// PutOff. The others have failed, or their lease has expired.
@@ -287,6 +294,9 @@ func (c *GroupConfig) checkLimits() error {
 	}
 	if c.MaxPerKey > 0 && c.Ordering != "" && c.Ordering != OrderingNone {
 		return invalidf("GroupConfig.MaxPerKey", "is %d, but the ordering %q allows one; use %q", c.MaxPerKey, c.Ordering, OrderingNone)
+	}
+	if err := checkRange("GroupConfig.MaxConcurrent", int64(c.MaxConcurrent), -1, store.MaxBatch); err != nil {
+		return err
 	}
 	if c.MinRetryDelay < 0 || c.MinRetryDelay > store.MaxDelay {
 		return invalidf("GroupConfig.MinRetryDelay", "is %v, must be 0 to %v", c.MinRetryDelay, store.MaxDelay)

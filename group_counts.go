@@ -81,6 +81,9 @@ func (info *GroupInfo) completeCounts() {
 	if rate := info.Config.Rate; rate.Events > 0 && rate.Per > 0 {
 		info.Claimable = min(claimable, int64(math.Ceil(float64(rate.Events)/rate.Per.Seconds())))
 	}
+	if limit := int64(info.Config.MaxConcurrent); limit > 0 {
+		info.Claimable = min(info.Claimable, max(limit-info.InFlight, 0))
+	}
 }
 
 // deriveCounts is for a store that reports only Unfinished, InFlight and Retrying, and perhaps Behind.

@@ -34,7 +34,7 @@ func AnnounceLimits(a store.Announcement) GroupEdit {
 // Limits returns what the fetches of the group report.
 func (g Group) Limits() store.Limits {
 	return store.Limits{
-		Rate: store.Rate(g.Rate), RatePerKey: store.Rate(g.RatePerKey),
+		Rate: store.Rate(g.Rate), RatePerKey: store.Rate(g.RatePerKey), MaxConcurrent: g.MaxConcurrent,
 		WaitsUntil: g.Announced.WaitsUntil, HasPausedKeys: g.Announced.Pause != 0,
 	}
 }

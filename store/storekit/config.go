@@ -88,6 +88,7 @@ func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo
 	if merged.MaxPerKey > 0 && merged.Ordering != rheo.OrderingNone {
 		return merged, fmt.Errorf("%w: the group exists with Ordering %v, which does not allow MaxPerKey; leave it out, or call Group.SetOrdering", rheo.ErrConflict, merged.Ordering)
 	}
+	merged.MaxConcurrent = mergeLimit(merged.MaxConcurrent, wanted.MaxConcurrent)
 	merged.Rate = mergeRate(merged.Rate, wanted.Rate)
 	merged.RatePerKey = mergeRate(merged.RatePerKey, wanted.RatePerKey)
 	merged.MaxAttempts = cmp.Or(wanted.MaxAttempts, merged.MaxAttempts)

@@ -169,7 +169,7 @@ func fetchReportsLimits(s *subject) {
 		s.noError(err)
 		equal(s, "events", len(deliveries), 1)
 		equal(s, "limits", report.Limits, want)
-		equal(s, "HasLimits", s.groupInfo("g").HasLimits, want != store.Limits{})
+		equal(s, "HasLimits", s.groupInfo("g").HasLimits, want != store.Limits{MaxConcurrent: want.MaxConcurrent})
 	}
 	announce := func(a store.Announcement) {
 		s.Helper()
@@ -179,6 +179,12 @@ func fetchReportsLimits(s *subject) {
 	s.createGroup("g", rheo.GroupConfig{RatePerKey: rate})
 	check(store.Limits{Rate: store.Rate(rate), RatePerKey: store.Rate(rate)})
 	s.createGroup("g", rheo.GroupConfig{Rate: rheo.Rate{Events: -1}, RatePerKey: rheo.Rate{Events: -1}})
+	check(store.Limits{})
+	s.createGroup("g", rheo.GroupConfig{MaxConcurrent: 5})
+	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 4})
+	check(store.Limits{MaxConcurrent: 5})
+	equal(s, "MaxConcurrent", s.groupInfo("g").Config.MaxConcurrent, 5)
+	s.createGroup("g", rheo.GroupConfig{MaxConcurrent: -1})
 	check(store.Limits{})
 	announce(store.Announcement{Pause: 1<<63 - 1})
 	announce(store.Announcement{EndPause: 1<<63 - 2})

@@ -39,8 +39,8 @@ them. Others cost it next to nothing. "rheo query --help" explains conditions.
 If a handler fails, the event is delivered again after the retry delay, which
 doubles each time. After --max-attempts it becomes a dead letter.
 
---rate and --rate-per-key count retries, too. Under a rate, keys take turns. A
-change holds within seconds, and "none" removes a rate.`
+--rate and --rate-per-key count retries, too. Under a rate or --max-concurrent,
+keys take turns. A change holds within seconds, and "none" removes a limit.`
 
 func (a *app) newGroupCreateCommand() *cobra.Command {
 	var config rheo.GroupConfig
@@ -78,12 +78,14 @@ func (a *app) newGroupSetCommand() *cobra.Command {
 func addGroupSettings(cmd *cobra.Command, config *rheo.GroupConfig, ordering *string) {
 	const (
 		mostAttempts = 1_000_000
-		mostPerKey   = 10_000
+		mostAtOnce   = 10_000
 	)
 	addChoice(cmd, ordering, "ordering", []string{string(rheo.OrderingKey), string(rheo.OrderingPartition), string(rheo.OrderingNone)},
 		"handle the events of each key or each partition one after the other (default none)")
-	cmd.Flags().Var(limitFlag{intFlag{&config.MaxPerKey, 1, mostPerKey}, func() { config.MaxPerKey = -1 }}, "max-per-key",
+	cmd.Flags().Var(limitFlag{intFlag{&config.MaxPerKey, 1, mostAtOnce}, func() { config.MaxPerKey = -1 }}, "max-per-key",
 		"handle at most so many events of a key at the same time, in any order (default no limit)")
+	cmd.Flags().Var(limitFlag{intFlag{&config.MaxConcurrent, 1, mostAtOnce}, func() { config.MaxConcurrent = -1 }}, "max-concurrent",
+		"run at most so many handlers at the same time in all processes together (default no limit)")
 	cmd.Flags().Var(rateFlag{&config.Rate}, "rate", "handle at most so many events in all processes together, such as 10/s (default no limit)")
 	cmd.Flags().Var(rateFlag{&config.RatePerKey}, "rate-per-key", "handle at most so many events of each key, such as 100/m (default no limit)")
 	cmd.Flags().Var(limitFlag{intFlag{&config.MaxAttempts, 1, mostAttempts}, func() { config.MaxAttempts = -1 }}, "max-attempts",
