@@ -104,12 +104,16 @@ func (r *Run) recordBlocked(ctx context.Context, partitions []PartitionInfo) {
 		case p.Blocked == "" && before[p.Partition]:
 			ended = append(ended, p.Partition)
 		}
-		now[p.Partition] = p.Blocked != ""
+		if p.Blocked != "" {
+			now[p.Partition] = true
+		}
 	}
 	r.blocked = now
 	r.report.partitionsBlocked(ctx, began, reason)
 	r.report.partitionsUnblocked(ctx, ended)
 }
+
+func (r *Run) hasBlockedPartition() bool { return len(r.blocked) > 0 }
 
 // followOrdering makes the run use the ordering by which the store has leased events, and reports whether that is a change.
 func (r *Run) followOrdering(ordering string) bool {
