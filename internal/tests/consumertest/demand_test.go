@@ -16,18 +16,21 @@ import (
 func TestMaxInFlightAndConcurrency(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
+		kind                  storeKind
 		concurrency, inFlight int
 		work                  time.Duration // of a handler
 		want                  int64
 	}{
-		{1, 1, time.Second, 1},
-		{3, 100, time.Second, 3},
-		{10, 100, time.Second, 11}, // within 100 ms, one of the handlers begins another event
-		{1, 1, 0, 1},
-		{1, 20, 0, 20},
-		{10, 20, 0, 20},
+		{likePostgres, 1, 1, time.Second, 1},
+		{likePostgres, 3, 100, time.Second, 3},
+		{likePostgres, 10, 100, time.Second, 10},
+		{plain, 10, 100, time.Second, 11}, // within 100 ms, one of the handlers begins another event
+		{likePostgres, 1, 1, 0, 1},
+		{likePostgres, 1, 20, 0, 20},
+		{likePostgres, 10, 20, 0, 20},
+		{plain, 10, 20, 0, 20},
 	} {
-		withConfig(t, 4, rheo.GroupConfig{}, func(b *testbed) {
+		withStore(t, test.kind, 4, rheo.GroupConfig{}, func(b *testbed) {
 			for p := range 4 {
 				b.appendTo(p, numbered("e", 50)...)
 			}
@@ -59,7 +62,11 @@ func TestFetchAhead(t *testing.T) {
 		1: 1000*20*time.Millisecond + 1001*2*10*time.Millisecond, // each event waits for a settle and a fetch
 		0: 1000*20*time.Millisecond + 100*time.Millisecond,       // only the first events do
 	} {
-		withGroup(t, func(b *testbed) {
+		withEachStore(t, func(b *testbed) {
+			want := want
+			if b.kind == likePostgres && inFlight == 0 { // the last 200 are no backlog, so they stay free for idle processes
+				want += 200 * 10 * time.Millisecond
+			}
 			b.store.Inject(faultstore.Delay(10*time.Millisecond), faultstore.Fetch, faultstore.Settle)
 			b.append(numbered("e", 1000)...)
 			start := time.Now()

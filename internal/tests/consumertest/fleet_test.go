@@ -93,7 +93,7 @@ func (b *testbed) startFleet(processes int, holdTime time.Duration, handler rheo
 // The partition serves 50 calls a second. With the events of 100 ms in each, twenty processes would handle 300 events a second.
 func TestCallsBecomeLargerUnderContention(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withPlainStore(t, func(b *testbed) {
 		for i := range 4 {
 			b.append(numbered(fmt.Sprint(i, "-"), 8000)...)
 		}
@@ -119,7 +119,7 @@ func workAbout(d time.Duration) { passTime(d/2 + rand.N(d)) }
 // Twenty processes get 2,000 live events a second. None prefetches events that the free handlers of another could begin.
 func TestLiveEventsUnderContention(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withPlainStore(t, func(b *testbed) {
 		var mu sync.Mutex
 		var latencies []time.Duration
 		_, stop := b.startFleet(20, 2*time.Millisecond, func(_ context.Context, d *rheo.Delivery) error {
@@ -148,7 +148,7 @@ func TestLiveEventsUnderContention(t *testing.T) {
 // Twenty processes have a backlog that their handlers could finish in 10 seconds. Their settlements leave most of the partition's time to fetches.
 func TestSettlerLingersUnderContention(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withPlainStore(t, func(b *testbed) {
 		b.appendFor(1, numbered("key", 20_000)...)
 		began := time.Now()
 		_, stop := b.startFleet(20, 20*time.Millisecond, func(context.Context, *rheo.Delivery) error {
@@ -172,7 +172,7 @@ func TestSettlerLingersUnderContention(t *testing.T) {
 // A deploy starts all processes at once, and their first calls are slow, because they prepare statements.
 func TestProcessesThatStartTogetherDoNotTimeOut(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withPlainStore(t, func(b *testbed) {
 		b.append(numbered("e", 2000)...)
 		_, stop := b.startFleet(20, 200*time.Millisecond, newBlocked(time.Minute).handle, nil)
 		passTime(5 * time.Second)
@@ -185,7 +185,7 @@ func TestProcessesThatStartTogetherDoNotTimeOut(t *testing.T) {
 // A call waits in the queue for longer than a lease lasts. That is no reason to deliver events again, or to suspect them of crashes.
 func TestLeasesOutlastTheQueue(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withPlainStore(t, func(b *testbed) {
 		const events = 1000
 		b.append(numbered("e", events)...)
 		seen := newCalls()
@@ -204,7 +204,7 @@ func TestLeasesOutlastTheQueue(t *testing.T) {
 // Processes that have fetched ahead for fast events do not keep slow ones from the others.
 func TestHoardIsGivenBackUnderContention(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withPlainStore(t, func(b *testbed) {
 		b.append(numbered("fast", 3000)...)
 		b.append(numbered("slow", 100)...)
 		var slowCalls atomic.Int64
@@ -249,7 +249,7 @@ func TestReleaseEndsLingering(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			withGroup(t, func(b *testbed) {
+			withPlainStore(t, func(b *testbed) {
 				b.append("first", "second")
 				secondReturns := make(chan struct{})
 				_, stop := b.startFleet(1, 100*time.Millisecond, func(_ context.Context, d *rheo.Delivery) error {

@@ -2,6 +2,7 @@ package consumertest
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -18,10 +19,23 @@ import (
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
+// storeKind says how the store of a testbed behaves.
+type storeKind string
+
+const (
+	// likePostgres is what most users run: the client polls for all idle groups, and a fetch reports what it has left.
+	likePostgres storeKind = "postgres"
+	// plain is a store with a ledger and few optional interfaces. Each idle consumer polls with a fetch.
+	plain storeKind = "plain"
+)
+
+var usualStore = flag.String("store", string(likePostgres), "how the store of most tests behaves: postgres or plain")
+
 // testbed has a stream and a group in a memory store that a test can make fail. It lives in a bubble of testing/synctest, where
 // time passes when all goroutines wait.
 type testbed struct {
 	t      *testing.T
+	kind   storeKind
 	store  *faultstore.Store // what consumers call; inject faults here
 	inner  *faultstore.Store // the calls that have got through the faults
 	timing store.Timing      // set it before you start a consumer
@@ -43,14 +57,36 @@ func withGroup(t *testing.T, test func(b *testbed)) {
 
 func withConfig(t *testing.T, partitions int, config rheo.GroupConfig, test func(b *testbed)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(newTestbed(t, partitions, config)) })
+	withStore(t, storeKind(*usualStore), partitions, config, test)
 }
 
-func newTestbed(t *testing.T, partitions int, config rheo.GroupConfig) *testbed {
+func withStore(t *testing.T, kind storeKind, partitions int, config rheo.GroupConfig, test func(b *testbed)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) { test(newTestbed(t, kind, partitions, config)) })
+}
+
+// withPlainStore is like withGroup, for a rule that does not apply to PostgreSQL.
+func withPlainStore(t *testing.T, test func(b *testbed)) {
+	t.Helper()
+	withStore(t, plain, 1, rheo.GroupConfig{}, test)
+}
+
+// withEachStore is like withGroup, for a test that depends on who polls, or on the prefetch.
+func withEachStore(t *testing.T, test func(b *testbed)) {
+	t.Helper()
+	for _, kind := range []storeKind{likePostgres, plain} {
+		t.Run(string(kind), func(t *testing.T) { withStore(t, kind, 1, rheo.GroupConfig{}, test) })
+	}
+}
+
+func newTestbed(t *testing.T, kind storeKind, partitions int, config rheo.GroupConfig) *testbed {
 	t.Helper()
 	inner := faultstore.New(memstore.New(nil))
-	b := &testbed{t: t, store: faultstore.New(inner), inner: inner, logs: &logRecords{}, ids: make(map[[2]int64]string)}
-	stream, err := inOwnProcess(rheo.New(inner, nil)).EnsureStream(t.Context(), "stream", &rheo.StreamConfig{Partitions: partitions})
+	if kind == likePostgres {
+		inner = faultstore.New(faultstore.LikePostgres())
+	}
+	b := &testbed{t: t, kind: kind, store: faultstore.New(inner), inner: inner, logs: &logRecords{}, ids: make(map[[2]int64]string)}
+	stream, err := inOwnProcess(rheo.New(b.connect(inner), nil)).EnsureStream(t.Context(), "stream", &rheo.StreamConfig{Partitions: partitions})
 	b.must(err)
 	b.direct, err = stream.EnsureGroup(t.Context(), "group", &config)
 	b.must(err)
@@ -65,7 +101,7 @@ func (b *testbed) newClient(options *rheo.Options) *rheo.Client {
 		options = &rheo.Options{}
 	}
 	options.Logger = slog.New(b.logs)
-	return inOwnProcess(rheo.New(timedStore{b.store, b}, options))
+	return inOwnProcess(rheo.New(b.connect(b.store), options))
 }
 
 // inOwnProcess makes the client belong to a process of its own, and returns it.
@@ -76,11 +112,29 @@ func inOwnProcess(c *rheo.Client) *rheo.Client {
 
 func groupOf(c *rheo.Client) *rheo.Group { return c.Stream("stream").Group("group") }
 
+// connect returns what a client of the testbed gets as its store. Its calls pass the faults of s.
+func (b *testbed) connect(s *faultstore.Store) rheo.Store {
+	if b.kind == likePostgres {
+		return timedStore{s.WithOptional(), b}
+	}
+	return timedStore{s, b}
+}
+
+// pollOperation returns the call by which an idle consumer looks for events.
+func (b *testbed) pollOperation() faultstore.Op {
+	if b.kind == likePostgres {
+		return faultstore.FindDue
+	}
+	return faultstore.Fetch
+}
+
 // timedStore tells consumers the timing of the testbed.
 type timedStore struct {
-	*faultstore.Store
+	rheo.Store
 	testbed *testbed
 }
+
+func (s timedStore) Unwrap() rheo.Store { return s.Store }
 
 func (s timedStore) Capabilities() store.Capabilities {
 	c := s.Store.Capabilities()

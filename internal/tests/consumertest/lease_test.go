@@ -134,7 +134,7 @@ func TestHangingRenewal(t *testing.T) {
 // If the store was unreachable for longer than the leases last, handlers go on, and their leases are renewed afterwards.
 func TestOutageKeepsLeases(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withEachStore(t, func(b *testbed) {
 		b.timing.LeaseDuration = 10 * time.Second
 		b.append(numbered("e", 3)...)
 		seen := newCalls()
@@ -150,7 +150,7 @@ func TestOutageKeepsLeases(t *testing.T) {
 		if n := work.ended(b.t, nil); n != 0 || b.lag() != 0 {
 			b.t.Errorf("%d contexts of handlers ended, lag %d", n, b.lag())
 		}
-		expectEqual(b.t, "logged", b.outages(), []string{outageBegan + "store.fetch", outageEnded})
+		expectEqual(b.t, "logged", b.outages(), []string{outageBegan + string(b.pollOperation()), outageEnded})
 	})
 }
 

@@ -116,7 +116,7 @@ func TestPermanentErrors(t *testing.T) {
 			if errors.Is(permanent, rheo.ErrRefused) && op == faultstore.Fetch {
 				continue // see TestRefusalPasses
 			}
-			withGroup(t, func(b *testbed) {
+			withEachStore(t, func(b *testbed) {
 				b.append("e")
 				fault := faultstore.Fail(fmt.Errorf("%w: %w", permanent, errors.New("error of the driver")))
 				if op == faultstore.Groups { // the first call of the consumer
@@ -131,7 +131,7 @@ func TestPermanentErrors(t *testing.T) {
 				if op == faultstore.Fetch {
 					synctest.Wait()
 					time.Sleep(time.Millisecond)
-					b.store.Inject(fault, op)
+					b.store.Inject(fault, op, b.pollOperation())
 				}
 				if err := run.wait(); !errors.Is(err, permanent) {
 					b.t.Errorf("%v from %s: Run returned %v", permanent, op, err)
@@ -193,7 +193,7 @@ func TestClosedStoreEndsRun(t *testing.T) {
 func TestNoGoroutineLeft(t *testing.T) {
 	ignore := goleak.IgnoreCurrent()
 	for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingPartition} {
-		b := newTestbed(t, 4, rheo.GroupConfig{Ordering: ordering})
+		b := newTestbed(t, storeKind(*usualStore), 4, rheo.GroupConfig{Ordering: ordering})
 		for p := range 4 {
 			b.appendTo(p, numbered("e", 25)...)
 		}

@@ -26,7 +26,7 @@ type program func(p *process)
 
 func (b *testbed) newProcess(main program) *process {
 	p := &process{bed: b, store: faultstore.New(b.store), ended: make(chan struct{})}
-	p.client = inOwnProcess(rheo.New(timedStore{p.store, b}, &rheo.Options{Logger: slog.New(b.logs)}))
+	p.client = inOwnProcess(rheo.New(b.connect(p.store), &rheo.Options{Logger: slog.New(b.logs)}))
 	main(p)
 	return p
 }

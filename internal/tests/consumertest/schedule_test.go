@@ -155,7 +155,7 @@ func TestScheduleRefusesBadInput(t *testing.T) {
 }
 
 func TestStoreWithoutSchedulerStoresNothing(t *testing.T) {
-	withGroup(t, func(b *testbed) {
+	withPlainStore(t, func(b *testbed) {
 		stream, ctx := b.group.Stream(), b.t.Context()
 		_, scheduleErr := stream.Schedule(ctx, rheo.ScheduledEvent{At: time.Now().Add(time.Hour)})
 		_, cancelErr := stream.Cancel(ctx, "", "a")

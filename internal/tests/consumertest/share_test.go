@@ -9,17 +9,21 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/faultstore"
 )
 
 // startFast starts a consumer that has handled many events in no time, and so fetches as many as MaxInFlight allows.
 func (b *testbed) startFast(handler rheo.Handler, options *rheo.ConsumerOptions) *running {
 	b.append(numbered("fast", 200)...)
+	// Without a backlog, PostgreSQL's consumers prefetch for the time of one fetch. So that must not be zero.
+	defer b.store.Inject(faultstore.Delay(time.Millisecond), faultstore.Fetch)()
 	run := b.start(func(ctx context.Context, d *rheo.Delivery) error {
 		if strings.HasPrefix(d.ID, "fast") {
 			return nil
 		}
 		return handler(ctx, d)
 	}, options)
+	time.Sleep(time.Second)
 	synctest.Wait()
 	b.expectLag(0)
 	return run
@@ -46,7 +50,7 @@ func TestSlowEventsAreSharedEvenly(t *testing.T) {
 // A process that has fetched many events because they were fast gives them back when the next ones are slow.
 func TestSlowEventsAfterFastOnes(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withEachStore(t, func(b *testbed) {
 		b.append(numbered("fast", 10_000)...)
 		b.append(numbered("slow", 200)...)
 		slow := make([]atomic.Int64, 2) // the slow events that each process has begun
@@ -66,8 +70,8 @@ func TestSlowEventsAfterFastOnes(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		synctest.Wait()
-		if n := run.inFlight(); n != 200 {
-			b.t.Errorf("the first process holds %d events, want all slow ones", n)
+		if n := run.inFlight(); n <= 10 || b.kind == plain && n != 200 {
+			b.t.Errorf("the first process holds %d events, so it has too few to give back", n)
 		}
 		another := b.startAnother(handlerOf(1), nil)
 		time.Sleep(2 * time.Second)

@@ -54,7 +54,7 @@ func TestStop(t *testing.T) {
 // If a fetch returns events after the consumer has stopped, it gives them back, although all handlers are busy.
 func TestStopDuringFetch(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withEachStore(t, func(b *testbed) {
 		run := b.startFast(newBlocked(20*time.Second).handle, &rheo.ConsumerOptions{Concurrency: 1, MaxInFlight: 10})
 		b.append("busy")
 		synctest.Wait()

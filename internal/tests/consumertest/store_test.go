@@ -29,7 +29,7 @@ func (b *testbed) outages() []string {
 func TestOutage(t *testing.T) {
 	t.Parallel()
 	for _, op := range []faultstore.Op{faultstore.Groups, faultstore.Fetch} {
-		withGroup(t, func(b *testbed) {
+		withEachStore(t, func(b *testbed) {
 			operation := string(op)
 			unavailable := fmt.Errorf("%w: %w", rheo.ErrUnavailable, errors.New("no route"))
 			endOutage := b.store.Inject(faultstore.Fail(unavailable), op)
@@ -59,7 +59,7 @@ func TestOutage(t *testing.T) {
 			}
 			// The second outage begins with short waits and a log entry, too.
 			b.store.Forget()
-			b.store.Inject(faultstore.Fail(rheo.ErrUnavailable), faultstore.Fetch)
+			b.store.Inject(faultstore.Fail(rheo.ErrUnavailable), faultstore.Fetch, b.pollOperation())
 			time.Sleep(time.Minute)
 			calls = b.store.Calls(faultstore.Fetch)
 			for calls[0].Err == nil {

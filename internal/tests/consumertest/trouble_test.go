@@ -193,7 +193,7 @@ func TestReasonOfPanic(t *testing.T) {
 func TestLargeEventsStayInTheStore(t *testing.T) {
 	t.Parallel()
 	for _, batches := range []bool{false, true} {
-		withGroup(t, func(b *testbed) {
+		withPlainStore(t, func(b *testbed) { // for PostgreSQL, so few events are no backlog, and it prefetches none
 			const size = 1 << 19
 			_, err := b.direct.Stream().Append(b.t.Context(), slices.Repeat([]rheo.Event{{Payload: rheo.JSON(strings.Repeat("x", size))}}, 120)...)
 			b.must(err)

@@ -182,7 +182,7 @@ func TestStopKeepsEventsDeferred(t *testing.T) {
 // A consumer without a circuit breaker gives back a deferred event like any other, so that it is due at once.
 func TestStopWithoutBreakerDefersNothing(t *testing.T) {
 	t.Parallel()
-	withGroup(t, func(b *testbed) {
+	withPlainStore(t, func(b *testbed) {
 		b.appendEach("bad", 100, withKeys("down", 100))
 		_, run := b.startCustomers()
 		b.pass(time.Minute)

@@ -1,0 +1,50 @@
+package faultstore
+
+import (
+	"context"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// A [Store] hides most optional interfaces of its inner store, so a client uses its fallbacks. This file shows them.
+
+// The operations of [Store.WithOptional].
+const (
+	FindDue       Op = "store.find_due"
+	SaveHeartbeat Op = "store.save_heartbeat"
+)
+
+// WithOptional returns the store with all optional interfaces of the innermost one, which must be a [store.DueFinder]
+// and a [store.HeartbeatKeeper]. Polls and the writes of heartbeats pass the faults, and the other added methods do not.
+func (s *Store) WithOptional() rheo.Store { return optional{s} }
+
+type optional struct{ *Store }
+
+// Unwrap returns the inner store.
+func (o optional) Unwrap() rheo.Store {
+	if inner, ok := o.inner.(*Store); ok {
+		return optional{inner}
+	}
+	return o.inner
+}
+
+// FindDue implements [store.DueFinder].
+func (o optional) FindDue(ctx context.Context, groups []store.GroupName) ([]store.GroupName, error) {
+	return callForResult(ctx, o.Store, FindDue, func(ctx context.Context) ([]store.GroupName, error) {
+		return o.Unwrap().(store.DueFinder).FindDue(ctx, groups)
+	})
+}
+
+// SaveHeartbeat implements [store.HeartbeatKeeper].
+func (o optional) SaveHeartbeat(ctx context.Context, id int64, value string) error {
+	return o.callWithFaults(ctx, &Call{Op: SaveHeartbeat}, func(ctx context.Context, _ *Call) error {
+		return o.Unwrap().(store.HeartbeatKeeper).SaveHeartbeat(ctx, id, value)
+	})
+}
+
+// Heartbeats implements [store.HeartbeatKeeper].
+func (o optional) Heartbeats(ctx context.Context) ([]store.Heartbeat, time.Time, error) {
+	return o.Unwrap().(store.HeartbeatKeeper).Heartbeats(ctx)
+}

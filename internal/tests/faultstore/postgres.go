@@ -1,0 +1,83 @@
+package faultstore
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/memstore"
+)
+
+// A consumer works differently on a database than on the memory store. It does not poll by itself, but waits for the
+// client's one poll for all groups. It also sizes its prefetch by what each fetch has left. A real server cannot run in
+// simulated time, so this file makes a memory store answer as PostgreSQL does.
+
+// backlogEvents is how many events a fetch must leave to report a backlog, as in package pgstore.
+const backlogEvents = 200
+
+// LikePostgres returns a memory store that is a [store.DueFinder], and reports on each fetch as PostgreSQL does. It
+// never reports OthersKeepUp. To add faults, use New(LikePostgres()).WithOptional().
+func LikePostgres() rheo.Store { return postgres{memstore.New(nil)} }
+
+type postgres struct{ *memstore.Store }
+
+// Unwrap returns the memory store.
+func (p postgres) Unwrap() rheo.Store { return p.Store }
+
+// Fetch implements [rheo.Store].
+func (p postgres) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	deliveries, report, err := p.Store.Fetch(ctx, r)
+	report.IsShared = false
+	report.IsNearEnd = false
+	if err != nil || len(deliveries) == 0 {
+		return deliveries, report, err
+	}
+	left, err := p.countDue(context.WithoutCancel(ctx), store.GroupName{Stream: r.Stream, Group: r.Group}, r.Partitions)
+	if err != nil {
+		return nil, report, err
+	}
+	report.HasBacklog = left >= backlogEvents
+	report.IsCaughtUp = !report.HasBacklog
+	report.LeavesNothing = left == 0 && r.Turns == nil
+	return deliveries, report, nil
+}
+
+// FindDue implements [store.DueFinder].
+func (p postgres) FindDue(ctx context.Context, groups []store.GroupName) ([]store.GroupName, error) {
+	var due []store.GroupName
+	for _, g := range groups {
+		count, err := p.countDue(ctx, g, nil)
+		if count > 0 || errors.Is(err, rheo.ErrNotFound) {
+			due = append(due, g)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return due, nil
+}
+
+// countDue returns how many events a fetch from the partitions may find now. In doubt, an event counts.
+func (p postgres) countDue(ctx context.Context, g store.GroupName, partitions []int) (int64, error) {
+	infos, err := p.Groups(ctx, g.Stream, g.Group)
+	switch {
+	case err != nil:
+		return 0, err
+	case len(infos) == 0:
+		return 0, rheo.ErrNotFound
+	case infos[0].Paused != "":
+		return 0, nil
+	}
+	var count int64
+	for _, info := range infos[0].Partitions {
+		if len(partitions) > 0 && !slices.Contains(partitions, info.Partition) {
+			continue
+		}
+		count += info.NotReached + info.Ready
+		if info.Estimated || info.WaitingForKey > 0 {
+			count++
+		}
+	}
+	return count, nil
+}
