@@ -114,3 +114,40 @@ func isFinished(t *testing.T, d *database) bool {
 	}
 	return err != nil || info.Unfinished == 0
 }
+
+// A fetch waits for the cursor. Meanwhile the filter gets another type, and an event of that type is appended.
+func TestWaitingFetchUsesNewFilter(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	d := newDatabase(t, pgstore.Options{})
+	orders := d.createStream(t, "orders", 1)
+	subscribeAndAppend := func(types ...string) {
+		t.Helper()
+		_, err := orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{Filter: rheo.Filter{Types: types}})
+		failOn(t, err)
+		_, err = orders.Append(ctx, rheo.Event{Type: types[0]})
+		failOn(t, err)
+	}
+	subscribeAndAppend("placed")
+
+	var fetching sync.WaitGroup
+	defer fetching.Wait()
+	pool := newPool(t, d.url, nil)
+	tx, err := pool.Begin(ctx)
+	failOn(t, err)
+	defer func() { _ = tx.Rollback(ctx) }()
+	_, err = tx.Exec(ctx, "SELECT FROM rheo_cursors FOR UPDATE")
+	failOn(t, err)
+	fetching.Go(func() {
+		deliveries, err := d.fetch(ctx, "orders", "g", 10, time.Hour)
+		if err != nil || len(deliveries) != 2 {
+			t.Errorf("fetched %d events with the error %v, want both", len(deliveries), err)
+		}
+	})
+	waitUntil(t, "the fetch waits for the cursor", func() (isWaiting bool) {
+		const query = "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE $1 = ANY (pg_blocking_pids(pid)))"
+		failOn(t, pool.QueryRow(ctx, query, int32(tx.Conn().PgConn().PID())).Scan(&isWaiting))
+		return isWaiting
+	})
+	subscribeAndAppend("refunded", "placed")
+}

@@ -31,6 +31,7 @@ DECLARE
     test_time       CONSTANT bigint := request.now; -- null except in tests
     state           {fetch_state};
     settings        jsonb;
+    reports         CONSTANT text[] := ARRAY['holds', 'announced']; -- consumers write these into the settings often
     due_by          bigint;
     work            record;
     before          {cursors};
@@ -114,6 +115,14 @@ BEGIN
         left_over := left_over + {count_left}(state, request, before.queued_count);
         has_reached_new := has_reached_new OR (state.progress).cursor > before.cursor;
     END LOOP;
+
+    -- Each statement above has had a newer snapshot than the check of the settings. It may have seen an event that was
+    -- appended after a change of the filter, and must not pass that by the old one. The caller repeats the call.
+    IF request.expires IS NOT NULL AND NOT EXISTS (
+        SELECT FROM {groups} g WHERE g.id = of_group AND g.config - reports = settings - reports
+    ) THEN
+        RAISE 'the settings of the group have changed during the fetch' USING ERRCODE = 'serialization_failure';
+    END IF;
 
     skipped := state.skipped;
     missed := state.missed;

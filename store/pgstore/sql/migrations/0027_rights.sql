@@ -1,0 +1,3 @@
+-- What the functions of the next migration need.
+
+INSERT INTO {migrations} (version) VALUES (-27);
