@@ -36,6 +36,7 @@ SEED      ?= 0
 RATE      ?= 500
 PROCESSES ?= 5
 DELAY     ?= 0
+INCIDENTS ?= 500
 
 .PHONY: help
 help: ## list the targets
@@ -102,6 +103,10 @@ chaos: servers ## kill consumers while they handle EVENTS (100000) that end badl
 .PHONY: rolling-deploy
 rolling-deploy: servers ## replace processes of the last release under load, and check events and waits; STORES=postgres,mysql,redis
 	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 30m -run '^Test(RollingDeploy|ReleaseBesideRows)$$' ./rolling -args -stores=$(STORES)
+
+.PHONY: incidents
+incidents: ## play INCIDENTS (500) generated incidents with and without the circuit breaker, in simulated time; SEED=0 is the first
+	@go test -v -count=1 -cpu 1 -timeout 0 -run '^TestHealthyEventsGoOn$$' ./internal/tests/simulation -args -seed=$(SEED) -incidents=$(INCIDENTS)
 
 .PHONY: trouble
 trouble: servers ## put each store into trouble for 8 seconds at a time, and print how soon it is back to work

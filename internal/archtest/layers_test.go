@@ -49,6 +49,8 @@ var layers = map[string]layer{
 	"internal/cutoff":     harness,
 	"internal/storeparts": kit, // other modules may import it, because .ci/api keeps it compatible
 
+	"internal/tests/simulation": harness,
+
 	"diagnosis":         analysis,
 	"dashboard/reasons": analysis,
 

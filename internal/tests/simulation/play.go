@@ -1,0 +1,179 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/memstore"
+)
+
+// The names of the service's stream and group.
+const (
+	Stream = "orders"
+	Group  = "send"
+)
+
+// patience is how long a simulation goes on after the traffic, if events are left. It outlasts MaxRetryDelay.
+const patience = 70 * time.Minute
+
+// Options says how to play an incident.
+type Options struct {
+	// IgnoreOutages is that of [rheo.ConsumerOptions].
+	IgnoreOutages bool
+}
+
+// service is an incident that is being played.
+type service struct {
+	t        *testing.T
+	incident *Incident
+	options  Options
+	store    *memstore.Store
+	start    time.Time
+	running  sync.WaitGroup
+
+	mu          sync.Mutex // guards what follows, and what changes in the events
+	events      []*Event
+	processes   []*process
+	starts      int
+	failedCalls int
+}
+
+// Play plays the incident in simulated time, until each event is finished.
+func Play(t *testing.T, incident Incident, options Options) (result Result) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		s := &service{
+			t:         t,
+			incident:  &incident,
+			options:   options,
+			store:     memstore.New(nil),
+			start:     time.Now(),
+			events:    incident.listEvents(),
+			processes: make([]*process, incident.Processes),
+		}
+		s.run(t.Context())
+		result = s.measureResult()
+		_ = sleep(t.Context(), time.Minute) // for the last timers of the consumers
+	})
+	return result
+}
+
+func (s *service) run(ctx context.Context) {
+	defer s.running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	stream, err := newClient(s.store, "producer").EnsureStream(ctx, Stream, nil)
+	s.failOn(err)
+	group, err := stream.EnsureGroup(ctx, Group, &s.incident.Config)
+	s.failOn(err)
+	for number := range s.incident.Processes {
+		s.startProcess(ctx, number)
+	}
+	for _, restart := range s.incident.Restarts {
+		s.running.Go(func() { s.restartProcess(ctx, restart) })
+	}
+	s.appendEvents(ctx, stream)
+	for s.now() < s.incident.Duration+patience {
+		s.failOn(sleep(ctx, 10*time.Second))
+		info, err := group.Info(ctx)
+		s.failOn(err)
+		if info.Unfinished == 0 {
+			return
+		}
+	}
+}
+
+// appendEvents appends each event at its time. The ID of an event is its index.
+func (s *service) appendEvents(ctx context.Context, stream *rheo.Stream) {
+	var batch []rheo.Event
+	for i, e := range s.events {
+		event := rheo.Event{ID: strconv.Itoa(i), Type: "type-" + strconv.Itoa(e.Type)}
+		if s.incident.Traffic.Keys > 0 {
+			event.Key = "customer-" + strconv.Itoa(e.Key)
+		}
+		batch = append(batch, event)
+		if i+1 < len(s.events) && s.events[i+1].Appended == e.Appended {
+			continue
+		}
+		s.failOn(sleep(ctx, e.Appended-s.now()))
+		for part := range slices.Chunk(batch, 1000) {
+			_, err := stream.Append(ctx, part...)
+			s.failOn(err)
+		}
+		batch = nil
+	}
+}
+
+var errTrouble = errors.New("the service has failed")
+
+// handleEvent is the handler of the process with this number.
+func (s *service) handleEvent(ctx context.Context, d *rheo.Delivery, process int) error {
+	index, err := strconv.Atoi(d.ID)
+	if err != nil {
+		return err
+	}
+	e := s.events[index]
+	began := s.now()
+	callTime, succeeds := s.beginCall(e, process)
+	if err := sleep(ctx, callTime); err != nil {
+		return err
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !succeeds {
+		s.failedCalls++
+		return errTrouble
+	}
+	if !e.IsDone {
+		e.IsDone = true
+		e.Began = began
+	}
+	return nil
+}
+
+// beginCall counts a call, and decides how it goes.
+func (s *service) beginCall(e *Event, process int) (callTime time.Duration, succeeds bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer func() { e.Calls++ }()
+	for _, trouble := range s.incident.Troubles {
+		if trouble.lastsAt(s.now()) && s.incident.isInScope(trouble, e, process) {
+			return trouble.CallTime, trouble.Succeeds
+		}
+	}
+	return e.callTime, true
+}
+
+func (t Trouble) lastsAt(at time.Duration) bool { return t.From <= at && at < t.Until }
+
+func (s *service) now() time.Duration { return time.Since(s.start) }
+
+func (s *service) failOn(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatalf("%v: %v", s.incident, err)
+	}
+}
+
+func newClient(s rheo.Store, name string) *rheo.Client {
+	return rheo.New(s, &rheo.Options{Logger: slog.New(slog.DiscardHandler), ProcessName: name})
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

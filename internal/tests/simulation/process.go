@@ -1,0 +1,101 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/memstore"
+)
+
+// process is a running consumer with a client of its own.
+type process struct {
+	stop context.CancelFunc // begins a graceful shutdown
+	kill context.CancelFunc // ends its calls, and cuts it off from the store
+}
+
+// startProcess starts the process with this number, and returns the one that it replaces.
+func (s *service) startProcess(ctx context.Context, number int) (old *process) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	alive, kill := context.WithCancel(ctx)
+	running, stop := context.WithCancel(alive)
+	old = s.processes[number]
+	s.processes[number] = &process{stop: stop, kill: kill}
+	s.starts++
+
+	client := newClient(&connection{Store: s.store, killed: alive.Done()}, fmt.Sprintf("worker-%d-%d", number, s.starts))
+	handler := func(ctx context.Context, d *rheo.Delivery) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		forget := context.AfterFunc(alive, cancel)
+		defer forget()
+		return s.handleEvent(ctx, d, number)
+	}
+	options := &rheo.ConsumerOptions{Concurrency: s.incident.Concurrency, IgnoreOutages: s.options.IgnoreOutages}
+	consumer := rheo.NewConsumer(client.Stream(Stream).Group(Group), handler, options)
+	s.running.Go(func() {
+		if err := consumer.Run(running); err != nil {
+			s.t.Errorf("%v: %v", s.incident, err)
+		}
+	})
+	return old
+}
+
+func (s *service) restartProcess(ctx context.Context, restart Restart) {
+	if sleep(ctx, restart.At-s.now()) != nil {
+		return
+	}
+	old := s.startProcess(ctx, restart.Process)
+	if restart.IsKill {
+		old.kill()
+	}
+	old.stop()
+}
+
+// connection is the store as one process sees it. A killed process still shuts down, but its writes do not arrive.
+type connection struct {
+	*memstore.Store
+	killed <-chan struct{}
+}
+
+func (c *connection) checkAlive() error {
+	select {
+	case <-c.killed:
+		return fmt.Errorf("%w: the process was killed", rheo.ErrUnavailable)
+	default:
+		return nil
+	}
+}
+
+func (c *connection) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	// A round trip with jitter, so that no process always wins.
+	if err := sleep(ctx, time.Millisecond+rand.N(time.Millisecond)); err != nil {
+		return nil, store.FetchReport{}, err
+	}
+	return c.Store.Fetch(ctx, r)
+}
+
+func (c *connection) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
+	if err := c.checkAlive(); err != nil {
+		return nil, err
+	}
+	return c.Store.Settle(ctx, r)
+}
+
+func (c *connection) Renew(ctx context.Context, r store.RenewRequest) ([]error, error) {
+	if err := c.checkAlive(); err != nil {
+		return nil, err
+	}
+	return c.Store.Renew(ctx, r)
+}
+
+func (c *connection) SwapLimits(ctx context.Context, g store.LimitGroup, swaps []store.LimitSwap) ([]bool, error) {
+	if err := c.checkAlive(); err != nil {
+		return nil, err
+	}
+	return c.Store.SwapLimits(ctx, g, swaps)
+}

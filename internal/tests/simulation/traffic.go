@@ -1,0 +1,66 @@
+package simulation
+
+import (
+	"math"
+	"math/rand/v2"
+	"time"
+)
+
+// Traffic describes the events of a service. They arise at random times.
+type Traffic struct {
+	PerSecond float64
+	Interval  time.Duration // the producer collects events, and appends them this often; 0 for at once
+	Keys      int           // 0 for events without a key
+	Types     int
+	// LargeKey gets LargeShare of the events on top of its even share.
+	LargeKey   int
+	LargeShare float64
+}
+
+// Event is what the simulation knows of an event.
+type Event struct {
+	Key, Type int
+	Appended  time.Duration
+	Calls     int           // that have begun
+	IsDone    bool          // a call has succeeded
+	Began     time.Duration // that call
+
+	payload  float64 // from 0 to 1
+	callTime time.Duration
+}
+
+func drawTraffic(random *rand.Rand) Traffic {
+	traffic := Traffic{
+		PerSecond:  math.Round(10*drawFloat(random, 0.3, 12)) / 10,
+		Interval:   drawOne(random, 0, time.Second, time.Second, 10*time.Second, time.Minute),
+		Keys:       drawOne(random, 0, 5, 30, 200, 1000, 1000, 100_000),
+		Types:      drawOne(random, 1, 2, 5, 20),
+		LargeShare: drawOne(random, 0, 0, 0.1, 0.4),
+	}
+	traffic.LargeKey = drawOne(random, 0, max(traffic.Keys-1, 0)) // a trouble hits the lowest keys
+	return traffic
+}
+
+// largestShare returns the share of the events that the busiest key has.
+func (t Traffic) largestShare() float64 { return t.LargeShare + (1-t.LargeShare)/float64(t.Keys) }
+
+// listEvents returns the events of the incident in the order of their appends. Each call returns the same ones.
+func (in *Incident) listEvents() []*Event {
+	random := rand.New(rand.NewPCG(in.Seed, 1))
+	traffic := in.Traffic
+	var events []*Event
+	for at := time.Duration(0); at < in.Duration; at += toDuration(random.ExpFloat64() / traffic.PerSecond) {
+		e := &Event{
+			Key:      random.IntN(max(traffic.Keys, 1)),
+			Type:     random.IntN(traffic.Types),
+			Appended: at.Truncate(traffic.Interval),
+			payload:  random.Float64(),
+			callTime: toDuration(in.CallTime.Seconds() * math.Exp(in.Spread*random.NormFloat64())),
+		}
+		if random.Float64() < traffic.LargeShare {
+			e.Key = traffic.LargeKey
+		}
+		events = append(events, e)
+	}
+	return events
+}
