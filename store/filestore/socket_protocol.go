@@ -89,7 +89,7 @@ type request struct {
 func (r *request) isReadOnly() bool {
 	return slices.Contains([]string{
 		"Streams", "Groups", "Read", "ReadErased", "Query", "Pending", "DeadLetters", "LastDeadLetters",
-		"Scheduled", "NextScheduled", "CountScheduled", "FindIDs", "ReadLimits", "Heartbeats",
+		"Scheduled", "NextScheduled", "CountScheduled", "FindIDs", "ReadLimits", "Heartbeats", "CountKept",
 		"OpenLog", "HasIndexFor", "Search", "ReadMarks", "MeasureMarks",
 	}, r.Method)
 }

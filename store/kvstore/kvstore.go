@@ -71,9 +71,8 @@ type Store struct{ backend }
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
-	rheo.HoldKeeper
+	storeparts.DocumentKeeper
 	store.HeartbeatKeeper
-	store.HistoryKeeper
 	store.LimitKeeper
 	store.KeptCounter
 	store.Notifier
@@ -83,6 +82,7 @@ type backend interface {
 func New(db DB, options *Options) *Store {
 	k := &kvStore{db: db}
 	k.Engine = delivery.New(k.findDelivery)
+	k.EditDocument = k.editDocument
 	if options != nil {
 		k.options = *options
 	}
@@ -91,6 +91,7 @@ func New(db DB, options *Options) *Store {
 
 // kvStore implements [rheo.Store]. Processes coordinate only through the transactions of the database.
 type kvStore struct {
+	storeparts.Documents
 	*delivery.Engine
 	db      DB
 	options Options

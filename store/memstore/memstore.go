@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -30,9 +31,8 @@ type Store struct{ backend }
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
-	rheo.HoldKeeper
+	storeparts.DocumentKeeper
 	store.HeartbeatKeeper
-	store.HistoryKeeper
 	rheo.LastDeadLetterReader
 	store.LimitKeeper
 	store.KeptCounter
@@ -49,11 +49,13 @@ func New(options *Options) *Store {
 	m := &memStore{clock: cmp.Or(o.Clock, storekit.SystemClock())}
 	m.heartbeats.records = make(map[int64]store.Heartbeat)
 	m.Engine = delivery.New(m.findDelivery)
+	m.EditDocument = m.editDocument
 	return &Store{m}
 }
 
 // memStore implements [rheo.Store]. Each partition of a stream and each partition of a group has its own lock.
 type memStore struct {
+	storeparts.Documents
 	*delivery.Engine
 	clock   storekit.Clock
 	streams sync.Map // name → *stream

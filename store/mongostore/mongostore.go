@@ -95,9 +95,8 @@ type Store struct {
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
-	rheo.HoldKeeper
+	storeparts.DocumentKeeper
 	store.HeartbeatKeeper
-	store.HistoryKeeper
 	rheo.LastDeadLetterReader
 	rheo.Surveyor
 	store.LimitKeeper
@@ -119,6 +118,7 @@ type backend interface {
 func New(database *mongo.Database, options *Options) *Store {
 	m := new(mongoStore)
 	m.Engine = delivery.New(m.findDelivery)
+	m.EditDocument = m.editDocument
 	m.options, m.err = options.withDefaults()
 	if m.err == nil && database == nil {
 		m.err = fmt.Errorf("%w: the database must not be nil", rheo.ErrInvalid)
@@ -147,6 +147,7 @@ func (s *Store) Close() error {
 
 // mongoStore implements [rheo.Store].
 type mongoStore struct {
+	storeparts.Documents
 	*delivery.Engine
 	err         error // what is wrong with the arguments of New; each call returns it
 	options     Options

@@ -74,9 +74,8 @@ type Store struct {
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
-	rheo.HoldKeeper
+	storeparts.DocumentKeeper
 	store.HeartbeatKeeper
-	store.HistoryKeeper
 	rheo.LastDeadLetterReader
 	rheo.Surveyor
 	store.LimitKeeper
@@ -96,6 +95,7 @@ type backend interface {
 func New(db *sql.DB, options *Options) *Store {
 	m := &mysqlStore{db: db, options: options.withDefaults()}
 	m.Engine = delivery.New(m.findDelivery)
+	m.EditDocument = m.editDocument
 	m.pool = &session{store: m}
 	m.settings = storekit.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
 	m.clock.Override = m.options.Clock
@@ -117,6 +117,7 @@ func (s *Store) Close() error {
 //
 // Transactions lock rows in this order: the stream, ledgers by group and partition, partitions.
 type mysqlStore struct {
+	storeparts.Documents
 	*delivery.Engine
 	db         *sql.DB
 	pool       *session // runs each statement as a transaction of its own

@@ -89,9 +89,8 @@ type Store struct {
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
-	rheo.HoldKeeper
+	storeparts.DocumentKeeper
 	store.HeartbeatKeeper
-	store.HistoryKeeper
 	store.LimitKeeper
 	rheo.Scheduler
 	store.Notifier
@@ -124,6 +123,7 @@ func NewSQL(db *sql.DB, options *Options) *Store {
 
 func newStore(p *pgStore, options *Options) *Store {
 	p.ledgers = delivery.New(p.findDelivery)
+	p.EditDocument = p.editDocument
 	p.id = strconv.FormatInt(storekit.RandomVersion(), 36)
 	if options != nil {
 		p.options = *options
@@ -160,6 +160,7 @@ func (s *Store) Close() error {
 
 // pgStore implements [rheo.Store].
 type pgStore struct {
+	storeparts.Documents
 	ledgers   *delivery.Engine // for the groups that are not in rows
 	pool      *poolConn
 	fetchConn stickySource

@@ -67,9 +67,8 @@ type Store struct {
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
-	rheo.HoldKeeper
+	storeparts.DocumentKeeper
 	store.HeartbeatKeeper
-	store.HistoryKeeper
 	rheo.LastDeadLetterReader
 	rheo.Surveyor
 	store.LimitKeeper
@@ -94,6 +93,7 @@ func New(client redis.UniversalClient, options *Options) *Store {
 	o.IdempotencyWindow = cmp.Or(o.IdempotencyWindow, 24*time.Hour)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	rs := &redisStore{client: client, options: o, err: cmp.Or(checkClient(client), o.check())}
+	rs.EditDocument = rs.editDocument
 	rs.settings = storekit.SettingsCheck{Find: rs.findBadSettings, HasStreams: rs.hasStreams, Logger: o.Logger}
 	return &Store{backend: rs, own: rs}
 }
@@ -115,6 +115,7 @@ func (s *Store) Close() error {
 
 // redisStore implements [rheo.Store].
 type redisStore struct {
+	storeparts.Documents
 	client  redis.UniversalClient
 	options Options
 	err     error // what is wrong with the arguments of New; each call returns it

@@ -103,9 +103,8 @@ type Store struct {
 type backend interface {
 	rheo.Store
 	rheo.Reorderer
-	rheo.HoldKeeper
+	storeparts.DocumentKeeper
 	store.HeartbeatKeeper
-	store.HistoryKeeper
 	rheo.LastDeadLetterReader
 	store.LimitKeeper
 	store.KeptCounter
@@ -135,6 +134,7 @@ func New(db *sql.DB, options *Options) *Store {
 		watcher: &watcher{db: db, texts: texts, life: life, interval: o.WatchInterval, failures: storekit.NewListenerLog(o.Logger)},
 	}
 	s.Engine = delivery.New(s.findDelivery)
+	s.EditDocument = s.editDocument
 	s.settings = &storekit.SettingsCheck{Find: s.findBadSettings, HasStreams: s.hasStreams, Logger: o.Logger}
 	s.session.unused.Store(true)
 	return &Store{backend: s, sqlite: s}
@@ -162,6 +162,7 @@ func (s *Store) Close() error {
 
 // sqliteStore implements [rheo.Store]. There is one that uses your pool, and one for each of your transactions: see [SQLTx].
 type sqliteStore struct {
+	storeparts.Documents
 	*delivery.Engine
 	options  Options
 	err      error // what is wrong with the arguments of New; each call returns it

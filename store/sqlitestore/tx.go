@@ -71,6 +71,7 @@ func (s *sqliteStore) inTx(tx SQLExecutor) *sqliteStore {
 	}
 	inTx.write = inTx.writeInTx
 	inTx.Engine = delivery.New(inTx.findDelivery)
+	inTx.EditDocument = inTx.editDocument
 	return inTx
 }
 

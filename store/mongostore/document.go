@@ -2,16 +2,15 @@ package mongostore
 
 import (
 	"context"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/settings"
 )
 
-// SaveHolds implements [rheo.HoldKeeper]. It leaves the ledgers as they are, because fetches need no holds.
-func (m *mongoStore) SaveHolds(ctx context.Context, stream, name, consumer string, holds []rheo.Hold, keepFor time.Duration) error {
+// editDocument is for [storeparts.Documents]. It leaves the ledgers as they are.
+func (m *mongoStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
 	ctx, err := m.begin(ctx)
 	if err != nil {
 		return err
@@ -20,11 +19,11 @@ func (m *mongoStore) SaveHolds(ctx context.Context, stream, name, consumer strin
 	if err != nil {
 		return err
 	}
-	return m.editDocument(ctx, stream, name, settings.SaveHolds(consumer, holds, now, keepFor))
+	return m.swapDocument(ctx, stream, name, edit(now))
 }
 
-// editDocument changes the document of a group in a way that no fetch needs to know of.
-func (m *mongoStore) editDocument(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
+// swapDocument applies an edit with compare-and-swap.
+func (m *mongoStore) swapDocument(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
 	var delay backoff
 	for {
 		g, err := m.readGroup(ctx, stream, name)

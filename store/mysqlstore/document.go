@@ -1,0 +1,19 @@
+package mysqlstore
+
+import (
+	"context"
+
+	"github.com/rheo-go/rheo/internal/storeparts"
+)
+
+// editDocument is for [storeparts.Documents].
+func (m *mysqlStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
+	if err := m.beginCall(ctx); err != nil {
+		return err
+	}
+	now, err := m.databaseTime(ctx)
+	if err != nil {
+		return err
+	}
+	return m.editGroup(ctx, stream, name, edit(now))
+}

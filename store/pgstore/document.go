@@ -1,0 +1,19 @@
+package pgstore
+
+import (
+	"context"
+
+	"github.com/rheo-go/rheo/internal/storeparts"
+)
+
+// editDocument is for [storeparts.Documents].
+func (p *pgStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
+	if err := p.begin(ctx); err != nil {
+		return err
+	}
+	now, err := p.databaseTime(ctx)
+	if err != nil {
+		return err
+	}
+	return p.editGroup(ctx, stream, name, edit(now))
+}
