@@ -8,6 +8,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/rates"
+	"github.com/rheo-go/rheo/internal/ratestate"
 	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
@@ -29,6 +30,9 @@ func (g *groupCopier) copyLimits(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	isCut := len(records) == most
+	// The places of MaxConcurrent belong to the processes of the source.
+	records = slices.DeleteFunc(records, func(r store.LimitRecord) bool { return r.ID == ratestate.PlacesRecord })
 	var announcement store.Announcement
 	swaps := make([]store.LimitSwap, len(records))
 	for i, record := range records {
@@ -39,7 +43,7 @@ func (g *groupCopier) copyLimits(ctx context.Context) error {
 			announcement.WaitsUntil = max(announcement.WaitsUntil, record.Expires)
 		}
 	}
-	if len(records) == most && announcement.WaitsUntil == 0 {
+	if isCut && announcement.WaitsUntil == 0 {
 		return fmt.Errorf("%w: the group has %d paused keys or more; resume some, and copy again", rheo.ErrUnsupported, most)
 	}
 	slices.SortFunc(swaps, func(a, b store.LimitSwap) int { return cmp.Compare(a.ID, b.ID) })

@@ -11,11 +11,12 @@ import (
 var runtimeImports = map[string][]string{
 	"consumer":  {"breaker", "limiter", "lease", "holds", "suspects", "ratestate", "rates", "timing"},
 	"breaker":   {"lease", "holds", "timing"},
-	"limiter":   {"lease", "ratestate", "rates", "timing"},
+	"limiter":   {"lease", "ratestate", "places", "rates", "timing"},
 	"lease":     {"timing"},
 	"holds":     {"timing"},
 	"suspects":  nil,
-	"ratestate": {"rates"},
+	"ratestate": {"places", "rates"},
+	"places":    {"rates"},
 	"rates":     nil,
 	"timing":    nil,
 }

@@ -74,7 +74,12 @@ func checkPartitions(field string, partitions []int, count int) error {
 func (r *Run) describeGroup(ctx context.Context) (GroupInfo, error) {
 	ctx, end := r.descriptions.WithTimeout(ctx, timing.MaxCallTime)
 	defer end()
-	return r.Group.Describe(store.AllowPending(ctx))
+	began := time.Now()
+	info, err := r.Group.Describe(store.AllowPending(ctx))
+	if err == nil {
+		r.places.SetLimit(info.Config.MaxConcurrent, began)
+	}
+	return info, err
 }
 
 // refreshGroup reads the group again. It ignores an error, and a group that was deleted and created again, because the next fetch reports both.

@@ -25,7 +25,7 @@ import (
 // handleInOrder calls the handler for one event after the other. If the consumer stops or an event may not begin, it releases the rest.
 func (r *Consumer) handleInOrder(w *worker, leases []*lease.Lease) {
 	for i, l := range leases {
-		if r.isStopping() || !r.mayBegin(w.own, l) {
+		if !w.acquirePlace(l) || r.isStopping() || !r.mayBegin(w.own, l) {
 			r.leases.ReleaseUnstarted(leases[i:])
 			return
 		}

@@ -34,6 +34,7 @@ const (
 	renewCall                  // extends leases
 	pollCall                   // only asks whether events are due
 	limitCall                  // reads the group's limits
+	placeCall                  // leases places under MaxConcurrent
 	callKinds                  // their number
 )
 

@@ -46,6 +46,10 @@ func (m *Limiter) checkEvents(ctx context.Context) error {
 		return nil
 	}
 	began := time.Now()
+	if !m.needsRecords() {
+		m.dispatchGrant(&grant{going: batches}, began)
+		return nil
+	}
 	var g *grant
 	err := m.callStore(ctx, func(ctx context.Context) (err error) {
 		g, err = m.chargeEvents(ctx, batches)
@@ -58,10 +62,14 @@ func (m *Limiter) checkEvents(ctx context.Context) error {
 	if len(g.going) == 0 {
 		return m.refundUnstarted(ctx, g) // one scope may be charged although the swap of another was lost
 	}
-	m.issuePermit(g, began)
+	m.dispatchGrant(g, began)
+	return nil
+}
+
+func (m *Limiter) dispatchGrant(g *grant, checkBegan time.Time) {
+	m.issuePermit(g, checkBegan)
 	m.grants = append(m.grants, g)
 	m.dispatch(g.going)
-	return nil
 }
 
 // chargeEvents stores the charges of the events that may go, and refuses the others, including those whose key or group another process has charged first.

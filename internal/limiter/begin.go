@@ -35,7 +35,7 @@ func (m *Limiter) MayBegin(ctx context.Context, l *lease.Lease) bool {
 	return m.mayHandleGroup(ctx) && !m.IsLimited() && !m.isJustThrottled(l.Key) // if limits have begun since Admit, the event lacks its permit
 }
 
-// mayHandleGroup reports whether the group is not paused. It also returns false if the store fails, or has limits while IsLimited is still false.
+// mayHandleGroup reports whether the group is not paused. It also returns false if the store fails, or has limits that the run did not know of.
 func (m *Limiter) mayHandleGroup(ctx context.Context) bool {
 	if last := m.status.Load(); time.Until(last.ends) > 0 {
 		return last.mayHandle
@@ -50,8 +50,9 @@ func (m *Limiter) mayHandleGroup(ctx context.Context) bool {
 		return last.mayHandle
 	}
 	began := time.Now()
+	limitBefore := m.config.Places.Limit()
 	isPaused, hasLimits, err := m.config.ReadStatus(ctx)
-	mayHandle := err == nil && !isPaused && (!hasLimits || m.IsLimited())
+	mayHandle := err == nil && !isPaused && (!hasLimits || m.needsRecords()) && m.config.Places.Limit() == limitBefore
 	m.setStatus(mayHandle, began)
 	return mayHandle
 }

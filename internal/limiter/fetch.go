@@ -85,6 +85,8 @@ func (m *Limiter) BeginWithin() (time.Duration, bool) {
 // An error comes from the store. The caller need only decide whether it ends the run.
 func (m *Limiter) PlanFetch(ctx context.Context, wanted, perKey int) (Plan, error) {
 	switch {
+	case wanted == 0 && m.hasMaxConcurrent():
+		return m.planWithoutPlace(), m.group.Records.Unsupported
 	case wanted == 0, m.hasUnsaved(): // until a throttle is in the store (throttle.go), its events would come again and again
 		return Plan{}, nil
 	case !m.IsLimited():
@@ -101,13 +103,26 @@ func (m *Limiter) PlanFetch(ctx context.Context, wanted, perKey int) (Plan, erro
 	case mayFetch && !m.groupWait.mustWait:
 		return m.planTurns(wanted, perKey), nil
 	case hasGroupRate && (m.lastFetch.hasMore || time.Since(m.lastFetch.at) >= pollInterval):
-		// This fetch leases nothing. It reports a new rate, and gives new keys their place in the queue, even behind a large backlog.
-		m.lastFetch = lastFetch{at: time.Now()}
-		return Plan{Max: 1, Turns: &store.Turns{New: maxQueuedNew, PerKey: 0}}, nil
+		return m.planQueueing(), nil
 	case len(m.unchecked) > 0: // they go first, in a later TakeStep
 		return Plan{}, nil
 	}
 	return Plan{Retry: timing.At(m.groupWait.pollAt)}, nil
+}
+
+// planQueueing returns a fetch that leases nothing. It reports new limits, and gives new keys their position in the
+// queue, even behind a large backlog.
+func (m *Limiter) planQueueing() Plan {
+	m.lastFetch = lastFetch{at: time.Now()}
+	return Plan{Max: 1, Turns: &store.Turns{New: maxQueuedNew, PerKey: 0}}
+}
+
+// planWithoutPlace is for a run that can take no events under MaxConcurrent. It must still learn of a new limit.
+func (m *Limiter) planWithoutPlace() Plan {
+	if m.lastFetch.hasMore || m.config.Places.isLimitStale() && time.Since(m.lastFetch.at) >= pollInterval {
+		return m.planQueueing()
+	}
+	return Plan{Retry: timing.After(pollInterval)}
 }
 
 // planTurns returns a fetch in which keys take turns, and none gets more events than may go together.
@@ -115,7 +130,7 @@ func (m *Limiter) planTurns(wanted, perKey int) Plan {
 	plan := Plan{Max: min(wanted, rates.Share(m.rule.Rate))}
 	m.lastFetch.closed = m.listClosed()
 	plan.Turns = &store.Turns{New: plan.Max, PerKey: min(perKey, rates.Share(m.rule.PerKey)), Closed: m.lastFetch.closed}
-	if m.rule.HasRate() || m.lastFetch.hasMore { // without a rate, it looks ahead only to get past keys that wait
+	if m.rule.HasRate() || m.hasMaxConcurrent() || m.lastFetch.hasMore { // otherwise it looks ahead only to get past keys that wait
 		plan.Turns.New = maxQueuedNew
 	}
 	return plan
@@ -124,6 +139,7 @@ func (m *Limiter) planTurns(wanted, perKey int) Plan {
 // NoteFetch takes the result of a fetch that began at the given time, and has leased so many events.
 func (m *Limiter) NoteFetch(plan Plan, began time.Time, leased int, report *store.FetchReport) {
 	limits := report.Limits
+	m.noteMaxConcurrent(limits.MaxConcurrent, began)
 	m.mu.Lock()
 	limits.WaitsUntil = max(limits.WaitsUntil, m.group.Limits.WaitsUntil) // this process may have stored a throttle since the fetch began
 	m.group.Limits = limits
@@ -135,9 +151,19 @@ func (m *Limiter) NoteFetch(plan Plan, began time.Time, leased int, report *stor
 	}
 	m.lastFetch.at = time.Now()
 	m.lastFetch.isOrdered = report.Ordering == "partition"
-	mustLookAhead := leased < plan.Max || rule.Rate.Events > 0 // a full fetch without a group rate gets to the other keys by itself
-	m.lastFetch.hasMore = report.Skipped > 0 && mustLookAhead  // Skipped is not 0 if the fetch has left new events unqueued
+	mustLookAhead := leased < plan.Max || rule.Rate.Events > 0 || m.hasMaxConcurrent() // otherwise a full fetch gets to the other keys by itself
+	m.lastFetch.hasMore = report.Skipped > 0 && mustLookAhead                          // Skipped is not 0 if the fetch has left new events unqueued
 	if leased > 0 {
 		m.setStatus(true, began) // a paused group delivers nothing (begin.go)
 	}
+}
+
+// noteMaxConcurrent takes the limit that a fetch has reported. If there is none, only the group's settings prove that
+// it was removed: Redis reports a copy, which a process of an earlier release rewrites without this field.
+func (m *Limiter) noteMaxConcurrent(limit int, fetchBegan time.Time) {
+	if limit > 0 {
+		m.config.Places.SetLimit(limit, fetchBegan)
+		return
+	}
+	m.isLimitInDoubt = m.config.Places.isLimitStale()
 }

@@ -11,6 +11,8 @@
 //	PlanFetch ──> fetch ──> NoteFetch ──> Admit ──> TakeStep: read, charge ──> dispatch ──> MayBegin ──> handler
 //
 // The store has a record for the group and each limited key. Without limits, no record is read, and Admit passes events on. See docs/design/rates.md.
+//
+// A [Semaphore] applies the group's MaxConcurrent. Under it, events take the same way, but need no read and no charge.
 package limiter
 
 import (
@@ -32,12 +34,13 @@ import (
 type Config struct {
 	// FetchAfter plans a fetch, because an event may be due after the delay.
 	FetchAfter func(delay time.Duration)
-	// ReadStatus asks the store about the group.
+	// ReadStatus asks the store about the group. It also tells Places the limit.
 	ReadStatus func(ctx context.Context) (isPaused, hasLimits bool, err error)
 	// OpenKeys makes the store deliver keys again that a fetch has told it to skip (closed.go), and plans a fetch.
 	OpenKeys func(ctx context.Context, keys []string) error
 
 	Leases *lease.Manager
+	Places *Semaphore
 	Calls  lease.Monitor // of the calls for the records
 	Logger *slog.Logger
 	Room   chan<- struct{} // receives a value when the fetch loop should call PlanFetch again
@@ -74,6 +77,8 @@ type Limiter struct {
 	refreshAt timing.Deadline      // when to read the records of closed keys again
 	sweepAt   timing.Deadline      // when to remove expired records
 	hadLimits bool                 // at the last call of planSweep
+
+	isLimitInDoubt bool // see noteMaxConcurrent
 }
 
 // storeClock estimates the store's clock from its last reading. Before the first one, its time is long past, so any Limits.WaitsUntil causes a read.
@@ -96,6 +101,7 @@ func New(c *Config) *Limiter {
 // Start takes the function that passes events to the handlers. Call Stop after the last fetch.
 func (m *Limiter) Start(g *Group, dispatch func(batches [][]*lease.Lease)) {
 	m.dispatch = dispatch
+	m.config.Places.setRecords(g.Records)
 	m.rule = rates.Rule{Rate: g.Limits.Rate, PerKey: g.Limits.RatePerKey}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -130,6 +136,9 @@ func (m *Limiter) TakeStep(ctx context.Context) error {
 		}
 	}
 	switch {
+	case m.isLimitInDoubt:
+		m.isLimitInDoubt = false
+		_, _, _ = m.config.ReadStatus(ctx) // after an error, the limit stays, and the next fetch raises the doubt again
 	case m.refreshAt.IsDue():
 		m.refreshAt = timing.After(pollInterval) // in case it fails
 		return m.callStore(ctx, m.refreshWaits)
@@ -152,8 +161,13 @@ func (m *Limiter) NextStep() timing.Deadline {
 	return next
 }
 
-// IsLimited reports whether events need a permit: a check against the records, which gives them a deadline to begin. Any goroutine may call it.
-func (m *Limiter) IsLimited() bool {
+// IsLimited reports whether events need a permit, which gives them a deadline to begin. Any goroutine may call it.
+func (m *Limiter) IsLimited() bool { return m.needsRecords() || m.hasMaxConcurrent() }
+
+func (m *Limiter) hasMaxConcurrent() bool { return m.config.Places.Limit() > 0 }
+
+// needsRecords reports whether events must be checked against the records of their keys and of the group.
+func (m *Limiter) needsRecords() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l := &m.group.Limits
@@ -200,7 +214,7 @@ const (
 // (TestShortRunsRemoveRecords), and a group without limits has no regular sweeps.
 func (m *Limiter) planSweep() timing.Deadline {
 	isCertain := m.rule.HasRate() || m.clock.isKnown // without the store's time, Limits.WaitsUntil may be long past
-	hasLimits := m.IsLimited() && isCertain && m.group.Records.Unsupported == nil
+	hasLimits := m.needsRecords() && isCertain && m.group.Records.Unsupported == nil
 	if hasLimits != m.hadLimits {
 		m.hadLimits = hasLimits
 		m.sweepAt = timing.After(0)

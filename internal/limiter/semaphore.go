@@ -1,0 +1,260 @@
+package limiter
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/internal/places"
+	"github.com/rheo-go/rheo/internal/ratestate"
+	"github.com/rheo-go/rheo/internal/timing"
+)
+
+// This file keeps a consumer or receiver within its share of the group's MaxConcurrent. Package places has the terms
+// and the rule. The fetch loop says with Ask how many places it could use, and each call of a handler lies between
+// Acquire and Release. None of them calls the store: a goroutine leases the places meanwhile (semaphore_lease.go).
+//
+// Calls are counted without a limit, too, because an operator may set one while they run.
+
+// SemaphoreConfig has all that a [Semaphore] knows of its consumer or receiver.
+type SemaphoreConfig struct {
+	// CountSlow returns how many slow calls run, and whether the circuit breaker knows of slow or failing events.
+	CountSlow func() (running int, isKnown bool)
+	// CancelHandlers is called when the lease of the places is about to expire while handlers run.
+	CancelHandlers func(context.Context)
+
+	Leases   *lease.Manager
+	Calls    lease.Monitor
+	Room     chan<- struct{} // receives a value when the fetch loop should call Ask again
+	Stopping <-chan struct{} // closed when no handler will begin any more
+}
+
+// Semaphore has the places of one consumer or receiver. It is safe for concurrent use.
+type Semaphore struct {
+	config SemaphoreConfig
+	id     string
+	wake   chan struct{} // makes the goroutine update the lease at once
+
+	mu          sync.Mutex
+	startLeaser func() // starts that goroutine, once
+	records     ratestate.Records
+	limit       int       // 0 if there is none
+	limitReadAt time.Time // when the call began that has reported it
+
+	share     places.Share
+	stored    int       // the places in the store; more than those of the share while it gives some up
+	validTill time.Time // when the share ends, unless it is renewed
+	running   int
+	waiters   []chan bool // the calls of Acquire that wait, the oldest first
+
+	// These describe the demand.
+	capacity          int // the last argument of Ask
+	asked, used       recentPeak
+	shortAt, pinnedAt time.Time     // when it last had too few places, and when Pin was last called
+	turn              time.Duration // see chooseTurn; each sign of demand counts for so long
+}
+
+// NewSemaphore returns a semaphore without a limit. Call Start next.
+func NewSemaphore(c *SemaphoreConfig) *Semaphore {
+	const idLength = 10 // 50 bits
+	return &Semaphore{
+		config: *c, id: rand.Text()[:idLength], wake: make(chan struct{}, 1), startLeaser: func() {}, turn: minTurn,
+	}
+}
+
+func (s *Semaphore) setRecords(records ratestate.Records) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.records = records
+}
+
+// Limit returns the group's MaxConcurrent, or 0.
+func (s *Semaphore) Limit() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.limit
+}
+
+// SetLimit takes the group's MaxConcurrent from a call of the store that began at the given time.
+func (s *Semaphore) SetLimit(limit int, callBegan time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if callBegan.Before(s.limitReadAt) {
+		return
+	}
+	s.limitReadAt = callBegan
+	if limit == s.limit {
+		return
+	}
+	s.limit = limit
+	s.lowerShare(max(limit-s.share.Others, 0), places.CountForSlow(limit))
+	s.startLeaser()
+	timing.TrySend(s.wake)
+	timing.TrySend(s.config.Room)
+}
+
+// isLimitStale reports whether the run has or wants places, and no call has lately reported the limit.
+func (s *Semaphore) isLimitStale() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.limit > 0 && s.capacity > 0 && time.Since(s.limitReadAt) >= limitInterval
+}
+
+// Ask notes that the run could use so many places, and returns how many it has. Without a limit, it has them all.
+func (s *Semaphore) Ask(capacity int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.capacity = capacity
+	if s.limit == 0 {
+		return capacity
+	}
+	if capacity > s.asked.read(s.turn) {
+		timing.TrySend(s.wake)
+	}
+	s.asked.note(capacity, s.turn)
+	s.noteUse()
+	return min(s.countPlaces(), capacity)
+}
+
+// Pin keeps one place from the requests of other processes for a turn, and reports whether a place is free. A possible
+// poison message needs that while it waits for the other work of its process to end.
+func (s *Semaphore) Pin() (isFree bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pinnedAt = time.Now()
+	return s.hasFreePlace()
+}
+
+// Share returns the places that the run may use. It returns false if the group has no limit.
+func (s *Semaphore) Share() (places.Share, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.share, s.limit > 0
+}
+
+// TryAcquire takes a place if one is free.
+func (s *Semaphore) TryAcquire() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.takeFreePlace()
+}
+
+// Acquire waits for a place. It returns false at the deadline, and as soon as the run has no places at all.
+func (s *Semaphore) Acquire(deadline time.Time) bool {
+	answer := make(chan bool, 1)
+	s.mu.Lock()
+	s.waiters = append(s.waiters, answer)
+	s.answerWaiters()
+	s.mu.Unlock()
+
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	select {
+	case hasPlace := <-answer:
+		return hasPlace
+	case <-timer.C:
+	case <-s.config.Stopping:
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := slices.Index(s.waiters, answer)
+	if i < 0 { // it has got its answer just now
+		return <-answer
+	}
+	s.waiters = slices.Delete(s.waiters, i, i+1)
+	return false
+}
+
+// Release ends the use of a place.
+func (s *Semaphore) Release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.noteUse()
+	s.running--
+	if s.limit == 0 {
+		return
+	}
+	s.answerWaiters()
+	if s.stored > max(s.share.Places, s.running) { // another process waits for this place
+		timing.TrySend(s.wake)
+	}
+	timing.TrySend(s.config.Room)
+}
+
+// The callers of the next methods hold the lock.
+
+// countPlaces looks at the clock, because a process that was frozen may get here before the timer of the lease fires.
+func (s *Semaphore) countPlaces() int {
+	if time.Until(s.validTill) <= 0 {
+		return 0
+	}
+	return s.share.Places
+}
+
+func (s *Semaphore) hasFreePlace() bool { return s.limit == 0 || s.running < s.countPlaces() }
+
+func (s *Semaphore) takeFreePlace() bool {
+	if !s.hasFreePlace() {
+		return false
+	}
+	s.running++
+	s.noteUse()
+	return true
+}
+
+func (s *Semaphore) answerWaiters() {
+	for len(s.waiters) > 0 && (s.hasFreePlace() || s.countPlaces() == 0) {
+		s.waiters[0] <- s.takeFreePlace()
+		s.waiters = s.waiters[1:]
+	}
+}
+
+func (s *Semaphore) lowerShare(most, mostForSlow int) {
+	s.share.Places = min(s.share.Places, most)
+	s.share.ForSlow = min(s.share.ForSlow, mostForSlow, most)
+	s.answerWaiters()
+}
+
+// noteUse notes how many places are in use, and whether the run could use more than it has.
+func (s *Semaphore) noteUse() {
+	if s.limit == 0 {
+		return
+	}
+	s.used.note(s.running, pollInterval)
+	if s.running < s.share.Places || s.share.Places >= s.capacity {
+		return
+	}
+	if time.Since(s.shortAt) >= s.turn {
+		timing.TrySend(s.wake)
+	}
+	s.shortAt = time.Now()
+}
+
+// recentPeak is the highest value of the last one or two periods.
+type recentPeak struct {
+	current, previous int
+	began             time.Time // the current period
+}
+
+func (p *recentPeak) note(value int, period time.Duration) {
+	p.advance(period)
+	p.current = max(p.current, value)
+}
+
+func (p *recentPeak) read(period time.Duration) int {
+	p.advance(period)
+	return max(p.current, p.previous)
+}
+
+func (p *recentPeak) advance(period time.Duration) {
+	age := time.Since(p.began)
+	switch {
+	case age >= 2*period:
+		*p = recentPeak{began: time.Now()}
+	case age >= period:
+		*p = recentPeak{previous: p.current, began: p.began.Add(period)}
+	}
+}
