@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/activity"
 	"github.com/rheo-go/rheo/internal/heartbeat"
 	"github.com/rheo-go/rheo/store"
 )
@@ -20,6 +21,17 @@ type ProcessInfo struct {
 	// Name is its [Options].ProcessName, and Version is the version of Rheo in its program.
 	Name    string `json:"name,omitempty"`
 	Version string `json:"version,omitempty"`
+	// Build is its [Options].Build. StartedAt is when it has created its client, by the store's clock. It is zero if
+	// its release of Rheo reports neither that nor an Activity.
+	Build     string    `json:"build,omitempty"`
+	StartedAt time.Time `json:"started_at,omitzero"`
+	// Activity is that of its handlers at LastSeen. It is nil if it is not known: a heartbeat has room for about 400
+	// groups at work, and those in trouble come first.
+	Activity *Activity `json:"activity,omitempty"`
+	// CallLimit is how long a call may run before it counts as hanging: 10m, or a longer HandlerTimeout that is set.
+	CallLimit time.Duration `json:"call_limit,omitempty"`
+	// CallInterval is the time between two events under its [ConsumerOptions].RateLimit, or 0.
+	CallInterval time.Duration `json:"call_interval,omitempty"`
 	// Concurrency is the number of its handlers for the group. It is 0 if the process has only a [Receiver].
 	Concurrency int `json:"concurrency,omitempty"`
 	// FullPool is set if its handlers for the group spend at least a fifth of their time waiting for connections. Only HandlePgxTx and
@@ -32,6 +44,36 @@ type ProcessInfo struct {
 	// IsEarlierRelease is true if the entry stands for one or more processes whose release of Rheo sends no heartbeats. It has only LastSeen
 	// and Idle, and is listed until two minutes after the last report. Beside newer processes it can be missing for up to a minute.
 	IsEarlierRelease bool `json:"earlier_release,omitempty"`
+}
+
+// Activity says what the handlers of one process do for a group. It counts events, also in a batch. For a [Receiver], a
+// call lasts from Receive to Settle. Times are by the store's clock. After ten idle minutes, all fields are zero.
+type Activity struct {
+	// Span is the time that the next five fields cover: two to three minutes, or less after a start.
+	Span      time.Duration `json:"span,omitempty"`
+	Succeeded int64         `json:"succeeded"`
+	Continued int64         `json:"continued,omitempty"` // steps of [Continue]
+	Failed    int64         `json:"failed"`              // includes [Reject]
+	Released  int64         `json:"released,omitempty"`  // by [Release] or a throttle
+	// HandlerTime is the average time of these calls.
+	HandlerTime time.Duration `json:"handler_time,omitempty"`
+	// FailedInRow counts the failures since LastProgress, which is the last success or step.
+	FailedInRow  int64     `json:"failed_in_row,omitempty"`
+	LastProgress time.Time `json:"last_progress,omitzero"`
+	LastFailure  time.Time `json:"last_failure,omitzero"`
+	LastRelease  time.Time `json:"last_release,omitzero"`
+	// LastWait is the delay of the last release, and LongestWait the longest one during Span.
+	LastWait    time.Duration `json:"last_wait,omitempty"`
+	LongestWait time.Duration `json:"longest_wait,omitempty"`
+	// Running counts the events whose call has not returned. Hanging counts those beyond [ProcessInfo].CallLimit.
+	// Progressing counts the others, unless calls like theirs keep failing or hanging.
+	Running     int64 `json:"running,omitempty"`
+	Progressing int64 `json:"progressing,omitempty"`
+	Hanging     int64 `json:"hanging,omitempty"`
+	// OldestCall is the age of the oldest running call. The next two fields say where its event is in the log.
+	OldestCall      time.Duration `json:"oldest_call,omitempty"`
+	OldestPartition int64         `json:"oldest_partition,omitempty"`
+	OldestSequence  int64         `json:"oldest_sequence,omitempty"`
 }
 
 // FullPool describes a connection pool that is too small for the handlers of a process.
@@ -50,7 +92,25 @@ func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 		work := byGroup[r.Name]
 		work.Concurrency += r.Concurrency
 		work.FullPool = cmp.Or(work.FullPool, r.Pool.Shortage())
+		work.CallLimit = max(work.CallLimit, r.Activity.CallLimit)
+		work.CallInterval = max(work.CallInterval, r.CallInterval())
 		byGroup[r.Name] = work
+	}
+	return byGroup
+}
+
+// reportActivity describes the calls of each group that has had some in the last ten minutes.
+func (c *Client) reportActivity() map[store.GroupName]*activity.Report {
+	byGroup := make(map[store.GroupName]*activity.Report)
+	for _, r := range c.listRuns() {
+		report := r.ReportActivity()
+		if report.Running == 0 && time.Since(report.LastCall()) >= 10*time.Minute {
+			continue
+		}
+		if other, ok := byGroup[r.Name]; ok {
+			report.Add(other)
+		}
+		byGroup[r.Name] = report
 	}
 	return byGroup
 }
@@ -126,6 +186,8 @@ func (info *GroupInfo) setProcesses(group *heartbeat.Group, describedAt, now tim
 	for _, p := range group.Processes {
 		info.Processes = append(info.Processes, ProcessInfo{
 			Name: p.Name, Version: p.Version, Concurrency: p.Concurrency, FullPool: FullPool(p.FullPool),
+			Build: p.Build, StartedAt: p.StartedAt, Activity: (*Activity)(p.Activity),
+			CallLimit: p.CallLimit, CallInterval: p.CallInterval,
 			LastSeen: p.SeenAt, Idle: max(0, now.Sub(p.SeenAt)),
 		})
 	}

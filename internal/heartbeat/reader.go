@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/activity"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -14,9 +15,10 @@ const clockError = 500 * time.Millisecond
 
 // Process is a process that runs a group.
 type Process struct {
-	Name, Version string
+	Name, Version, Build string
 	Work
-	SeenAt time.Time
+	StartedAt, SeenAt time.Time
+	Activity          *activity.Report // nil if it is not known
 }
 
 // Group is what the records say about one group.
@@ -47,7 +49,7 @@ func Describe(groups []store.GroupName, heartbeats []store.Heartbeat, now time.T
 		for _, e := range r.Entries {
 			for rest := e.Digests; len(rest) >= digestSize; rest = rest[digestSize:] {
 				if g := byDigest[rest[:digestSize]]; g != nil {
-					g.add(&r, e.usage, h.SavedAt, now)
+					g.add(&r, rest[:digestSize], e.usage, h.SavedAt, now)
 				}
 			}
 		}
@@ -58,7 +60,7 @@ func Describe(groups []store.GroupName, heartbeats []store.Heartbeat, now time.T
 	return described
 }
 
-func (g *Group) add(r *record, u usage, savedAt, now time.Time) {
+func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 	seenAt := savedAt.Add(-time.Duration(u.StoppedAgo) * time.Second)
 	keptAliveAt := savedAt.Add(time.Duration(r.KeepAlive) * time.Millisecond)
 	if u.IsStopped && keptAliveAt.After(seenAt) { // that call was for other groups
@@ -71,6 +73,18 @@ func (g *Group) add(r *record, u usage, savedAt, now time.Time) {
 		g.keptAliveAt = keptAliveAt
 	}
 	if !u.IsStopped && now.Sub(savedAt) < longestSilence {
-		g.Processes = append(g.Processes, Process{Name: r.Name, Version: r.Version, Work: u.Work, SeenAt: savedAt})
+		g.Processes = append(g.Processes, r.describeProcess(digest, u.Work, savedAt))
 	}
+}
+
+func (r *record) describeProcess(digest string, work Work, savedAt time.Time) Process {
+	p := Process{Name: r.Name, Version: r.Version, Build: r.Build, Work: work, SeenAt: savedAt}
+	if r.Uptime == 0 {
+		return p
+	}
+	p.StartedAt = savedAt.Add(-time.Duration(r.Uptime) * time.Millisecond)
+	if stored, ok := r.Activity[digest]; ok || !r.IsPartial {
+		p.Activity = stored.Decode(savedAt)
+	}
+	return p
 }

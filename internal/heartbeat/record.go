@@ -9,13 +9,17 @@
 package heartbeat
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"maps"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/activity"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/store"
 )
@@ -36,6 +40,13 @@ type record struct {
 	// KeepAlive is when the last call of KeepAlive has ended, in milliseconds. It is positive if a call follows the save.
 	KeepAlive int64   `json:"keep_alive"`
 	Entries   []entry `json:"groups"`
+
+	Build string `json:"build,omitempty"`
+	// Uptime is the age of the client in milliseconds, and at least 1. A release without Activity leaves it out.
+	Uptime int64 `json:"uptime,omitempty"`
+	// Activity has the groups at work, by their digest. The others are idle, unless IsPartial is true.
+	Activity  map[string]activity.Stored `json:"activity,omitempty"`
+	IsPartial bool                       `json:"partial,omitempty"`
 }
 
 // entry has the groups that a process runs in the same way.
@@ -47,8 +58,10 @@ type entry struct {
 
 // Work describes the handlers that a process has for a group.
 type Work struct {
-	Concurrency int             `json:"concurrency,omitempty"`
-	FullPool    dbpool.Shortage `json:"full_pool,omitzero"`
+	Concurrency  int             `json:"concurrency,omitempty"`
+	FullPool     dbpool.Shortage `json:"full_pool,omitzero"`
+	CallLimit    time.Duration   `json:"call_limit,omitempty"`
+	CallInterval time.Duration   `json:"call_interval,omitempty"`
 }
 
 // usage says how a process runs a group.
@@ -65,6 +78,26 @@ const digestSize = 8
 func digestOf(g store.GroupName) string {
 	sum := sha256.Sum256([]byte(g.Stream + "\x00" + g.Group))
 	return base64.RawStdEncoding.EncodeToString(sum[:])[:digestSize]
+}
+
+// addActivity fills the room that the entries leave, first with the groups whose last progress is longest ago.
+func (r *record) addActivity(reports map[store.GroupName]*activity.Report, now time.Time) {
+	r.IsPartial = len(reports) > 0
+	room := store.MaxHeartbeatBytes - len(r.encode()) - len(`,"activity":{}`)
+	groups := slices.SortedFunc(maps.Keys(reports), func(a, b store.GroupName) int {
+		return cmp.Or(reports[a].LastProgress.Compare(reports[b].LastProgress), cmp.Compare(a.Stream, b.Stream))
+	})
+	r.Activity = make(map[string]activity.Stored)
+	for _, g := range groups {
+		stored := reports[g].Encode(now)
+		encoded, _ := json.Marshal(stored) // it has only numbers
+		room -= digestSize + len(`"":,`) + len(encoded)
+		if room < 0 {
+			return
+		}
+		r.Activity[digestOf(g)] = stored
+	}
+	r.IsPartial = false
 }
 
 // encode returns the record as JSON. If that is too long, it leaves out the last groups.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/activity"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -18,9 +19,14 @@ const keepAliveTime = 5 * time.Second
 
 // Writer saves the record of one client. It is safe for concurrent use.
 type Writer struct {
-	keeper store.HeartbeatKeeper
-	id     int64
-	name   string
+	// These are optional, and set before the first save. ReportActivity returns the groups at work.
+	Build          string
+	ReportActivity func() map[store.GroupName]*activity.Report
+
+	startedAt time.Time
+	keeper    store.HeartbeatKeeper
+	id        int64
+	name      string
 	// listRunning returns the groups that the client runs now.
 	listRunning func() map[store.GroupName]Work
 
@@ -34,7 +40,7 @@ type Writer struct {
 // NewWriter returns a writer for the process with this name.
 func NewWriter(keeper store.HeartbeatKeeper, name string, listRunning func() map[store.GroupName]Work) *Writer {
 	return &Writer{
-		keeper: keeper, id: 1 + rand.Int64N(math.MaxInt64), name: name, listRunning: listRunning,
+		keeper: keeper, id: 1 + rand.Int64N(math.MaxInt64), name: name, listRunning: listRunning, startedAt: time.Now(),
 		turn: make(chan struct{}, 1), isSaved: true, stoppedAt: make(map[store.GroupName]time.Time),
 	}
 }
@@ -104,7 +110,10 @@ func (w *Writer) newRecord(now time.Time) *record {
 		digests[u] = append(digests[u], digestOf(g))
 	}
 	keepAlive := max(w.keptAliveAt.Sub(now), -store.HeartbeatRetention)
-	r := &record{Name: w.name, Version: readVersion(), KeepAlive: keepAlive.Milliseconds()}
+	r := &record{
+		Name: w.name, Version: readVersion(), KeepAlive: keepAlive.Milliseconds(),
+		Build: w.Build, Uptime: max(1, now.Sub(w.startedAt).Milliseconds()),
+	}
 	for u, list := range digests {
 		slices.Sort(list)
 		r.Entries = append(r.Entries, entry{usage: u, Digests: strings.Join(list, "")})
@@ -118,5 +127,8 @@ func (w *Writer) newRecord(now time.Time) *record {
 	slices.SortFunc(r.Entries, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Concurrency, b.Concurrency))
 	})
+	if w.ReportActivity != nil {
+		r.addActivity(w.ReportActivity(), now)
+	}
 	return r
 }

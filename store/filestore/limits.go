@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"math"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -26,6 +27,9 @@ const (
 	limitByID     = 'i' // the value has the record
 	limitByExpiry = 'e' // when it expires; the value is empty
 )
+
+// noGroup is the number for the records of the zero [store.LimitGroup].
+const noGroup = math.MaxUint32
 
 func limitKey(group uint32, index byte, numbers ...int64) []byte {
 	key := append(binary.BigEndian.AppendUint32(nil, group), index)
@@ -128,6 +132,9 @@ func (l groupLimits) swap(s *store.LimitSwap) (bool, error) {
 }
 
 func (d *directory) findLimitGroup(name store.LimitGroup) (*group, error) {
+	if name == (store.LimitGroup{}) {
+		return &group{number: noGroup, stream: new(stream)}, nil
+	}
 	g, err := d.findGroup(name.Stream, name.Group)
 	if err != nil {
 		return nil, err

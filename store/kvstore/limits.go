@@ -45,6 +45,9 @@ func (g *group) findLimits(ids []int64) (records []store.LimitRecord) {
 }
 
 func withLimits[T any](ctx context.Context, begin beginFunc, name store.LimitGroup, run func(*group) T) (T, error) {
+	if name == (store.LimitGroup{}) {
+		return runTx(ctx, begin, func(t *transaction) (T, error) { return run(&group{tx: t, Prefix: "records/"}), nil })
+	}
 	return withGroup(ctx, begin, name.Stream, name.Group, func(g *group) (none T, _ error) {
 		if err := storekit.CheckGroupID(name.GroupID, g.identity()); err != nil {
 			return none, err

@@ -14,6 +14,8 @@ import (
 type heartbeats struct {
 	mu      sync.Mutex
 	records map[int64]store.Heartbeat
+	// noGroup has the records of the zero [store.LimitGroup], under its own lock.
+	noGroup group
 }
 
 // SaveHeartbeat implements [store.HeartbeatKeeper].

@@ -15,13 +15,21 @@ import (
 // The records of a group's rates and throttles are a map under the group's lock. The caller does the arithmetic; see
 // [store.LimitKeeper].
 
-// withLimits calls use with the records of a group, under its lock.
-func (m *memStore) withLimits(ctx context.Context, name store.LimitGroup, use func(map[int64]store.LimitRecord)) error {
+func (m *memStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
+	if name == (store.LimitGroup{}) {
+		return &m.heartbeats.noGroup, ctx.Err()
+	}
 	_, g, err := m.findGroup(ctx, name.Stream, name.Group)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := storekit.CheckGroupID(name.GroupID, g.identity); err != nil {
+	return g, storekit.CheckGroupID(name.GroupID, g.identity)
+}
+
+// withLimits calls use with the records of a group, under its lock.
+func (m *memStore) withLimits(ctx context.Context, name store.LimitGroup, use func(map[int64]store.LimitRecord)) error {
+	g, err := m.findLimitGroup(ctx, name)
+	if err != nil {
 		return err
 	}
 	g.mu.Lock()

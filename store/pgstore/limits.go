@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -19,6 +20,9 @@ import (
 
 // findLimitGroup returns the cached group only if it has the ID that the caller relies on.
 func (p *pgStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
+	if name == (store.LimitGroup{}) {
+		return &group{id: storeparts.NoGroup}, p.begin(ctx)
+	}
 	g, err := p.findGroup(ctx, name.Stream, name.Group)
 	if err != nil || g.identity == name.GroupID {
 		return g, err

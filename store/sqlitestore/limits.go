@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -16,6 +17,10 @@ import (
 
 // findLimitGroup returns the group of the catalog only if it has the ID that the caller relies on.
 func (s *sqliteStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
+	if name == (store.LimitGroup{}) {
+		_, err := s.loadCatalog(ctx)
+		return &group{id: storeparts.NoGroup}, err
+	}
 	g, err := s.group(ctx, name.Stream, name.Group)
 	if err != nil || g.identity == name.GroupID {
 		return g, err
@@ -55,12 +60,8 @@ func (s *sqliteStore) SwapLimits(ctx context.Context, name store.LimitGroup, swa
 	}
 	stored := make([]bool, len(swaps))
 	err = s.write(ctx, func(ctx context.Context, tx *transaction) error {
-		existing, err := findGroup(ctx, tx.session, g.stream, g.name)
-		if err != nil {
+		if err := checkLimitGroup(ctx, tx, g); err != nil {
 			return err
-		}
-		if existing == nil || existing.id != g.id {
-			return storekit.ErrNoGroup
 		}
 		for i, swap := range swaps {
 			changed, err := tx.write(ctx, "swap-limit", g.id, swap.ID, swap.Version, swap.Expires, swap.Value, swap.Replaces)
@@ -75,6 +76,18 @@ func (s *sqliteStore) SwapLimits(ctx context.Context, name store.LimitGroup, swa
 		return nil, err
 	}
 	return stored, nil
+}
+
+// checkLimitGroup returns an error if the group was deleted.
+func checkLimitGroup(ctx context.Context, tx *transaction, g *group) error {
+	if g.id == storeparts.NoGroup {
+		return nil
+	}
+	existing, err := findGroup(ctx, tx.session, g.stream, g.name)
+	if err == nil && (existing == nil || existing.id != g.id) {
+		return storekit.ErrNoGroup
+	}
+	return err
 }
 
 // RemoveLimits implements [store.LimitKeeper].

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,6 +23,7 @@ func heartbeatCases() []testCase {
 		{name: "a process is listed until it stops", run: processIsListedUntilItStops},
 		{name: "a killed process is gone within a minute", run: killedProcessIsGone},
 		{name: "a process without a heartbeat shows as an earlier release", run: earlierReleaseIsListed},
+		{name: "timelines are records apart from heartbeats and groups", needs: []ability{timelineKeeper}, run: timelinesAreKeptApart},
 	})
 }
 
@@ -226,4 +228,39 @@ func earlierReleaseIsListed(s *subject) {
 	equal(s, "processes", s.describeProcesses("g"), "earlier release")
 	s.clock.Advance(3 * time.Minute)
 	equal(s, "processes three minutes later", s.describeProcesses("g"), "")
+}
+
+var timelineKeeper = ability{"records of the zero store.LimitGroup", func(s *subject) bool {
+	keeper, ok := s.store.(store.LimitKeeper)
+	if !ok {
+		return false
+	}
+	_, _, err := keeper.ReadLimits(s.Context(), store.ReadLimitsRequest{Latest: 1})
+	return !errors.Is(err, rheo.ErrNotFound)
+}}
+
+func timelinesAreKeptApart(s *subject) {
+	s.createStream(1, "g")
+	keeper := s.store.(store.LimitKeeper)
+	read := func() []store.LimitRecord {
+		records, _, err := keeper.ReadLimits(s.Context(), store.ReadLimitsRequest{IDs: []int64{1}})
+		s.noError(err)
+		return records
+	}
+	record := store.LimitRecord{ID: 1, Version: 7, Expires: s.clock.Now().Add(time.Hour).UnixMicro(), Value: "first"}
+	for i, r := range []store.LimitRecord{record, {ID: 1, Version: 8, Value: "too late"}} {
+		stored, err := keeper.SwapLimits(s.Context(), store.LimitGroup{}, []store.LimitSwap{{LimitRecord: r}})
+		s.noError(err)
+		equalList(s, "stored", stored, []bool{i == 0})
+	}
+	s.clock.Advance(2 * store.HeartbeatRetention)
+	s.saveHeartbeat(1, "alive")
+	equal(s, "heartbeats", s.describeHeartbeats(), "alive 0s")
+	equal(s, "records of a group", len(s.readLimits(store.ReadLimitsRequest{Latest: 10})), 0)
+	s.deleteStream()
+	equalList(s, "records", read(), []store.LimitRecord{record})
+	s.clock.Advance(time.Hour)
+	_, err := keeper.RemoveLimits(s.Context(), store.LimitGroup{}, 10)
+	s.noError(err)
+	equal(s, "records after their expiry", len(read()), 0)
 }

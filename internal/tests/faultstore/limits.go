@@ -11,17 +11,24 @@ import (
 // Limits stands for all methods of [store.LimitKeeper].
 const Limits Op = "limits"
 
-func (s *Store) callLimitKeeper(ctx context.Context, call func(context.Context, store.LimitKeeper) error) error {
+// Timelines stands for these methods if the records belong to no group.
+const Timelines Op = "timelines"
+
+func (s *Store) callLimitKeeper(ctx context.Context, g store.LimitGroup, call func(context.Context, store.LimitKeeper) error) error {
 	keeper, ok := s.inner.(store.LimitKeeper)
 	if !ok {
 		return rheo.ErrUnsupported
 	}
-	return s.callWithFaults(ctx, &Call{Op: Limits}, func(ctx context.Context, _ *Call) error { return call(ctx, keeper) })
+	op := Limits
+	if g == (store.LimitGroup{}) {
+		op = Timelines
+	}
+	return s.callWithFaults(ctx, &Call{Op: op}, func(ctx context.Context, _ *Call) error { return call(ctx, keeper) })
 }
 
 // ReadLimits implements [store.LimitKeeper].
 func (s *Store) ReadLimits(ctx context.Context, r store.ReadLimitsRequest) (records []store.LimitRecord, now time.Time, err error) {
-	err = s.callLimitKeeper(ctx, func(ctx context.Context, keeper store.LimitKeeper) (err error) {
+	err = s.callLimitKeeper(ctx, r.LimitGroup, func(ctx context.Context, keeper store.LimitKeeper) (err error) {
 		records, now, err = keeper.ReadLimits(ctx, r)
 		return err
 	})
@@ -30,7 +37,7 @@ func (s *Store) ReadLimits(ctx context.Context, r store.ReadLimitsRequest) (reco
 
 // SwapLimits implements [store.LimitKeeper].
 func (s *Store) SwapLimits(ctx context.Context, g store.LimitGroup, swaps []store.LimitSwap) (stored []bool, err error) {
-	err = s.callLimitKeeper(ctx, func(ctx context.Context, keeper store.LimitKeeper) (err error) {
+	err = s.callLimitKeeper(ctx, g, func(ctx context.Context, keeper store.LimitKeeper) (err error) {
 		stored, err = keeper.SwapLimits(ctx, g, swaps)
 		return err
 	})
@@ -39,7 +46,7 @@ func (s *Store) SwapLimits(ctx context.Context, g store.LimitGroup, swaps []stor
 
 // RemoveLimits implements [store.LimitKeeper].
 func (s *Store) RemoveLimits(ctx context.Context, g store.LimitGroup, limit int) (removed int, err error) {
-	err = s.callLimitKeeper(ctx, func(ctx context.Context, keeper store.LimitKeeper) (err error) {
+	err = s.callLimitKeeper(ctx, g, func(ctx context.Context, keeper store.LimitKeeper) (err error) {
 		removed, err = keeper.RemoveLimits(ctx, g, limit)
 		return err
 	})
@@ -48,5 +55,5 @@ func (s *Store) RemoveLimits(ctx context.Context, g store.LimitGroup, limit int)
 
 // AnnounceLimits implements [store.LimitKeeper].
 func (s *Store) AnnounceLimits(ctx context.Context, g store.LimitGroup, a store.Announcement) error {
-	return s.callLimitKeeper(ctx, func(ctx context.Context, keeper store.LimitKeeper) error { return keeper.AnnounceLimits(ctx, g, a) })
+	return s.callLimitKeeper(ctx, g, func(ctx context.Context, keeper store.LimitKeeper) error { return keeper.AnnounceLimits(ctx, g, a) })
 }

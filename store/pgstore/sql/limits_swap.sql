@@ -1,6 +1,7 @@
 -- Versions are random, so a version among the replaced ones can only be that of its own record. The IDs are ascending, and so are the locks.
 WITH found AS MATERIALIZED (
     SELECT g.id FROM {groups} g WHERE g.id = $1::bigint AND g.name IS NOT NULL
+    UNION ALL SELECT $1::bigint WHERE $1::bigint < 0 -- the records that belong to no group
 ), written AS (
     INSERT INTO {limits} AS l (group_id, id, version, expires, value)
     SELECT found.id, r.id, r.version, r.expires, r.value

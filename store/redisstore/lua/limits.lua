@@ -2,9 +2,9 @@
 -- they apply to all processes together. Go code does the arithmetic (limits.go is the caller), and this script never looks into a value.
 -- The script is joined with prelude.lua, which defines call (redis.call) and the other helpers.
 --
--- KEYS: state     the group's hash in its first partition; only read, to check that the group exists
---       records   a hash from the ID of a record to its text, "<version> <expiry> <value>"
+-- KEYS: records   a hash from the ID of a record to its text, "<version> <expiry> <value>"
 --       expiries  a sorted set of the IDs, by their expiry in µs
+--       state     the group's hash in its first partition; only read, to check that the group exists. Records of no group have none
 -- ARGV: ID of the group, the time of a test's clock or '', the action, and its arguments:
 --   read    IDs
 --   latest  how many records to return, of those that expire last
@@ -13,16 +13,18 @@
 -- Returns the time in ms, and a list. That has the ID and the text of each record, or 1 (stored) or 0 (conflict) for each swap, or how many it has removed.
 --
 -- The hash and the sorted set must always have the same IDs.
-local state, records, expiries = unpack(KEYS)
+local records, expiries, state = unpack(KEYS)
 local now, action = current_time(ARGV[2]), ARGV[3]
 local FIRST = 4 -- the first argument of the action
 
-local position, group_id = unpack(call('HMGET', state, 'position', 'id'))
-if not position then -- every group has this field
-  return missing_key('LOSTGROUP', state)
-end
-if group_id and group_id ~= ARGV[1] then -- the group was deleted and created again. Older versions store no ID
-  return other_id(group_id, state)
+if state then
+  local position, group_id = unpack(call('HMGET', state, 'position', 'id'))
+  if not position then -- every group has this field
+    return missing_key('LOSTGROUP', state)
+  end
+  if group_id and group_id ~= ARGV[1] then -- the group was deleted and created again. Older versions store no ID
+    return other_id(group_id, state)
+  end
 end
 
 local function read_records(ids)

@@ -1,0 +1,143 @@
+package rheo
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/heartbeat"
+	"github.com/rheo-go/rheo/internal/timeline"
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file adds to the timelines of the groups that this process runs: a sample each minute, and each drain when it
+// ends. It makes the same few calls for any number of groups, and none while all of them are idle.
+
+const timelineFailure = "cannot save the timeline of a group, so tools may lack its trend and its last drain"
+
+func (m *maintenance) recordTimelines(ctx context.Context) {
+	c := m.client
+	failures := failureLog{logger: c.logger, message: timelineFailure}
+	// The first sample comes early, so that a process that keeps crashing leaves some.
+	timer := time.NewTimer(heartbeat.Interval + time.Second)
+	defer timer.Stop()
+	var last timeline.Set
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		runs := slices.DeleteFunc(c.listRuns(), func(r *consumer.Run) bool { return !needsSample(r, last[r.Name]) })
+		_ = c.maintainStore(ctx, &failures, func(ctx context.Context) (err error) {
+			last, err = c.saveSamples(ctx, runs, (*timeline.Timeline).IsDue)
+			return err
+		})
+		timer.Reset(timeline.Interval)
+	}
+}
+
+// needsSample reports whether a group may have news. Last is its timeline of a minute ago, or nil.
+func needsSample(r *consumer.Run, last *timeline.Timeline) bool {
+	if r.IsDrain() { // a short one writes only at its end
+		return time.Since(r.Activity.StartedAt) >= 2*timeline.Interval
+	}
+	report := r.ReportActivity()
+	hasBacklog := last != nil && last.LastSample().Unfinished > 0
+	return report.IsAtWork() || hasBacklog && time.Since(report.LastCall()) < time.Hour
+}
+
+// recordDrain stores a drain that has ended. Even one without events counts, because it shows that the job runs.
+func (c *Client) recordDrain(r *consumer.Run) {
+	const longestWait = 3 * time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), longestWait) //nolint:forbidigo // the context of the drain has ended
+	defer cancel()
+	isDue := func(t *timeline.Timeline, now time.Time) bool { return !t.HasDrainNear(describeDrain(r, now, 0)) }
+	if _, err := c.saveSamples(ctx, []*consumer.Run{r}, isDue); err != nil {
+		groupOf(r).newLogger().WarnContext(ctx, timelineFailure, "error", err)
+	}
+}
+
+// saveSamples adds a sample for each group that is due and has news. It returns the timelines of all the runs.
+func (c *Client) saveSamples(
+	ctx context.Context, runs []*consumer.Run, isDue func(*timeline.Timeline, time.Time) bool,
+) (timeline.Set, error) {
+	stored, now, err := timeline.Read(ctx, c.store, groupsOf(runs))
+	if keepsNoTimelines(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	readAt := time.Now()
+	due := make(map[store.GroupName]*consumer.Run)
+	for _, r := range runs {
+		if isDue(stored[r.Name], now) {
+			due[r.Name] = r
+		}
+	}
+	infos, err := c.describeNamedGroups(store.AllowPending(ctx), slices.Collect(maps.Keys(due)))
+	if err != nil {
+		return stored, err
+	}
+	now = now.Add(time.Since(readAt))
+	changed := make(timeline.Set)
+	for i := range infos {
+		info := &infos[i]
+		r := due[store.GroupName{Stream: info.Stream, Group: info.Name}]
+		if r != nil && addSample(stored.Find(r.Name, info.ID), info, r, now) {
+			changed[r.Name] = stored[r.Name]
+		}
+	}
+	return stored, changed.Write(ctx, c.store, now)
+}
+
+// describeNamedGroups may also describe other groups of their streams. It leaves out those that do not exist.
+func (c *Client) describeNamedGroups(ctx context.Context, names []store.GroupName) (infos []GroupInfo, err error) {
+	var streams, groups []string
+	for _, name := range names {
+		streams = append(streams, name.Stream)
+		groups = append(groups, name.Group)
+	}
+	streams = slices.Compact(slices.Sorted(slices.Values(streams)))
+	askedAt := time.Now()
+	if len(streams) == 1 {
+		infos, err = c.store.Groups(ctx, streams[0], groups...)
+	} else if len(streams) > 1 {
+		infos, err = c.store.GroupsOf(ctx, streams...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return infos, c.addProcesses(ctx, infos, askedAt)
+}
+
+// addSample reports whether the group has news. Now is the time of the store.
+func addSample(t *timeline.Timeline, info *GroupInfo, r *consumer.Run, now time.Time) bool {
+	report := info.sumActivity()
+	report.Add(r.ReportActivity().Encode(time.Now()).Decode(now)) // it is newer than the heartbeat of this process
+	s := info.Sample(now)
+	sample := timeline.Sample{
+		At: now.UnixMilli(), Appended: s.Appended, Unfinished: s.Unfinished, InFlight: s.InFlight, Retrying: s.Retrying,
+		IsPaused: s.IsPaused, HandlerTime: report.HandlerTime.Microseconds(),
+	}
+	if !r.IsDrain() && !t.HasNews(sample, report) {
+		return false
+	}
+	t.AddSample(sample)
+	t.AddActivity(report)
+	if r.IsDrain() {
+		t.AddDrain(describeDrain(r, now, info.Unfinished))
+	} else {
+		t.LastRun = sample.At
+	}
+	return true
+}
+
+func describeDrain(r *consumer.Run, now time.Time, left int64) timeline.Drain {
+	done, failed := r.Activity.Totals()
+	began := now.Add(-time.Since(r.Activity.StartedAt))
+	return timeline.Drain{Began: began.UnixMilli(), Ended: now.UnixMilli(), Done: done, Failed: failed, Left: left}
+}

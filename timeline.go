@@ -1,0 +1,149 @@
+package rheo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/timeline"
+	"github.com/rheo-go/rheo/store"
+)
+
+// A GroupInfo says how far a group is now. This file reads how it has got there, which maintenance_timeline.go writes.
+
+// Timeline is the recent past of a group, as its consumers have stored it. Its times are by the clock of this process.
+type Timeline struct {
+	// Samples has about the last hour in which the group was at work, the oldest first. There is one sample a minute,
+	// and none while the group is idle or has no consumer.
+	Samples []Sample `json:"samples,omitempty"`
+	// Drains has the last eight runs of [Consumer.Drain], the oldest first, and at most one a minute.
+	Drains []DrainRun `json:"drains,omitempty"`
+	// LastRun is when a consumer or receiver was last at work outside a drain.
+	LastRun time.Time `json:"last_run,omitzero"`
+	// LastCall is when a handler last returned, and LastProgress when one last succeeded or returned [Continue].
+	LastCall     time.Time `json:"last_call,omitzero"`
+	LastProgress time.Time `json:"last_progress,omitzero"`
+	// LongestWait is the longest delay that handlers have lately asked for, with [Release] or a throttle.
+	LongestWait time.Duration `json:"longest_wait,omitempty"`
+	// WaitsAgainSince is when such a delay has ended, if handlers have asked for another one and made no progress.
+	WaitsAgainSince time.Time `json:"waits_again_since,omitzero"`
+}
+
+// Sample says how far a group was at one time. Between two samples, the growth of Appended is the events that have
+// arrived, and that of Appended minus Unfinished the events that were finished. A replay can make the latter negative.
+type Sample struct {
+	At time.Time `json:"at"`
+	// Appended is the number of events that the stream has ever had.
+	Appended int64 `json:"appended"`
+	// These mean the same as in [GroupInfo].
+	Unfinished int64 `json:"unfinished"`
+	InFlight   int64 `json:"in_flight"`
+	Retrying   int64 `json:"retrying"`
+	IsPaused   bool  `json:"paused,omitempty"`
+	// HandlerTime is that of [Activity], over all processes.
+	HandlerTime time.Duration `json:"handler_time,omitempty"`
+}
+
+// DrainRun describes a run of [Consumer.Drain].
+type DrainRun struct {
+	Began time.Time `json:"began"`
+	// Ended is the time of the last sample if the run goes on, or was killed.
+	Ended time.Time `json:"ended"`
+	// Done counts successes and steps of [Continue]. Failed includes calls that the end of the run has cut off.
+	Done   int64 `json:"done"`
+	Failed int64 `json:"failed"`
+	// Left is the number of events that were unfinished at the end.
+	Left int64 `json:"left"`
+}
+
+// Timelines returns the timeline of each of the groups, which you have just got from the client. It needs one round
+// trip for 2,000 groups. The timelines have no samples if the store keeps none, or your role may not read them.
+func (c *Client) Timelines(ctx context.Context, groups ...GroupInfo) ([]Timeline, error) {
+	timelines, err := c.readTimelines(ctx, groups)
+	if err != nil {
+		return nil, fmt.Errorf("rheo: read the timelines of groups: %w", err)
+	}
+	return timelines, nil
+}
+
+func (c *Client) readTimelines(ctx context.Context, groups []GroupInfo) ([]Timeline, error) {
+	if err := c.checkCall(ctx); err != nil {
+		return nil, err
+	}
+	names := make([]store.GroupName, len(groups))
+	for i := range groups {
+		names[i] = store.GroupName{Stream: groups[i].Stream, Group: groups[i].Name}
+	}
+	timelines := make([]Timeline, len(groups))
+	stored, now, err := timeline.Read(ctx, c.store, names)
+	if keepsNoTimelines(err) || errors.Is(err, ErrRefused) {
+		return timelines, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	offset := time.Since(now)
+	for i := range groups {
+		t := stored.Find(names[i], groups[i].ID)
+		t.AddActivity(groups[i].sumActivity())
+		timelines[i] = describeTimeline(t, offset)
+	}
+	return timelines, nil
+}
+
+// keepsNoTimelines reports whether err comes from a store that has no records outside its groups.
+func keepsNoTimelines(err error) bool {
+	return errors.Is(err, ErrUnsupported) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrInvalid)
+}
+
+// describeTimeline adds offset to the times of the store.
+func describeTimeline(t *timeline.Timeline, offset time.Duration) Timeline {
+	convert := func(millis int64) time.Time {
+		if millis == 0 {
+			return time.Time{}
+		}
+		return time.UnixMilli(millis).Add(offset).UTC()
+	}
+	described := Timeline{
+		LastRun: convert(t.LastRun), LastCall: convert(t.LastCall), LastProgress: convert(t.LastProgress),
+		LongestWait: t.LongestWait.Length(),
+	}
+	if t.WaitsAgain() {
+		described.WaitsAgainSince = convert(t.FirstWait.Ends)
+	}
+	for _, s := range t.Samples {
+		described.Samples = append(described.Samples, Sample{
+			At: convert(s.At), Appended: s.Appended, Unfinished: s.Unfinished, InFlight: s.InFlight, Retrying: s.Retrying,
+			IsPaused: s.IsPaused, HandlerTime: time.Duration(s.HandlerTime) * time.Microsecond,
+		})
+	}
+	for _, d := range t.Drains {
+		run := DrainRun{Began: convert(d.Began), Ended: convert(d.Ended), Done: d.Done, Failed: d.Failed, Left: d.Left}
+		described.Drains = append(described.Drains, run)
+	}
+	return described
+}
+
+// Sample returns the group as a sample with this time. Append it to a [Timeline] to bring that up to the present.
+func (info *GroupInfo) Sample(at time.Time) Sample {
+	s := Sample{
+		At: at, Unfinished: info.Unfinished, InFlight: info.InFlight, Retrying: info.Retrying,
+		IsPaused: info.Paused != "", HandlerTime: info.sumActivity().HandlerTime,
+	}
+	for i := range info.Partitions {
+		s.Appended += info.Partitions[i].Last
+	}
+	return s
+}
+
+func (info *GroupInfo) sumActivity() *activity.Report {
+	sum := new(activity.Report)
+	for i := range info.Processes {
+		if a := info.Processes[i].Activity; a != nil {
+			sum.Add((*activity.Report)(a))
+		}
+	}
+	return sum
+}
