@@ -27,7 +27,8 @@ type Capabilities struct {
 	// KeepsProgress is true if the store knows [Settlement].Continues. Otherwise rheo.Continue rejects the event.
 	KeepsProgress bool `json:"-"`
 	// KeepsOpen is true if an open event that Trim has removed from the log loses nothing: it counts in OldestUnfinished, it can be
-	// replayed, and Seek leaves it open if it follows the position. Otherwise retention stops at the first event that is not finished.
+	// replayed, and Seek leaves it open if it follows the position. Trim must also check [TrimRequest].Retention.
+	// Otherwise retention stops at the first event that is not finished.
 	KeepsOpen bool `json:"-"`
 	// MarksErased is true if the [TimeMarks] of the store follow [Block.CountsErased]. Otherwise an export by time looks for erased events in
 	// the whole log.
@@ -326,6 +327,21 @@ type TrimRequest struct {
 	StreamID string `json:",omitzero"` // as in ReadRequest
 	Through  []int64
 	Limit    int64
+	// Retention has the settings from which the caller has planned Through. The plan may be outdated when it arrives,
+	// for example by a seek. So the store checks two things, in the atomic step that removes:
+	//
+	//   - If the stream has other settings now, it removes no event.
+	//   - It stops before the first event that a group has not reached, unless that group is abandoned.
+	//
+	// If Retention is zero, there are no such conditions.
+	Retention Retention `json:",omitzero"`
+}
+
+// Retention has the fields of a rheo.StreamConfig that say which events may be removed.
+type Retention struct {
+	MaxAge         time.Duration
+	MaxEvents      int64
+	AbandonedAfter time.Duration
 }
 
 // EraseRequest asks to remove the content of events. It selects them by their partition. The ranges of a partition are sorted and do not touch

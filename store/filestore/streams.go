@@ -182,12 +182,20 @@ func (b *batch) createStream(name string, config settings.Stream, now time.Time)
 	return nil
 }
 
-// changeStream changes the configuration of a stream. The transaction may have changed it already.
-func (b *batch) changeStream(ctx context.Context, s *stream, wanted rheo.StreamConfig) error {
-	var config settings.Stream
+// readStream returns the configuration of a stream, with what the transaction has changed already.
+func (b *batch) readStream(s *stream) (config settings.Stream, err error) {
 	key := []byte(s.name)
 	if _, _, err := decodeDefinition(streamsBucket, key, b.tx.Bucket(streamsBucket).Get(key), &config); err != nil {
-		return b.failAll(err)
+		return config, b.failAll(err)
+	}
+	return config, nil
+}
+
+// changeStream changes the configuration of a stream.
+func (b *batch) changeStream(ctx context.Context, s *stream, wanted rheo.StreamConfig) error {
+	config, err := b.readStream(s)
+	if err != nil {
+		return err
 	}
 	merged, err := config.Ensure(ctx, wanted)
 	if err != nil {

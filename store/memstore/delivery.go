@@ -66,6 +66,10 @@ func (g *groupStorage) newRow(partition int) delivery.Row {
 
 // Lock implements [delivery.Locker].
 func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
+	if q.Reopens {
+		g.stream.trimMu.RLock()
+		defer g.stream.trimMu.RUnlock()
+	}
 	var s delivery.Snapshot
 	partitions := q.Partitions
 	if q.Due != nil && len(partitions) > 1 { // lock only what is due

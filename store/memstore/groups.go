@@ -62,6 +62,8 @@ func (m *memStore) EnsureGroup(ctx context.Context, stream, name string, wanted 
 	if err := storekit.CheckPartitions(len(after), len(s.partitions)); err != nil {
 		return err
 	}
+	s.trimMu.RLock()
+	defer s.trimMu.RUnlock()
 	now := m.now()
 	g := &group{name: name, identity: storekit.Identity(now, storekit.RandomVersion()), config: config, createdAt: now, seenAt: now}
 	for p, cursor := range after {

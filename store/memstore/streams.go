@@ -26,6 +26,8 @@ type stream struct {
 	groups     sync.Map // name → *group
 	watchers   storekit.Hub
 	schedule   schedule
+	// trimMu is locked by a trim, and read-locked by calls after which more events may be needed. It is the first lock.
+	trimMu sync.RWMutex
 
 	mu     sync.Mutex
 	config settings.Stream
@@ -52,6 +54,8 @@ func (m *memStore) EnsureStream(ctx context.Context, name string, wanted rheo.St
 }
 
 func (s *stream) changeConfig(ctx context.Context, wanted rheo.StreamConfig) error {
+	s.trimMu.RLock()
+	defer s.trimMu.RUnlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	merged, err := s.config.Ensure(ctx, wanted)

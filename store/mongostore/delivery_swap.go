@@ -14,9 +14,13 @@ import (
 // Any change may be left out without an error. Package delivery treats that as a conflict, reads the ledger again, and repeats its work. So if a change
 // is doubtful, leave it out. But set Written only for a change that is stored.
 
-// Swap implements [delivery.Swapper], with one command unless waiting rows change.
+// Swap implements [delivery.Swapper], with one command unless waiting rows change or finished events become open.
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	ctx = withoutSession(ctx)
+	isCurrent, err := g.fenceReopening(ctx, w)
+	if err != nil || !isCurrent {
+		return err
+	}
 	givenUp := g.listGivenUp(w)
 	if len(givenUp) > 0 { // see give_up.go
 		return g.withNotesLocked(ctx, givenUp, func() error { return g.writeChanges(ctx, w) })

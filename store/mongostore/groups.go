@@ -265,7 +265,7 @@ func (m *mongoStore) createGroup(
 		return false, err
 	}
 	_ = m.createLedgers(ctx, g, g.allPartitions()) // if it fails, the first call that needs the ledgers creates them
-	return true, nil
+	return true, markAmbiguous(m.fenceNewGroup(ctx, g), true)
 }
 
 // PauseGroup implements [rheo.Store].

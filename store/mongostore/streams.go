@@ -32,7 +32,13 @@ type streamDocument struct {
 	// First has the sequence of the first event of the partitions that have lost some by Trim.
 	First    map[string]int64 `bson:"first,omitempty"`
 	ErasedAt int64            `bson:"erased_at,omitempty"` // when Erase was last called, in Unix microseconds
+	// Fence is a random text, and IsReopening is false if a trim has set it; see trim_fence.go.
+	Fence       string `bson:"fence,omitempty"`
+	IsReopening bool   `bson:"reopening,omitempty"`
 }
+
+// first returns the sequence of the first event of a partition.
+func (d *streamDocument) first(partition int) int64 { return max(d.First[strconv.Itoa(partition)], 1) }
 
 // selectStream returns a filter for the document of a stream. It does not select another stream that has got the name later.
 func selectStream(name, log string) bson.D {
@@ -102,7 +108,7 @@ func (s *stream) applyDocument(d *streamDocument) error {
 	}
 	s.config.Store(config)
 	for p := range s.firsts {
-		first := max(d.First[strconv.Itoa(p)], 1)
+		first := d.first(p)
 		if first < s.first(p) { // the database has gone back in time
 			s.firsts[p].Store(first)
 			s.trims.Add(1)
@@ -188,6 +194,14 @@ func (m *mongoStore) stream(ctx context.Context, name string) (*stream, error) {
 
 // findStream reads a stream from the database.
 func (m *mongoStore) findStream(ctx context.Context, name string) (*stream, error) {
+	d, err := m.findStreamDocument(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return m.cacheStream(d)
+}
+
+func (m *mongoStore) findStreamDocument(ctx context.Context, name string) (*streamDocument, error) {
 	var d streamDocument
 	err := m.collections.streams.FindOne(ctx, bson.D{{Key: "_id", Value: name}}).Decode(&d)
 	if errors.Is(err, mongo.ErrNoDocuments) {
@@ -196,7 +210,7 @@ func (m *mongoStore) findStream(ctx context.Context, name string) (*stream, erro
 	if err != nil {
 		return nil, m.readError(ctx, err)
 	}
-	return m.cacheStream(&d)
+	return &d, nil
 }
 
 // findSameStream returns an error if the stream has another ID than the caller relies on. It never reads in a transaction.

@@ -56,6 +56,7 @@ func (p *pgStore) ensureGroup(ctx context.Context, s *stream, name string, wante
 		var existing storedConfig
 		err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 			id := storekit.RandomKey()
+			batch.Queue(p.sql("trim_await_new_group"), s.id, name)
 			batch.Queue(p.sql("confirm"), s.name)
 			batch.Queue(p.sql("group_create"), s.id, s.name, name, config.Document(), p.clock.NowParameter(), after, id).Exec(noteInserted(&isNew))
 			batch.Queue(p.sql("rows/start"), id)

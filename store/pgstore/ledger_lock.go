@@ -51,6 +51,9 @@ func (g *groupStorage) lockLedgers(ctx context.Context, conn *pgx.Conn, send sen
 		}
 		batch.Queue(beginStatement)
 		batch.Queue(g.sql("transaction_begin"))
+		if q.Reopens {
+			g.queueAwaitTrim(batch, g.group.stream)
+		}
 		if len(q.Notes) > 0 && !q.TakesLeases {
 			batch.Queue(g.sql("generic_plans")) // it saves planning the statements at each call: BenchmarkTuning/finish_tx
 		}

@@ -73,6 +73,9 @@ func (g *rowsGroup) takeRepairStep(ctx context.Context, r *store.RepairRequest, 
 	steps := make([]repairStep, len(partitions))
 	var hasNoCursor bool
 	err = g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+		if r.Action == store.Replay { // a trim keeps the events of all other actions
+			g.queueAwaitTrim(batch, g.group.stream)
+		}
 		g.queueCheck(batch, &hasNoCursor)
 		for i, partition := range partitions {
 			g.queueRepair(batch, r.Action, partition, remaining[partition], keys).
@@ -139,6 +142,7 @@ func (g *rowsGroup) seek(ctx context.Context, after []int64) error {
 	}
 	var hasCursor bool
 	err := g.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+		g.queueAwaitTrim(batch, s)
 		for partition, sequence := range after {
 			batch.Queue(g.sql("rows/seek"), s.id, g.group.id, partition, g.clock.NowParameter(), sequence).
 				QueryRow(func(row pgx.Row) error { return row.Scan(&hasCursor) })

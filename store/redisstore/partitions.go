@@ -35,7 +35,8 @@ func (s *stream) parts() []part {
 // partitionEnds says where a partition begins and ends.
 type partitionEnds struct {
 	first, last int64
-	hasKept     bool // whether the log has older entries that a group needs
+	hasKept     bool  // whether the log has older entries that a group needs
+	fence       int64 // see fenceTrims
 }
 
 // readLast returns the last sequence of each partition.
@@ -84,20 +85,20 @@ func (rs *redisStore) readEachMeta(ctx context.Context, parts []part) ([]any, er
 
 // readMeta must ask for the same fields as read_ends.lua.
 func readMeta(ctx context.Context, from redis.Cmdable, p part) *redis.SliceCmd {
-	return from.HMGet(ctx, p.keys().meta, "first", "high", "kept")
+	return from.HMGet(ctx, p.keys().meta, "first", "high", "kept", "fence")
 }
 
 // decodeMeta reads the reply to the command of readMeta. It returns false if the partition has no metadata.
 func decodeMeta(reply []any) (e partitionEnds, exists bool) {
-	const fields = 3
+	const fields = 4
 	if len(reply) != fields {
 		return e, false
 	}
-	first, high, kept := reply[0], reply[1], reply[2] // nil if the field is missing, as "first" is until the first trim
+	first, high, kept, fence := reply[0], reply[1], reply[2], reply[3] // nil if the field is missing, as "first" is until the first trim
 	if high == nil {
 		return e, false
 	}
-	return partitionEnds{first: max(1, parseInt(first)), last: parseInt(high), hasKept: kept != nil}, true
+	return partitionEnds{first: max(1, parseInt(first)), last: parseInt(high), hasKept: kept != nil, fence: parseInt(fence)}, true
 }
 
 // findParts returns the partitions of those streams that exist.

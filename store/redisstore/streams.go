@@ -82,8 +82,11 @@ func (rs *redisStore) EnsureStream(ctx context.Context, name string, wanted rheo
 			return err
 		}
 		swapped, err := rs.replaceField(ctx, rs.streamsKey(), name, encoded, existing.record())
-		if err != nil || swapped {
+		if err != nil {
 			return err
+		}
+		if swapped {
+			return rs.fenceTrims(ctx, existing)
 		}
 	}
 }

@@ -1,8 +1,10 @@
 package storetest
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -25,6 +27,10 @@ func openRetentionCases() []testCase {
 		{name: "a second replay from a kept event that waits delivers each event once", run: keptIsReplayedOnce},
 		{name: "a seek leaves a kept event that waits after the position", run: seekLeavesKept},
 		{name: "the copy of each event that waits goes when it is finished", run: manyKeptGo},
+		{name: "a trim stops at a group that has moved back since its plan", run: trimMeetsSeek},
+		{name: "a trim stops at a group that was created since its plan", run: trimMeetsNewGroup},
+		{name: "a trim stops at an abandoned group that has returned since its plan", run: trimMeetsReturnedGroup},
+		{name: "a trim removes nothing if the retention has changed since its plan", run: trimMeetsNewRetention},
 	})
 }
 
@@ -244,4 +250,58 @@ func manyKeptGo(s *subject) {
 	if hasInterface[store.KeptCounter](s.store) {
 		s.checkKept()
 	}
+}
+
+// lateTrimmer is a store whose trims arrive after something else has happened.
+type lateTrimmer struct {
+	rheo.Store
+	meanwhile func()
+}
+
+func (l lateTrimmer) Unwrap() rheo.Store { return l.Store }
+
+func (l lateTrimmer) Trim(ctx context.Context, r store.TrimRequest) (int64, error) {
+	l.meanwhile()
+	return l.Store.Trim(ctx, r)
+}
+
+// trimLate is trimStream, but calls meanwhile between the plan and the removal.
+func (s *subject) trimLate(meanwhile func()) int64 {
+	s.Helper()
+	n, err := rheo.New(lateTrimmer{s.store, sync.OnceFunc(meanwhile)}, nil).Stream(s.stream.Name()).Trim(s.Context())
+	s.noError(err)
+	return n
+}
+
+func isThird(sequence int64) bool { return sequence == 3 }
+
+func trimMeetsSeek(s *subject) {
+	s.appendAndHandle(40, isThird)
+	equal(s, "events removed", s.trimLate(func() { s.seek("g", "2") }), 2)
+	equal(s, "events delivered", len(s.finishAll("g")), 38)
+}
+
+func trimMeetsNewGroup(s *subject) {
+	s.appendAndHandle(40, isThird)
+	equal(s, "events removed", s.trimLate(func() { s.createGroup("new", rheo.GroupConfig{}) }), 0)
+	equal(s, "events delivered", len(s.finishAll("new")), 40)
+}
+
+func trimMeetsReturnedGroup(s *subject) {
+	s.appendAndHandle(40, isThird)
+	s.createGroup("idle", rheo.GroupConfig{})
+	s.ensureConfig(rheo.StreamConfig{MaxEvents: 10, AbandonedAfter: time.Hour})
+	s.clock.Advance(2 * time.Hour)
+	keepAlive := func() {
+		s.noError(s.store.KeepAlive(s.Context(), []store.GroupName{{Stream: s.stream.Name(), Group: "idle"}}))
+	}
+	equal(s, "events removed", s.trimLate(keepAlive), 0)
+	s.clock.Advance(2 * time.Hour)
+	equal(s, "events removed when it is abandoned again", s.trimStream(), 30)
+}
+
+func trimMeetsNewRetention(s *subject) {
+	s.appendAndHandle(40, isThird)
+	equal(s, "events removed", s.trimLate(func() { s.ensureConfig(rheo.StreamConfig{MaxEvents: 20}) }), 0)
+	equal(s, "events removed by the next trim", s.trimStream(), 20)
 }

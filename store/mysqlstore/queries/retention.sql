@@ -1,6 +1,9 @@
 -- name: group-ids
 SELECT id FROM {groups} WHERE stream_id = $1;
 
+-- name: group-cursors
+SELECT l.part, l.cursor_seq, $2 - g.seen_at FROM {groups} g STRAIGHT_JOIN {ledgers} l ON l.group_id = g.id WHERE g.stream_id = $1;
+
 -- name: needed-events
 -- $1 lists the groups. A join with their table would use only the first column of the index, and so read all dead letters.
 SELECT part, seq, seq, NULL FROM {rejected} FORCE INDEX (PRIMARY) WHERE group_id IN ($1) AND ($2)

@@ -7,6 +7,7 @@
 --   high               last sequence
 --   first              sequence of the first event; missing while that is 1
 --   kept               exists while the log has entries before "first" that a trim has kept for a group (trim.lua)
+--   fence              how often the stream's settings have changed; missing while that is 0 (fence_trims.lua)
 --   latest             latest timestamp
 --
 -- Its other fields let append.lua find duplicate event IDs. A UUIDv7 above all earlier ones needs no index: a binary search finds it in the log.

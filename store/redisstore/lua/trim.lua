@@ -1,6 +1,8 @@
 -- Removes the oldest events of a partition, for retention. One call removes at most PAGE, so that it does not block the server, and trim.go repeats it.
 -- KEYS: metadata, log, erased events, IDs of erased events, index by key, and the keys of each group (group_keys.lua)
--- ARGV: the last sequence to remove, and the names of all groups
+-- ARGV: the last sequence to remove; 1 if the request has conditions (store.TrimRequest); the metadata's field "fence"
+--       as the caller has read it; the groups whose cursors do not count, one on each line;
+--       and the names of all groups
 -- Returns how many events it has removed, and the first sequence of the partition. If the caller has left out groups, it changes nothing and returns
 -- their names; see all_groups.lua.
 --
@@ -15,8 +17,12 @@
 -- Includes: entries.lua, key_index.lua, all_groups.lua
 
 local meta, log, erased, erased_ids, by_key = unpack(KEYS, 1, 5)
-local FIRST_GROUP_KEY, FIRST_GROUP_NAME = 6, 2
-local through = tonumber(ARGV[1])
+local FIRST_GROUP_KEY, FIRST_GROUP_NAME = 6, 5
+local wanted, has_conditions, known_fence = tonumber(ARGV[1]), ARGV[2] == '1', ARGV[3]
+local is_ignored = {}
+for name in string.gmatch(ARGV[4], '[^\n]+') do
+  is_ignored[name] = true
+end
 
 local high, stored_first, stored_kept = unpack(call('HMGET', meta, 'high', 'first', 'kept')) -- high is the partition's last sequence
 if not high then
@@ -27,6 +33,21 @@ if #left_out > 0 then
   return left_out
 end
 local had_kept = stored_kept ~= false
+
+-- find_allowed returns the last sequence that the present settings and cursors allow to remove.
+local function find_allowed()
+  if (call('HGET', meta, 'fence') or '0') ~= known_fence then
+    return 0
+  end
+  local allowed = wanted
+  for _, group in ipairs(groups) do
+    local cursor = call('HGET', group.state, 'cursor')
+    if cursor and not is_ignored[group.name] then
+      allowed = min(allowed, tonumber(cursor))
+    end
+  end
+  return allowed
+end
 
 -- make_replayed_pending protects the events of a range that wait for a replay: those after the group's position (where it reads on), up to its cursor
 -- (the highest sequence that it has had). A fetch does not read new events before "first". So this makes them pending, and their entries are kept.
@@ -123,6 +144,7 @@ local function remove_unneeded(after, last)
   end
 end
 
+local through = has_conditions and find_allowed() or wanted
 local first = tonumber(stored_first or 1)
 local last = max(first - 1, min(through, tonumber(high), first + PAGE - 1)) -- first - 1 if there is nothing to remove
 local has_kept = had_kept

@@ -1,0 +1,7 @@
+-- Returns the cursors that are before $2, the last event to remove in each partition. A group without a row in cursors
+-- has ledgers. OFFSET 0 makes each join a lookup.
+SELECT l.partition, coalesce(c.cursor, l.cursor), g.seen_at, {store_time}($3::bigint)
+FROM {groups} g
+CROSS JOIN LATERAL (SELECT l.partition, l.cursor FROM {ledgers} l WHERE l.group_id = g.id OFFSET 0) l
+LEFT JOIN LATERAL {find_cursor}(g.id, l.partition) c ON g.in_rows
+WHERE g.stream_id = $1::bigint AND g.name IS NOT NULL AND coalesce(c.cursor, l.cursor) < ($2::bigint[])[l.partition + 1]
