@@ -3,6 +3,7 @@ package rheo
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 
 	"github.com/rheo-go/rheo/internal/rates"
@@ -83,7 +84,14 @@ func (g *Group) seekPosition(ctx context.Context, to Position) error {
 		return err
 	}
 	if t, isTime := to.parseTime(); isTime {
-		if err := g.stream.moveBeforeKept(ctx, &info, after, t); err != nil {
+		latest, err := g.stream.readInfo(ctx, g.stream.client.store) // a trim may have moved events from the log to the copies meanwhile
+		if err != nil {
+			return err
+		}
+		if latest.ID != info.ID || len(latest.First) != len(after) {
+			return fmt.Errorf("%w: the stream was deleted and created again", ErrNotFound)
+		}
+		if err := g.stream.moveBeforeKept(ctx, &latest, after, t); err != nil {
 			return err
 		}
 	}
