@@ -10,6 +10,9 @@ import (
 //
 // It counts time while it passes, and not when a handler returns. So the prefetch shrinks as soon as handlers hang (TestDemandShrinks). Workers must
 // pair each addWorking(1) with an addWorking(-1), or the handlers would seem to become slower forever.
+//
+// The speed of earlier events says little about the next ones. So it counts only while the handlers keep finishing
+// events. If they have been idle or stuck for a moment, the speed is stale, and the consumer prefetches nothing.
 
 // speedMemory is the number of events after which both sums are halved, so that the average follows the recent events.
 const speedMemory = 200
@@ -20,6 +23,10 @@ type speed struct {
 	worked    time.Duration // by all handlers together
 	countedAt time.Time     // until when worked is counted
 	working   int           // how many handlers work now
+
+	counted    int64         // the value of handled at countedAt
+	progressAt time.Time     // when countWork has last found more handled events
+	usualTime  time.Duration // for one event, at progressAt
 }
 
 // countWork adds the time that the handlers have worked since the last call.
@@ -28,7 +35,13 @@ func (s *speed) countWork() {
 	s.worked += time.Duration(s.working) * now.Sub(s.countedAt)
 	s.countedAt = now
 	handled := s.handled.Load()
+	if handled > s.counted {
+		s.progressAt = now
+		s.usualTime = s.worked / time.Duration(handled)
+	}
+	s.counted = handled
 	if handled >= speedMemory {
+		s.counted -= handled / 2
 		s.handled.Add(-handled / 2)
 		s.worked /= 2
 	}
@@ -45,6 +58,23 @@ func (s *speed) measurePerEvent() (perEvent time.Duration, isKnown bool) {
 		return 0, false
 	}
 	return s.worked / time.Duration(handled), true
+}
+
+// minStaleTime keeps a short pause of the process or of its database from making the speed stale.
+const minStaleTime = 100 * time.Millisecond
+
+// isStale reports whether no handler has returned for twice as long as expected. The caller holds the lock.
+func (d *demand) isStale() bool {
+	d.speed.countWork()
+	expected := d.pace.PrefetchTime() + d.speed.usualTime*time.Duration(d.perCall)
+	return time.Since(d.speed.progressAt) >= max(2*expected, minStaleTime)
+}
+
+// isStuck reports whether all handlers work, and the speed is stale.
+func (d *demand) isStuck() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.speed.working >= d.handlers && d.isStale()
 }
 
 // noteHandled notes that a handler has returned from so many events.

@@ -92,6 +92,7 @@ func TestFastHandlersGetLargeBatches(t *testing.T) {
 		for p := range 4 {
 			b.appendTo(p, numbered("e", 5000)...)
 		}
+		b.store.Inject(faultstore.Delay(time.Millisecond), faultstore.Fetch)
 		all := make(chan struct{})
 		run := b.start(countTo(20_000, all), nil)
 		<-all

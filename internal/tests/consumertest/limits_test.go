@@ -136,6 +136,7 @@ func (b *testbed) runFleet(count int, withKills bool, handler rheo.Handler) {
 	processes := make([]*process, count)
 	for i := range processes {
 		processes[i] = b.newProcess(main)
+		b.pass(13 * time.Millisecond) // or all would poll at the same instant, forever
 	}
 	var stopping sync.WaitGroup
 	for round := range 6 {

@@ -2,6 +2,7 @@ package consumertest
 
 import (
 	"context"
+	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 )
 
 // startFast starts a consumer that has handled many events in no time, and so fetches as many as MaxInFlight allows.
+// That lasts for less than 100 ms.
 func (b *testbed) startFast(handler rheo.Handler, options *rheo.ConsumerOptions) *running {
 	b.append(numbered("fast", 200)...)
 	// Without a backlog, PostgreSQL's consumers prefetch for the time of one fetch. So that must not be zero.
@@ -23,9 +25,10 @@ func (b *testbed) startFast(handler rheo.Handler, options *rheo.ConsumerOptions)
 		}
 		return handler(ctx, d)
 	}, options)
-	time.Sleep(time.Second)
-	synctest.Wait()
-	b.expectLag(0)
+	for b.lag() > 0 {
+		time.Sleep(time.Millisecond)
+	}
+	time.Sleep(5 * time.Millisecond) // for the last fetch
 	return run
 }
 
@@ -86,4 +89,52 @@ func TestSlowEventsAfterFastOnes(t *testing.T) {
 			b.t.Errorf("%d and %d slow events", n, slow[1].Load())
 		}
 	})
+}
+
+// Processes have handled quick events. Then one slow event comes for each handler. If the quick ones go on, each
+// process in turn may prefetch the slow ones for a moment.
+func TestSlowJobsReachIdleProcesses(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(9) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		processes := 3 + random.IntN(8)
+		options := &rheo.ConsumerOptions{Concurrency: 1 + random.IntN(10), IgnoreOutages: true}
+		scene := []struct {
+			pause  time.Duration // before the slow events
+			goesOn bool
+			most   time.Duration
+		}{{time.Second, false, 10 * time.Millisecond}, {0, false, time.Second}, {0, true, 3 * time.Second}}[seed%3]
+		withEachStore(t, func(b *testbed) {
+			b.store.Inject(faultstore.Delay(5*time.Millisecond), faultstore.Fetch)
+			var begun atomic.Int64
+			for range processes {
+				defer b.startAnother(func(_ context.Context, d *rheo.Delivery) error {
+					if strings.HasPrefix(d.ID, "slow") {
+						begun.Add(1)
+						time.Sleep(10 * time.Second)
+					}
+					time.Sleep(time.Millisecond)
+					return nil
+				}, options).stop()
+			}
+			appendQuick := func(d time.Duration) {
+				for range d / (50 * time.Millisecond) {
+					b.append(make([]string, 20)...)
+					time.Sleep(50 * time.Millisecond)
+				}
+			}
+			appendQuick(2 * time.Second)
+			time.Sleep(scene.pause)
+			jobs := processes * options.Concurrency
+			b.append(numbered("slow", jobs)...)
+			if scene.goesOn {
+				appendQuick(scene.most)
+			} else {
+				time.Sleep(scene.most)
+			}
+			if n := begun.Load(); n != int64(jobs) {
+				b.t.Errorf("seed %d: after %v, %d of %d slow events have begun", seed, scene.most, n, jobs)
+			}
+		})
+	}
 }
