@@ -37,7 +37,7 @@ func (r *Consumer) handleInOrder(w *worker, leases []*lease.Lease) {
 		if decided.ComesAgain() {
 			l.BlockLater()
 		}
-		r.submit(lease.Settlement{Lease: l, Decision: decided})
+		r.submitInOrder(w.own, lease.Settlement{Lease: l, Decision: decided})
 	}
 }
 

@@ -20,7 +20,7 @@ func (s *settler) linger(wasInTx bool) {
 	began := time.Now()
 	for {
 		left := s.Owner.SettleDelay(wasInTx) - time.Since(began)
-		if left <= 0 || s.hasRelease() {
+		if left <= 0 || s.isAwaited() {
 			return
 		}
 		timer := time.NewTimer(left)
@@ -33,9 +33,12 @@ func (s *settler) linger(wasInTx bool) {
 	}
 }
 
-// hasRelease reports whether other processes wait for an event that is to be given back (TestReleaseEndsLingering).
-func (s *settler) hasRelease() bool {
+// isAwaited reports whether a worker waits for a settlement, or other processes for an event that is to be given back
+// (TestReleaseEndsLingering).
+func (s *settler) isAwaited() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.waiting, func(item Settlement) bool { return item.Decision.Outcome == store.Release })
+	return slices.ContainsFunc(s.waiting, func(item Settlement) bool {
+		return item.Caller != nil || item.Decision.Outcome == store.Release
+	})
 }

@@ -110,7 +110,8 @@ func (s *settler) finishLeases(ctx context.Context, done []Settlement) {
 	for i := range done {
 		item := &done[i]
 		if item.storeErr == nil {
-			if !item.Decision.ComesAgain() {
+			isInDoubt := item.isAssumed && item.Decision.Outcome == store.Reject // later events need proof of a rejection
+			if !item.Decision.ComesAgain() && !isInDoubt {
 				item.Lease.take(confirm) // records in the lease's state that the store has finished the event
 			}
 			s.Owner.Settled(ctx, item)

@@ -17,7 +17,8 @@ import (
 //	releaseInstead  at most once, if the store has refused the outcome
 //	returnResult    exactly once, at the end
 //
-// A handler does not wait for the result. A caller of a Receiver does, with a SettleCall, and would hang if returnResult were left out.
+// A caller of a Receiver waits for the result with a SettleCall, and would hang if returnResult were left out. A
+// worker waits only for a rejection that later events of its key must follow.
 
 // Settlement is a lease that waits to be settled.
 type Settlement struct {
@@ -30,6 +31,7 @@ type Settlement struct {
 	after       int64 // if order matters, the sequence of an earlier event of the same fetch that must be finished first; 0 if none
 	isFallback  bool  // it is the release that follows a refused outcome
 	isAmbiguous bool  // an earlier call may have been stored, and then the store no longer knows the lease
+	isAssumed   bool  // that has happened, but another consumer may also have got the event
 	storeErr    error // the store's last answer
 	callerErr   error // why the settler has replaced the decision by a release; the caller gets it in place of storeErr
 }
@@ -42,6 +44,7 @@ func (s *Settlement) takeAnswer(err error) {
 		s.storeErr = nil
 		s.Decision = Decision{Outcome: store.Acknowledge}
 	case isLost && s.isAmbiguous: // the earlier call was stored after all
+		s.isAssumed = true
 		s.storeErr = nil
 	default:
 		s.storeErr = err

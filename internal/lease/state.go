@@ -103,8 +103,8 @@ func (l *Lease) wasToFinish() bool {
 	return s == finishing || s == confirmed || s == finished || s == unconfirmed
 }
 
-// isFinished reports whether the store has told the settler that the event is finished.
-func (l *Lease) isFinished() bool {
+// IsFinished reports whether the store has told the settler that the event is finished.
+func (l *Lease) IsFinished() bool {
 	s := l.state.load()
 	return s == confirmed || s == finished
 }

@@ -114,7 +114,7 @@ func TestFailedSettleKeepsOrder(t *testing.T) {
 			seen := newCalls()
 			run := b.startFast(seen.of(func(_ context.Context, d *rheo.Delivery) error {
 				time.Sleep(500 * time.Millisecond)
-				if d.ID == "e3" {
+				if d.ID == "e4" {
 					return rheo.Reject(errHandler)
 				}
 				return nil
