@@ -51,7 +51,7 @@ func TestReleasedData(t *testing.T) {
 				checkReleasedData(t, d, dir)
 			})
 		}
-		for _, layouts := range [][]pgstore.Layout{{pgstore.Rows}, {pgstore.Rows, pgstore.Ledgers}} {
+		for _, layouts := range listSwitches(filepath.Base(release)) {
 			t.Run(fmt.Sprint(filepath.Base(release), "/postgres switched to ", layouts), func(t *testing.T) {
 				t.Parallel()
 				if *recordData == "" {
@@ -60,6 +60,14 @@ func TestReleasedData(t *testing.T) {
 			})
 		}
 	}
+}
+
+// listSwitches returns the ways from the layout that a release has written to the other one, and back.
+func listSwitches(release string) [][]pgstore.Layout {
+	if slices.Contains([]string{"29a07a42", "7a41985", "ecb0676"}, release) {
+		return [][]pgstore.Layout{{pgstore.Rows}, {pgstore.Rows, pgstore.Ledgers}}
+	}
+	return [][]pgstore.Layout{{pgstore.Ledgers}, {pgstore.Ledgers, pgstore.Rows}}
 }
 
 // savedByProgram has the values that a program keeps outside of the store.
