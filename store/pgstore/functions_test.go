@@ -42,8 +42,8 @@ func TestMigrationsLeadToFunctions(t *testing.T) {
 				t.Fatalf("%v in\n%s", err, sql)
 			}
 		}
-		for _, m := range n.allMigrations(false) {
-			run(m.sql)
+		for _, m := range allMigrations() {
+			run(n.fillMigration(m, m.install))
 		}
 		migrated := readDefinitions(t, conn)
 		for signature := range migrated {

@@ -148,7 +148,8 @@ func newStore(p *pgStore, options *Options) *Store {
 
 const defaultPrefix = "rheo_"
 
-// Ping checks that the database answers and has the schema.
+// Ping checks that the database answers and has the schema. It also fails if the role may write the tables, but may not
+// execute the functions.
 func (s *Store) Ping(ctx context.Context) error { return s.store.checkSchema(ctx) }
 
 // Close ends the connection that listens for new events. Call it when all consumers have stopped. The pool stays open.

@@ -8,9 +8,11 @@ import (
 	"io/fs"
 	"iter"
 	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -27,8 +29,8 @@ import (
 // that it was applied, so that [Store.EnsureSchema] does not apply it again. If Options.Prefix is not valid, there are none, and
 // every call of a store with these options says why.
 //
-// Let your tool run them in a transaction with a short lock_timeout. A migration that waits for a lock stops all who come after it.
-// Commit before and after a migration whose comment asks for a transaction of its own, or simply after each one.
+// Let your tool run each in a transaction of its own, with a lock_timeout below a second. If consumers are working, also
+// split a migration at each line "-- Commit here.", and give each part a transaction. If one fails, run all parts again.
 func Migrations(options *Options) iter.Seq2[string, string] {
 	var o Options
 	if options != nil {
@@ -39,44 +41,38 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 		if err != nil {
 			return
 		}
-		for _, m := range n.allMigrations(o.PayloadIndex) {
-			if !yield(m.name, m.sql) {
+		for _, m := range allMigrations() {
+			if !yield(m.name, n.fillMigration(m, strings.Join(m.transactions, commitLine))) {
 				return
 			}
 		}
-	}
-}
-
-// migration is one step of the schema.
-type migration struct {
-	version int // 0 for the payload index, which is optional
-	name    string
-	sql     string
-}
-
-// ownTransaction is the comment of a migration that can take long. The command "rheo migrate --print" also looks for it.
-const ownTransaction = "-- This migration needs a transaction of its own."
-
-// splitIntoTransactions returns the migrations of each transaction. A transaction keeps its locks until it ends, so a slow migration is alone.
-func splitIntoTransactions(migrations []migration) (transactions [][]migration) {
-	isSlow := func(i int) bool { return strings.Contains(migrations[i].sql, ownTransaction) }
-	for i, m := range migrations {
-		if i == 0 || isSlow(i) || isSlow(i-1) {
-			transactions = append(transactions, nil)
+		if o.PayloadIndex {
+			yield("payload_index", n.fillNames(readSQL("payload_index"))+"\n")
 		}
-		last := len(transactions) - 1
-		transactions[last] = append(transactions[last], m)
 	}
-	return transactions
 }
 
-// allMigrations returns the steps from an empty database to the present schema.
-func (n names) allMigrations(payloadIndex bool) []migration {
+// commitLine separates the transactions of a migration. The command "rheo migrate --print" also looks for it.
+const commitLine = "\n\n-- Commit here.\n\n"
+
+// migration is one step of the schema. Its SQL has placeholders for the names.
+type migration struct {
+	version      int
+	name         string
+	install      string   // for an empty database, in which nobody has locks or rights
+	transactions []string // for an upgrade; the last one records the version
+}
+
+// firstArranged is the first migration that schema_locks.go arranges, and that passes on the rights on functions. Some
+// earlier ones rebuild tables, so their statements must stay in order.
+const firstArranged = 24
+
+// allMigrations returns the steps from an empty database to the present schema. Do not change the result.
+var allMigrations = sync.OnceValue(func() (all []migration) {
 	files, err := fs.ReadDir(sqlFiles, "sql/migrations")
 	if err != nil {
 		panic(err) // the folder is embedded
 	}
-	var all []migration
 	known := make(map[string]bool)
 	for _, file := range files {
 		name := strings.TrimSuffix(file.Name(), ".sql")
@@ -86,17 +82,25 @@ func (n names) allMigrations(payloadIndex bool) []migration {
 			panic(err) // each file begins with its number
 		}
 		text := readSQL("migrations/" + name)
-		text += revokeFromWebRoles(listCreated(text, known))
-		sql := n.fillNames(fmt.Sprintf("%s\n\nINSERT INTO {migrations} (version) VALUES (%d);\n", text, version))
-		if len(all) == 0 {
-			sql = n.createMigrationsTable() + "\n" + sql
+		older := slices.Sorted(maps.Keys(known))
+		created := listCreated(text, known)
+		text += revokeFromWebRoles(created)
+		record := fmt.Sprintf("\n\nINSERT INTO {migrations} (version) VALUES (%d);\n", version)
+		m := migration{version: version, name: name, install: text + record, transactions: []string{text + record}}
+		if version >= firstArranged {
+			m.transactions = splitIntoTransactions(text+grantFunctions(older, created)+record, older)
 		}
-		all = append(all, migration{version, name, sql})
-	}
-	if payloadIndex {
-		all = append(all, migration{0, "payload_index", n.fillNames(readSQL("payload_index")) + "\n"})
+		all = append(all, m)
 	}
 	return all
+})
+
+// fillMigration returns SQL of a migration with the names of your tables.
+func (n names) fillMigration(m migration, sql string) string {
+	if m.version == 1 {
+		return n.createMigrationsTable() + "\n" + n.fillNames(sql)
+	}
+	return n.fillNames(sql)
 }
 
 func (n names) createMigrationsTable() string {
@@ -129,8 +133,8 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for i := range state.planTransactions() {
-		err := p.changeSchema(ctx, p.planMigrations)
+	for i, plan := range p.planTransactions(state) {
+		err := p.changeSchema(ctx, plan)
 		if err != nil && i > 0 && !errors.Is(err, rheo.ErrAmbiguous) {
 			return fmt.Errorf("%w: only some migrations were applied; call EnsureSchema again: %w", rheo.ErrAmbiguous, err)
 		}
@@ -149,14 +153,33 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 	return err
 }
 
-// planMigrations is a [schemaPlan] for the first transaction of the missing migrations.
-func (p *pgStore) planMigrations(ctx context.Context, tx pgx.Tx) (steps []string, err error) {
+// planTransactions returns a plan for each transaction that the missing migrations need.
+func (p *pgStore) planTransactions(state schemaState) (plans []schemaPlan) {
+	if state.isEmpty {
+		return []schemaPlan{p.planInstallation}
+	}
+	for _, m := range state.missing {
+		for _, sql := range m.transactions {
+			plans = append(plans, func(ctx context.Context, tx pgx.Tx) ([]string, error) {
+				present, err := p.querySchemaState(ctx, tx)
+				if err != nil || len(present.missing) == 0 || present.missing[0].version > m.version {
+					return nil, err
+				}
+				return []string{p.names.fillMigration(m, sql)}, nil
+			})
+		}
+	}
+	return plans
+}
+
+// planInstallation is the [schemaPlan] for an empty database.
+func (p *pgStore) planInstallation(ctx context.Context, tx pgx.Tx) (steps []string, err error) {
 	state, err := p.querySchemaState(ctx, tx)
-	if err != nil || len(state.missing) == 0 {
+	if err != nil {
 		return nil, err
 	}
-	for _, m := range state.planTransactions()[0] {
-		steps = append(steps, m.sql)
+	for _, m := range state.missing {
+		steps = append(steps, p.names.fillMigration(m, m.install))
 	}
 	if state.isEmpty && p.options.PayloadIndex { // nobody can wait for a table that is just being created
 		steps = append(steps, p.sql("payload_index"))
@@ -208,14 +231,6 @@ type schemaState struct {
 	isNewer bool // the database has migrations that this program does not know
 }
 
-// planTransactions returns the missing migrations of each transaction. In an empty database, no migration is slow.
-func (s schemaState) planTransactions() [][]migration {
-	if s.isEmpty {
-		return [][]migration{s.missing}
-	}
-	return splitIntoTransactions(s.missing)
-}
-
 func (p *pgStore) readSchemaState(ctx context.Context) (state schemaState, err error) {
 	err = p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
 		state, err = p.querySchemaState(ctx, conn)
@@ -242,7 +257,7 @@ func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state sch
 			return state, err
 		}
 	}
-	all := p.names.allMigrations(false)
+	all := allMigrations()
 	latest := all[len(all)-1].version
 	switch {
 	case isHidden && current.Latest == 0:
@@ -253,7 +268,7 @@ func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state sch
 	}
 	state.isEmpty = current.Latest == 0
 	state.isNewer = current.Latest > latest
-	state.missing = slices.DeleteFunc(all, func(m migration) bool { return m.version <= current.Latest })
+	state.missing = slices.DeleteFunc(slices.Clone(all), func(m migration) bool { return m.version <= current.Latest })
 	return state, current.Check(latest)
 }
 

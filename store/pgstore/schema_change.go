@@ -14,15 +14,13 @@ import (
 // A statement that waits for the lock of a table stops all later statements on that table. So while pg_dump reads rheo_pending, a waiting
 // ALTER TABLE would stop each transaction that calls AppendTx, until the dump ends.
 //
-// Therefore a change of the schema waits less than a second. Then it frees all its locks, and watches the transactions that are in its way.
+// Therefore a change of the schema waits less than a second at a time (schema_locks.go).
+// Then it frees all its locks, and watches the transactions that are in its way.
 // It keeps only the advisory lock of the schema, so that twenty starting processes do not try one after the other.
 
 const (
-	// lockPatience is how long an attempt waits for locks. It is below the default deadlock_timeout, so that a deadlock ends the attempt and
-	// not a transaction of yours.
+	// lockPatience is the longest wait for a lock that blocks others. It is below the default deadlock_timeout.
 	lockPatience = 800 * time.Millisecond
-	// minLockPatience is for the steps that begin later than lockPatience.
-	minLockPatience = 50 * time.Millisecond
 	// maxLockWait is the time after which the next attempt begins even if the same transactions are open. They may not be in the way.
 	maxLockWait = 30 * time.Second
 )
@@ -58,10 +56,8 @@ func (p *pgStore) changeSchema(ctx context.Context, plan schemaPlan) error {
 }
 
 func runSteps(ctx context.Context, tx pgx.Tx, steps []string) error {
-	deadline := time.Now().Add(lockPatience)
 	for _, step := range steps {
-		patience := max(time.Until(deadline), minLockPatience)
-		sql := fmt.Sprintf("SET LOCAL lock_timeout = %d;\n%s", patience.Milliseconds(), step)
+		sql := fmt.Sprintf("SET LOCAL lock_timeout = %d;\n%s", lockPatience.Milliseconds(), step)
 		if err := tx.Conn().PgConn().Exec(ctx, sql).Close(); err != nil {
 			return err
 		}

@@ -79,15 +79,25 @@ func (p *pgStore) queryDefects(ctx context.Context, q rowsQuerier) ([]defect, er
 	if err != nil {
 		return nil, err
 	}
+	inGrants, err := p.queryMissingGrants(ctx, q, false)
+	if err != nil {
+		return nil, err
+	}
 	inSerials, err := p.runInspection(ctx, q, p.sql("inspect_serials"), n.quoteName("pending"))
 	if err != nil && !hasCode(err, codeDenied, codeNoTable) { // the role may not read these tables, or one is missing
 		return nil, err
 	}
-	return slices.Concat(inFunctions, inSchema, inRights, inSerials), nil
+	return slices.Concat(inFunctions, inSchema, inRights, inGrants, inSerials), nil
 }
 
 func (p *pgStore) queryFunctionDefects(ctx context.Context, q rowsQuerier) ([]defect, error) {
 	return p.runInspection(ctx, q, p.sql("inspect_functions"), p.names.quoteName("streams"), p.names.addPrefix(functionNames()))
+}
+
+func (p *pgStore) queryMissingGrants(ctx context.Context, q rowsQuerier, onlyOwnRole bool) ([]defect, error) {
+	n := p.names
+	return p.runInspection(ctx, q, p.sql("inspect_execute"), n.quoteName("streams"), n.addPrefix(functionNames()),
+		n.quoteName("events"), n.quoteName("ledgers"), onlyOwnRole)
 }
 
 func (p *pgStore) runInspection(ctx context.Context, q rowsQuerier, statement string, args ...any) ([]defect, error) {
@@ -98,12 +108,19 @@ func (p *pgStore) runInspection(ctx context.Context, q rowsQuerier, statement st
 	})
 }
 
-// checkFunctions returns [rheo.ErrRefused] if the functions use the tables of another schema.
+// checkFunctions returns [rheo.ErrRefused] if the functions use the tables of another schema, or if the role may write
+// the tables but not execute the functions.
 func (p *pgStore) checkFunctions(ctx context.Context) error {
 	return p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
 		found, err := p.queryFunctionDefects(ctx, conn)
 		if len(found) > 0 {
 			return false, fmt.Errorf("%w: %s", rheo.ErrRefused, found[0])
+		}
+		if err == nil {
+			found, err = p.queryMissingGrants(ctx, conn, true)
+		}
+		if len(found) > 0 {
+			return false, fmt.Errorf("%w: %s Run rheo doctor as the owner of the tables, which prints the GRANT EXECUTE", rheo.ErrRefused, found[0].Text)
 		}
 		return false, storeError(ctx, err, reading)
 	})
@@ -207,12 +224,12 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 			"Turn it off for these tables, or give the role BYPASSRLS.", "")
 	case "trigger":
 		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so AckTx can commit after another consumer has got the event.",
-			p.sql("repair_trigger"))
+			p.readTriggerRepair("repair_trigger"))
 	case "trigger of rows":
 		return repairable(problem, "A trigger on "+r.Object+" is missing or disabled, so groups in rows can miss a commit, an erasure or a deletion.",
-			p.sql("rows/repair_triggers"))
+			p.readTriggerRepair("rows/repair_triggers"))
 	case "counts":
-		return repairable(warning, "A trigger on "+r.Object+" is missing or disabled, so the numbers of dead letters can be wrong.", p.sql("repair_counts"))
+		return repairable(warning, "A trigger on "+r.Object+" is missing or disabled, so the numbers of dead letters can be wrong.", p.readTriggerRepair("repair_counts"))
 	case "view":
 		return repairable(warning, "The view "+r.Object+" is missing, or reads a table that Rheo no longer uses.",
 			p.names.fillNames(viewStatements()[name]))
@@ -229,6 +246,9 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 	case "open function":
 		return unrepairable(warning, "Every role may call "+r.Object+", which writes with the rights of its owner.",
 			"Grant it to the roles that need it, also through a trigger. Then run:", r.Detail)
+	case "no execute":
+		return unrepairable(problem, "The role "+r.Object+" may write Rheo's tables, but may not execute all of its functions.",
+			"If a program uses Rheo with this role, run this as the owner of the tables:", r.Detail)
 	case "web roles":
 		return unrepairable(problem, "Roles of web requests have rights on Rheo's tables or functions: "+r.Object+". "+
 			"Through an HTTP API such as that of Supabase or PostgREST, anybody may be able to read or change events.",
@@ -239,6 +259,11 @@ func (p *pgStore) describeDefect(r defectRow) defect {
 			"Give Rheo a schema of its own. Or, if no program needs that right, run:", "REVOKE CREATE ON SCHEMA "+r.Object+" FROM "+r.Detail+";")
 	}
 	return unrepairable(problem, r.Kind+": "+r.Object, r.Detail, "")
+}
+
+// readTriggerRepair returns the SQL of a file that creates triggers. It takes its locks as a migration does.
+func (p *pgStore) readTriggerRepair(file string) string {
+	return p.names.fillNames(prependLocks(readSQL(file), tableNames()))
 }
 
 // listFunctionRepairs returns the present text of the functions in a list such as "rheo_append, rheo_schedule".

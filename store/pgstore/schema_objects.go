@@ -45,9 +45,15 @@ func revokeFromWebRoles(created []string) string {
 	return "\n\n" + strings.Replace(readSQL("revoke_web_roles"), "CREATED", strings.Join(created, " "), 1)
 }
 
+// grantFunctions returns the statement that follows a migration, so that the roles that use Rheo may call its functions.
+func grantFunctions(older, created []string) string {
+	fill := strings.NewReplacer("OLDER", strings.Join(older, " "), "CREATED", strings.Join(created, " "))
+	return "\n\n" + fill.Replace(readSQL("schema_grant"))
+}
+
 // findInMigrations returns the matches of a pattern in all migrations, in order.
 func findInMigrations(pattern *regexp.Regexp) (matches [][]string) {
-	for _, m := range (names{}).allMigrations(false) {
+	for _, m := range allMigrations() {
 		matches = append(matches, pattern.FindAllStringSubmatch(readSQL("migrations/"+m.name), -1)...)
 	}
 	return matches

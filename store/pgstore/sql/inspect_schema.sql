@@ -83,7 +83,7 @@ SELECT CASE WHEN f.proacl IS NULL AND NOT EXISTS (
            SELECT string_agg(format('GRANT EXECUTE ON FUNCTION %s TO %s;', f.oid::regproc, a.grantee::regrole), E'\n')
            FROM aclexplode(pending.relacl) a WHERE a.privilege_type = 'INSERT' AND a.grantee <> f.proowner))
 FROM functions f, pending
-WHERE f.prosecdef AND f.provolatile = 'v' -- the others only read, for the views
+WHERE f.prosecdef AND f.provolatile = 'v' -- count_for_view checks its caller itself
   AND has_function_privilege('public', f.oid, 'EXECUTE') AND NOT has_table_privilege('public', pending.oid, 'INSERT')
 
 UNION ALL

@@ -9,7 +9,7 @@ WITH home AS (
     WHERE c.oid IN (TABLE relations UNION SELECT d.objid FROM pg_depend d -- with their sequences
                     WHERE d.refobjid IN (TABLE relations) AND d.deptype IN ('a', 'i') AND d.classid = 'pg_class'::regclass)
     UNION ALL
-    -- Without SECURITY DEFINER, a function can do nothing that its caller cannot do. One that only reads needs a secret; see count_open.
+    -- Without SECURITY DEFINER, a function can do nothing that its caller cannot do. One that only reads needs a token; see count_for_view.
     SELECT 'ROUTINE', p.oid::regproc::text, p.proowner, p.proacl, NOT p.prosecdef OR p.provolatile <> 'v' FROM pg_proc p
     WHERE p.pronamespace = (SELECT oid FROM home) AND p.proname = ANY ($3::text[]::name[])
 ), rights AS (

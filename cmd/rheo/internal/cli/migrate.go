@@ -25,8 +25,8 @@ goes on. It also repairs what a restore or a renamed schema has broken.
 output is a valid file for goose and for golang-migrate, and skips what the
 database has. For an upgrade, add --after with the last version that your
 database has. The number of a version is in the comment above its statements.
-They wait at most a second for a lock, and on PostgreSQL 250 ms. Then they fail,
-so that your service need not wait. Run them again later.
+If they do not get a lock soon, they fail, so that your service need not wait.
+Run them again later. On PostgreSQL, let your tool commit after each statement.
 
 --index payload also creates an index for the payload and the metadata. It makes
 queries that compare them with = faster, and appends slower: by about a third on
@@ -155,15 +155,14 @@ func selectMigrations(script string, after int) (string, error) {
 	}
 	header := "-- +goose Up"
 	isPostgres := dollarQuote.MatchString(script)
-	if isPostgres && after > 0 {
-		texts = joinUpgrade(texts)
-		if len(texts) > 1 {
-			header += "\n-- +goose NO TRANSACTION"
+	if isPostgres {
+		var statements []string
+		for _, text := range texts {
+			statements = append(statements, formatUpgrade(text)...)
 		}
-	} else if isPostgres {
-		for i, text := range texts {
-			title, sql, _ := strings.Cut(text, "\n")
-			texts[i] = title + "\n" + formatUpgrade(sql)
+		texts = statements
+		if after > 0 && len(texts) > 1 {
+			header += "\n-- +goose NO TRANSACTION"
 		}
 	}
 	for i, text := range texts {

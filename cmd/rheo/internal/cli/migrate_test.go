@@ -64,7 +64,7 @@ func TestPrintedUpgradeGivesWayToADump(t *testing.T) {
 		return fmt.Sprint(output, err)
 	}
 	contains(t, runFile(), "lock timeout")
-	if version := askPostgres(t, s.store, "SELECT max(version)::text FROM rheo_migrations")[0]; version != "9" {
+	if version := askPostgres(t, s.store, "SELECT max(version)::text FROM rheo_migrations")[0]; version != "15" {
 		t.Errorf("the failed upgrade has left version %s", version)
 	}
 	if _, err := dump.Exec(ctx, "COMMIT"); err != nil {
@@ -91,7 +91,7 @@ func TestPrintedUpgradeCommitsAroundTheCount(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer writer.Close(t.Context())
-	for _, step := range []struct{ table, version string }{{"rheo_ledgers", "16"}, {"rheo_kept", "20"}, {"rheo_groups", "21"}} {
+	for _, step := range []struct{ table, version string }{{"rheo_ledgers", "16"}, {"rheo_kept", "20"}, {"rheo_groups", "22"}, {"rheo_events", "23"}} {
 		if _, err := writer.Exec(t.Context(), "BEGIN; LOCK TABLE "+step.table+" IN ROW EXCLUSIVE MODE"); err != nil {
 			t.Fatal(err)
 		}

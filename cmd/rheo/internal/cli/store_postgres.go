@@ -157,7 +157,5 @@ func printPostgresSchema(r request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// A plain SET LOCAL would cause a warning outside of a transaction.
-	const limit = "DO $$ BEGIN SET LOCAL lock_timeout = '250ms'; END $$;\n\n"
-	return joinMigrations(surroundMigrations(limit, pgstore.Migrations(options), ""))
+	return joinMigrations(pgstore.Migrations(options))
 }

@@ -1,5 +1,58 @@
 -- New and changed functions. Their files in sql/functions say what they do.
 
+CREATE OR REPLACE FUNCTION {count_open}(of_group bigint, in_partition integer, config jsonb, now bigint)
+RETURNS TABLE (
+    cursor bigint, missed bigint, lowest bigint, in_flight bigint, retrying bigint, behind bigint, put_off bigint,
+    ready bigint, waiting_for_time bigint, waiting_for_key bigint, estimated boolean)
+LANGUAGE plpgsql STABLE ROWS 1
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    progress     {cursors};
+    expired      bigint;
+    ready_queued bigint := 0;
+BEGIN
+    SELECT * INTO progress FROM {find_cursor}(of_group, in_partition);
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    SELECT least(min(lease.sequence), progress.first_queued), count(*) FILTER (WHERE lease.expires > now), count(*) FILTER (WHERE lease.expires <= now)
+    INTO lowest, in_flight, expired FROM {leases_in}(progress) lease;
+    waiting_for_time := 0;
+    estimated := false;
+    IF progress.queued_count > 0 THEN
+        SELECT * INTO ready_queued, waiting_for_time, estimated FROM {count_queued}(progress, now, (config ->> 'max_per_key')::integer);
+        IF config ->> 'ordering' = 'partition' THEN -- all wait for the first, unless that can be leased
+            SELECT CASE WHEN in_flight = 0 AND head.due <= now THEN ready_queued ELSE 0 END INTO ready_queued FROM {queued} head
+            WHERE head.group_id = of_group AND head.partition = in_partition AND head.sequence = progress.first_queued;
+        END IF;
+    END IF;
+    cursor := progress.cursor;
+    missed := progress.missed;
+    retrying := progress.queued_count + expired;
+    behind := progress.queued_count - progress.failed_count - progress.put_off_count;
+    put_off := progress.put_off_count;
+    ready := ready_queued + expired;
+    waiting_for_key := progress.queued_count - ready_queued - waiting_for_time;
+    RETURN NEXT;
+END $$;
+
+CALL {set_search_path}($n${count_open}$n$);
+
+CREATE OR REPLACE FUNCTION {count_for_view}(of_group bigint, in_partition integer, token bigint, config jsonb, now bigint)
+RETURNS TABLE (
+    cursor bigint, lowest bigint, in_flight bigint, retrying bigint, behind bigint, waiting_for_time bigint,
+    waiting_for_key bigint, estimated boolean)
+LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1 SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    IF EXISTS (SELECT FROM {ledgers} l WHERE l.group_id = of_group AND l.partition = in_partition AND l.version = token) THEN
+        RETURN QUERY
+        SELECT c.cursor, c.lowest, c.in_flight, c.retrying, c.behind, c.waiting_for_time, c.waiting_for_key, c.estimated
+        FROM {count_open}(of_group, in_partition, config, now) c;
+    END IF;
+END $$;
+
+CALL {set_search_path}($n${count_for_view}$n$);
+
 CREATE OR REPLACE FUNCTION {fetch_events}(
     of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint, channel text, notification text,
     OUT now bigint, OUT config text, OUT new_hash bigint, OUT has_staged boolean, OUT skipped bigint, OUT missed bigint, OUT deleted bigint,
@@ -121,5 +174,28 @@ BEGIN
 END $$;
 
 CALL {set_search_path}($n${fetch_events}$n$);
+
+CREATE OR REPLACE FUNCTION {open_events}(of_group bigint, in_partition integer, after bigint, max_events bigint)
+RETURNS TABLE (
+    sequence bigint, attempts integer, reason text, consumer text, claim bigint, until bigint, is_given_up boolean, strikes integer, is_held boolean)
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    RETURN QUERY
+    SELECT event.* FROM {find_cursor}(of_group, in_partition) progress CROSS JOIN LATERAL (
+        SELECT lease.sequence, lease.attempts, lease.reason, lease.consumer, lease.claim, lease.expires, lease.is_given_up, lease.strikes, false
+        FROM {leases_in}(progress) lease WHERE lease.sequence + 0 > after
+        UNION ALL
+        (SELECT queued.sequence, queued.attempts, queued.reason, '', NULL, queued.due, queued.is_given_up, queued.strikes,
+                queued.is_held AND NOT queued.is_woken
+         FROM {queued} queued
+         WHERE queued.group_id = of_group AND queued.partition = in_partition
+           AND queued.sequence >= greatest(after + 1, progress.first_queued) AND progress.queued_count > 0
+         ORDER BY queued.sequence LIMIT max_events)
+    ) event
+    ORDER BY event.sequence LIMIT max_events;
+END $$;
+
+CALL {set_search_path}($n${open_events}$n$);
 
 INSERT INTO {migrations} (version) VALUES (-28);

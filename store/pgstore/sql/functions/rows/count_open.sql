@@ -10,8 +10,7 @@
 --     behind     the part of retrying that is queued without a failure or a due time, for example behind an event with the same key
 --     put_off    the part of retrying that is queued with a due time but has not failed, as after a release with a delay
 --
--- Both rowsCounts in Go and the view lag read the results by name. A role that may read only the view has no right on the tables, so the function runs
--- with the rights of its owner. That is safe because it needs the random ID of a group, which no other role can read.
+-- Both rowsCounts in Go and the view lag read the results by name. The view calls it through count_for_view.
 --
 -- Locks: none.
 -- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
@@ -19,7 +18,7 @@ CREATE OR REPLACE FUNCTION {count_open}(of_group bigint, in_partition integer, c
 RETURNS TABLE (
     cursor bigint, missed bigint, lowest bigint, in_flight bigint, retrying bigint, behind bigint, put_off bigint,
     ready bigint, waiting_for_time bigint, waiting_for_key bigint, estimated boolean)
-LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 1
+LANGUAGE plpgsql STABLE ROWS 1
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     progress     {cursors};

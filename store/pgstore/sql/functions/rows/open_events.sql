@@ -2,14 +2,13 @@
 -- order. For a leased event, until is the end of the lease. For a queued one it is the due time, and claim (the lease's fencing token) is null. Is_held
 -- means that the circuit breaker still defers it.
 --
--- openEvent in Go reads the columns by position, and the view leases by name. For that view it runs with the rights of its owner; count_open explains why
--- that is safe. "+ 0" keeps the leases on the index that leases_in chooses.
+-- openEvent in Go reads the columns by position. "+ 0" keeps the leases on the index that leases_in chooses.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {open_events}(of_group bigint, in_partition integer, after bigint, max_events bigint)
 RETURNS TABLE (
     sequence bigint, attempts integer, reason text, consumer text, claim bigint, until bigint, is_given_up boolean, strikes integer, is_held boolean)
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
     RETURN QUERY

@@ -1,0 +1,77 @@
+package pgstore
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A migration locks tables while consumers lock the same tables in each order. If it holds rheo_groups and waits for
+// rheo_ledgers, a busy fleet always has a fetch that holds rheo_ledgers and waits for rheo_groups. So this file arranges
+// the statements of a migration by two rules:
+//
+//   - A new column needs a lock that blocks even readers. It gets a transaction of its own, with no second such lock.
+//   - Each transaction takes all its locks first, with sql/schema_lock.sql.
+//
+// TestUpgradeTakesItsLocksFirst fails if a migration needs a lock that the patterns here do not find.
+
+var (
+	addColumn     = regexp.MustCompile(`(?m)^(?:--.*\n)*ALTER TABLE (\{\w+\}) ADD COLUMN (\w+) .*;$`)
+	attachToTable = regexp.MustCompile(`(?m)^ *CREATE [A-Z ]*(?:TRIGGER|INDEX) .*? ON \{(\w+)\}`)
+)
+
+// splitIntoTransactions returns the SQL of each transaction of a migration. All but the last are idempotent. Older has
+// the objects that exist before the migration.
+func splitIntoTransactions(text string, older []string) (transactions []string) {
+	// A tool may run all in one transaction. Then only the first can wait for autovacuum, so it does for all tables.
+	tables := findObjects(attachToTable, text, older)
+	for _, match := range addColumn.FindAllStringSubmatch(text, -1) {
+		table := match[1]
+		lock := formatLocks(append([]string{table}, tables...), []string{"LOCK TABLE " + table})
+		fill := strings.NewReplacer("TABLE", table, "COLUMN", match[2], "STATEMENTS", lock+match[0])
+		transactions = append(transactions, fill.Replace(readSQL("schema_add_column")))
+	}
+	return append(transactions, prependLocks(addColumn.ReplaceAllString(text, ""), older))
+}
+
+// prependLocks returns SQL that first locks those of the older tables and views that it changes.
+func prependLocks(text string, older []string) string {
+	var commands []string
+	for _, view := range findObjects(createView, text, older) {
+		commands = append(commands, "ALTER VIEW "+view+" RESET (check_option)") // LOCK would lock its tables, too
+	}
+	tables := findObjects(attachToTable, text, older)
+	for _, table := range tables {
+		// A weaker mode would let a transaction lock a row and then queue behind us, while a writer waits for that row.
+		commands = append(commands, "LOCK TABLE "+table+" IN EXCLUSIVE MODE")
+	}
+	if len(commands) == 0 {
+		return text
+	}
+	return formatLocks(tables, commands) + text
+}
+
+// findObjects returns a placeholder for each of the older objects that the pattern finds.
+func findObjects(pattern *regexp.Regexp, text string, older []string) (found []string) {
+	for _, match := range pattern.FindAllStringSubmatch(text, -1) {
+		object := "{" + match[1] + "}"
+		if slices.Contains(older, match[1]) && !slices.Contains(found, object) {
+			found = append(found, object)
+		}
+	}
+	return found
+}
+
+// formatLocks returns a statement that makes autovacuum leave the tables, and then runs the commands that lock.
+func formatLocks(tables, commands []string) string {
+	fill := strings.NewReplacer("TABLES", joinLiterals(tables), "COMMANDS", joinLiterals(commands))
+	return fill.Replace(readSQL("schema_lock")) + "\n\n"
+}
+
+func joinLiterals(texts []string) string {
+	literals := make([]string, len(texts))
+	for i, text := range texts {
+		literals[i] = "$n$" + text + "$n$"
+	}
+	return strings.Join(literals, ", ")
+}
