@@ -1,32 +1,25 @@
-// Package breaker is the circuit breaker of a consumer.
+// Package breaker keeps slow and failing events from taking the handlers of healthy ones. It is a bulkhead with a retry
+// budget. Package holds says which events are slow or failing, and defines the terms. docs/design/consumers.md has the
+// rule. The consumer calls the breaker at four points:
 //
-// If a service that the handler needs is down, thousands of events fail in a row. The breaker then defers the events that will probably fail,
-// too: it gives them back to the store with a delay, without a call of the handler. It passes a few to the handler as probes. When one succeeds, it
-// wakes the others: makes them due before their delay is over. Unlike the usual circuit breaker, it has a circuit for each key, each type and
-// everything, and the consumer goes on fetching. An open circuit is called a hold.
+//	Filter        after a fetch: healthy events go on, and the others queue for the bulkhead   filter.go
+//	MustWait      right before the handler, because a circuit may have changed meanwhile       filter.go
+//	JudgeResults  after the handler                                                            results.go
+//	TakeStep      in each round of the fetch loop: begins, defers and wakes events             step.go
 //
-// Package holds makes all decisions, and has no I/O. This package tells it what happens, and carries out its answers. So a new rule belongs there,
-// and a new call of the store here. The consumer calls the breaker at four points:
-//
-//	Filter        after the fetch: which events go on, are deferred, or are kept for probes   filter.go
-//	MustWait      right before the handler, because a circuit may have opened meanwhile       filter.go
-//	JudgeResults  after the handler: successes close circuits, and failures open them         results.go
-//	TakeStep      in each round of the fetch loop: probes, wake-ups, polls and reports        step.go
-//
-// A change must keep two things. While nothing fails, these four take no lock and allocate nothing. And the rules change only inside
-// Breaker.updateRules, which must not call the store, because handlers wait for its lock. docs/design/consumers.md has a worked example.
+// An event that goes through the bulkhead is called a probe, because its call tells whether such events work again.
 package breaker
 
 import (
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/holds"
 	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -36,7 +29,7 @@ type Owner interface {
 	// DescribeGroup returns what the consumer knows of its group, without a call to the store. Any goroutine may call it.
 	DescribeGroup() holds.Group
 	// ReadProgress asks the store about the group.
-	ReadProgress(ctx context.Context) (holds.Progress, error)
+	ReadProgress(ctx context.Context) (Progress, error)
 	// Repair makes a request for the group. Any goroutine may call it.
 	Repair(ctx context.Context, request store.RepairRequest) (int64, error)
 	// SaveHolds stores the holds of this process, so that other processes can show them. It lists those in named, and more counts the rest.
@@ -54,37 +47,64 @@ type Config struct {
 	Calls  lease.Monitor // for the timeouts of calls to the store
 	Logger *slog.Logger
 
-	Concurrency, MaxInFlight int
-	CanWake                  bool // the store knows the action [store.Wake]
+	// Capacity returns how many calls may run at once, and how many of them may be slow. Any goroutine may call it.
+	Capacity func() (handlers, mostSlow int)
+	// CountBusy returns how many calls run or wait for a handler.
+	CountBusy     func() int
+	MaxInFlight   int
+	HasOneHandler bool
+	HasBatches    bool // a call has many events
+	CanWake       bool // the store knows the action [store.Wake]
 
 	Events chan<- struct{} // receives a value when the store may have events
 	Plans  chan<- struct{} // receives a value when the owner must call TakeStep soon
 }
 
-// Breaker belongs to the fetch loop. Only the methods that say so may be called by other goroutines. A nil Breaker defers nothing.
-// A rheo.Receiver (the pull API) has none, nor has a consumer with the option IgnoreOutages.
+// Breaker belongs to the fetch loop. Only the methods that say so may be called by other goroutines. A nil Breaker
+// defers nothing. A rheo.Receiver has none, nor has a consumer with the option IgnoreOutages.
 type Breaker struct {
-	config Config
+	config      Config
+	ignoresTime bool
+	hasIncident atomic.Bool
 
-	mu    sync.Mutex
-	rules *holds.Rules
-	// updateRules copies these two from the rules, so that they can be read without the lock.
-	hasFailures atomic.Bool // the rules remember a failure or have an incident, so they must hear of successes
-	hasIncident atomic.Bool // see HasIncident
+	mu            sync.Mutex // handlers wait for it, so never call the store under it
+	circuits      *holds.Circuits
+	speed         holds.Speed
+	slowCalls     map[*lease.Lease]bool // that still run, and that the circuits have counted
+	bulkhead      bulkhead
+	backlog       backlog
+	waker         waker
+	incidentBegan time.Time
+	lastTrouble   time.Time // when a call was last slow, or an event was last queued or deferred
+	lastOpen      time.Time // when an event with an open circuit has last failed
 
-	stoppedInFetch int           // how many events of the last fetch an open circuit has stopped (filter.go)
-	probeHandlers  probeHandlers // which handlers are busy with probes (probes.go)
-	waker          waker         // the call of the store that wakes events (wake.go)
-	saved          savedHolds    // the holds as last passed to SaveHolds (report.go)
+	// Only the fetch loop uses these.
+	queuedInFetch int  // how many events of the last fetch were slow or failing
+	wasFetchFull  bool // it had as many healthy events as the handlers wanted
+	scannedAt     time.Time
+	cleanedAt     time.Time
+	logged        loggedHolds
+	saved         savedHolds
 }
 
-// New returns a breaker whose circuits are all closed. Probes get at most half of the leases, so that healthy events keep the others.
+// New returns a breaker whose circuits are all closed.
 func New(c *Config) *Breaker {
-	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
-	return &Breaker{config: *c, rules: holds.New(c.MaxInFlight/2, random), probeHandlers: newProbeHandlers(c.Concurrency)}
+	return &Breaker{
+		config: *c, circuits: holds.NewCircuits(), slowCalls: make(map[*lease.Lease]bool),
+		bulkhead: bulkhead{turns: make(map[lane]time.Time)},
+	}
 }
 
-// Stop ends the call that wakes events, and removes the holds of this process from the store. Other processes go on with the deferred events.
+// IgnoreTime makes no call count as slow. It is for a drain, which must give each event its attempt, in any order.
+// Call it before the first fetch.
+func (b *Breaker) IgnoreTime() {
+	if b != nil {
+		b.ignoresTime = true
+	}
+}
+
+// Stop ends the call that wakes events, and removes the holds of this process from the store. Other processes go on
+// with the deferred events.
 func (b *Breaker) Stop(ctx context.Context) {
 	if b == nil {
 		return
@@ -95,25 +115,28 @@ func (b *Breaker) Stop(ctx context.Context) {
 	}
 }
 
-// HasIncident reports whether events are deferred, or were in the last few minutes. Any goroutine may call it.
+// HasIncident reports whether events have been slow or kept failing in the last few minutes. Any goroutine may call it.
 func (b *Breaker) HasIncident() bool { return b != nil && b.hasIncident.Load() }
 
-// updateRules runs a function that changes the rules, under their lock.
-func (b *Breaker) updateRules(update func(now time.Time)) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.rules.SetGroup(b.config.Owner.DescribeGroup())
-	update(time.Now())
-	b.hasFailures.Store(!b.rules.IsIdle())
-	b.hasIncident.Store(b.rules.HasIncident())
+// noteTrouble begins an incident, or prolongs it. The caller holds the lock.
+func (b *Breaker) noteTrouble(now time.Time) {
+	b.lastTrouble = now
+	if !b.hasIncident.Swap(true) {
+		b.incidentBegan = now
+		timing.TrySend(b.config.Plans)
+	}
 }
 
-// describeEvent returns what the rules need to know of a leased event. Token is the store's record of the lease, and says "held" for deferred.
+// describeEvent returns what the circuits need to know of a leased event. The store says "held" for deferred.
 func describeEvent(l *lease.Lease) holds.Event {
-	attempt := l.AttemptOfStep() // begins at 1 again when the handler saves progress with rheo.Continue
 	return holds.Event{
-		Place: l.Place(), Key: l.Key, Type: l.Event.Type, Time: l.Event.Timestamp,
-		Attempt: attempt, EarlierFailures: l.Event.Attempt - attempt,
-		WasDeferred: l.Token.WasHeld, WasWoken: l.Token.WasWoken, IsProbe: l.IsProbe(),
+		Key: l.Key, Type: l.Event.Type, Time: l.Event.Timestamp, Attempt: l.AttemptOfStep(),
+		WasDeferred: l.Token.WasHeld, WasWoken: l.Token.WasWoken,
 	}
+}
+
+// findCircuit returns the state of an event, and the circuit that is the reason. The caller holds the lock.
+func (b *Breaker) findCircuit(l *lease.Lease, now time.Time) (holds.State, *holds.Circuit) {
+	event := describeEvent(l)
+	return b.circuits.Find(&event, now)
 }

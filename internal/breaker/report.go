@@ -3,7 +3,6 @@ package breaker
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -13,44 +12,88 @@ import (
 	"github.com/rheo-go/rheo/observe"
 )
 
-// This file tells people which circuits of a consumer are open. An open circuit is called a hold: the consumer gives the events of a key, a type or
-// everything back to the store with a delay, because such events keep failing.
-//
-// logChanges writes the log and notifies the observer. saveIfDue copies the holds to the store, so that other processes can show them. The copy
-// expires, so a killed process leaves nothing behind. Nothing here changes which events are handled. TakeStep (step.go) calls both.
-// Operators search logs for these messages and attributes, and the guides quote them.
+// This file tells people of the holds of a consumer: in its log, through its observer, and by a copy in the store that
+// other processes can show. The copy expires, so a killed process leaves nothing behind. Nothing here changes which
+// events are handled. Operators search logs for these messages and attributes, and the guides quote them.
 
-// logChanges reports the holds that have begun and ended. Began and Ended have those of one key or type. Paused and Resumed say that
-// everything fails, and that something works again.
-func (b *Breaker) logChanges(ctx context.Context, step *holds.Step) {
-	if s := step.Resumed; s != nil {
-		b.config.Logger.LogAttrs(ctx, slog.LevelInfo, "an event has succeeded, so the circuit breaker closes",
-			slog.Duration("paused", time.Since(s.Since).Round(time.Millisecond)), slog.Int("tries", s.Probes))
+const (
+	// Thousands of keys can fail at once, and a hold can end within a second. So the log names at most maxLogged holds at
+	// a time, and only those that have lasted for logDelay.
+	maxLogged = 100
+	logDelay  = 4 * time.Second
+)
+
+// loggedHolds has the holds whose beginning is in the log, and whose end is not.
+type loggedHolds struct {
+	outageSince time.Time // zero unless the log says that everything fails
+	triesBefore int       // the probes before that
+	byScope     map[holds.Scope]holds.Hold
+}
+
+// logOutage reports that everything fails, or that something works again.
+func (b *Breaker) logOutage(ctx context.Context) {
+	b.mu.Lock()
+	all := *b.circuits.Everything
+	tries := b.bulkhead.tries
+	b.mu.Unlock()
+	logged := &b.logged
+	switch {
+	case logged.outageSince.IsZero() && all.State == holds.Open && time.Since(all.Since) >= logDelay:
+		logged.outageSince = all.Since
+		logged.triesBefore = tries
+		reason := all.Describe().Reason
+		b.config.Logger.WarnContext(ctx, "everything fails, so the circuit breaker opens; the consumer probes a few events from time to "+
+			"time, and goes on by itself when one succeeds", "failures", all.CountFailures(), "error", reason)
+		b.config.Owner.Notify(ctx, observe.Paused, errors.New(reason))
+	case !logged.outageSince.IsZero() && !all.Since.Equal(logged.outageSince):
+		b.config.Logger.InfoContext(ctx, "an event has succeeded, so the circuit breaker closes",
+			"paused", time.Since(logged.outageSince).Round(time.Millisecond), "tries", tries-logged.triesBefore)
 		b.config.Owner.Notify(ctx, observe.Resumed, nil)
-	}
-	for _, ended := range step.Ended {
-		b.config.Logger.LogAttrs(ctx, slog.LevelInfo, "an event has succeeded or none is left, so the circuit breaker closes for its key or type",
-			slog.String(string(ended.Field), ended.Value), slog.Duration("held", time.Since(ended.Since).Round(time.Millisecond)))
-	}
-	for _, began := range step.Began {
-		b.config.Logger.LogAttrs(ctx, slog.LevelWarn, "the events of one key or type fail, so the circuit breaker defers them; the others go on",
-			slog.String(string(began.Field), began.Value), slog.String("error", began.Reason))
-	}
-	if s := step.Paused; s != nil {
-		b.config.Logger.LogAttrs(ctx, slog.LevelWarn, "everything fails, so the circuit breaker opens; the consumer probes a few events from time to "+
-			"time, and goes on by itself when one succeeds", slog.Int("failures", holds.Threshold), slog.String("error", s.Reason))
-		b.config.Owner.Notify(ctx, observe.Paused, errors.New(s.Reason))
+		logged.outageSince = time.Time{}
 	}
 }
 
-// ListHolds returns the open circuits, the widest first: everything, types, keys. Any goroutine may call it. A nil Breaker (it is off) has none.
+// logHolds reports the holds of keys and types that have begun and ended. While everything fails, it names no new ones.
+func (b *Breaker) logHolds(ctx context.Context, present []holds.Hold) {
+	ended := b.logged.byScope
+	room := maxLogged - len(ended)
+	b.logged.byScope = make(map[holds.Scope]holds.Hold)
+	for _, h := range present {
+		before, isLogged := ended[h.Scope]
+		isNews := (h.Field == holds.Key || h.Field == holds.Type) && time.Since(h.Since) >= logDelay
+		switch {
+		case isLogged && before.IsSlow == h.IsSlow:
+		case !isLogged && (!isNews || room <= 0 || !b.logged.outageSince.IsZero()):
+			continue
+		case h.IsSlow:
+			room--
+			b.config.Logger.InfoContext(ctx, "the events of one key or type are slow and need more handlers than are spare, so the "+
+				"circuit breaker defers some; the others go on", string(h.Field), h.Value)
+		default:
+			room--
+			b.config.Logger.WarnContext(ctx, "the events of one key or type fail, so the circuit breaker defers them; the others go on",
+				string(h.Field), h.Value, "error", h.Reason)
+		}
+		b.logged.byScope[h.Scope] = h
+		delete(ended, h.Scope)
+	}
+	for _, h := range ended {
+		b.config.Logger.InfoContext(ctx, "an event has succeeded or none is left, so the circuit breaker closes for its key or type",
+			string(h.Field), h.Value, "held", time.Since(h.Since).Round(time.Millisecond))
+	}
+}
+
+// ListHolds returns the holds of the consumer, in the order of [holds.Circuits.ListHolds]. Any goroutine may call it.
 func (b *Breaker) ListHolds() []holds.Hold {
-	if b == nil {
+	if !b.HasIncident() {
 		return nil
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.rules.List(time.Now())
+	if b.backlog.isGone() {
+		return nil
+	}
+	return b.circuits.ListHolds(time.Now())
 }
 
 const (
@@ -92,7 +135,9 @@ func (b *Breaker) saveIfDue(ctx context.Context) timing.Deadline {
 	case !saved.nextCheck.IsSet(): // the first call waits, because a hold that ends at once is not worth a write
 		saved.nextCheck = timing.After(checkHoldsTime)
 	case saved.nextCheck.IsDue():
-		if present := b.ListHolds(); saved.isOutdated(present) {
+		present := b.ListHolds()
+		b.logHolds(ctx, present)
+		if saved.isOutdated(present) {
 			b.saveHolds(ctx, present)
 		}
 		saved.nextCheck = timing.After(checkHoldsTime)

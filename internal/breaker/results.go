@@ -1,7 +1,7 @@
 package breaker
 
 import (
-	"slices"
+	"maps"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/holds"
@@ -10,81 +10,182 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file tells the rules of the circuit breaker (package holds) what handlers have returned: failures open circuits, and successes close them.
-// The workers call it before the results go to the store, because the rules may replace the ordinary retry of a failed event.
+// This file tells the circuits how calls go, and decides what becomes of an event that has failed:
 //
-// A Decision says what the store is to do with an event. Only that of a failed event may change here, and only as the rules answer (their Verdict).
-// A delay that a handler has asked for stays (TestAskedDelayIsKept).
+//	the failed event                                      comes again
+//	has a delay that the handler has asked for            after that delay
+//	has an open circuit                                   deferred, with a delay from backlog.go
+//	was slow, or has a long backoff during an outage      deferred, with its backoff
+//	otherwise                                             after its backoff
 
-// JudgeResults passes the results of one call of the handler to the rules. It changes the decisions of failed events in place.
-// Any goroutine may call it.
+const (
+	// longBackoff is the delay from which a retry could come long after the end of an outage.
+	longBackoff = 30 * time.Second
+	// scanInterval is the least time between two looks at the running calls.
+	scanInterval = 250 * time.Millisecond
+)
+
+// JudgeResults takes the results of one call of the handler. It changes the decisions of failed events in place. Any
+// goroutine may call it.
 func (b *Breaker) JudgeResults(batch []lease.Settlement) {
-	if b == nil { // a nil Breaker defers nothing
+	if b == nil {
 		return
 	}
-	if !b.hasFailures.Load() && !slices.ContainsFunc(batch, isFailure) { // no failure is remembered, and none is new, so skip the lock
-		return
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	isFirst := true
+	for i := range batch { // successes go first, because they reset the counts of failures in a row
+		if isSuccess(&batch[i].Decision) {
+			b.noteSuccess(batch[i].Lease, isFirst, now)
+			isFirst = false
+		}
 	}
-	needsStep := false
-	b.updateRules(func(now time.Time) {
-		// Successes go first, because they reset the counts of failures in a row.
-		hasClosed := b.recordSuccesses(batch, now)
-		hasOpened := b.recordFailures(batch, now)
-		needsStep = hasClosed || hasOpened
-	})
-	if needsStep {
-		timing.TrySend(b.config.Plans) // asks the consumer to call TakeStep, which does the work that the rules plan
+	isFirst = true
+	for i := range batch {
+		if batch[i].Decision.Outcome == store.Retry {
+			b.noteFailure(&batch[i], isFirst, now)
+			isFirst = false
+		}
 	}
 }
 
-func isFailure(s lease.Settlement) bool { return s.Decision.Outcome == store.Retry }
-
-// isSuccess reports whether the handler has finished the event, or has saved progress and asked to be called again (rheo.Continue).
+// isSuccess reports whether the handler has finished the event, or has saved progress with rheo.Continue.
 func isSuccess(d *lease.Decision) bool {
-	hasProgressed := d.Continues && !d.IsThrottle // rheo.Throttle (a service is overloaded) can save progress, too
+	hasProgressed := d.Continues && !d.IsThrottle // rheo.Throttle can save progress, too
 	return d.Outcome == store.Acknowledge || hasProgressed
 }
 
-// recordSuccesses reports whether the rules have new work for [Breaker.TakeStep]. The caller holds the lock.
-func (b *Breaker) recordSuccesses(batch []lease.Settlement, now time.Time) (needsStep bool) {
-	for i := range batch {
-		if !isSuccess(&batch[i].Decision) {
-			continue
-		}
-		event := describeEvent(batch[i].Lease)
-		if b.rules.Succeeded(&event, now) {
-			needsStep = true
-		}
+// isSlow reports whether a call that has not failed is slow. The time of a batch says nothing about one of its keys.
+// And no event could overtake a slow one in an ordered partition, or with a single handler.
+func (b *Breaker) isSlow(took time.Duration) bool {
+	if !b.speed.IsSlow(took) || b.ignoresTime || b.config.HasBatches {
+		return false
 	}
-	return needsStep
+	return !b.config.HasOneHandler && b.config.Owner.DescribeGroup().OrderedPartitions == 0
 }
 
-// recordFailures is like recordSuccesses, and also applies the verdict for each failed event.
-func (b *Breaker) recordFailures(batch []lease.Settlement, now time.Time) (needsStep bool) {
-	isFirst := true
-	for i := range batch {
-		s := &batch[i]
-		if !isFailure(*s) {
-			continue
-		}
-		failure := holds.Failure{
-			Event: describeEvent(s.Lease), Reason: s.Decision.Reason, Took: s.Lease.TimeSinceBegin(),
-			Delay: s.Decision.Delay, IsAsked: !s.Decision.IsBackoff, // IsAsked: the handler has chosen the delay
-			IsRepeat: !isFirst, // a failed batch counts as one failure
-		}
-		isFirst = false
-		verdict := b.rules.Failed(&failure, now)
-		applyVerdict(&s.Decision, verdict)
-		needsStep = needsStep || verdict.NeedsStep
+// noteSuccess takes each event that has succeeded. IsFirst is true once for each call.
+func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
+	call := holds.Call{Event: describeEvent(l), Took: l.TimeSinceBegin()}
+	if isFirst {
+		b.speed.NoteSuccess(call.Took, now)
 	}
-	return needsStep
+	call.IsSlow = b.isSlow(call.Took)
+	for _, c := range b.circuits.NoteSuccess(&call, now) {
+		b.noteRecovery(c, now)
+		timing.TrySend(b.config.Plans)
+	}
+	if call.IsSlow {
+		b.noteSlow(l, &call, now)
+	}
+	if l.IsProbe() {
+		b.bulkhead.noteResult(&call, false, now)
+	}
+	// Slow events are woken only if the bulkhead runs out of them, or they would just be deferred again.
+	if call.WasDeferred && (!call.IsSlow || len(b.bulkhead.queue) == 0) {
+		b.waker.wantsAll = true
+		b.noteTrouble(now)
+	}
 }
 
-func applyVerdict(d *lease.Decision, verdict holds.Verdict) {
-	d.Delay = verdict.Delay
-	d.IsDeferred = verdict.IsDeferred // the breaker has chosen the delay, so the store marks the event
-	d.IsQuiet = verdict.IsExpected    // no line in the log
-	if !verdict.CountsAttempt {
-		d.Outcome = store.Release // unlike Retry, it uses up no attempt
+// noteFailure takes each event that has failed. A batch counts once, because one event may be the reason.
+func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) {
+	l := s.Lease
+	d := &s.Decision
+	group := b.config.Owner.DescribeGroup()
+	call := holds.Call{Event: describeEvent(l), Took: l.TimeSinceBegin(), Reason: d.Reason}
+	call.IsSlow = !b.ignoresTime && b.speed.IsSlowFailure(call.Took)
+	if isFirst {
+		if call.IsSlow {
+			b.noteSlow(l, &call, now)
+		}
+		b.circuits.NoteFailure(&call, &group, now)
 	}
+	if l.IsProbe() {
+		b.bulkhead.noteResult(&call, true, now)
+	}
+
+	state, cause := b.circuits.Find(&call.Event, now)
+	isOpen := state == holds.Open
+	failingSince := b.incidentBegan
+	if isOpen {
+		b.noteTrouble(now)
+		b.lastOpen = now
+		failingSince = cause.Since
+		d.IsQuiet = true // the log names the hold instead
+	}
+	if d.IsBackoff {
+		mayBeOutage := call.WasDeferred || now.Sub(b.lastOpen) < holds.QuietTime || b.circuits.SharesOutage(&call.Event, &group)
+		d.IsDeferred = isOpen || call.IsSlow || mayBeOutage && d.Delay > longBackoff
+		if isOpen {
+			d.Delay = b.chooseDelay(probe{Lease: l, state: state, cause: cause}, now) + min(call.Took, maxRest)
+		}
+		if call.WasDeferred && !group.CountsAttempt(&call.Event, failingSince, d.Delay, now) {
+			d.Outcome = store.Release // unlike Retry, it uses up no attempt
+		}
+	}
+
+	isLast := group.MaxAttempts > 0 && l.Event.Attempt >= group.MaxAttempts
+	mayBeSpared := (isOpen || call.WasDeferred) && group.OrderedPartitions == 0 // or one bad event would stop its partition
+	if isLast && mayBeSpared && b.circuits.IsOutage(&call.Event, b.backlog.count()+b.backlog.polled.InFlight, now) {
+		d.Outcome = store.Release
+		d.IsDeferred = d.IsBackoff
+	}
+}
+
+// noteSlow counts a slow call, unless it was counted while it ran.
+func (b *Breaker) noteSlow(l *lease.Lease, call *holds.Call, now time.Time) {
+	b.noteTrouble(now)
+	if !b.slowCalls[l] {
+		b.slowCalls[l] = true
+		b.circuits.NoteSlow(call, now)
+	}
+}
+
+// scanIfDue counts the running calls that have become slow, and forgets what is old.
+func (b *Breaker) scanIfDue() {
+	now := time.Now()
+	if now.Sub(b.scannedAt) < scanInterval {
+		return
+	}
+	b.scannedAt = now
+	leases := b.config.Leases.List()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.slowCalls, func(l *lease.Lease, _ bool) bool { return !b.config.Leases.Has(l) })
+	for _, l := range leases {
+		if took := l.TimeSinceBegin(); !l.IsDecided() && b.isSlow(took) {
+			b.noteSlow(l, &holds.Call{Event: describeEvent(l), Took: took, IsSlow: true}, now)
+		}
+	}
+	b.speed.MeasureLoad(now)
+	if now.Sub(b.cleanedAt) >= cleanInterval {
+		b.cleanedAt = now
+		b.circuits.ForgetUnused(now)
+	}
+}
+
+// CountSlow returns how many calls are probes, or have become slow. Any goroutine may call it.
+func (b *Breaker) CountSlow() int {
+	if !b.HasIncident() {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.countSlow()
+}
+
+func (b *Breaker) countSlow() (n int) {
+	for l := range b.slowCalls {
+		if !l.IsProbe() && !l.IsDecided() {
+			n++
+		}
+	}
+	for _, p := range b.bulkhead.running {
+		if !p.IsDecided() {
+			n++
+		}
+	}
+	return n
 }

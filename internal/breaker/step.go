@@ -1,132 +1,115 @@
 package breaker
 
 import (
-	"cmp"
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/holds"
 	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/internal/timing"
-	"github.com/rheo-go/rheo/store"
 )
 
-// This file does the timed work of the circuit breaker. In each round of the fetch loop, TakeStep asks the rules (package holds) what is due, and
-// carries out each field of their answer. Each event key, each type and the whole group has a circuit. An open one (a hold) stops its events: most are
-// deferred (given back to the store with a delay), and a few stay leased for probes (trial calls of the handler).
-//
-//	field of holds.Step            work                                                                  where
-//	ProbeNewest, ProbeOthers       probe the newest stopped events, and others by key and type           probes.go
-//	RetryNow                       make failed events due whose retry is far away                        here
-//	Wake                           make deferred events due, because one like them has succeeded         wake.go
-//	PollGroup                      ask the store how many events wait in all processes                   here
-//	Began, Ended, Paused, Resumed  log that circuits have opened or closed                               report.go
-//	Pace, Until                    tell the fetch loop when to fetch, and when to call again             the Plan
-//
-// TakeStep also copies the holds to the store, so that other processes can show them.
-//
-// The rules name each piece of work only once, so no field may be skipped. The order of the work does not matter. It is done outside the lock of
-// the rules. No error ends the consumer: deferred events always come back by themselves.
+// This file does the timed work of the breaker, in each round of the fetch loop. No error ends the consumer: deferred
+// events always come back by themselves.
 
-// Plan tells the fetch loop when it may fetch, and when the breaker needs it again.
-type Plan struct {
-	Pace holds.Pace
-	Next timing.Deadline // of the next step; during an incident (events were deferred lately), also take one whenever a lease has ended
+const (
+	stepInterval  = time.Second // while events are queued or to be woken
+	cleanInterval = 10 * time.Second
+	roundTime     = 2 * time.Second
+	// yieldTime is how long a consumer lets others go first, before it competes for events again to learn whether it works.
+	yieldTime = 30 * time.Second
+)
+
+// Pace says when a consumer fetches. If everything fails in a process, the fault may be its own, such as a lost network.
+// It fails much faster than healthy processes work, and must not take their events.
+type Pace int
+
+const (
+	// AsUsual is whenever there may be events.
+	AsUsual Pace = iota
+	// InRounds is until a fetch finds nothing, and then again after [ChooseRoundDelay]: everything fails.
+	InRounds
+	// OneInRound is one event after each such delay: everything fails, but not in other processes.
+	OneInRound
+	// NotNow is backpressure: the queue of the bulkhead is full, and its events succeed.
+	NotNow
+)
+
+// ChooseRoundDelay has jitter, so that a consumer does not keep in step with the polls of other processes.
+func ChooseRoundDelay() time.Duration { return roundTime - rand.N(roundTime/4) }
+
+// Status tells the breaker about the fetch loop.
+type Status struct {
+	IsIdle      bool // the last fetch has left no event in the store
+	IsIsolating bool // the process handles a suspected poison message alone, or waits until it has no leases to do so
+	MaxEvents   int  // how many may begin now
 }
 
-// TakeStep does what is due. Dispatch passes batches to the handlers. MayHandle is false while the process handles a suspected poison message
-// alone, or waits to do so.
-func (b *Breaker) TakeStep(ctx context.Context, dispatch func([][]*lease.Lease), mayHandle bool) Plan {
+// Plan tells the fetch loop what to do.
+type Plan struct {
+	Begin [][]*lease.Lease // for the handlers
+	Pace  Pace
+	Next  timing.Deadline // of the next step; during an incident, also take one whenever a lease has ended
+}
+
+// TakeStep does what is due.
+func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 	if b == nil {
 		return Plan{}
 	}
-	// In the usual case no events were deferred lately, and the store has no copy of this consumer's holds that must be removed.
-	if !b.hasIncident.Load() && !b.saved.needsCheck() {
+	b.scanIfDue()
+	if !b.HasIncident() && !b.saved.needsCheck() {
 		return Plan{}
 	}
-	var step holds.Step
-	var dropped []store.Place
-	b.updateRules(func(now time.Time) {
-		if !mayHandle { // the process waits until it has no leases, so none may be kept for probes
-			dropped = b.rules.DropKept()
-		}
-		step = b.rules.Next(b.describeStatus(), now)
-	})
-	b.config.Leases.ReleaseUnstarted(b.listStopped(dropped))
-	b.logChanges(ctx, &step)
-	b.probeHandlers.beginNewest(dispatch, b.listStopped(step.ProbeNewest))
-	b.probeHandlers.beginOthers(dispatch, b.listStopped(step.ProbeOthers))
-	b.retryNow(ctx, step.RetryNow)
-	if step.Wake != nil {
-		b.beginWake(ctx, step.Wake)
+	b.pollIfDue(ctx)
+	b.logOutage(ctx)
+	nextSave := b.saveIfDue(ctx)
+	plan, unwanted, deferred := b.planStep(ctx, status)
+	plan.Next.Tighten(nextSave)
+	if len(unwanted)+len(deferred) > 0 {
+		b.config.Leases.ReleaseUnstarted(unwanted)
+		b.config.Owner.Submit(deferred...)
 	}
-	next := b.saveIfDue(ctx)
-	next.Tighten(step.Until)
-	if step.PollGroup {
-		b.pollGroup(ctx)
-		next = timing.After(0) // the rules may have waited for the result
-	}
-	return Plan{Pace: step.Pace, Next: next}
+	return plan
 }
 
-// describeStatus returns what the rules need to know of the handlers and leases. The caller holds the lock.
-func (b *Breaker) describeStatus() holds.Status {
-	status := holds.Status{
-		MayProbeNewest: b.probeHandlers.isNewestFree(),
-		MayProbeOthers: b.probeHandlers.countFree() > 0,
+func (b *Breaker) planStep(ctx context.Context, status Status) (plan Plan, unwanted []*lease.Lease, deferred []lease.Settlement) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	mayQueue := max(b.config.MaxInFlight/2, 1) // healthy events keep the other leases
+	if status.IsIsolating {
+		status.MaxEvents = 0
+		mayQueue = 0
 	}
-	if !b.rules.IsWaking() { // with no events to wake, the rules do not read the other fields, which cost a pass over all leases
-		return status
+	healthy := b.updateQueue(now)
+	n := min(len(healthy), status.MaxEvents)
+	probes := b.takeProbes(status.MaxEvents-n, b.wasFetchFull && !status.IsIdle, now)
+	plan.Begin = slices.Collect(slices.Chunk(slices.Concat(healthy[:n], probes), 1))
+	if status.IsIsolating || !b.bulkhead.isRecovering(now) {
+		deferred = b.trimQueue(mayQueue, now)
 	}
-	leases := b.config.Leases.List()
-	status.HasWoken = b.waker.expectsEvents.Load() || slices.ContainsFunc(leases, isWokenAndFree)
-	status.IsDeferring = slices.ContainsFunc(leases, (*lease.Lease).IsDeferring)
-	return status
+	b.wakeIfDue(ctx, now)
+	plan.Pace = b.choosePace(now)
+	if len(b.bulkhead.queue) > 0 || b.waker.isBusy() {
+		plan.Next = timing.After(stepInterval)
+	} else if now.Sub(b.lastTrouble) > holds.QuietTime {
+		b.hasIncident.Store(false)
+	}
+	return plan, healthy[n:], deferred
 }
 
-// isWokenAndFree reports whether an event was woken, and no open circuit has stopped it again. Its result is then known soon.
-// IsProbe is true for every lease that Filter has stopped, even before a handler gets it.
-func isWokenAndFree(l *lease.Lease) bool { return l.Token.WasWoken && !l.IsProbe() }
-
-// listStopped returns the leases of events that were kept for probes. It leaves out those that were lost or given back meanwhile.
-func (b *Breaker) listStopped(places []store.Place) (leases []*lease.Lease) {
-	for _, place := range places {
-		if l := b.findStopped(place); l != nil {
-			leases = append(leases, l)
-		}
+func (b *Breaker) choosePace(now time.Time) Pace {
+	all := b.circuits.Everything
+	switch {
+	case b.bulkhead.isRecovering(now) && len(b.bulkhead.queue) > b.chooseLaneSize():
+		return NotNow
+	case all.State != holds.Open || now.Sub(all.Since) < roundTime || now.Sub(b.lastTrouble) > yieldTime:
+		return AsUsual
+	case now.Sub(b.backlog.othersWorkedAt) < yieldTime:
+		return OneInRound
 	}
-	return leases
-}
-
-// retryNow makes events due that wait for their next attempt. If that fails, they wait for their own time.
-func (b *Breaker) retryNow(ctx context.Context, events []store.Place) {
-	if len(events) == 0 {
-		return
-	}
-	ctx, end := b.config.Calls.WithTimeout(ctx, timing.MaxCallTime)
-	defer end()
-	_, _ = b.config.Owner.Repair(ctx, store.RepairRequest{Action: store.RetryNow, Ranges: CollectRanges(events)})
-	timing.TrySend(b.config.Events) // tells the fetch loop that events may be due
-}
-
-// CollectRanges sorts some events, and returns their sequences by partition. An event may be listed twice.
-func CollectRanges(events []store.Place) map[int][]store.Range {
-	slices.SortFunc(events, func(x, y store.Place) int {
-		return cmp.Or(cmp.Compare(x.Partition, y.Partition), cmp.Compare(x.Sequence, y.Sequence))
-	})
-	ranges := make(map[int][]store.Range)
-	for _, e := range slices.Compact(events) {
-		ranges[e.Partition] = store.ExtendRanges(ranges[e.Partition], e.Sequence)
-	}
-	return ranges
-}
-
-// pollGroup tells the rules about the whole group. If the store fails, the next fetch reports that.
-func (b *Breaker) pollGroup(ctx context.Context) {
-	progress, err := b.config.Owner.ReadProgress(ctx)
-	if err != nil {
-		return
-	}
-	b.updateRules(func(now time.Time) { b.rules.NoteProgress(progress, now) })
+	return InRounds
 }

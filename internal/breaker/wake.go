@@ -3,8 +3,8 @@ package breaker
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/errkind"
@@ -13,27 +13,33 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// While a circuit is open, the breaker defers its events: they wait in the store with a long delay. After a success, the rules (package holds)
-// ask to wake some of them, that is, to make them due at once. This file makes that call of the store. It may take seconds, so it has a goroutine of
-// its own, and the fetch loop goes on.
-//
-// Each call must end in reportWake, exactly once. Until then the rules ask for no other, so at most one runs. They also repeat a call that has
-// failed with a temporary error (TestWakeIsRepeated), but not after a refusal: any other error.
+// Deferred events may wait for half an hour, and a success does not say which of them work again. So it wakes all, and
+// those whose circuit is still open are deferred again. Such a pass loads the store, so the next one must wait, the
+// longer the more events there are. Only a circuit that has recovered need not wait to wake its own events.
 
 const (
+	// wakeInterval is the least time between two calls of the store.
+	wakeInterval = time.Second
+	// A circuit that keeps opening and closing skips the wait only once in so many passes.
+	passesPerRecovery = 10
 	// maxWakeTime limits one call. If it takes longer, it is repeated, and finds less to do.
 	maxWakeTime = time.Minute
-	// warnAtFailure says which failure in a row is logged. Calls are about 2 seconds apart, so a store that is away for a few seconds causes no warning.
+	// warnAtFailure says which failure in a row is logged, so that a store that is briefly away causes no warning.
 	warnAtFailure = 5
 )
 
-// waker has the state of the calls that wake events.
+// waker has what is to be woken. A call may take seconds, so it has a goroutine of its own. At most one runs.
 type waker struct {
+	wantsAll   bool
+	skipsWait  bool // for nextPassAt
+	keys       []string
+	nextPassAt time.Time
+	nextCallAt time.Time
+	isCalling  bool
+
 	running  sync.WaitGroup
 	cancel   context.CancelFunc // of the last call; nil before the first
-	failures atomic.Int64       // in a row
-	// expectsEvents is true from a call that has woken events until a fetch that finds none of them. Meanwhile the rules wait for their results.
-	expectsEvents atomic.Bool
+	failures int                // in a row; only the running call uses it
 }
 
 // stop ends the running call, and waits for it.
@@ -44,41 +50,89 @@ func (w *waker) stop() {
 	w.running.Wait()
 }
 
-// beginWake starts a call that makes deferred events due.
-func (b *Breaker) beginWake(ctx context.Context, wake *holds.Wake) {
-	if !b.config.CanWake { // this store cannot, so the events come when their delay is over
-		b.reportWake(0, nil)
+func (w *waker) isBusy() bool { return w.wantsAll || w.isCalling }
+
+// noteRecovery plans the wake-up for a circuit whose state has become better. The caller holds the lock.
+func (b *Breaker) noteRecovery(c *holds.Circuit, now time.Time) {
+	if c.DeferredAt.IsZero() {
 		return
 	}
+	c.DeferredAt = time.Time{}
+	w := &b.waker
+	w.wantsAll = true
+	if now.Sub(c.WokenAt) < passesPerRecovery*b.backlog.timePerPass() {
+		return
+	}
+	c.WokenAt = now
+	if c.Field == holds.Key && len(w.keys) < store.MaxBatch {
+		w.keys = append(w.keys, c.Value)
+	} else {
+		w.skipsWait = true
+	}
+}
+
+// beginPass notes that some process has woken events. The caller holds the lock.
+func (b *Breaker) beginPass(now time.Time) {
+	b.waker.nextPassAt = now.Add(b.backlog.timePerPass())
+	b.backlog.passBegan = now
+	b.backlog.deferredAgain = 0
+}
+
+// wakeIfDue starts a call that makes deferred events due. The caller holds the lock.
+func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
+	w := &b.waker
+	if !w.wantsAll || w.isCalling || now.Before(w.nextCallAt) {
+		return
+	}
+	request := store.RepairRequest{Action: store.Wake}
+	switch {
+	case w.skipsWait || !now.Before(w.nextPassAt):
+		w.wantsAll = false
+		w.skipsWait = false
+		b.beginPass(now)
+	case len(w.keys) > 0:
+		slices.Sort(w.keys)
+		request.Keys = slices.Compact(w.keys)
+	default:
+		return
+	}
+	w.keys = nil
+	if !b.config.CanWake { // the events come when their delay is over
+		return
+	}
+	w.isCalling = true
 	ctx, cancel := context.WithTimeout(ctx, maxWakeTime)
-	b.waker.cancel = cancel
-	b.waker.running.Go(func() {
+	w.cancel = cancel
+	w.running.Go(func() {
 		defer cancel()
-		count, err := b.config.Owner.Repair(ctx, store.RepairRequest{Action: store.Wake, Keys: wake.Keys, Ranges: wake.Ranges})
-		b.logWake(ctx, err)
-		b.reportWake(count, err)
+		b.wakeEvents(ctx, request)
 	})
 }
 
-// reportWake passes the result of a call to the rules and the fetch loop.
-func (b *Breaker) reportWake(count int64, err error) {
-	if count > 0 {
-		b.waker.expectsEvents.Store(true) // first, or the rules would take these events for finished
-		timing.TrySend(b.config.Events)   // the fetch loop should fetch
+func (b *Breaker) wakeEvents(ctx context.Context, request store.RepairRequest) {
+	_, err := b.config.Owner.Repair(ctx, request)
+	b.logWake(ctx, err)
+	timing.TrySend(b.config.Events)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	w := &b.waker
+	w.isCalling = false
+	w.nextCallAt = time.Now().Add(wakeInterval)
+	if errkind.IsTemporary(err) { // a refusal would only be repeated
+		w.wantsAll = true
+		w.skipsWait = true
 	}
-	isDone := !errkind.IsTemporary(err) // a refusal would only be repeated
-	b.updateRules(func(now time.Time) { b.rules.Woke(count, isDone, now) })
-	timing.TrySend(b.config.Plans) // the fetch loop should ask the rules for their next step
 }
 
 // logWake warns once if the calls keep failing. A refusal is not repeated, so it is logged at once.
 func (b *Breaker) logWake(ctx context.Context, err error) {
 	isStopping := errors.Is(ctx.Err(), context.Canceled)
 	if err == nil || isStopping {
-		b.waker.failures.Store(0)
+		b.waker.failures = 0
 		return
 	}
-	failures := b.waker.failures.Add(1)
+	b.waker.failures++
+	failures := b.waker.failures
 	isRefusedAtOnce := failures == 1 && !errkind.IsTemporary(err)
 	if failures == warnAtFailure || isRefusedAtOnce {
 		b.config.Logger.WarnContext(ctx, "cannot wake deferred events, so they come when their delay is over", "error", err)

@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/breaker"
@@ -12,19 +11,32 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file connects a run (a consumer from its start to its stop) with its circuit breaker. If the events of a key, a type or everything keep
-// failing, the breaker opens a circuit for them, called a hold. It gives such events back to the store with a delay, and lets a few through
-// to the handler as probes. It can end the delay early with the repair action [store.Wake], if the store has that (WakesHeld).
-//
-// Package breaker makes the decisions, and knows the run only through breakerOwner. Each method only translates one question or call, and
-// [breaker.Owner] documents it. Keep rules out of this file.
+// This file connects a consumer with its circuit breaker. Package breaker makes the decisions, and knows the run only
+// through its configuration and breakerOwner. Each method only translates one question or call. Keep rules out of here.
 
-func (r *Run) newBreaker(o *Options) *breaker.Breaker {
+func (r *Consumer) newBreaker(o *Options) *breaker.Breaker {
 	return breaker.New(&breaker.Config{
-		Owner: breakerOwner{r}, Leases: r.leases, Calls: r.fetches, Logger: r.report.logger,
-		Concurrency: o.Concurrency, MaxInFlight: o.MaxInFlight, CanWake: r.Client.store.Capabilities().WakesHeld,
-		Events: r.wakeups.events, Plans: r.wakeups.plans,
+		Owner: breakerOwner{r.Run}, Leases: r.leases, Calls: r.fetches, Logger: r.report.logger,
+		Capacity: r.countCapacity, CountBusy: r.countBusy, MaxInFlight: o.MaxInFlight,
+		HasOneHandler: o.Concurrency == 1, HasBatches: r.handlers.Batch != nil,
+		CanWake: r.Client.store.Capabilities().WakesHeld,
+		Events:  r.wakeups.events, Plans: r.wakeups.plans,
 	})
+}
+
+func (r *Consumer) countCapacity() (handlers, mostSlow int) {
+	handlers = min(r.Concurrency, r.demand.maxInFlight)
+	return handlers, max(handlers*9/10, 1)
+}
+
+func (r *Consumer) countBusy() int {
+	d := r.demand
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.perCall > 1 { // a batch need not be full
+		return d.speed.working
+	}
+	return int(d.assigned.Load())
 }
 
 // ListHolds returns the open circuits of the run, the widest scope first.
@@ -52,18 +64,11 @@ func (o breakerOwner) DescribeGroup() holds.Group {
 	return group
 }
 
-func (o breakerOwner) ReadProgress(ctx context.Context) (holds.Progress, error) {
+func (o breakerOwner) ReadProgress(ctx context.Context) (breaker.Progress, error) {
 	info, err := o.run.describeGroup(ctx)
 	failedOrDeferred := info.Retrying - info.Behind // Retrying includes Behind: events that only wait for their key or for a consumer
 	fetchedNotAcked := info.Retrying + info.InFlight + info.DeadLetters
-	progress := holds.Progress{Waiting: failedOrDeferred, Open: fetchedNotAcked}
-	for i := range info.Partitions { // Frontier is the committed offset, and Last the end of the log
-		p := &info.Partitions[i]
-		if len(o.run.partitions) == 0 || slices.Contains(o.run.partitions, p.Partition) {
-			progress.Partitions = append(progress.Partitions, holds.Partition{Number: p.Partition, Frontier: p.Frontier, Last: p.Last})
-		}
-	}
-	return progress, err
+	return breaker.Progress{Waiting: failedOrDeferred, InFlight: info.InFlight, Open: fetchedNotAcked}, err
 }
 
 func (o breakerOwner) Repair(ctx context.Context, request store.RepairRequest) (int64, error) {

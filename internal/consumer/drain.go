@@ -86,6 +86,7 @@ func (r *Consumer) MakeDrain(ends []int64) *Drain {
 	if r.collector != nil {
 		r.collector.wait = min(r.collector.wait, drainBatchWait)
 	}
+	r.breaker.IgnoreTime()
 	r.drain = d
 	return d
 }

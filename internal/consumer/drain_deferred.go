@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/breaker"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/store"
@@ -58,7 +57,10 @@ func (e *deferredEvents) noteDecision(l *lease.Lease, decision *lease.Decision) 
 func (d *Drain) wakeIfDue(ctx context.Context, next *waitFor) bool {
 	places := d.takeDeferredIfDue(next)
 	for chunk := range slices.Chunk(places, store.MaxBatch) {
-		ranges := breaker.CollectRanges(chunk)
+		ranges := make(map[int][]store.Range)
+		for _, p := range chunk {
+			ranges[p.Partition] = store.ExtendRanges(ranges[p.Partition], p.Sequence)
+		}
 		if err := d.owner.wakeDeferred(ctx, ranges); errkind.IsTemporary(err) { // after another error, the events wait for their own time
 			d.wakeLater(places)
 			break

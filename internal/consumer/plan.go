@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/holds"
+	"github.com/rheo-go/rheo/internal/breaker"
 	"github.com/rheo-go/rheo/internal/limiter"
 	"github.com/rheo-go/rheo/store"
 )
@@ -22,7 +22,10 @@ import (
 // Each fetched lease must be passed on or released, or it would be renewed forever. Nothing here may sleep: return a waitFor instead.
 
 // fetchIfDue makes one fetch, unless something speaks against it. Then it returns what to wait for. Nil means that the loop goes on at once.
-func (l *fetchLoop) fetchIfDue(ctx context.Context, pace holds.Pace) (*waitFor, error) {
+func (l *fetchLoop) fetchIfDue(ctx context.Context, pace breaker.Pace) (*waitFor, error) {
+	if pace == breaker.NotNow {
+		return &waitFor{room: true}, nil
+	}
 	if wait := l.schedule.findWait(l.to.isMostlyBusy()); wait != nil {
 		return wait, nil
 	}
@@ -82,7 +85,8 @@ func (l *fetchLoop) isRenewalBehind() bool {
 
 // fetchAndDispatch leases events, passes them on, and schedules the next fetch. It returns only an error that ends the run. Pace is the circuit
 // breaker's advice for a process in which nothing succeeds: to pause after each event (OneInRound), or after each empty fetch (InRounds).
-func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pace holds.Pace) error {
+func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pace breaker.Pace) error {
+	l.hasProbed = false
 	wanted := plan.Max
 	plan.Max = l.breaker.ChooseFetchSize(wanted, pace)
 	began := time.Now()
@@ -112,10 +116,10 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 		l.limits.Admit(passed)
 	}
 
-	letsOthersGoFirst := pace == holds.OneInRound || (pace == holds.InRounds && isEmpty) // the handlers of other processes may succeed
+	letsOthersGoFirst := pace == breaker.OneInRound || (pace == breaker.InRounds && isEmpty) // the handlers of other processes may succeed
 	switch {
 	case letsOthersGoFirst:
-		l.schedule.backOff(l.breaker.ChooseFetchDelay())
+		l.schedule.backOff(breaker.ChooseRoundDelay())
 	case isEmpty:
 		l.schedule.becomeIdle(began)
 		l.isolation.noteIdle()

@@ -1,0 +1,120 @@
+package breaker
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/holds"
+)
+
+// Deferred events must come back about as fast as the bulkhead can take them: then it always has one to try, and the
+// store has little to do. So their delays are spread at random over a time that grows with their number. All processes
+// share these events, so each polls the group for that number.
+
+const (
+	minDelay = time.Second
+	// The delays are spread over up to maxSpread, unless events would then come back faster than maxReturnRate a second.
+	maxSpread     = 30 * time.Minute
+	maxReturnRate = 300
+	// probeSpread is the spread for one event of each circuit, so that a small key is not lost in a large backlog.
+	probeSpread = time.Minute
+	// In a large backlog, sameDelayFor events in a row get the same delay, so that a store can keep them in one row.
+	sameDelayFor = 16
+
+	pollInterval       = 30 * time.Second
+	outagePollInterval = 5 * time.Second
+)
+
+// Progress has the result of a poll of the group.
+type Progress struct {
+	Waiting  int64 // events that have failed or were deferred, and wait in the store
+	InFlight int64
+	Open     int64 // events that were fetched and have not succeeded: waiting, in flight or dead letters
+}
+
+// backlog has what the breaker knows of the deferred events of all processes.
+type backlog struct {
+	usedAt         time.Time // when this process has last deferred or fetched one
+	polled         Progress
+	polledAt       time.Time
+	othersWorkedAt time.Time // when a poll has last shown that only other processes finish events
+
+	passBegan     time.Time // see wake.go
+	deferredAgain int64     // woken events since then and since the last poll, which does not count those that are due
+
+	deferrals int
+	fraction  float64 // of the spread, for the last deferral
+}
+
+func (l *backlog) count() int64 { return max(l.polled.Waiting, l.deferredAgain) }
+
+// isGone reports whether the last poll has found nothing left, for example because an operator has given up the events.
+func (l *backlog) isGone() bool {
+	return l.polledAt.After(l.usedAt) && l.count()+l.polled.InFlight == 0
+}
+
+// timePerPass returns how often all deferred events may be fetched.
+func (l *backlog) timePerPass() time.Duration {
+	return max(time.Duration(l.count())*(time.Second/maxReturnRate), roundTime)
+}
+
+// chooseDelay returns for how long to defer an event, and counts it. The caller holds the lock.
+func (b *Breaker) chooseDelay(p probe, now time.Time) time.Duration {
+	l := &b.backlog
+	l.usedAt = now
+	switch {
+	case !p.Token.WasHeld:
+		l.polled.Waiting++
+	case p.Token.WasWoken:
+		l.deferredAgain++
+	}
+	gap := time.Second // what the retry budget allows
+	if p.state == holds.Slow {
+		handlers, _ := b.config.Capacity()
+		gap = min(gap, p.cause.Took/time.Duration(max(l.polled.InFlight, int64(handlers), 1)))
+	}
+	spread := max(min(time.Duration(l.count())*gap, maxSpread), 2*l.timePerPass())
+	if spread < maxSpread || l.deferrals%sameDelayFor == 0 {
+		l.fraction = rand.Float64()
+	}
+	l.deferrals++
+	delay := minDelay + time.Duration(l.fraction*float64(spread))
+
+	c := p.cause
+	if !now.Before(c.ProbeDueAt) || c.DeferredAt.Before(l.passBegan) {
+		delay = min(delay, probeSpread)
+		c.ProbeDueAt = now.Add(delay)
+	}
+	c.DeferredAt = now
+	return delay
+}
+
+// pollIfDue asks the store about the group while events are deferred. If the store fails, the next fetch reports that.
+func (b *Breaker) pollIfDue(ctx context.Context) {
+	l := &b.backlog
+	b.mu.Lock()
+	interval := pollInterval
+	if b.circuits.Everything.State == holds.Open {
+		interval = outagePollInterval
+	}
+	isDue := time.Since(l.polledAt) >= interval && time.Since(l.usedAt) < holds.QuietTime
+	b.mu.Unlock()
+	if !isDue {
+		return
+	}
+	progress, err := b.config.Owner.ReadProgress(ctx)
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	hasOnlyFailed := b.circuits.LastSuccess.Before(l.polledAt)
+	l.polledAt = time.Now()
+	if err != nil {
+		return
+	}
+	if hasOnlyFailed && progress.Open < l.polled.Open {
+		l.othersWorkedAt = l.polledAt
+	}
+	l.polled = progress
+	l.deferredAgain = 0
+}

@@ -1,0 +1,220 @@
+package breaker
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/holds"
+	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/store"
+)
+
+// If a call hangs for 30 seconds, one such event in three seconds takes all of ten handlers. So slow and failing events
+// wait in a short queue, and get only the handlers that healthy events leave. This file decides which of them begin, and
+// which are deferred. All its functions need the lock.
+
+const (
+	// The retry budget grows by one failing call a second, and by successCredit with each probe that succeeds.
+	successCredit = 3
+	// If a circuit stays open for goneTime while other events succeed, its calls cost only goneCost. Otherwise a large
+	// backlog would need weeks to use up its attempts.
+	goneTime = time.Hour
+	goneCost = 0.1
+
+	// queueTime is how long an event waits in the queue before another process may try it.
+	queueTime = 10 * time.Second
+	// maxRest limits the waits that grow with the time of a failed call.
+	maxRest = 30 * time.Second
+	// After recoveryCalls quick successes in a row, the queue is worked off and not deferred.
+	recoveryCalls = 3
+)
+
+type bulkhead struct {
+	queue, running []probe
+	turns          map[lane]time.Time // when each has last begun a call
+	tries          int
+
+	budget     float64
+	refilledAt time.Time
+	restUntil  time.Time // of the handlers that probes get although none is spare
+
+	quickSuccesses int // of probes, in a row
+	lastResult     time.Time
+}
+
+// probe is a slow or failing event.
+type probe struct {
+	*lease.Lease
+	state       holds.State
+	cause       *holds.Circuit
+	keyFailures int
+}
+
+// A lane has the probes that wait for the same kind of reason. Lanes take turns, and each has its own room in the queue.
+// So neither a thousand failing keys nor an old backlog displace the new event that would close the circuit of a type.
+type lane struct {
+	state       holds.State
+	field       holds.Field
+	wasDeferred bool
+}
+
+func (p *probe) lane() lane { return lane{p.state, p.cause.Field, p.Token.WasHeld} }
+
+// compare lets lanes take turns, and the circuits within a lane. Then it prefers the event that is likeliest to work.
+func (h *bulkhead) compare(x, y probe) int {
+	if x.lane() != y.lane() {
+		if order := h.turns[x.lane()].Compare(h.turns[y.lane()]); order != 0 {
+			return order
+		}
+	}
+	return cmp.Or(
+		x.cause.TriedAt.Compare(y.cause.TriedAt),
+		cmp.Compare(x.keyFailures, y.keyFailures),
+		cmp.Compare(x.Event.Attempt, y.Event.Attempt),
+		y.Event.Timestamp.Compare(x.Event.Timestamp),
+		cmp.Compare(y.Event.Sequence, x.Event.Sequence),
+	)
+}
+
+// noteResult notes how the call of a probe has ended.
+func (h *bulkhead) noteResult(call *holds.Call, hasFailed bool, now time.Time) {
+	h.lastResult = now
+	h.quickSuccesses++
+	if hasFailed || call.IsSlow {
+		h.quickSuccesses = 0
+	}
+	if hasFailed {
+		h.restUntil = now.Add(min(call.Took, maxRest))
+	} else {
+		h.budget += successCredit
+	}
+}
+
+func (h *bulkhead) isRecovering(now time.Time) bool {
+	return h.quickSuccesses >= recoveryCalls && now.Sub(h.lastResult) < time.Second
+}
+
+// updateQueue looks up the circuits of the queued events. It removes and returns those that are healthy again.
+func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
+	h := &b.bulkhead
+	for i := range h.queue {
+		p := &h.queue[i]
+		p.state, p.cause = b.findCircuit(p.Lease, now)
+		p.keyFailures = b.circuits.CountFailures(p.Key)
+		if p.state == holds.Closed && p.IsQueued() {
+			p.SetProbe(false)
+			healthy = append(healthy, p.Lease)
+		}
+	}
+	h.queue = slices.DeleteFunc(h.queue, func(p probe) bool { return p.IsDecided() || p.state == holds.Closed })
+	h.running = slices.DeleteFunc(h.running, probe.IsDecided)
+	return healthy
+}
+
+// countRoom returns how many more probes may begin, and how many of these may be failing ones.
+func (b *Breaker) countRoom(othersWait bool, now time.Time) (all, failing int) {
+	const headroom = 1.1
+	h := &b.bulkhead
+	handlers, mostSlow := b.config.Capacity()
+	slow := b.countSlow()
+	free := handlers - b.config.CountBusy()
+	if h.isRecovering(now) {
+		return mostSlow - slow, mostSlow - slow
+	}
+	hanging := 0
+	for _, p := range h.running {
+		if p.state == holds.Open {
+			hanging++
+		}
+	}
+	if !othersWait {
+		// A handler that is free at this moment is not spare if healthy events need it on average.
+		needed := int(headroom*b.speed.MeasureLoad(now) + 0.9)
+		all = min(free, min(mostSlow, handlers-needed)-slow)
+		failing = min(all, (free+hanging)/2-hanging)
+	}
+	// Probes must not starve, so they can always have a tenth of the handlers.
+	least := min(max(handlers/10, 1), mostSlow) - len(h.running)
+	if now.Before(h.restUntil) {
+		least = 0
+	}
+	return max(all, least), max(failing, least)
+}
+
+// takeProbes removes up to most events from the queue that may begin now, and returns them.
+func (b *Breaker) takeProbes(most int, othersWait bool, now time.Time) (taken []*lease.Lease) {
+	h := &b.bulkhead
+	refilled := min(h.budget+now.Sub(h.refilledAt).Seconds(), 1)
+	h.budget = min(max(h.budget, refilled), holds.Threshold)
+	h.refilledAt = now
+	room, roomForFailing := b.countRoom(othersWait, now)
+	for len(taken) < min(room, most) {
+		best := -1
+		for i, p := range h.queue {
+			mayBegin := p.state == holds.Slow || roomForFailing > 0 && h.budget > 0
+			if mayBegin && (best < 0 || h.compare(p, h.queue[best]) < 0) {
+				best = i
+			}
+		}
+		if best < 0 {
+			break
+		}
+		p := h.queue[best]
+		if p.state == holds.Open {
+			roomForFailing--
+			h.budget -= b.chooseCost(p.cause)
+		}
+		h.tries++
+		h.turns[p.lane()] = now
+		p.cause.TriedAt = now
+		h.queue = slices.Delete(h.queue, best, best+1)
+		h.running = append(h.running, p)
+		taken = append(taken, p.Lease)
+	}
+	return taken
+}
+
+func (b *Breaker) chooseCost(c *holds.Circuit) float64 {
+	if b.circuits.LastSuccess.Sub(c.Since) > goneTime && b.circuits.Everything.State == holds.Closed {
+		return goneCost
+	}
+	return 1
+}
+
+// chooseLaneSize returns how many events of one lane may wait.
+func (b *Breaker) chooseLaneSize() int {
+	handlers, _ := b.config.Capacity()
+	return max(handlers, holds.Threshold)
+}
+
+// trimQueue keeps up to most events, and defers those that have no room or have waited for too long.
+func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlement) {
+	h := &b.bulkhead
+	laneSize := b.chooseLaneSize()
+	if len(h.queue) > min(laneSize, most) {
+		slices.SortFunc(h.queue, h.compare)
+	}
+	kept := make(map[lane]int)
+	for _, p := range h.queue {
+		if most > 0 && kept[p.lane()] < laneSize && p.TimeSinceFetch() < p.chooseQueueTime() {
+			most--
+			kept[p.lane()]++
+		} else if p.GiveBack() {
+			decision := lease.Decision{Outcome: store.Release, Delay: b.chooseDelay(p, now), IsDeferred: true}
+			deferred = append(deferred, lease.Settlement{Lease: p.Lease, Decision: decision})
+		}
+	}
+	h.queue = slices.DeleteFunc(h.queue, probe.IsDecided)
+	return deferred
+}
+
+func (p *probe) chooseQueueTime() time.Duration {
+	switch {
+	case p.Token.WasHeld:
+		return queueTime
+	case p.state == holds.Slow: // another process may be idle
+		return time.Second
+	}
+	return queueTime + min(p.cause.Took, maxRest) // it may be healthy, and the probes before it may hang
+}
