@@ -87,6 +87,9 @@ func (b *Breaker) chooseDelay(p probe, now time.Time) time.Duration {
 		c.ProbeDueAt = now.Add(delay)
 	}
 	c.DeferredAt = now
+	if p.Token.WasHeld {
+		c.DeferredAgainAt = now
+	}
 	return delay
 }
 

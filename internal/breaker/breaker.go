@@ -80,7 +80,7 @@ type Breaker struct {
 
 	// Only the fetch loop uses these.
 	queuedInFetch int  // how many events of the last fetch were slow or failing
-	wasFetchFull  bool // it had as many healthy events as the handlers wanted
+	othersWait    bool // the store has had as many healthy events as the handlers wanted
 	scannedAt     time.Time
 	cleanedAt     time.Time
 	logged        loggedHolds

@@ -113,7 +113,7 @@ func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 }
 
 // countRoom returns how many more probes may begin, and how many of these may be failing ones.
-func (b *Breaker) countRoom(othersWait bool, now time.Time) (all, failing int) {
+func (b *Breaker) countRoom(now time.Time) (all, failing int) {
 	const headroom = 1.1
 	h := &b.bulkhead
 	handlers, mostSlow := b.config.Capacity()
@@ -128,7 +128,7 @@ func (b *Breaker) countRoom(othersWait bool, now time.Time) (all, failing int) {
 			hanging++
 		}
 	}
-	if !othersWait {
+	if !b.othersWait {
 		// A handler that is free at this moment is not spare if healthy events need it on average.
 		needed := int(headroom*b.speed.MeasureLoad(now) + 0.9)
 		all = min(free, min(mostSlow, handlers-needed)-slow)
@@ -143,12 +143,12 @@ func (b *Breaker) countRoom(othersWait bool, now time.Time) (all, failing int) {
 }
 
 // takeProbes removes up to most events from the queue that may begin now, and returns them.
-func (b *Breaker) takeProbes(most int, othersWait bool, now time.Time) (taken []*lease.Lease) {
+func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 	h := &b.bulkhead
 	refilled := min(h.budget+now.Sub(h.refilledAt).Seconds(), 1)
 	h.budget = min(max(h.budget, refilled), holds.Threshold)
 	h.refilledAt = now
-	room, roomForFailing := b.countRoom(othersWait, now)
+	room, roomForFailing := b.countRoom(now)
 	for len(taken) < min(room, most) {
 		best := -1
 		for i, p := range h.queue {

@@ -28,7 +28,9 @@ func (b *Breaker) Filter(batches [][]*lease.Lease, wanted int) [][]*lease.Lease 
 		}
 		unwanted = append(unwanted, batch[n:]...)
 	}
-	b.wasFetchFull = wanted == 0
+	if wanted == 0 || b.queuedInFetch == 0 { // otherwise healthy events may wait behind the queued ones
+		b.othersWait = wanted == 0
+	}
 	if len(unwanted) > 0 {
 		b.config.Leases.ReleaseUnstarted(unwanted)
 	}

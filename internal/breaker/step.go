@@ -59,6 +59,7 @@ func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 	if b == nil {
 		return Plan{}
 	}
+	b.othersWait = b.othersWait && !status.IsIdle
 	b.scanIfDue()
 	if !b.HasIncident() && !b.saved.needsCheck() {
 		return Plan{}
@@ -86,7 +87,7 @@ func (b *Breaker) planStep(ctx context.Context, status Status) (plan Plan, unwan
 	}
 	healthy := b.updateQueue(now)
 	n := min(len(healthy), status.MaxEvents)
-	probes := b.takeProbes(status.MaxEvents-n, b.wasFetchFull && !status.IsIdle, now)
+	probes := b.takeProbes(status.MaxEvents-n, now)
 	plan.Begin = slices.Collect(slices.Chunk(slices.Concat(healthy[:n], probes), 1))
 	if status.IsIsolating || !b.bulkhead.isRecovering(now) {
 		deferred = b.trimQueue(mayQueue, now)

@@ -45,7 +45,7 @@ type Circuit struct {
 	Took  time.Duration // by its last slow or failed call
 
 	// Package breaker notes here what it has done with the events of the scope.
-	TriedAt, DeferredAt, WokenAt time.Time
+	TriedAt, DeferredAt, DeferredAgainAt, WokenAt time.Time
 	// ProbeDueAt is when a deferred event comes back to be tried.
 	ProbeDueAt time.Time
 

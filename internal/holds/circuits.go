@@ -194,13 +194,13 @@ func (c *Circuit) Describe() Hold {
 	return Hold{Scope: c.Scope, Since: c.Since, Reason: c.streak.reason}
 }
 
-// ListHolds returns the open circuits, and then the slow ones that defer events: the widest first, then the oldest.
-// It names [Earlier] only if nothing else explains why events wait.
+// ListHolds returns the open circuits, and then the slow ones whose events pile up: the widest first, then the
+// oldest. It names [Earlier] only if nothing else explains why events wait.
 func (all *Circuits) ListHolds(now time.Time) (list []Hold) {
 	var earlier []Hold
 	for _, c := range all.byScope {
 		isOpen := c.State == Open && now.Sub(c.usedAt) < QuietTime && !all.hasNarrowerCause(c)
-		isDeferring := c.State == Slow && c.DeferredAt.After(c.Since) && now.Sub(c.DeferredAt) < QuietTime
+		isDeferring := c.State == Slow && c.DeferredAgainAt.After(c.Since) && now.Sub(c.DeferredAgainAt) < QuietTime
 		switch {
 		case c.Field != Earlier && (isOpen || isDeferring):
 			list = append(list, c.Describe())
