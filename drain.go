@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -21,6 +22,11 @@ type DrainResult struct {
 	Finished int64 `json:"finished"`
 	// DeadLetters is the number of dead letters among them.
 	DeadLetters int64 `json:"dead_letters"`
+	// Failed is the number of events for which the handler has failed at least once in this call, rejections included.
+	// [Release], [Throttle] and [Continue] are no failures.
+	Failed int64 `json:"failed"`
+	// LastError is the text of the last of these failures.
+	LastError string `json:"last_error,omitempty"`
 	// Waiting is the number of events that the group has not finished, in the partitions of the consumer. They wait for a retry, a key
 	// or a rate, another process has them, or they are new. Scheduled events do not count before their time.
 	Waiting int64 `json:"waiting"`
@@ -31,70 +37,124 @@ type DrainResult struct {
 // Drain handles the events that are due now, and returns. Use it in place of [Consumer.Run] in a cron job, a serverless function or a test.
 // It appends the scheduled events that are due, handles events with all options of the consumer, and then applies the stream's retention.
 //
-// It does not wait for a later retry, a paused key, or an event that another process holds. It waits for a rate only if that allows the next
-// event within 3 seconds. It may handle some events that are appended meanwhile, but they do not keep it running.
+// It does not wait for a later retry, a paused key, or an event that another process holds. It waits for a rate or a
+// throttle up to DrainWait. It may handle some events that are appended meanwhile, but they do not keep it running.
 //
 // If ctx is cancelled or its deadline passes, Drain shuts down gracefully like Run, and sets Interrupted. That is no error. The shutdown
 // takes up to StopTimeout plus 14 seconds, so set the deadline that much before your platform ends the process.
 //
-// An event that fails is no error either: it counts as waiting. Drain returns the errors of Run, and [ErrUnavailable] if the store is
-// unreachable at its start or its end. In between, it waits for the store. Finished and DeadLetters are valid even if there is an error.
+// A handler that works from the start of the drain until StopTimeout after its deadline has failed. Later drains handle
+// that event after all others, and it becomes a dead letter after MaxAttempts.
+//
+// An event that fails is no error either, so check Failed. Drain returns the errors of Run, and [ErrUnavailable] if:
+//   - it does not reach the store by its deadline, or within about 30 seconds if it has none.
+//   - the store is unreachable for about 30 seconds at its end. In between, Drain waits for the store.
+//
+// Finished, DeadLetters, Failed and LastError are valid even if there is an error.
 func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {
 	if c.group == nil {
 		return DrainResult{}, fmt.Errorf("rheo: drain a group: %w", invalidf("group", "must not be nil"))
 	}
 	result, err := c.drainEvents(ctx)
-	if err == nil && ctx.Err() == nil {
-		_, err = c.group.stream.Trim(ctx)
+	calls := &consumer.DrainCalls{Logger: c.group.newLogger()}
+	if err == nil { // before the trim, because a short call finds a dead connection sooner
+		result.Waiting, err = c.countWaiting(ctx, calls)
 	}
-	if err != nil && !errors.Is(err, ctx.Err()) {
-		return result, c.group.wrapError("drain", err)
+	if err == nil && ctx.Err() == nil {
+		err = calls.Repeat(ctx, c.group.stream.trimWithTimeouts)
+		if ctx.Err() != nil { // the next run removes the rest
+			err = nil
+		}
 	}
 	result.Interrupted = ctx.Err() != nil
-	result.Waiting, err = c.countWaiting(ctx)
 	return result, c.group.wrapError("drain", err)
 }
 
-func (c *Consumer) drainEvents(ctx context.Context) (result DrainResult, err error) {
+func (c *Consumer) drainEvents(ctx context.Context) (DrainResult, error) {
 	options := c.options.withDefaults(c.batchHandler != nil)
-	if err := cmp.Or(c.checkOptions(&options), c.group.checkCall(ctx)); err != nil {
-		return result, err
-	}
-	ends, err := c.group.beginDrain(ctx)
-	if err != nil {
-		return result, err
+	err := cmp.Or(c.checkOptions(&options), c.group.checkCall(context.WithoutCancel(ctx)))
+	if err != nil || ctx.Err() != nil {
+		return DrainResult{}, err
 	}
 	ctx, r := consumer.New(ctx, c.group.newRunConfig(c.health), c.adaptHandlers(), (*consumer.Options)(&options))
-	drain := r.MakeDrain(ends)
+	drain := r.MakeDrain(ctx, options.DrainWait, c.group.readBacklog)
 	err = c.consumeEvents(ctx, r)
-	result.Finished, result.DeadLetters = drain.Counts()
-	return result, err
+	n := drain.Counts()
+	return DrainResult{Finished: n.Finished, DeadLetters: n.DeadLetters, Failed: n.Failed, LastError: n.LastError}, err
 }
 
-// beginDrain does what the maintenance may have no time for in a short run. It returns the last sequence of each partition.
-func (g *Group) beginDrain(ctx context.Context) (ends []int64, err error) {
-	if _, err := g.stream.AppendDue(ctx); err != nil && !errors.Is(err, ErrUnsupported) {
-		return nil, err
+// readBacklog first does what the maintenance may have no time for in a short run.
+func (g *Group) readBacklog(ctx context.Context, calls *consumer.DrainCalls) (backlog consumer.Backlog, err error) {
+	if err := g.stream.appendDueForDrain(ctx, calls); err != nil && !errors.Is(err, ErrUnsupported) {
+		return backlog, err
 	}
-	info, err := g.readInfo(ctx)
-	if err != nil {
-		return nil, err
-	}
-	ends = make([]int64, len(info.Partitions))
+	var info GroupInfo
+	var limits []Limit
+	err = calls.Call(ctx, func(ctx context.Context) (err error) {
+		info, err = g.readInfo(ctx)
+		if err == nil && info.HasLimits {
+			limits, err = g.readLimits(ctx, drainLimitKeys)
+		}
+		if err != nil && !errors.Is(err, ErrUnsupported) {
+			return err
+		}
+		return g.stream.client.store.KeepAlive(ctx, []store.GroupName{g.storeName()}) // or retention may take it for abandoned
+	})
+	backlog.Ends = make([]int64, len(info.Partitions))
 	for i := range info.Partitions {
-		ends[info.Partitions[i].Partition] = info.Partitions[i].Last
+		backlog.Ends[info.Partitions[i].Partition] = info.Partitions[i].Last
 	}
-	return ends, g.stream.client.store.KeepAlive(ctx, []store.GroupName{g.storeName()}) // or retention may take the group for abandoned
+	for _, l := range limits {
+		if l.Kind == LimitThrottle {
+			backlog.Throttles = append(backlog.Throttles, l.Until)
+		}
+	}
+	return backlog, err
+}
+
+// drainLimitKeys is the number of waiting keys among which a drain looks for throttles of earlier runs.
+const drainLimitKeys = 1000
+
+// appendDueForDrain is like AppendDue, with a timeout and retries for each step.
+func (s *Stream) appendDueForDrain(ctx context.Context, calls *consumer.DrainCalls) error {
+	var due dueEvents
+	err := calls.Call(ctx, func(ctx context.Context) (err error) {
+		due, err = s.findDue(ctx)
+		return err
+	})
+	for more := due.hasAny(due.now); more && err == nil; {
+		err = calls.Call(ctx, func(ctx context.Context) (err error) {
+			more, err = due.appendPages(ctx)
+			return err
+		})
+	}
+	return err
+}
+
+// trimWithTimeouts is like Trim, but fails if it removes nothing for 30 seconds.
+func (s *Stream) trimWithTimeouts(ctx context.Context) error {
+	for {
+		timed, cancel := context.WithTimeout(ctx, timing.MaxCallTime)
+		removed, err := s.Trim(timed)
+		cancel()
+		if err == nil || removed == 0 {
+			return err
+		}
+	}
 }
 
 // countWaiting also works after ctx is cancelled, for 5 more seconds.
-func (c *Consumer) countWaiting(ctx context.Context) (waiting int64, err error) {
+func (c *Consumer) countWaiting(ctx context.Context, calls *consumer.DrainCalls) (waiting int64, err error) {
 	const lastTime = 5 * time.Second
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	forget := context.AfterFunc(ctx, func() { time.AfterFunc(lastTime, cancel) })
 	defer forget()
-	info, err := c.group.readInfo(lasting)
+	var info GroupInfo
+	err = calls.Call(lasting, func(ctx context.Context) (err error) {
+		info, err = c.group.readInfo(ctx)
+		return err
+	})
 	for i := range info.Partitions {
 		p := &info.Partitions[i]
 		if len(c.options.Partitions) == 0 || slices.Contains(c.options.Partitions, p.Partition) {

@@ -20,17 +20,20 @@ import (
 // drain ends at the first of these:
 //
 //   - A fetch finds nothing, and no backlog event was in flight when it began: such an event may block the next one of its key. This rule is off
-//     with a rate per key or an open circuit, because events may then be due in a moment.
+//     with a rate per key, an open circuit or a short throttle (drain_throttle.go), because events may then be due in a moment.
 //   - Each partition has only other work: events that were appended since the start, or that the drain has tried (drain_lull.go).
-//   - A rate limit has kept all events from the handlers for 3 seconds, or a circuit breaker for 7 (see also drain_deferred.go).
+//   - A rate limit has kept all events from the handlers for DrainWait, or a circuit breaker for 7 seconds (drain_deferred.go).
+//
+// Before it ends, it turns to the events that have outlasted an earlier deadline (drain_deadline.go).
 //
 // No rule applies while the run is disturbed: the store fails, or possible poison messages are handled alone. Then nobody knows what is due.
 //
 // For example, of 201 events one fails. The drain finishes 200, the next fetch is empty, and the drain ends.
 
 const (
-	// drainRateTime is how long a drain waits for a rate. While the run is disturbed, the drain also checks again after this time.
-	drainRateTime = 3 * time.Second
+	// drainIdleTime is how long the handlers may be idle if no limit explains that. The drain also checks again after
+	// this time, while the run is disturbed or waits for a limit.
+	drainIdleTime = 3 * time.Second
 	// drainProbeTime is how long it waits for a success while a circuit breaker is open. Its probes (trial calls) with the newest events can be 6s apart.
 	drainProbeTime = 7 * time.Second
 	// drainBatchWait limits BatchWait, because no further events will fill the last batch.
@@ -46,42 +49,48 @@ type drainOwner interface {
 	fetchOnlyFrom(partitions []int)
 	// wakeDeferred makes the events due that the circuit breaker has deferred (given back with a delay). It does nothing if the store cannot do that.
 	wakeDeferred(ctx context.Context, ranges map[int][]store.Range) error
+	// retryNow ends the delay of events that have failed.
+	retryNow(ctx context.Context, ranges map[int][]store.Range) error
 	isDisturbed() bool
+	hasOwnRate() bool
 	isLimited() bool
 	hasOpenCircuit() bool
 }
 
 // Drain decides when a run ends by itself, and counts what it has finished. The methods that a run calls do nothing if it is nil.
 type Drain struct {
-	owner  drainOwner
-	leases *lease.Manager
-	ends   []int64 // the last sequence of each partition at the start
+	owner       drainOwner
+	leases      *lease.Manager
+	readBacklog BacklogReader
+	wait        time.Duration // ConsumerOptions.DrainWait
+	stopCause   func() error  // the error of the run's context
+	ends        []int64       // the last sequence of each partition at the start
 
-	mu          sync.Mutex           // handlers and the settler (which sends outcomes to the store) also use the next fields
-	tried       map[store.Place]bool // events that have had their attempt and will come again, and those that the ordering puts behind them
-	lulls       map[int]*lull        // by partition: what was fetched since its last progress; see drain_lull.go
-	deferred    deferredEvents
-	idleSince   time.Time // zero while handlers have work
-	finished    int64
-	deadLetters int64
+	mu        sync.Mutex           // handlers and the settler (which sends outcomes to the store) also use the next fields
+	tried     map[store.Place]bool // events that have had their attempt and will come again, and those that the ordering puts behind them
+	lulls     map[int]*lull        // by partition: what was fetched since its last progress; see drain_lull.go
+	deferred  deferredEvents
+	idleSince time.Time // zero while handlers have work
+	deadline  drainDeadline
+	throttles drainThrottles
+	failed    map[store.Place]bool
+	counts    DrainCounts
 
 	// Only the fetch loop uses the other fields.
 	open       map[int]bool // the partitions from which it still fetches
+	fetchedAt  time.Time    // when the last fetch began
+	polledAt   time.Time    // when the drain last checked which partitions are done
 	mayUnblock bool         // when the last fetch began, the run owned events behind which others may wait
 	isEmpty    bool         // the last fetch has found nothing
 	mustPoll   bool         // the last fetch has brought no event that the drain owes an attempt, so takeStep checks which partitions are done
 }
 
-// MakeDrain makes the consumer end by itself. Ends has the last sequence of each partition. Call it before ConsumeEvents.
-func (r *Consumer) MakeDrain(ends []int64) *Drain {
+// MakeDrain makes the consumer end by itself. Call it before ConsumeEvents, with the context that New has returned.
+func (r *Consumer) MakeDrain(ctx context.Context, wait time.Duration, read BacklogReader) *Drain {
 	d := &Drain{
-		owner: r.Run, leases: r.leases, ends: ends,
-		tried: make(map[store.Place]bool), lulls: make(map[int]*lull), open: make(map[int]bool),
-	}
-	for p := range ends {
-		if len(r.partitions) == 0 || slices.Contains(r.partitions, p) {
-			d.open[p] = true
-		}
+		owner: r.Run, leases: r.leases, readBacklog: read, wait: wait, stopCause: ctx.Err, deadline: newDrainDeadline(ctx),
+		tried: make(map[store.Place]bool), failed: make(map[store.Place]bool),
+		lulls: make(map[int]*lull), open: make(map[int]bool),
 	}
 	if r.collector != nil {
 		r.collector.wait = min(r.collector.wait, drainBatchWait)
@@ -91,11 +100,35 @@ func (r *Consumer) MakeDrain(ends []int64) *Drain {
 	return d
 }
 
-// Counts returns how many events the run has finished, and how many of these have become dead letters.
-func (d *Drain) Counts() (finished, deadLetters int64) {
+// DrainCounts has the fields of rheo.DrainResult that the run knows.
+type DrainCounts struct {
+	Finished, DeadLetters, Failed int64
+	LastError                     string
+}
+
+// Counts returns what the run has done.
+func (d *Drain) Counts() DrainCounts {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.finished, d.deadLetters
+	counts := d.counts
+	counts.Failed = int64(len(d.failed))
+	return counts
+}
+
+// noteFailures takes the results of handlers, before the circuit breaker may turn a failure into a release.
+func (d *Drain) noteFailures(batch []lease.Settlement) {
+	if d == nil {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range batch {
+		decision := &batch[i].Decision
+		if decision.Outcome == store.Retry || decision.Outcome == store.Reject {
+			d.failed[batch[i].Lease.Place()] = true
+			d.counts.LastError = decision.Reason
+		}
+	}
 }
 
 // wasInLog reports whether the event was appended before the drain began.
@@ -135,6 +168,10 @@ func (d *Drain) noteDecisions(batch []lease.Settlement) {
 		if d.wasInLog(l) {
 			d.deferred.noteDecision(l, decision)
 		}
+		if decision.IsThrottle && decision.Delay > 0 {
+			d.tried[l.Place()] = !d.throttles.noteThrottle(&batch[i], d.wait)
+			continue
+		}
 		// A handler that returns rheo.Continue has done one step of a long job. That is progress, and the drain still owes it the next step.
 		if decision.ComesAgain() && !decision.Continues {
 			d.tried[l.Place()] = true
@@ -143,9 +180,10 @@ func (d *Drain) noteDecisions(batch []lease.Settlement) {
 		d.idleSince = time.Time{}
 		if d.wasInLog(l) {
 			delete(d.lulls, l.Event.Partition)
+			d.throttles.noteProgress()
 		}
 		if decision.Outcome == store.Acknowledge && l.IsAckedTx() { // acknowledged in the handler's transaction, so noteSettled does not get it
-			d.finished++
+			d.counts.Finished++
 		}
 	}
 }
@@ -159,16 +197,17 @@ func (d *Drain) noteSettled(s *lease.Settlement) {
 	defer d.mu.Unlock()
 	switch {
 	case s.Decision.Outcome == store.Acknowledge:
-		d.finished++
+		d.counts.Finished++
 	case makesDeadLetter(&s.Decision, s.Lease.Event.Attempt, d.owner.groupConfig().MaxAttempts):
-		d.finished++
-		d.deadLetters++
+		d.counts.Finished++
+		d.counts.DeadLetters++
 	}
 }
 
 // beginFetch must be followed by noteFetch if the fetch succeeds.
 func (d *Drain) beginFetch() {
 	if d != nil {
+		d.fetchedAt = time.Now()
 		d.isEmpty = false
 		d.mayUnblock = slices.ContainsFunc(d.leases.List(), d.wasInLog)
 	}
@@ -227,9 +266,18 @@ func (d *Drain) takeStep(ctx context.Context, next *waitFor) drainStep {
 	if d == nil || next == nil && !d.mustPoll {
 		return drainGoesOn
 	}
+	step := d.chooseStep(ctx, next)
+	if step == drainIsOver && d.resumeOverruns(ctx) {
+		return drainNeedsFetch
+	}
+	return step
+}
+
+// chooseStep applies the rules at the top of this file.
+func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 	if d.owner.isDisturbed() {
 		if next != nil {
-			next.endBy(time.Now().Add(drainRateTime))
+			next.endBy(time.Now().Add(drainIdleTime))
 		}
 		return drainGoesOn
 	}
@@ -237,11 +285,19 @@ func (d *Drain) takeStep(ctx context.Context, next *waitFor) drainStep {
 	if !slices.ContainsFunc(leases, d.delaysWakeUp) && d.wakeIfDue(ctx, next) { // it has made deferred events due
 		return drainNeedsFetch
 	}
-	// An empty fetch proves nothing if backlog events were in flight: once they are finished, the next events of their keys become due.
-	if d.isEmpty && !d.mayUnblock && !d.expectsEvents() {
+	throttles := d.readThrottles()
+	if throttles.stopsAll && len(leases) == 0 {
 		return drainIsOver
 	}
-	if d.mustPoll && !slices.ContainsFunc(leases, d.isOwed) {
+	wasThrottled := d.fetchedAt.Before(throttles.until)
+	// An empty fetch proves nothing if backlog events were in flight: once they are finished, the next events of their keys become due.
+	if d.isEmpty && !d.mayUnblock && !wasThrottled && !d.expectsEvents() {
+		return drainIsOver
+	}
+	// A limit may allow no fetch for long, although the backlog is done.
+	isPollDue := len(leases) == 0 && time.Since(timing.Later(d.fetchedAt, d.polledAt)) >= drainIdleTime
+	if (d.mustPoll || isPollDue) && !slices.ContainsFunc(leases, d.isOwed) {
+		d.polledAt = time.Now()
 		d.closePartitions(ctx) // removes the partitions with only other work from d.open
 	}
 	d.mustPoll = false
@@ -254,6 +310,13 @@ func (d *Drain) takeStep(ctx context.Context, next *waitFor) drainStep {
 	next.room = true // also wake up when a lease ends, because it may have been the last work of the drain
 	if d.hasWaitedEnough(slices.ContainsFunc(leases, d.isActive), next) {
 		return drainIsOver
+	}
+	if d.isEmpty && wasThrottled {
+		if !time.Now().Before(throttles.until) {
+			d.isEmpty = false
+			return drainNeedsFetch
+		}
+		next.endBy(throttles.until)
 	}
 	if d.isEmpty && d.mayUnblock && !slices.ContainsFunc(leases, d.wasInLog) { // only another fetch can tell
 		d.mayUnblock = false
@@ -278,12 +341,17 @@ func (d *Drain) hasWaitedEnough(isActive bool, next *waitFor) bool {
 		return false
 	}
 	d.idleSince = cmp.Or(d.idleSince, time.Now())
-	longest := drainRateTime
-	if d.owner.hasOpenCircuit() {
-		longest = drainProbeTime
+	longest := drainIdleTime
+	if d.owner.isLimited() || d.owner.hasOwnRate() {
+		longest = d.wait
 	}
-	next.endBy(d.idleSince.Add(longest))
-	return time.Since(d.idleSince) >= longest
+	if d.owner.hasOpenCircuit() {
+		longest = max(longest, drainProbeTime)
+	}
+	end := timing.Later(d.idleSince.Add(longest), d.throttles.until.Add(throttleMargin)) // leaves time for a fetch
+	next.endBy(end)
+	next.endBy(time.Now().Add(drainIdleTime))
+	return !time.Now().Before(end)
 }
 
 // The next methods implement [drainOwner].
@@ -291,6 +359,7 @@ func (d *Drain) hasWaitedEnough(isActive bool, next *waitFor) bool {
 func (r *Run) groupConfig() *GroupConfig      { return r.config.Load() }
 func (r *Run) fetchOnlyFrom(partitions []int) { r.partitions = partitions }
 func (r *Run) isDisturbed() bool              { return r.isolation.isBusy() || r.Health.Status(nil).Err != nil }
+func (r *Run) hasOwnRate() bool               { return r.rateLimit > 0 }
 func (r *Run) isLimited() bool                { return r.limits.IsLimited() }
 func (r *Run) hasOpenCircuit() bool           { return r.breaker.HasIncident() }
 

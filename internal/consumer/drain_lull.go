@@ -54,5 +54,8 @@ func (d *Drain) isDone(p *PartitionInfo) bool {
 	if d.owner.hasOpenCircuit() && time.Since(current.began) < drainProbeTime {
 		return false
 	}
+	if time.Now().Before(d.throttles.until) { // throttled events have had no turn either
+		return false
+	}
 	return max(current.delivered, p.Cursor-current.cursor) > current.length // the cursor also counts events that were skipped
 }

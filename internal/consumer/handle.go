@@ -93,10 +93,12 @@ func (r *Consumer) decideOutcome(ctx context.Context, err error, l *lease.Lease)
 		return d
 	}
 	cause := context.Cause(ctx)
-	isStopTimeoutOver := errors.Is(cause, errInterrupted)
+	if errors.Is(cause, errInterrupted) {
+		return r.decideInterrupted(l, 0)
+	}
 	isProgramStopping := r.isStopping() && errors.Is(err, context.Canceled)              // it has cancelled something that the handler uses
 	isOtherEventGivenUp := errors.Is(cause, store.ErrGivenUp) && l.GivenUpError() == nil // an operator has made another event with this ctx fail
-	if isStopTimeoutOver || isProgramStopping || isOtherEventGivenUp {
+	if isProgramStopping || isOtherEventGivenUp {
 		return lease.Decision{Outcome: store.Release}
 	}
 	if d.Outcome == store.Retry && errors.Is(cause, r.timeout) { // HandlerTimeout is over, but err may only say that a context was cancelled

@@ -8,7 +8,6 @@ import (
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/observe"
-	"github.com/rheo-go/rheo/store"
 )
 
 // This file is the graceful shutdown of a consumer's handlers. One goroutine runs stopHandlers, and ends early as soon as all handlers have returned:
@@ -18,7 +17,7 @@ import (
 //	after stopGrace     their events go back, too, and Run no longer waits for them
 //
 // A change must keep two promises: an interrupted handler costs its event no attempt (TestDeploysCostNoAttempt), and Run returns in time
-// (TestStopFitsIntoKubernetes).
+// (TestStopFitsIntoKubernetes). Only the deadline of a drain can cost an attempt (drain_deadline.go).
 
 // Run returns at most 8 seconds after StopTimeout, even if handlers hang and the store does not answer: 3 for the handlers, and then
 // 5 for the store (storeGrace). With the default StopTimeout of 20 seconds, that fits into the 30 seconds that Kubernetes allows.
@@ -58,7 +57,7 @@ func (r *Consumer) giveUpHandlers(ctx context.Context) {
 	var taken []lease.Settlement
 	for _, l := range r.leases.List() {
 		if l.TakeAway(errInterrupted) {
-			taken = append(taken, lease.Settlement{Lease: l, Decision: lease.Decision{Outcome: store.Release, Delay: handOverDelay}})
+			taken = append(taken, lease.Settlement{Lease: l, Decision: r.decideInterrupted(l, handOverDelay)})
 		}
 	}
 	r.submit(taken...)

@@ -14,6 +14,7 @@ func drainCases() []testCase {
 	return []testCase{
 		{name: "Drain leaves a failed event to the next run", run: func(s *subject) { drainWithFailure(s, rheo.OrderingNone, 1) }},
 		{name: "Drain leaves the key of a failed event", run: func(s *subject) { drainWithFailure(s, rheo.OrderingKey, 11) }},
+		{name: "Drain handles an event that has outlasted its deadline last", run: drainOverrun},
 		{name: "Drain appends due events and applies retention", needs: []ability{scheduler}, run: drainAndTrim},
 	}
 }
@@ -39,11 +40,34 @@ func drainWithFailure(s *subject, ordering rheo.Ordering, waiting int64) {
 		}
 		return nil
 	}
-	s.checkDrain(handler, rheo.DrainResult{Finished: 201 - waiting, Waiting: waiting})
+	s.checkDrain(handler, rheo.DrainResult{Finished: 201 - waiting, Failed: 1, LastError: "the service is down", Waiting: waiting})
 	s.checkDrain(handler, rheo.DrainResult{Waiting: waiting})
 	_, err := s.stream.Group("g").RetryNow(s.Context())
 	s.noError(err)
 	s.checkDrain(handler, rheo.DrainResult{Finished: waiting})
+}
+
+// drainOverrun relies on two things: a release keeps the last error, and RetryNow ends its delay.
+func drainOverrun(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.appendEvents(rheo.Event{ID: "long", Key: "a"})
+	group := s.stream.Group("g")
+	const reason = "the handler has worked past the deadline of Drain"
+	overrun := func(context.Context, *rheo.Delivery) error { return rheo.RetryAfter(time.Hour, errors.New(reason)) }
+	s.checkDrain(overrun, rheo.DrainResult{Failed: 1, LastError: reason, Waiting: 1})
+	_, err := group.RetryNow(s.Context())
+	s.noError(err)
+	s.appendEvents(rheo.Event{ID: "behind", Key: "a"}, rheo.Event{ID: "b1", Key: "b"}, rheo.Event{ID: "b2", Key: "b"})
+	ctx, cancel := context.WithTimeout(s.Context(), time.Hour)
+	defer cancel()
+	var handled []string
+	_, err = rheo.NewConsumer(group, func(_ context.Context, d *rheo.Delivery) error {
+		handled = append(handled, d.ID+":"+d.LastError)
+		return nil
+	}, &rheo.ConsumerOptions{Concurrency: 1}).Drain(ctx)
+	s.noError(err)
+	equal(s, "handled events", fmt.Sprint(handled), "[b1: b2: long:"+reason+" behind:]")
 }
 
 func drainAndTrim(s *subject) {

@@ -21,6 +21,9 @@ func failIfNamedBad(_ context.Context, d *rheo.Delivery) error {
 	return nil
 }
 
+// someFailed stands for any number of failed events but 0. The circuit breaker decides how many get a call.
+const someFailed = -1
+
 // expectDrain drains the group, and compares the result and the time that it takes.
 func (b *testbed) expectDrain(c *rheo.Consumer, want rheo.DrainResult, most time.Duration) {
 	b.t.Helper()
@@ -29,6 +32,13 @@ func (b *testbed) expectDrain(c *rheo.Consumer, want rheo.DrainResult, most time
 	began := time.Now()
 	got, err := c.Drain(ctx)
 	b.must(err)
+	if (got.Failed > 0) != (got.LastError == "cannot handle it") {
+		b.t.Errorf("%d events have failed, and the last error is %q", got.Failed, got.LastError)
+	}
+	want.LastError = got.LastError
+	if want.Failed == someFailed && got.Failed > 0 {
+		want.Failed = got.Failed
+	}
 	if took := time.Since(began); got != want || took > most {
 		b.t.Errorf("%+v after %v, want %+v within %v", got, took, want, most)
 	}
@@ -46,10 +56,10 @@ func TestDrainLeavesARetryToTheNextRun(t *testing.T) {
 	withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 2}, func(b *testbed) {
 		b.append(append([]string{"bad"}, numbered("e", 200)...)...)
 		c := rheo.NewConsumer(b.group, failIfNamedBad, nil)
-		b.expectDrain(c, rheo.DrainResult{Finished: 200, Waiting: 1}, 0)
+		b.expectDrain(c, rheo.DrainResult{Finished: 200, Failed: 1, Waiting: 1}, 0)
 		b.expectDrain(c, rheo.DrainResult{Waiting: 1}, 0)
 		b.pass(time.Minute)
-		b.expectDrain(c, rheo.DrainResult{Finished: 1, DeadLetters: 1}, 0)
+		b.expectDrain(c, rheo.DrainResult{Finished: 1, DeadLetters: 1, Failed: 1}, 0)
 	})
 }
 
@@ -100,7 +110,7 @@ func TestDrainDoesNotWaitForABatch(t *testing.T) {
 func TestDrainEndsWhileEverythingFails(t *testing.T) {
 	withGroup(t, func(b *testbed) {
 		b.append(numbered("bad", 3000)...)
-		b.expectDrain(rheo.NewConsumer(b.group, failIfNamedBad, nil), rheo.DrainResult{Waiting: 3000}, 30*time.Second)
+		b.expectDrain(rheo.NewConsumer(b.group, failIfNamedBad, nil), rheo.DrainResult{Failed: someFailed, Waiting: 3000}, 30*time.Second)
 	})
 }
 
@@ -111,7 +121,7 @@ func TestDrainGetsPastManyFailures(t *testing.T) {
 			b.append(numbered("bad", tt.bad)...)
 			b.pass(time.Second)
 			b.append(numbered("e", tt.healthy)...)
-			want := rheo.DrainResult{Finished: int64(tt.healthy), Waiting: int64(tt.bad)}
+			want := rheo.DrainResult{Finished: int64(tt.healthy), Failed: someFailed, Waiting: int64(tt.bad)}
 			b.expectDrain(rheo.NewConsumer(b.group, failIfNamedBad, nil), want, 2*time.Minute)
 		})
 	}
@@ -121,7 +131,7 @@ func TestDrainRepeatsAFailedWakeUp(t *testing.T) {
 	withGroup(t, func(b *testbed) {
 		b.append(append(numbered("bad", 200), numbered("e", 600)...)...)
 		b.store.Inject(faultstore.Times(20, faultstore.Fail(rheo.ErrUnavailable)), faultstore.Repair)
-		b.expectDrain(rheo.NewConsumer(b.group, failIfNamedBad, nil), rheo.DrainResult{Finished: 600, Waiting: 200}, 3*time.Minute)
+		b.expectDrain(rheo.NewConsumer(b.group, failIfNamedBad, nil), rheo.DrainResult{Finished: 600, Failed: someFailed, Waiting: 200}, 3*time.Minute)
 	})
 }
 

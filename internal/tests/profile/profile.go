@@ -56,10 +56,11 @@ func Run(t *testing.T, s rheo.Store) {
 			t.Fatalf("%s: %+v, %v; want %+v", step, got, err, want)
 		}
 	}
-	drain("during an outage", func(context.Context, *rheo.Delivery) error { return errors.New("the service is down") }, rheo.DrainResult{Waiting: events})
+	drain("during an outage", func(context.Context, *rheo.Delivery) error { return errors.New("the service is down") },
+		rheo.DrainResult{Failed: keys, LastError: "the service is down", Waiting: events})
 	_, err = group.RetryNow(ctx)
 	must(err)
-	drain("after the outage", checkOrder(t), rheo.DrainResult{Finished: events, DeadLetters: keys})
+	drain("after the outage", checkOrder(t), rheo.DrainResult{Finished: events, DeadLetters: keys, Failed: keys, LastError: "no address"})
 	_, err = group.RedriveAll(ctx, rheo.Filter{})
 	must(err)
 	drain("after a redrive", func(context.Context, *rheo.Delivery) error { return nil }, rheo.DrainResult{Finished: keys})

@@ -1,0 +1,113 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/timing"
+)
+
+// A serverless function is frozen between two drains, and a gateway may drop its pooled connections meanwhile. So the
+// calls before and after the fetch loop need what the loop has: a short timeout, and another try.
+
+// drainRetryTime is how long a call is repeated after its first failure.
+const drainRetryTime = 30 * time.Second
+
+// DrainCalls makes the calls of a drain that the fetch loop does not repeat. Each must be idempotent.
+type DrainCalls struct {
+	Logger *slog.Logger
+
+	until    time.Time // calls are repeated at least until then
+	callTime timing.CallTime
+}
+
+// Call is like Repeat, and gives each try a timeout that adapts to the store.
+func (c *DrainCalls) Call(ctx context.Context, call func(context.Context) error) error {
+	return c.Repeat(ctx, func(ctx context.Context) error {
+		timed, end := c.callTime.WithTimeout(ctx, timing.MaxCallTime)
+		defer end()
+		return call(timed)
+	})
+}
+
+// Repeat makes the call until the store answers. It returns ErrUnavailable if it gives up, or if the deadline of ctx
+// passes. If ctx is cancelled before any failure, it returns the error of ctx.
+func (c *DrainCalls) Repeat(ctx context.Context, call func(context.Context) error) error {
+	failure := call(ctx)
+	switch {
+	case !errkind.IsTemporary(failure):
+		return failure
+	case errors.Is(ctx.Err(), context.Canceled):
+		return ctx.Err()
+	case ctx.Err() == nil:
+		c.Logger.WarnContext(ctx, "the store fails; the drain tries again", "error", failure)
+	}
+	until := timing.Later(c.until, time.Now().Add(drainRetryTime))
+	for failures := 1; ctx.Err() == nil && time.Now().Before(until); failures++ {
+		timing.WaitUnlessEnded(timing.StoreBackoff.Delay(failures), ctx.Done())
+		err := call(ctx)
+		if !errkind.IsTemporary(err) {
+			return err
+		}
+		if ctx.Err() == nil { // otherwise the error before says more
+			failure = err
+		}
+	}
+	return markUnavailable(failure)
+}
+
+func markUnavailable(err error) error {
+	if errors.Is(err, errkind.ErrUnavailable) {
+		return err
+	}
+	return fmt.Errorf("%w: check the database and the network: %w", errkind.ErrUnavailable, err)
+}
+
+// Backlog is what a drain finds at its start.
+type Backlog struct {
+	Ends      []int64     // the last sequence of each partition
+	Throttles []time.Time // when the stored throttles end
+}
+
+// BacklogReader prepares the store for a drain.
+type BacklogReader func(ctx context.Context, calls *DrainCalls) (Backlog, error)
+
+// beginDrain reads the backlog, if the run is a drain. It waits for the store until the deadline, if there is one.
+func (r *Run) beginDrain(ctx context.Context) error {
+	d := r.drain
+	if d == nil {
+		return nil
+	}
+	backlog, err := d.readBacklog(ctx, &DrainCalls{Logger: r.report.logger, until: d.deadline.at})
+	if errkind.Reason(err) == "canceled" { // a shutdown is no failure
+		return nil
+	}
+	d.ends = backlog.Ends
+	for p := range d.ends {
+		if len(r.partitions) == 0 || slices.Contains(r.partitions, p) {
+			d.open[p] = true
+		}
+	}
+	for _, end := range backlog.Throttles {
+		if time.Until(end) <= d.wait {
+			d.throttles.expect(end)
+		}
+	}
+	return err
+}
+
+// checkDrain returns an error if the run is a drain whose deadline has passed while the store has answered no fetch.
+func (r *Run) checkDrain() error {
+	if r.drain == nil || r.hasWorked.Load() || !errors.Is(r.drain.stopCause(), context.DeadlineExceeded) {
+		return nil
+	}
+	if err := r.Health.Status(nil).Err; err != nil {
+		return markUnavailable(err)
+	}
+	return nil
+}
