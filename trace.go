@@ -7,23 +7,27 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/excerpt"
+	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/store"
 )
 
-// A trace answers "what happened to order 4711?". It finds the events with this ID or key, follows their causation IDs up to the first
-// cause, and searches all streams for the events with the same correlation ID. trace_search.go has the searches, and trace_state.go says
-// what each group has done with each event.
+// A trace answers "what happened to order 4711?". This file finds the matches: the events with this ID or key.
+// trace_links.go adds their causes and effects, trace_scheduled.go the scheduled events, and trace_state.go what each
+// group has done with each event. trace_search.go has the searches that they use.
 
 // Trace has events with their causes and effects, and what each group has done with them.
 type Trace struct {
 	// Events has the first causes, the oldest first. The other events are among their effects.
 	Events []*TracedEvent `json:"events"`
-	// IsCut is true if more events match than [TraceOptions].Limit allows, or if there are more than 500 events in all.
+	// Scheduled has the events that are not due yet, the next one first: those that match, have the key of a match, or
+	// follow from one.
+	Scheduled []ScheduledEvent `json:"scheduled,omitempty"`
+	// IsCut is true if more events match than [TraceOptions].Limit allows, if a match has more than 20 generations of
+	// causes, or if there are more than 500 events in all.
 	IsCut bool `json:"cut,omitempty"`
 	// NotSearched lists what the searches have left out because of MaxSearched or Timeout.
 	NotSearched []TraceGap `json:"not_searched,omitempty"`
@@ -42,6 +46,9 @@ type TracedEvent struct {
 	Groups []EventState `json:"groups"`
 	// Effects has the events that name it as their cause, the oldest first; see [Event.CausedBy].
 	Effects []*TracedEvent `json:"effects,omitempty"`
+	// OtherEffects is the number of its effects that the trace leaves out, because they do not lead to a match. To see
+	// them, trace this event.
+	OtherEffects int `json:"other_effects,omitempty"`
 
 	cause *TracedEvent
 }
@@ -49,7 +56,7 @@ type TracedEvent struct {
 // TraceGap says how many events of a stream a search has left out.
 type TraceGap struct {
 	Stream string `json:"stream"`
-	// For says what the search was for: "IDs", "the key" or "effects".
+	// For says what the search was for: "IDs", "the key", "effects" or "scheduled events".
 	For    string `json:"for"`
 	Events int64  `json:"events"`
 }
@@ -60,8 +67,8 @@ type TraceOptions struct {
 	Streams []string
 	// Limit is how many events with the key are traced. They are the latest ones. It may be 1 to 500. Default: 20.
 	Limit int
-	// MaxSearched is how many events each search may read where no index helps. A trace makes about three searches. Each stream counts
-	// as at least 1,000 events. Default: 1000000.
+	// MaxSearched is how many events each search may read where no index helps. A trace makes about four searches. Each stream counts
+	// as at least 1,000 events, and each scheduled event as 20. Default: 1000000.
 	MaxSearched int64
 	// Timeout ends the searches after about this time, and the trace has what they have found. Default: no limit.
 	Timeout time.Duration
@@ -71,7 +78,8 @@ type TraceOptions struct {
 const maxTraced = 500
 
 // Trace finds the events that have text as their ID, key or correlation ID, in all streams. It returns them with their causes and
-// effects, and with their state in each group. If it finds nothing, the trace has no events.
+// effects, and with their state in each group. If it finds nothing, the trace has no events. It includes the siblings
+// of these events only if they are few; see [TracedEvent].OtherEffects.
 //
 //	trace, err := client.Trace(ctx, "order-4711", nil)
 //
@@ -79,7 +87,12 @@ const maxTraced = 500
 // [Trace].NotSearched what it has left out. To see its progress, use [WithSearchProgress]. In a stream with more than 20,000 events, it looks
 // for effects only from a minute before the timestamp of their first cause.
 func (c *Client) Trace(ctx context.Context, text string, options *TraceOptions) (*Trace, error) {
-	return c.runTrace(ctx, text, options, func(ctx context.Context, t *tracer) error { return t.findMatches(ctx, text) })
+	return c.runTrace(ctx, text, options, func(ctx context.Context, t *tracer) error {
+		if err := t.findMatches(ctx, text); err != nil {
+			return err
+		}
+		return t.completeTrace(ctx, text)
+	})
 }
 
 // TraceEvent is like [Client.Trace] for one event that a query, an append or a consumer has given you.
@@ -94,8 +107,8 @@ func (c *Client) TraceEvent(ctx context.Context, event Event, options *TraceOpti
 			return err
 		}
 		traced.IsMatch = true
-		t.events = append(t.events, traced)
-		return nil
+		t.addTraced(traced)
+		return t.completeTrace(ctx, "")
 	})
 }
 
@@ -108,37 +121,55 @@ type tracer struct {
 	report   func(searched, total int64)
 	searched int64
 
-	events   []*TracedEvent
-	askedIDs map[string]bool
-	kept     map[string]*keptSample // by stream
-	// correlation is the text of the call. If no event has it as its ID, nobody knows when its events begin.
-	correlation    string
-	isStartUnknown bool
-	trace          Trace
+	found     []*TracedEvent // all that the searches have found; the trace shows some of them
+	foundByID map[string][]*TracedEvent
+	askedIDs  map[streamAndID]bool
+	kept      map[string]*keptSample // by stream
+	trace     Trace
 }
 
-func (c *Client) runTrace(ctx context.Context, name string, options *TraceOptions, findMatches func(context.Context, *tracer) error) (*Trace, error) {
+func (c *Client) runTrace(ctx context.Context, name string, options *TraceOptions, fill func(context.Context, *tracer) error) (*Trace, error) {
 	t, err := c.newTracer(ctx, options)
 	if err == nil {
-		ctx = WithSearchProgress(ctx, nil) // the trace reports for all its queries together
-		err = findMatches(ctx, t)
-	}
-	if err == nil {
-		err = t.findRelated(ctx)
-	}
-	if err == nil {
-		err = t.addStates(ctx)
+		err = fill(WithSearchProgress(ctx, nil), t) // the trace reports for all its queries together
 	}
 	if err != nil {
 		return nil, fmt.Errorf("rheo: trace %q: %w", excerpt.Of(name), err)
 	}
-	t.buildTree()
-	t.addNotes()
-	return &t.trace, nil
+	trace := t.trace // a copy, which does not keep the other events in memory
+	return &trace, nil
+}
+
+// completeTrace adds all that belongs to the matches. Text is that of [Client.Trace], or empty.
+func (t *tracer) completeTrace(ctx context.Context, text string) error {
+	l, err := t.findLineage(ctx, text)
+	if err != nil {
+		return err
+	}
+	shown := append(l.listEvents(), t.selectRelatives(l)...)
+	if err := t.findScheduled(ctx, text, l.own); err != nil {
+		return err
+	}
+	if err := t.countSiblings(ctx, l.causes, shown); err != nil {
+		return err
+	}
+	if err := t.addStates(ctx, shown); err != nil {
+		return err
+	}
+	t.trace.Events = buildTree(shown)
+	t.noteCuts(l)
+	t.noteGaps()
+	t.noteMissing()
+	return nil
 }
 
 func (c *Client) newTracer(ctx context.Context, options *TraceOptions) (*tracer, error) {
-	t := &tracer{client: c, askedIDs: make(map[string]bool), kept: make(map[string]*keptSample)}
+	t := &tracer{
+		client:    c,
+		foundByID: make(map[string][]*TracedEvent),
+		askedIDs:  make(map[streamAndID]bool),
+		kept:      make(map[string]*keptSample),
+	}
 	t.report, _ = ctx.Value(searchProgressKey{}).(func(searched, total int64))
 	o := &t.options
 	if options != nil {
@@ -162,27 +193,42 @@ func (c *Client) newTracer(ctx context.Context, options *TraceOptions) (*tracer,
 		return nil, err
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(t.streams, func(s StreamInfo) bool { return s.Name == name }) {
+		if !t.hasStream(name) {
 			return nil, fmt.Errorf("%w: the stream %q does not exist", ErrNotFound, name)
 		}
 	}
 	return t, nil
 }
 
-// addEvent returns the event as the trace has it, or nil if the trace is full.
-func (t *tracer) addEvent(e *Event) *TracedEvent {
-	for _, known := range t.events {
+func (t *tracer) hasStream(name string) bool {
+	return slices.ContainsFunc(t.streams, func(s StreamInfo) bool { return s.Name == name })
+}
+
+// lookUpFound returns the event as the tracer has it, or nil.
+func (t *tracer) lookUpFound(e *Event) *TracedEvent {
+	for _, known := range t.foundByID[e.ID] {
 		if known.Stream == e.Stream && known.Partition == e.Partition && known.Sequence == e.Sequence {
 			return known
 		}
 	}
-	if len(t.events) == maxTraced {
-		t.trace.IsCut = true
-		return nil
+	return nil
+}
+
+// addEvent returns the event as the tracer has it, and adds it if it is new.
+func (t *tracer) addEvent(e *Event) *TracedEvent {
+	traced := t.lookUpFound(e)
+	if traced == nil {
+		traced = &TracedEvent{Event: *e, IsErased: e.Payload == nil}
+		t.addTraced(traced)
 	}
-	traced := &TracedEvent{Event: *e, IsErased: e.Payload == nil}
-	t.events = append(t.events, traced)
 	return traced
+}
+
+func (t *tracer) addTraced(e *TracedEvent) {
+	t.found = append(t.found, e)
+	if e.ID != "" { // a removed event may have only its place
+		t.foundByID[e.ID] = append(t.foundByID[e.ID], e)
+	}
 }
 
 func (t *tracer) findMatches(ctx context.Context, text string) error {
@@ -192,7 +238,7 @@ func (t *tracer) findMatches(ctx context.Context, text string) error {
 	if err := checkText("text", text, store.MaxKeyBytes); err != nil {
 		return err
 	}
-	byID, err := t.findIDs(ctx, []string{text}, true)
+	byID, err := t.findIDs(ctx, []streamAndID{{id: text}})
 	if err != nil {
 		return err
 	}
@@ -200,89 +246,23 @@ func (t *tracer) findMatches(ctx context.Context, text string) error {
 	if err != nil {
 		return err
 	}
-	t.correlation = text
-	t.isStartUnknown = len(byID) == 0
 	slices.SortFunc(byKey, func(a, b Event) int { return compareTraced(&b, &a) })
 	byKey = slices.CompactFunc(byKey, func(a, b Event) bool { return compareTraced(&a, &b) == 0 })
 	if len(byKey) > t.options.Limit {
 		byKey = byKey[:t.options.Limit]
 		t.trace.IsCut = true
+		t.addNote("More events have this key. These are the latest %d.", t.options.Limit)
 	}
 	for _, e := range slices.Concat(byID, byKey) {
-		if traced := t.addEvent(&e); traced != nil {
-			traced.IsMatch = true
-		}
-	}
-	return nil
-}
-
-// findRelated adds the causes and the effects. Most effects have the correlation ID of their cause, so one search finds all generations.
-// Further searches find those that have only a causation ID.
-func (t *tracer) findRelated(ctx context.Context) error {
-	const mostGenerations = 5
-	if err := t.findCauses(ctx); err != nil {
-		return err
-	}
-	correlations := map[string]bool{t.correlation: true}
-	for _, e := range t.events {
-		correlations[cmp.Or(e.Metadata["correlation_id"], e.ID)] = true
-	}
-	if err := t.findEffects(ctx, "correlation_id", correlations); err != nil {
-		return err
-	}
-	if err := t.findCauses(ctx); err != nil {
-		return err
-	}
-	t.isStartUnknown = false
-	for generation, known := 0, 0; known < len(t.events); generation++ {
-		if generation == mostGenerations {
-			t.trace.Notes = append(t.trace.Notes, "Effects without a correlation ID were followed for only five steps.")
-			break
-		}
-		ids := make(map[string]bool)
-		for _, e := range t.events[known:] {
-			ids[e.ID] = true
-		}
-		known = len(t.events)
-		if err := t.findEffects(ctx, "causation_id", ids); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// findCauses looks up the IDs that the events name. A correlation ID is usually that of the first cause, so even a long chain needs few rounds:
-// the search for effects finds the events in between.
-func (t *tracer) findCauses(ctx context.Context) error {
-	const mostRounds = 5
-	for range mostRounds {
-		wanted := make(map[string]bool)
-		for _, e := range t.events {
-			if cause := e.Metadata["causation_id"]; cause != "" {
-				wanted[cause] = true
-				wanted[e.Metadata["correlation_id"]] = true
-			}
-		}
-		for _, e := range t.events {
-			if e.Metadata["causation_id"] != e.ID { // else its cause has the same ID in another stream
-				delete(wanted, e.ID)
-			}
-		}
-		causes, err := t.findIDs(ctx, slices.Sorted(maps.Keys(wanted)), false)
-		if err != nil || len(causes) == 0 {
-			return err
-		}
-		for i := range causes {
-			t.addEvent(&causes[i])
-		}
+		t.addEvent(&e).IsMatch = true
 	}
 	return nil
 }
 
 // addStates leaves out streams and groups that are deleted meanwhile.
-func (t *tracer) addStates(ctx context.Context) error {
+func (t *tracer) addStates(ctx context.Context, events []*TracedEvent) error {
 	byStream := make(map[string][]*TracedEvent)
-	for _, e := range t.events {
+	for _, e := range events {
 		e.Groups = []EventState{}
 		byStream[e.Stream] = append(byStream[e.Stream], e)
 	}
@@ -315,35 +295,23 @@ func compareTraced(a, b *Event) int {
 	return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.Stream, b.Stream), comparePlaces(place{a.Partition, a.Sequence}, place{b.Partition, b.Sequence}))
 }
 
-// buildTree puts each event below its cause. If several events have that ID, it takes the oldest one that is not an effect of the event.
-func (t *tracer) buildTree() {
-	slices.SortFunc(t.events, func(a, b *TracedEvent) int { return compareTraced(&a.Event, &b.Event) })
-	t.trace.Events = []*TracedEvent{}
-	for _, e := range t.events {
-		id := e.Metadata["causation_id"]
-		at := slices.IndexFunc(t.events, func(cause *TracedEvent) bool { return id != "" && cause.ID == id && !cause.followsFrom(e) })
-		if at < 0 {
-			t.trace.Events = append(t.trace.Events, e)
-			continue
-		}
-		e.cause = t.events[at]
-		e.cause.Effects = append(e.cause.Effects, e)
+func (t *tracer) addNote(format string, args ...any) {
+	t.trace.Notes = append(t.trace.Notes, fmt.Sprintf(format, args...))
+}
+
+func (t *tracer) noteCuts(l *lineage) {
+	if l.hasMoreEvents {
+		t.trace.IsCut = true
+		t.addNote("There are more events than the %d that a trace can have.", maxTraced)
+	}
+	if l.hasMoreCauses {
+		t.trace.IsCut = true
+		t.addNote("There are more than %d generations of causes. To see earlier ones, trace a cause.", maxTraceSteps)
 	}
 }
 
-// followsFrom reports whether other is the event itself, or one of its causes.
-func (e *TracedEvent) followsFrom(other *TracedEvent) bool {
-	return e == other || e.cause != nil && e.cause.followsFrom(other)
-}
-
-func (t *tracer) addNotes() {
-	note := func(format string, args ...any) { t.trace.Notes = append(t.trace.Notes, fmt.Sprintf(format, args...)) }
-	if len(t.events) == maxTraced && t.trace.IsCut {
-		note("There are more events than the %d that a trace can have.", maxTraced)
-	} else if t.trace.IsCut {
-		note("More events have this key. These are the latest %d.", t.options.Limit)
-	}
-	for _, subject := range []string{forIDs, forKey, forEffects} {
+func (t *tracer) noteGaps() {
+	for _, subject := range []string{forIDs, forKey, forEffects, forScheduled} {
 		var streams []string
 		var events int64
 		for _, gap := range t.trace.NotSearched {
@@ -353,30 +321,35 @@ func (t *tracer) addNotes() {
 			}
 		}
 		if len(streams) > 0 {
-			note("Not searched for %s: %s events of %s.", subject, formatCount(events), listSome(streams))
+			t.addNote("Not searched for %s: %s events of %s.", subject, wording.Number(events), listSome(streams))
 		}
 	}
+}
+
+// noteMissing names the causes that were not found, and what retention may have hidden.
+func (t *tracer) noteMissing() {
 	var missing, trimmed []string
 	for _, e := range t.trace.Events {
-		id := e.Metadata["causation_id"]
-		if id != "" && (id == e.ID || !slices.ContainsFunc(t.events, func(other *TracedEvent) bool { return other.ID == id })) {
-			missing = append(missing, fmt.Sprintf("%q", excerpt.Of(id)))
+		id := e.Metadata[causationID]
+		isCycle := slices.ContainsFunc(t.foundByID[id], func(c *TracedEvent) bool { return c != e && c.followsFrom(e) })
+		if id != "" && e.cause == nil && !isCycle {
+			missing = append(missing, quoteExcerpt(id))
 		}
 	}
 	if len(missing) > 0 {
-		note("Causes that were not found: %s.", listSome(missing))
+		t.addNote("Causes that were not found: %s.", listSome(missing))
 	}
 	for i := range t.streams {
 		if hasLostEvents(&t.streams[i]) {
 			trimmed = append(trimmed, t.streams[i].Name)
 		}
 		if sample := t.kept[t.streams[i].Name]; sample != nil && sample.isCut {
-			note("Of the events that retention keeps beside the log of %s, only the first %s were fully searched.",
-				t.streams[i].Name, formatCount(int64(len(sample.events))))
+			t.addNote("Of the events that retention keeps beside the log of %s, only the first %s were fully searched.",
+				t.streams[i].Name, wording.Number(int64(len(sample.events))))
 		}
 	}
-	if len(trimmed) > 0 && (len(t.events) == 0 || len(missing) > 0) {
-		note("Retention has removed old events of %s.", listSome(trimmed))
+	if len(trimmed) > 0 && (len(t.trace.Events) == 0 || len(missing) > 0) {
+		t.addNote("Retention has removed old events of %s.", listSome(trimmed))
 	}
 }
 
@@ -394,10 +367,4 @@ func listSome(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// formatCount puts a comma before each three digits.
-func formatCount(n int64) string {
-	if n < 1000 {
-		return strconv.FormatInt(n, 10)
-	}
-	return fmt.Sprintf("%s,%03d", formatCount(n/1000), n%1000)
-}
+func quoteExcerpt(text string) string { return fmt.Sprintf("%q", excerpt.Of(text)) }

@@ -18,9 +18,10 @@ import (
 
 // The values of [TraceGap].For.
 const (
-	forIDs     = "IDs"
-	forKey     = "the key"
-	forEffects = "effects"
+	forIDs       = "IDs"
+	forKey       = "the key"
+	forEffects   = "effects"
+	forScheduled = "scheduled events"
 )
 
 const (
@@ -81,44 +82,52 @@ func (t *tracer) findKey(ctx context.Context, key string) ([]Event, error) {
 	return t.search(ctx, &traceSearch{subject: forKey, filter: filter, limit: t.options.Limit + 1})
 }
 
-// findEffects adds the events whose metadata have one of the values.
-func (t *tracer) findEffects(ctx context.Context, name string, values map[string]bool) error {
+// planEffectSearch returns the search for events whose metadata have one of the values, or nil if there is no value.
+func (t *tracer) planEffectSearch(name string, values []string) *traceSearch {
 	const clockError = time.Minute // between the processes that have set the timestamps
-	delete(values, "")
-	if len(values) == 0 || len(t.events) == maxTraced {
+	values = slices.Compact(slices.Sorted(slices.Values(values)))
+	values = slices.DeleteFunc(values, func(value string) bool { return value == "" })
+	if len(values) == 0 {
 		return nil
 	}
 	s := &traceSearch{subject: forEffects, limit: maxTraced + 1}
-	s.filter.Where = []Condition{{"metadata." + name, "in", slices.Sorted(maps.Keys(values))}}
-	for _, e := range t.events {
+	s.filter.Where = []Condition{{"metadata." + name, "in", values}}
+	for _, e := range t.found {
 		at := e.Timestamp.Add(-clockError)
 		if e.IsMatch && at.After(s.pivot) {
 			s.pivot = at
 		}
-		if !t.isStartUnknown && (s.since.IsZero() || at.Before(s.since)) {
+		if s.since.IsZero() || at.Before(s.since) {
 			s.since = at
 		}
 	}
-	events, err := t.search(ctx, s)
-	slices.SortFunc(events, func(a, b Event) int { return compareTraced(&a, &b) })
-	for i := range events {
-		t.addEvent(&events[i])
-	}
-	return err
+	return s
 }
 
-// findIDs returns the events with those of the IDs that it was not asked for before. Unless it must find all, it stops when it has one
-// event for each ID.
-func (t *tracer) findIDs(ctx context.Context, ids []string, mustFindAll bool) (found []Event, err error) {
-	ids = slices.DeleteFunc(ids, func(id string) bool { return t.askedIDs[id] || checkName("id", id) != nil })
-	for _, id := range ids {
-		t.askedIDs[id] = true
+// findEvents adds what the search finds. The search may be nil.
+func (t *tracer) findEvents(ctx context.Context, s *traceSearch) error {
+	if s == nil {
+		return nil
 	}
-	missing := slices.Clone(ids)
+	return t.visitEvents(ctx, s, func(e *Event) { t.addEvent(e) })
+}
+
+// streamAndID names the events with an ID in a stream, or in all streams if that is empty.
+type streamAndID struct{ stream, id string }
+
+// findIDs returns the events with those of the IDs that it was not asked for before.
+func (t *tracer) findIDs(ctx context.Context, wanted []streamAndID) (found []Event, err error) {
+	byStream := make(map[string][]string)
+	wanted = slices.DeleteFunc(wanted, func(w streamAndID) bool { return t.askedIDs[w] || checkName("id", w.id) != nil })
+	for _, w := range wanted {
+		t.askedIDs[w] = true
+		byStream[w.stream] = append(byStream[w.stream], w.id)
+	}
 	end := t.chooseEnd()
 	for _, s := range t.sortStreams() {
-		if len(ids) == 0 || len(missing) == 0 && !mustFindAll {
-			return found, nil
+		ids := slices.Compact(slices.Sorted(slices.Values(slices.Concat(byStream[""], byStream[s.Name]))))
+		if len(ids) == 0 {
+			continue
 		}
 		if isOver(end) {
 			t.noteGap(s.Name, forIDs, s.Events)
@@ -134,15 +143,29 @@ func (t *tracer) findIDs(ctx context.Context, ids []string, mustFindAll bool) (f
 			return nil, err
 		}
 		found = append(found, events...)
-		missing = slices.DeleteFunc(missing, func(id string) bool {
-			return slices.ContainsFunc(events, func(e Event) bool { return e.ID == id && e.Metadata["causation_id"] != id })
-		})
 	}
+	missing := listMissingIDs(wanted, found)
 	if len(missing) == 0 || !t.client.store.Capabilities().ForgetsIDs {
 		return found, nil
 	}
 	old, err := t.search(ctx, &traceSearch{subject: forIDs, filter: Filter{IDs: missing}, limit: maxTraced})
 	return append(found, old...), err
+}
+
+func listMissingIDs(wanted []streamAndID, found []Event) (missing []string) {
+	has := make(map[streamAndID]bool)
+	for _, e := range found {
+		has[streamAndID{e.Stream, e.ID}] = true
+		if e.Metadata[causationID] != e.ID { // else its cause has the same ID in another stream
+			has[streamAndID{id: e.ID}] = true
+		}
+	}
+	for _, w := range wanted {
+		if !has[w] {
+			missing = append(missing, w.id)
+		}
+	}
+	return missing
 }
 
 // lookUpIDs returns the events with the IDs as far as an index knows them, also erased ones.
@@ -238,7 +261,7 @@ func (t *tracer) sortStreams() []*StreamInfo {
 	var traced, others []*StreamInfo
 	for i := range t.streams {
 		s := &t.streams[i]
-		if slices.ContainsFunc(t.events, func(e *TracedEvent) bool { return e.Stream == s.Name }) {
+		if slices.ContainsFunc(t.found, func(e *TracedEvent) bool { return e.Stream == s.Name }) {
 			traced = append(traced, s)
 		} else if s.Events > 0 || hasLostEvents(s) {
 			others = append(others, s)
@@ -257,12 +280,22 @@ func (t *tracer) chooseEnd() time.Time {
 
 func isOver(end time.Time) bool { return !end.IsZero() && time.Now().After(end) }
 
-// search returns the selected events, as far as the budget and the time go. It leaves out streams that are deleted meanwhile.
-func (t *tracer) search(ctx context.Context, s *traceSearch) ([]Event, error) {
+// search returns the events that visitEvents finds.
+func (t *tracer) search(ctx context.Context, s *traceSearch) (found []Event, err error) {
+	err = t.visitEvents(ctx, s, func(e *Event) { found = append(found, *e) })
+	return found, err
+}
+
+// visitEvents calls visit for the selected events, as far as the budget and the time go. It leaves out streams that
+// are deleted meanwhile.
+func (t *tracer) visitEvents(ctx context.Context, s *traceSearch, visit func(*Event)) error {
 	end := t.chooseEnd()
-	queue, found, err := t.planSearch(ctx, s, end)
+	queue, kept, err := t.planSearch(ctx, s, end)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	for i := range kept {
+		visit(&kept[i])
 	}
 	var planned int64
 	for i := range queue {
@@ -289,12 +322,16 @@ func (t *tracer) search(ctx context.Context, s *traceSearch) ([]Event, error) {
 		t.searched += cost
 		filter := s.filter
 		filter.Where = slices.Concat(filter.Where, where)
-		events, err := Collect(t.client.Stream(name).query(ctx, filter, QueryOptions{Descending: s.subject == forKey, Limit: s.limit}))
-		if err != nil && !errors.Is(err, ErrNotFound) {
-			return nil, err
+		for e, err := range t.client.Stream(name).query(ctx, filter, QueryOptions{Descending: s.subject == forKey, Limit: s.limit}) {
+			if errors.Is(err, ErrNotFound) {
+				break
+			}
+			if err != nil {
+				return err
+			}
+			visit(&e)
+			counts[name]++
 		}
-		found = append(found, events...)
-		counts[name] += len(events)
 		if !part.isWhole && part.countEvents() > 0 {
 			queue = append(queue, part)
 		}
@@ -303,7 +340,7 @@ func (t *tracer) search(ctx context.Context, s *traceSearch) ([]Event, error) {
 	for _, name := range slices.Sorted(maps.Keys(left)) {
 		t.noteGap(name, s.subject, left[name])
 	}
-	return found, nil
+	return nil
 }
 
 // planSearch returns the parts of all streams that may have the selected events, and the selected copies beside their logs.

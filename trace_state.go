@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/internal/rates"
+	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -49,7 +50,7 @@ const (
 	StateFailed State = "failed"
 	// StateDeadLetter means that the group has given up on the event.
 	StateDeadLetter State = "dead_letter"
-	// StateFiltered means that today's filter of the group excludes the event. An earlier filter may have selected it.
+	// StateFiltered means that the present filter of the group excludes the event. An earlier filter may have selected it.
 	StateFiltered State = "filtered"
 	// StateBeforeStart means that the group has begun after the event.
 	StateBeforeStart State = "before_start"
@@ -70,7 +71,7 @@ func (s EventState) String() string {
 		text += "; " + s.Why
 	}
 	if s.Error != "" {
-		text += "; error: " + s.Error
+		text += "; error: " + wording.Headline(s.Error)
 	}
 	return text
 }
@@ -103,7 +104,7 @@ func (s EventState) describeState() string {
 	case StateDeadLetter:
 		return "dead letter since " + s.At.UTC().Format(layout)
 	case StateFiltered:
-		return "excluded by today's filter"
+		return "excluded by its filter"
 	case StateBeforeStart:
 		return "before the group's start"
 	case StateHandledOrDiscarded:

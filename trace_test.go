@@ -147,7 +147,7 @@ func TestTraceOfUnusualChains(t *testing.T) {
 		}
 		trace, err := s.client.TraceEvent(t.Context(), last, nil)
 		s.check(err)
-		if ids := listIDs(trace.Events); !trace.IsCut || !strings.HasPrefix(ids, "tick (") || !strings.Contains(ids, last.ID) {
+		if ids := listIDs(trace.Events); !trace.IsCut || !strings.HasPrefix(ids, "tick ") || !strings.Contains(ids, last.ID) {
 			t.Errorf("the trace of a long chain lacks its ends, or does not say that it is cut: %v", trace.Notes)
 		}
 	})

@@ -47,7 +47,7 @@ func (v *view) loadFind(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	page.Trace = trace
-	if len(page.Streams)+len(page.Groups)+len(trace.Events) > 0 {
+	if len(page.Streams)+len(page.Groups)+len(trace.Events)+len(trace.Scheduled) > 0 {
 		page.Text = ""
 	} else if trace.Command != "" {
 		page.Text = "Nothing was found in the part of the streams that this page has searched."

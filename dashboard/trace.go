@@ -21,8 +21,9 @@ const (
 
 // traceView shows a trace.
 type traceView struct {
-	Events []*tracedView
-	Notes  []string
+	Events    []*tracedView
+	Scheduled []rheo.ScheduledEvent
+	Notes     []string
 	// Command searches further. It is empty if the page has searched everything.
 	Command string
 }
@@ -34,6 +35,8 @@ type tracedView struct {
 	IsHere   bool // the page is about this event
 	States   []stateView
 	Effects  []*tracedView
+	// OtherEffects is the number of effects that are not shown.
+	OtherEffects int64
 	// CausedBy is the ID of its cause, if the event is too deep to stand below that.
 	CausedBy string
 }
@@ -74,7 +77,7 @@ func viewStates(e *rheo.TracedEvent) []stateView {
 }
 
 func newTraceView(trace *rheo.Trace, text string) *traceView {
-	v := &traceView{Events: viewEvents(trace.Events, 0), Notes: trace.Notes}
+	v := &traceView{Events: viewEvents(trace.Events, 0), Scheduled: trace.Scheduled, Notes: trace.Notes}
 	if len(trace.NotSearched) > 0 || trace.IsCut {
 		v.Command = "rheo trace " + quoteWord(text)
 	}
@@ -85,6 +88,7 @@ func viewEvents(events []*rheo.TracedEvent, depth int) (views []*tracedView) {
 	for _, e := range events {
 		v := &tracedView{Event: e.Event, IsErased: e.IsErased, IsHere: e.IsMatch, States: viewStates(e)}
 		v.Payload = nil
+		v.OtherEffects = int64(e.OtherEffects)
 		if depth > deepestEffect {
 			v.CausedBy = e.Metadata["causation_id"]
 		}

@@ -8,9 +8,10 @@ package reasons
 import (
 	"iter"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // Anything stands for the part of a reason that differs between its errors.
@@ -107,35 +108,11 @@ func Contains(text, typed string) bool {
 		}
 		return true
 	}
-	return contains(joinLines(text)) || contains(Headline(text))
+	return contains(wording.JoinLines(text)) || contains(Headline(text))
 }
-
-var placeInSource = regexp.MustCompile(`[\w.-]+\.go:\d+`)
 
 // Headline returns an error as one line. Of the stack of a panic it keeps only the place.
-func Headline(text string) string {
-	first, stack := SplitStack(text)
-	if place := placeInSource.FindString(stack); place != "" && !strings.Contains(first, place) {
-		first += " (at " + place + ")"
-	}
-	return joinLines(first)
-}
+func Headline(text string) string { return wording.Headline(text) }
 
 // SplitStack separates the error of a handler that has panicked from its stack. Other errors have no stack.
-func SplitStack(text string) (message, stack string) {
-	if !strings.HasPrefix(text, "handler panicked: ") {
-		return text, ""
-	}
-	message, stack, _ = strings.Cut(text, "\n")
-	return message, stack
-}
-
-// joinLines replaces everything by spaces that could break a line or change its direction.
-func joinLines(s string) string {
-	return strings.Map(func(r rune) rune {
-		if !strconv.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, s)
-}
+func SplitStack(text string) (message, stack string) { return wording.SplitStack(text) }

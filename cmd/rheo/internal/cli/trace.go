@@ -19,7 +19,10 @@ their ID, key or correlation ID, in all streams. It prints them as a tree of
 causes and effects, with their state in each group:
 
   not reached, waiting, in flight, failed, dead letter, finished, erased,
-  excluded by today's filter, before the group's start
+  excluded by its filter, before the group's start
+
+If a cause has many other effects, they are one line. Scheduled events of the
+same key come last.
 
 Rheo keeps no record of each event. So after a discard, a seek or a change of
 the filter, a group may only know "handled or discarded" or "handled or
@@ -68,7 +71,7 @@ func (a *app) traceEvents(ctx context.Context, client *rheo.Client, text string,
 	} else {
 		err = a.printTrace(trace)
 	}
-	if err == nil && len(trace.Events) == 0 {
+	if err == nil && len(trace.Events) == 0 && len(trace.Scheduled) == 0 {
 		return fmt.Errorf("found no event with the ID, the key or the correlation ID %q", text)
 	}
 	return err
@@ -81,6 +84,9 @@ func (a *app) printTrace(trace *rheo.Trace) error {
 			p.text.WriteString("\n")
 		}
 		p.printEvent(e, "", "")
+	}
+	for i := range trace.Scheduled {
+		p.printScheduled(&trace.Scheduled[i])
 	}
 	if _, err := io.WriteString(a.stdout, p.text.String()); err != nil {
 		return outputError(err)
@@ -107,7 +113,7 @@ const deepestIndent = 18
 func (p *treePrinter) printEvent(e *rheo.TracedEvent, branch, indent string) {
 	isDeep := utf8.RuneCountInString(indent) >= deepestIndent
 	below := indent + "  "
-	if len(e.Effects) > 0 {
+	if len(e.Effects) > 0 || e.OtherEffects > 0 {
 		below = indent + "│ "
 	}
 	p.printWrapped(branch, below, describeTraced(e))
@@ -121,12 +127,23 @@ func (p *treePrinter) printEvent(e *rheo.TracedEvent, branch, indent string) {
 		switch {
 		case isDeep:
 			p.printEvent(effect, strings.TrimSuffix(strings.TrimSuffix(branch, "└─ "), "├─ ")+"└─ ", indent)
-		case i == len(e.Effects)-1:
+		case i == len(e.Effects)-1 && e.OtherEffects == 0:
 			p.printEvent(effect, indent+"└─ ", indent+"   ")
 		default:
 			p.printEvent(effect, indent+"├─ ", indent+"│  ")
 		}
 	}
+	if e.OtherEffects > 0 {
+		p.printWrapped(indent+"└─ ", indent+"   ", countOf(int64(e.OtherEffects), "other effect")+" of "+e.ID)
+	}
+}
+
+func (p *treePrinter) printScheduled(e *rheo.ScheduledEvent) {
+	if p.text.Len() > 0 {
+		p.text.WriteString("\n")
+	}
+	p.printWrapped("", "  ", describeTraced(&rheo.TracedEvent{Event: e.Event}))
+	p.printWrapped("  ", "  ", e.Stream+", scheduled for "+formatTime(e.At))
 }
 
 func describeTraced(e *rheo.TracedEvent) string {

@@ -32,7 +32,7 @@ func TestTraceAndWaitTellUnhandledEventsApart(t *testing.T) {
 		contains(s.t, s.ok("trace", "ann"), "placed, ID 4711, key ann", "tax      dead letter since")
 		s.ok("discard", "orders", "tax", "--id", "4711", "--confirm")
 
-		states := map[string]string{"late": "before the group's start", "refunds": "excluded by today's filter", "tax": "handled or discarded"}
+		states := map[string]string{"late": "before the group's start", "refunds": "excluded by its filter", "tax": "handled or discarded"}
 		text := s.ok("trace", "4711")
 		contains(s.t, text, "ledger   finished")
 		for group, want := range states {
