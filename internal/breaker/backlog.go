@@ -69,7 +69,7 @@ func (b *Breaker) chooseDelay(p probe, now time.Time) time.Duration {
 	case p.Token.WasWoken:
 		l.deferredAgain++
 	}
-	gap := time.Second // what the retry budget allows
+	gap := probeInterval
 	if p.state == holds.Slow {
 		handlers, _ := b.config.Capacity()
 		gap = min(gap, p.cause.Took/time.Duration(max(l.polled.InFlight, int64(handlers), 1)))

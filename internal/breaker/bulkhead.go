@@ -15,7 +15,8 @@ import (
 // which are deferred. All its functions need the lock.
 
 const (
-	// The retry budget grows by one failing call a second, and by successCredit with each probe that succeeds.
+	// The retry budget grows by one call in each probeInterval, and by successCredit with each probe that succeeds.
+	probeInterval = 1400 * time.Millisecond
 	successCredit = 3
 	// If a circuit stays open for goneTime while other events succeed, its calls cost only goneCost. Otherwise a large
 	// backlog would need weeks to use up its attempts.
@@ -145,7 +146,7 @@ func (b *Breaker) countRoom(now time.Time) (all, failing int) {
 // takeProbes removes up to most events from the queue that may begin now, and returns them.
 func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 	h := &b.bulkhead
-	refilled := min(h.budget+now.Sub(h.refilledAt).Seconds(), 1)
+	refilled := min(h.budget+now.Sub(h.refilledAt).Seconds()/probeInterval.Seconds(), 1)
 	h.budget = min(max(h.budget, refilled), holds.Threshold)
 	h.refilledAt = now
 	room, roomForFailing := b.countRoom(now)
