@@ -38,6 +38,8 @@ func listViewCases() []viewCase {
 		{"by-partition", 1, 2, rheo.GroupConfig{Ordering: rheo.OrderingPartition}, (*viewCheck).failFirst, 0},
 		{"many-retries", 1, 2, rheo.GroupConfig{}, (*viewCheck).failMany, 90},
 		{"rate", 4, 40, rheo.GroupConfig{Rate: rheo.Rate{Events: 90, Per: time.Minute}}, (*viewCheck).failFirst, 2},
+		{"free-places", 4, 40, rheo.GroupConfig{MaxConcurrent: 150}, (*viewCheck).leaseOne, 149},
+		{"no-place", 4, 40, rheo.GroupConfig{MaxConcurrent: 1, Rate: perSecond(50)}, (*viewCheck).leaseOne, 0},
 		{"paused", 1, 2, rheo.GroupConfig{}, func(v *viewCheck) { v.must(v.group.Pause(v.Context(), "repair", time.Time{})) }, 0},
 		{"paused-keys", 1, 2, rheo.GroupConfig{}, (*viewCheck).passPausedKeys, 0},
 		{"throttled", 1, 2, rheo.GroupConfig{}, func(v *viewCheck) { v.throttle(rheo.ThrottleGroup(time.Hour)) }, 0},
@@ -129,6 +131,8 @@ func (v *viewCheck) failFirst() {
 	v.settle(retryLater, deliveries[0])
 	v.settle(giveBack, deliveries[1:]...)
 }
+
+func (v *viewCheck) leaseOne() { v.fetch(1) }
 
 func (v *viewCheck) releaseAllButFirst() { v.settle(giveBack, v.fetch(400)[1:]...) }
 
