@@ -28,6 +28,7 @@
 //
 // A fourth campaign has rates, a throttle, a paused key, an endless retry, work in steps, waits and retention on together. The stream must come
 // down to its limit while events wait, and each event must be handled in the order of its key.
+// No more handlers may run at once than its MaxConcurrent allows.
 //
 // The tests also run small campaigns on stores with bugs, to show that a campaign finds them.
 package chaostest

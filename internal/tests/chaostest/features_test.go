@@ -72,10 +72,16 @@ func playFeatures(t *testing.T) {
 		t.Fatalf("STORE=%s SEED=%d: %v\n%s", *storeFlag, c.Seed, err, c.readLogs())
 	}
 	var entries []entry
+	var calls []callSpan
 	for _, file := range findJournals(c.Dir) {
 		some, err := readJournal(file)
 		noError(t, err)
 		entries = append(entries, some...)
+		calls = append(calls, listCalls(some, c.effectLease())...)
+	}
+	atOnce := countMostAtOnce(calls)
+	if atOnce > maxConcurrent {
+		t.Errorf("STORE=%s SEED=%d: %d handlers ran at once, and MaxConcurrent is %d", *storeFlag, c.Seed, atOnce, maxConcurrent)
 	}
 	released, err := os.ReadFile(releaseFile(c.Dir))
 	noError(t, err)
@@ -85,7 +91,7 @@ func playFeatures(t *testing.T) {
 		t.Errorf("STORE=%s SEED=%d\n%s", *storeFlag, c.Seed, shorten(err))
 	}
 	c.withFeatureGroup(t, func(g *rheo.Group) { noError(t, c.checkFeatureEnd(t.Context(), g)) })
-	t.Logf("%d processes, %d events, %d journal entries", len(findJournals(c.Dir)), events, len(entries))
+	t.Logf("%d processes, %d events, %d journal entries, %d handlers at once", len(findJournals(c.Dir)), events, len(entries), atOnce)
 }
 
 // withFeatureGroup opens the store while no process runs.
@@ -107,8 +113,9 @@ func (c *campaign) prepareFeatures(ctx context.Context, g *rheo.Group) error {
 	}
 	_, err = stream.EnsureGroup(ctx, billing, &rheo.GroupConfig{
 		Ordering: rheo.OrderingKey, MaxAttempts: -1, MinRetryDelay: 50 * time.Millisecond, MaxRetryDelay: time.Second,
-		Rate:       rheo.Rate{Events: c.Events, Per: 2 * time.Second},
-		RatePerKey: rheo.Rate{Events: c.Events / 20, Per: busySeconds * time.Second},
+		MaxConcurrent: maxConcurrent,
+		Rate:          rheo.Rate{Events: c.Events, Per: 2 * time.Second},
+		RatePerKey:    rheo.Rate{Events: c.Events / 20, Per: busySeconds * time.Second},
 	})
 	if err != nil {
 		return err
@@ -252,7 +259,7 @@ func newFeatureEntry(what uint8, number, step int) entry {
 	return entry{What: what, Sequence: uint32(number), Attempt: uint32(step), At: time.Now().UnixMicro()}
 }
 
-func (p *process) handleFeatures(_ context.Context, d *rheo.Delivery) error {
+func (p *process) handleFeatures(ctx context.Context, d *rheo.Delivery) error {
 	number, err := strconv.Atoi(d.ID)
 	if err != nil {
 		return err
@@ -261,7 +268,10 @@ func (p *process) handleFeatures(_ context.Context, d *rheo.Delivery) error {
 	if err := p.journal.write(newFeatureEntry(began, number, step)); err != nil {
 		return err
 	}
+	<-time.After(featureCallTime)
 	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
 	case d.Key == failingKey && !exists(releaseFile(p.Dir)):
 		return errors.New("the address is wrong")
 	case d.Key == throttledKey && rand.N(4) == 0:
