@@ -20,7 +20,7 @@ func (r *Run) newSemaphore() *limiter.Semaphore {
 	return limiter.NewSemaphore(&limiter.SemaphoreConfig{
 		CountSlow: r.countSlow, CancelHandlers: r.cancelHandlers,
 		Leases: r.leases, Calls: r.calls.newStoreCalls("store.swap_limits", placeCall),
-		Room: r.wakeups.room, Stopping: r.stopping,
+		Room: r.wakeups.room, Events: r.wakeups.events, Stopping: r.stopping,
 	})
 }
 

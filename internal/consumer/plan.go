@@ -40,6 +40,9 @@ func (l *fetchLoop) fetchIfDue(ctx context.Context, pace breaker.Pace) (*waitFor
 	switch {
 	case l.from.endsRun(err):
 		return nil, err
+	case plan.HasNoPlace: // it asks for one again only if the store still has events, so a quiet group stays quiet
+		l.schedule.becomeIdle(time.Now())
+		return nil, nil
 	case plan.Max == 0 || l.isRenewalBehind():
 		return &waitFor{room: true, until: plan.Retry.Time()}, nil // until there is room for more events, or the limiter's time to retry
 	case plan.LeasesNothing(): // the limiter allows a fetch, but no event of any key

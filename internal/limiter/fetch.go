@@ -71,6 +71,8 @@ type Plan struct {
 	Turns *store.Turns // asks the store to queue events by key, and serve the keys round-robin; nil without limits
 	// Retry is when to ask again if Max is 0. Also ask after each TakeStep, which does the limiter's due work, and when [Config].Room gets a value.
 	Retry timing.Deadline
+	// HasNoPlace is true if the run has no share of MaxConcurrent. [SemaphoreConfig].Events says when it gets one.
+	HasNoPlace bool
 }
 
 // LeasesNothing reports whether the fetch only puts new events into the queues of their keys.
@@ -122,7 +124,7 @@ func (m *Limiter) planWithoutPlace() Plan {
 	if m.lastFetch.hasMore || m.config.Places.isLimitStale() && time.Since(m.lastFetch.at) >= pollInterval {
 		return m.planQueueing()
 	}
-	return Plan{Retry: timing.After(pollInterval)}
+	return Plan{Retry: timing.After(pollInterval), HasNoPlace: m.config.Places.lacksShare()}
 }
 
 // planTurns returns a fetch in which keys take turns, and none gets more events than may go together.

@@ -29,6 +29,7 @@ type SemaphoreConfig struct {
 	Leases   *lease.Manager
 	Calls    lease.Monitor
 	Room     chan<- struct{} // receives a value when the fetch loop should call Ask again
+	Events   chan<- struct{} // also does if the run gets more places, because it has left events in the store
 	Stopping <-chan struct{} // closed when no handler will begin any more
 }
 
@@ -93,7 +94,19 @@ func (s *Semaphore) SetLimit(limit int, callBegan time.Time) {
 	s.lowerShare(max(limit-s.share.Others, 0), places.CountForSlow(limit))
 	s.startLeaser()
 	timing.TrySend(s.wake)
+	s.wakeFetchLoop()
+}
+
+func (s *Semaphore) wakeFetchLoop() {
 	timing.TrySend(s.config.Room)
+	timing.TrySend(s.config.Events)
+}
+
+// lacksShare reports whether the run could use places, and has none.
+func (s *Semaphore) lacksShare() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.capacity > s.running && s.countPlaces() == 0
 }
 
 // isLimitStale reports whether the run has or wants places, and no call has lately reported the limit.

@@ -121,6 +121,8 @@ func (l *leaser) chooseDelay() time.Duration {
 		delay = timing.StoreBackoff.Delay(l.failures)
 	case l.isNext:
 		delay = requestInterval
+	case !l.isListed: // many may wait, and none of them is next
+		delay *= 2
 	}
 	return min(delay, l.config.Leases.LeaseTime()/6) // a renewal is due after a third
 }
@@ -230,7 +232,7 @@ func (l *leaser) adoptShare(share places.Share, stored, limit int, validTill tim
 		l.shortAt = time.Time{}
 	}
 	if share.Places > l.countPlaces() || share.ForSlow > l.share.ForSlow {
-		timing.TrySend(l.config.Room)
+		l.wakeFetchLoop()
 	}
 	if stored > max(share.Places, l.running) { // a handler has returned during the write
 		timing.TrySend(l.wake)

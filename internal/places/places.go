@@ -7,8 +7,8 @@
 //  1. It takes free places, up to as many as it can use, and gives them back when it has become idle.
 //  2. If it needs more and none is free, it makes a request. The table keeps one: that of the holder with the fewest
 //     places, and among these the oldest.
-//  3. One request is served in each turn. The others give up the places that they do not use. If they use all, they
-//     give up one, provided that the requester has none, or at least two fewer.
+//  3. One request is served in each turn. The others give up the places that they do not use. If they use all, the
+//     largest gives up one, provided that the requester has none, or at least two fewer.
 //  4. Slow and failing events may use nine tenths of the places. The rest is the reserve. It stays with a holder that
 //     knows of such events, because a new holder would first have to hang on one to learn of it.
 //
@@ -137,7 +137,11 @@ func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Sha
 
 	target := most
 	if t.Request.ID != "" && t.Request.ID != d.ID && now >= t.NextTurn {
-		target = min(most, t.Request.countLeft(d, before.Places, share))
+		allButOne := d.Limit - share.Others - 1
+		target = min(most, max(allButOne, t.countKept(d, before.Places, share.Reserve, now)))
+		if d.ShortSince == 0 {
+			target = min(target, d.Used+share.Reserve)
+		}
 	}
 	// If it gave up the place of a slow call at once, that call would occupy the reserve.
 	share.Places = max(target, min(d.Pinned+share.Reserve, before.Places, most))
@@ -148,18 +152,17 @@ func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Sha
 	return share, after
 }
 
-// countLeft returns how many places the request leaves to a holder that has so many now.
-func (r Request) countLeft(d *Demand, has int, share Share) int {
-	fair := share.Reserve
-	if r.Has > 0 {
-		fair += r.Has + 1
+// countKept returns how many of its places a busy holder need not give to the request.
+func (t *Table) countKept(d *Demand, has, reserve int, now rates.Time) int {
+	otherHasMore := slices.ContainsFunc(t.Holders, func(h Holder) bool { return h.Places > has })
+	isOverdue := now >= max(t.NextTurn, t.Request.Since).Add(d.Turn) // the calls of the other may take hours
+	switch {
+	case otherHasMore && !isOverdue:
+		return has
+	case t.Request.Has == 0:
+		return reserve
 	}
-	allButOne := d.Limit - share.Others - 1
-	left := max(allButOne, min(fair, has))
-	if d.ShortSince == 0 {
-		return min(left, d.Used+share.Reserve)
-	}
-	return left
+	return min(has, reserve+t.Request.Has+1)
 }
 
 // updateRequest makes, renews or withdraws the request of a holder.

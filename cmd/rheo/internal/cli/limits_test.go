@@ -29,6 +29,25 @@ func TestRateFlags(t *testing.T) {
 	})
 }
 
+func TestMaxConcurrentFlag(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(s *shellOf) {
+		s.ok("stream", "create", "n")
+		s.ok("group", "create", "n", "g", "--max-concurrent", "1")
+		s.stdin = "{}\n{}\n{}"
+		s.ok("append", "n")
+		s.ok("consume", "n", "g", "--limit", "3")
+		contains(s.t, s.ok("group", "info", "n", "g"), "at most 1 handler at once")
+		for _, bad := range []string{"0", "10001", "five"} {
+			s.refused(exitUsage, "--max-concurrent", "group", "set", "n", "g", "--max-concurrent", bad)
+		}
+		contains(s.t, s.ok("group", "set", "n", "g", "--max-concurrent", "none"), "changed group g")
+		if info := s.ok("group", "info", "n", "g"); strings.Contains(info, "at once") {
+			s.t.Errorf("the limit is still there: %s", info)
+		}
+	})
+}
+
 func TestPauseOfOneKey(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(s *shellOf) {

@@ -1,0 +1,265 @@
+package consumertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/ratestate"
+	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/store"
+)
+
+// workFor returns the cause if the context is cancelled first.
+func workFor(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return context.Cause(ctx)
+}
+
+func callOf(length time.Duration) rheo.Handler {
+	return func(ctx context.Context, _ *rheo.Delivery) error { return workFor(ctx, length) }
+}
+
+func (b *testbed) countLeasedPlaces() (n int) {
+	records := ratestate.Records{Keeper: b.inner, Group: store.LimitGroup{Stream: "stream", Group: "group"}}
+	table, err := records.ReadPlaces(b.t.Context())
+	b.must(err)
+	for _, h := range table.Holders {
+		if h.Expires > table.Now {
+			n += h.Places
+		}
+	}
+	return n
+}
+
+func (b *testbed) startProcesses(n int, handler rheo.Handler, options *rheo.ConsumerOptions) (stop func()) {
+	var all process
+	for range n {
+		all.running = append(all.running, b.startAnother(handler, options))
+	}
+	return all.stop
+}
+
+func (c *calls) expectWorking(b *testbed, when string, want int) {
+	b.t.Helper()
+	if n := c.workingNow(); n != want {
+		b.t.Errorf("%s, %d handlers run, want %d", when, n, want)
+	}
+}
+
+func TestBacklogUsesMaxConcurrentAcrossNetwork(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ limit, processes, handlers int }{{1, 3, 10}, {5, 20, 10}, {5, 5, 1}, {12, 3, 10}} {
+		withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: c.limit, Ordering: rheo.OrderingKey}, func(b *testbed) {
+			b.store.Inject(faultstore.Delay(20 * time.Millisecond))
+			b.appendFor(5*c.limit, numbered("customer", 50)...)
+			handled := newCalls()
+			defer b.startProcesses(c.processes, handled.of(callOf(usualCall)), &rheo.ConsumerOptions{Concurrency: c.handlers})()
+			b.pass(200 * usualCall)
+			if n := len(handled.list()); n < 180*c.limit || handled.mostAtOnce() != c.limit {
+				t.Errorf("%+v: %d of %d calls, and %d at once", c, n, 200*c.limit, handled.mostAtOnce())
+			}
+		})
+	}
+}
+
+func TestKeysTakeTurnsUnderMaxConcurrent(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2}, func(b *testbed) {
+		b.appendFor(8000, "large")
+		b.appendFor(1, "small")
+		var handled keyCalls
+		defer b.startProcesses(3, handled.of(callOf(usualCall)), nil)()
+		b.pass(2 * time.Second)
+		handled.expect(b, "small", 1, 1)
+	})
+}
+
+// Places change hands between single events, and must be there for the next one.
+func TestSingleEventsBeginSoonUnderMaxConcurrent(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []int{1, 5} {
+		withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: limit}, func(b *testbed) {
+			defer b.startProcesses(20, callOf(usualCall), nil)()
+			for i := range 20 {
+				b.appendFor(1, "ann")
+				b.pass(500 * time.Millisecond)
+				b.expectLag(0)
+				b.pass(time.Duration(i) * 370 * time.Millisecond)
+			}
+		})
+	}
+}
+
+func TestIdleGroupLeasesNoPlaces(t *testing.T) {
+	t.Parallel()
+	withStore(t, likePostgres, 1, rheo.GroupConfig{MaxConcurrent: 5}, func(b *testbed) {
+		b.appendFor(20, "ann")
+		defer b.startProcesses(20, finishEvent, nil)()
+		b.pass(15 * time.Second)
+		before := b.store.Count(faultstore.Limits)
+		b.pass(5 * time.Minute)
+		if n := b.store.Count(faultstore.Limits) - before; n > 0 || b.countLeasedPlaces() > 0 {
+			t.Errorf("%d calls for the records, and %d places", n, b.countLeasedPlaces())
+		}
+	})
+}
+
+func TestProcessThatIsCutOffLosesItsPlaces(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2, MaxAttempts: 1}, func(b *testbed) {
+		b.appendFor(2, "ann")
+		handled := newCalls()
+		var cancelled atomic.Int64
+		handler := handled.of(func(ctx context.Context, _ *rheo.Delivery) error {
+			err := workFor(ctx, 10*time.Minute)
+			if errors.Is(err, rheo.ErrStaleLease) {
+				cancelled.Add(1)
+			}
+			return err
+		})
+		first := b.newProcess(func(p *process) { p.consume("group", handler, nil) })
+		defer first.stop()
+		b.pass(time.Second)
+		defer b.startProcesses(1, handler, &rheo.ConsumerOptions{IgnoreOutages: true})()
+		b.pass(time.Minute)
+		first.store.Inject(faultstore.Delay(time.Hour), faultstore.Limits)
+		b.pass(16 * time.Second)
+		handled.expectWorking(b, "after a lease", 2)
+		if cancelled.Load() != 2 || handled.mostAtOnce() != 2 {
+			t.Errorf("%d handlers were cancelled, and %d ran at once", cancelled.Load(), handled.mostAtOnce())
+		}
+		expectEqual(t, "dead letters", b.deadLetters(), nil)
+	})
+}
+
+// silentStore reports no MaxConcurrent with its fetches, like Redis after an earlier release has changed the group.
+type silentStore struct{ rheo.Store }
+
+func (s silentStore) Unwrap() rheo.Store { return s.Store }
+
+func (s silentStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	deliveries, report, err := s.Store.Fetch(ctx, r)
+	report.Limits.MaxConcurrent = 0
+	return deliveries, report, err
+}
+
+// No handler returns, so no process fetches for its own sake.
+func TestNewMaxConcurrentReachesBusyProcesses(t *testing.T) {
+	t.Parallel()
+	for _, isSilent := range []bool{false, true} {
+		withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2}, func(b *testbed) {
+			b.appendFor(50, "ann")
+			s := b.connect(b.store)
+			if isSilent {
+				s = silentStore{s}
+			}
+			handled := newCalls()
+			for range 2 {
+				group := groupOf(inOwnProcess(rheo.New(s, &rheo.Options{Logger: slog.New(b.logs)})))
+				handler := handled.of(callOf(time.Hour))
+				defer b.run(rheo.NewConsumer(group, handler, &rheo.ConsumerOptions{IgnoreOutages: true})).stop()
+			}
+			for _, step := range []struct{ limit, want int }{{2, 2}, {15, 15}, {-1, 20}} {
+				b.change(rheo.GroupConfig{MaxConcurrent: step.limit})
+				b.pass(limitDelay)
+				handled.expectWorking(b, fmt.Sprint("with the limit ", step.limit), step.want)
+			}
+		})
+	}
+}
+
+func TestReceivedEventsCountUntilSettled(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 3}, func(b *testbed) {
+		b.appendFor(10, "ann")
+		receiver := rheo.NewReceiver(b.group, nil)
+		defer receiver.Close()
+		got, err := receiver.Receive(b.t.Context(), 10)
+		if err != nil || len(got) != 3 {
+			t.Fatalf("received %d events, want 3: %v", len(got), err)
+		}
+		handled := newCalls()
+		defer b.startProcesses(1, handled.of(callOf(time.Hour)), nil)()
+		b.pass(time.Minute)
+		handled.expectWorking(b, "before a settlement", 0)
+		b.must(receiver.Settle(b.t.Context(), nil, got[0]))
+		b.pass(time.Second)
+		handled.expectWorking(b, "after it", 1)
+	})
+}
+
+func TestConsumersOfOwnPartitionsSharePlaces(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 3, rheo.GroupConfig{MaxConcurrent: 1}, func(b *testbed) {
+		handled := []*calls{newCalls(), newCalls(), newCalls()}
+		for partition, c := range handled {
+			b.appendTo(partition, numbered(fmt.Sprint(partition, "-"), 600)...)
+			defer b.startProcesses(1, c.of(callOf(usualCall)), &rheo.ConsumerOptions{Partitions: []int{partition}})()
+		}
+		b.pass(time.Minute)
+		for partition, c := range handled {
+			if n := len(c.list()); n < 150 {
+				t.Errorf("partition %d has had %d of 600 calls", partition, n)
+			}
+		}
+	})
+}
+
+func TestHandlerThatNeverReturnsLosesItsPlace(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 1}, func(b *testbed) {
+		b.append("hangs", "works")
+		defer b.startProcesses(1, func(_ context.Context, d *rheo.Delivery) error {
+			if d.ID == "hangs" && d.Attempt == 1 {
+				<-b.t.Context().Done()
+			}
+			return nil
+		}, &rheo.ConsumerOptions{HandlerTimeout: time.Second})()
+		b.pass(10 * time.Second)
+		b.expectLag(2)
+		b.pass(10 * time.Second)
+		b.expectLag(0)
+	})
+}
+
+// An event that crashes its process is handled alone, and needs a place for that.
+func TestPoisonMessageUnderMaxConcurrent(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2}, func(b *testbed) {
+		b.append(numbered("e", 20)...)
+		var supervisors sync.WaitGroup
+		for range 3 {
+			supervisors.Go(func() { b.supervise(func(p *process) { p.consume("group", p.crashOn(usualCall, "e7"), nil) }) })
+		}
+		b.pass(5 * time.Minute)
+		b.expectLag(0)
+		supervisors.Wait()
+		if dead := b.deadLetters(); len(dead) != 1 || !strings.HasPrefix(dead[0], "e7:") {
+			t.Errorf("dead letters %q, want e7", dead)
+		}
+	})
+}
+
+func TestLimitsListKeysBesidePlaces(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 1}, func(b *testbed) {
+		defer b.startProcesses(1, finishEvent, nil)()
+		b.pass(time.Second)
+		b.must(b.direct.PauseKey(b.t.Context(), "ann", "test", time.Now().Add(time.Second)))
+		limits, err := b.direct.Limits(b.t.Context(), 1)
+		if err != nil || len(limits) != 1 || limits[0].Key != "ann" {
+			t.Errorf("limits %v, want the pause of ann: %v", limits, err)
+		}
+	})
+}
