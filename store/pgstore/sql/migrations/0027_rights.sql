@@ -65,7 +65,9 @@ SELECT s.name AS stream, g.name AS "group", l.partition, f.frontier, p.high AS l
        n.not_reached + r.in_flight + r.retrying AS unfinished,
        r.in_flight, r.retrying, coalesce(e.ts, k.ts, w.oldest) AS oldest_unfinished,
        n.not_reached, o.undelayed - n.waiting_for_key AS ready, r.waiting_for_time, n.waiting_for_key, r.estimated,
-       CASE WHEN c.rate > 0 THEN greatest(least(a.free, ceil(c.rate) - (sum(a.free) OVER so_far - a.free)), 0)::bigint ELSE a.free END AS claimable
+       -- The first partitions get what the rate and MaxConcurrent leave. A missing limit is NULL, which least ignores.
+       greatest(least(a.free, least(nullif(ceil(c.rate), 0), c.max_concurrent - sum(r.in_flight) OVER whole_group)
+                              - (sum(a.free) OVER so_far - a.free)), 0)::bigint AS claimable
 FROM {ledgers} l
 JOIN {groups} g ON g.id = l.group_id
 JOIN {streams} s ON s.id = g.stream_id
@@ -74,6 +76,7 @@ CROSS JOIN (SELECT {store_time}(NULL) AS now) t
 CROSS JOIN LATERAL (
     SELECT g.config ->> 'ordering' AS ordering,
            coalesce((g.config ->> 'max_per_key')::integer > 0, false) AS has_max_per_key,
+           (g.config ->> 'max_concurrent')::integer AS max_concurrent,
            coalesce((g.config -> 'rate' ->> 'events')::numeric * 1e9 / nullif((g.config -> 'rate' ->> 'per')::numeric, 0), 0) AS rate,
            coalesce((g.config -> 'rate_per_key' ->> 'events')::integer > 0, false) AS has_rate_per_key,
            g.config -> 'announced' -> 'key_pause' IS NOT NULL OR coalesce((g.config -> 'announced' ->> 'waits_until')::bigint > t.now, false) AS has_waits
@@ -109,7 +112,7 @@ CROSS JOIN LATERAL (
                 ELSE n.not_reached + o.undelayed - n.waiting_for_key
            END AS free
 ) a
-WINDOW so_far AS (PARTITION BY s.name, g.name ORDER BY l.partition);
+WINDOW whole_group AS (PARTITION BY s.name, g.name), so_far AS (PARTITION BY s.name, g.name ORDER BY l.partition);
 
 -- A role that may read the ledgers can still describe groups. In a database from before migration 24, a role that may
 -- change them can still seek, replay and discard: these calls also write the group's history, which is in config.
