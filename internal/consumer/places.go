@@ -74,10 +74,14 @@ func (w *worker) releasePlace() {
 // countWantedFor replaces countWanted under MaxConcurrent. No other process can use a place during a fetch, so each
 // place gets the calls that it will begin within the time, besides the one that it runs.
 func (d *demand) countWantedFor(places int, within time.Duration) int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	needed := min(places*d.perCall, d.maxInFlight)
 	prefetch := 0
-	if d.speed.isKnown() {
-		perCall := max(d.timePerEvent()*time.Duration(d.perCall), time.Microsecond)
+	perEvent, isKnown := d.speed.measurePerEvent()
+	isFresh := isKnown && !d.isStale()
+	if isFresh {
+		perCall := max(perEvent*time.Duration(d.perCall), time.Microsecond)
 		calls := int(min(time.Duration(places)*within/perCall, store.MaxBatch))
 		prefetch = min(calls*d.perCall, d.maxInFlight-needed)
 	}
@@ -87,6 +91,7 @@ func (d *demand) countWantedFor(places int, within time.Duration) int {
 	if assigned >= lowWater {
 		return 0
 	}
+	d.wasFresh = isFresh
 	return needed + prefetch - assigned
 }
 
