@@ -35,8 +35,8 @@ type fetchReply struct {
 	suspectDue, keyWaits     bool
 	skipped, missed, deleted int64
 
-	// compare is set if Rheo must compare new events with the filter: the sequence after which they begin, the group's cursor, and 1 if the process
-	// has the right filter.
+	// compare is set if Rheo must compare new events with the filter: the sequence after which they begin, the group's cursor, 1 if the process
+	// has the right filter, and the group's fence.
 	compare []int64
 }
 
@@ -44,7 +44,7 @@ type fetchReply struct {
 const (
 	againFields   = 5
 	deadFields    = 3
-	compareFields = 3
+	compareFields = 4
 )
 
 // parseFetchReply returns false if the script never gives such a reply.
@@ -109,7 +109,7 @@ func (r *fetchReply) findUncompared() *newRange {
 	if r.compare == nil {
 		return nil
 	}
-	return &newRange{after: r.compare[0], cursor: r.compare[1], last: r.last, isFilterKnown: r.compare[2] == 1}
+	return &newRange{after: r.compare[0], cursor: r.compare[1], last: r.last, isFilterKnown: r.compare[2] == 1, fence: r.compare[3]}
 }
 
 // addDeliveries adds the deliveries of one partition. It leaves out events that it cannot read. Their leases expire, so in the end they become dead letters.

@@ -26,12 +26,14 @@ import (
 // does not apply to them.
 type newRange struct {
 	after, cursor, last int64
-	isFilterKnown       bool // the partition has confirmed the filter that this process has cached
+	isFilterKnown       bool  // the partition has confirmed the filter that this process has cached
+	fence               int64 // changes if a selection may be outdated; see group_state.lua
 }
 
 // selection has the events that the filter of a group selects, among those after one sequence and up to another.
 type selection struct {
 	after, through int64
+	fence          int64 // of its newRange
 	sequences      []int64
 	texts          []any // of the events, as Redis has them
 	bytes          int
@@ -43,7 +45,7 @@ type selection struct {
 
 // appendTo adds the selection to the arguments of fetch.lua.
 func (s *selection) appendTo(args []any) []any {
-	args = append(args, formatInt(s.after), formatInt(s.through), formatInt(s.last), s.beginning, string(s.gaps))
+	args = append(args, formatInt(s.after), formatInt(s.through), formatInt(s.last), s.beginning, string(s.gaps), formatInt(s.fence))
 	for _, sequence := range s.sequences {
 		args = append(args, formatInt(sequence))
 	}
@@ -107,7 +109,7 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 	where := storekit.FilterOf(f.request, f.group.where)
 	wantedEvents := f.request.CountWantedNew() - len(f.deliveries)
 	wantedBytes := cmp.Or(f.bytesLeft(), math.MaxInt)
-	s := &selection{after: next.after, through: min(next.last, next.after+storekit.MaxSelected)}
+	s := &selection{after: next.after, through: min(next.last, next.after+storekit.MaxSelected), fence: next.fence}
 	p := part{f.group.stream, partition}
 	size := newPageSize()
 	for from := s.after + 1; from <= s.through; {

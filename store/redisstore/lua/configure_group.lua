@@ -78,6 +78,7 @@ local function rebuild_last_leased(rows)
 end
 
 call('HSET', state, 'attempts', attempts, 'ordered', order, 'filter', filter_digest, 'limits', limits)
+call('HINCRBY', state, 'fence', 1)
 if order ~= old_order then
   local rows = list_unparked()
   release_behind(rows)

@@ -185,7 +185,7 @@ local function run(fetch)
     expires = has_leased and fetch.expires, ordering = has_leased and progress.stored.ordered,
     again = again, dead = dead, new = new.events, first = new.first, sequences = new.sequences,
     suspect_due = suspect_due, key_waits = batch.key_waits, skipped = batch.skipped, missed = batch.missed + batch.deleted, deleted = batch.deleted,
-    compare = batch.compare_after and {batch.compare_after, progress.cursor, progress.is_filter_confirmed and 1 or 0},
+    compare = batch.compare_after and {batch.compare_after, progress.cursor, progress.is_filter_confirmed and 1 or 0, progress.fence},
   })
 end
 

@@ -5,6 +5,7 @@
 --   sequences        those that match
 --   gaps             the ranges that the log lacks, as "first:last"
 --   last, beginning  the sequence of the last event that it has read, or 0, and the first bytes of that event
+--   fence            the group's field "fence" at the first call
 --
 -- In fetch.progress, events above "position" are new to the group, and "last" is the end of the log. "cursor" is the highest sequence that the
 -- group has had. It is above the position only during a replay.
@@ -23,7 +24,7 @@ end
 -- is_selection_valid returns whether the selection applies to the next new events. If not, Rheo must make a new one.
 local function is_selection_valid(fetch)
   local selection, progress = fetch.selection, fetch.progress
-  if not selection then
+  if not selection or selection.fence ~= progress.fence then
     return false
   elseif #fetch.batch.redeliveries > 0 then -- they take a part of the batch's limit in bytes, and the selection was made for all of it
     return false

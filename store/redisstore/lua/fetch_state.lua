@@ -20,12 +20,15 @@ local function read_selection(first_argument)
   if #ARGV < first_argument then
     return nil
   end
-  local after, through, last, beginning, gaps = unpack(ARGV, first_argument, first_argument + 4)
+  local after, through, last, beginning, gaps, fence = unpack(ARGV, first_argument, first_argument + 5)
   local sequences = {}
-  for i = first_argument + 5, #ARGV do
+  for i = first_argument + 6, #ARGV do
     sequences[#sequences + 1] = tonumber(ARGV[i])
   end
-  return {after = tonumber(after), through = tonumber(through), last = tonumber(last), beginning = beginning, gaps = gaps, sequences = sequences}
+  return {
+    after = tonumber(after), through = tonumber(through), last = tonumber(last), beginning = beginning, gaps = gaps,
+    fence = tonumber(fence), sequences = sequences,
+  }
 end
 
 -- read_round_robin returns store.Turns, the request to serve keys round-robin, or nil. formatTurns in limits.go writes the text.
@@ -75,7 +78,7 @@ local function read_progress(fetch)
   end
   local names = {
     'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id', 'attempts', 'filter', 'ranks', 'sorted',
-    'odd', 'seeks_until', 'limits',
+    'odd', 'seeks_until', 'limits', 'fence',
   }
   local stored = {}
   for i, value in ipairs(call('HMGET', fetch.state, unpack(names))) do
@@ -100,6 +103,7 @@ local function read_progress(fetch)
     cursor = tonumber(stored.cursor),   -- the highest sequence that the group has had; above the position after a replay
     is_ordered = stored.ordered == '1', -- the whole partition is handled in order
     had_parked = had_parked,            -- events were parked when the fetch began
+    fence = tonumber(stored.fence or 0),
     is_filter_confirmed = is_digest_current and is_same_filter,
     -- Another digest means that the process has cached an old filter. The fetch then asks for a selection, and Rheo first reloads the group.
     has_filter = fetch.knows_filter or (is_digest_current and not is_same_filter),

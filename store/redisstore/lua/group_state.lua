@@ -19,6 +19,8 @@
 --   id            ID of the group, which tells it from an earlier one with the same name
 --   attempts      the largest number of attempts, with a + before it if the field "filter" is up to date. Older releases write no +
 --   filter        digest of the filter, or '' if there is none; the stream's hash of all groups (groups.go) has the filter itself
+--   fence         counts changes of the settings, seeks and replays. After each, a fetch must compare events with the
+--                 filter again, or it could skip those that a wider filter selects (fetch_selected.lua)
 --   ordered       1 if the events of the partition are in order, 'key' if those of each key are, 'max <n>' if n events of a key may be in flight, or 0
 --   limits        store.Limits as JSON, or '' if there are none; scripts only pass it on
 --   paused        the reason of a pause

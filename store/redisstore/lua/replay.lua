@@ -148,6 +148,9 @@ if replay.count > 0 then
   -- "floor" is the committed offset: all events up to it are finished.
   call('HSET', group.state, 'position', replay.position, 'floor', find_frontier(group.log, group.name, replay.position))
 end
+if not dead_only then -- the replay relies on the present filter for the events that are still to come
+  call('HINCRBY', group.state, 'fence', 1)
+end
 if replay.reopened > 0 or lanes then -- the next fetch must look for due events; after a rewind, an event key may have another first one
   request_scan(group)
 end

@@ -87,6 +87,7 @@ local function move_wholly(kept)
     call('HSET', group.state, 'limits', new_limits)
   end
   call('HDEL', group.state, 'seeks_until')
+  call('HINCRBY', group.state, 'fence', 1)
   local now = current_time(test_time)
   call('HSETNX', group.state, 'seen', now) -- a group that this call has created is idle from now on
   call('ZREMRANGEBYSCORE', group.dead, '(' .. position, '+inf')
