@@ -14,6 +14,12 @@
 //		Other:  open(nil, clock),
 //		CountRecords: countRows,
 //	})
+//
+// [RunPairs] tests that two calls at the same time lose no event. It uses these terms:
+//
+//   - An act is something that a consumer, an operator or a deploy does, such as a fetch or a seek.
+//   - A stop is a place in an act at which the test can make it wait.
+//   - A trial runs a second act at one stop of a first act.
 package cutoff
 
 import (
@@ -87,7 +93,7 @@ func (d disturbance) String() string {
 	return fmt.Sprintf("%s, %s", way, d.rival)
 }
 
-var tryAll = flag.Bool("cutoff.all", false, "cut calls off in all ways, which takes about twenty times as long")
+var tryAll = flag.Bool("cutoff.all", false, "cut calls off in all ways, and try all pairs of acts")
 
 func listDisturbances() (all []disturbance) {
 	for _, losesAnswer := range []bool{false, true} {

@@ -17,6 +17,8 @@ import (
 type Cutter struct {
 	mu   sync.Mutex
 	plan *plan // nil between calls
+
+	breakpoint atomic.Pointer[breakpoint] // nil unless a call is to stop
 }
 
 // plan says what happens during one call.
@@ -55,6 +57,7 @@ func (c *Cutter) end() error {
 // after a moment. Each order of the two is right, so the speed of the machine decides only which one is tested.
 func (c *Cutter) BeforeCommand() {
 	const patience = 25 * time.Millisecond
+	c.passBreakpoint()
 	if done := c.startRival(); done != nil {
 		select {
 		case <-done:

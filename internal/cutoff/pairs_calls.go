@@ -1,0 +1,131 @@
+package cutoff
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file has the calls of producers and consumers in a trial. Each notes its result in the history.
+
+// noteConfirmed notes events that the store has accepted.
+func (a *actor) noteConfirmed(since tick, events ...rheo.Event) {
+	for i := range events {
+		a.history.edit(events[i], func(r *record) {
+			r.isOrdered = a.trial.fixture.config.Ordering == rheo.OrderingKey
+			if a.trial.isSelected(&r.event) {
+				r.owedSince = max(r.owedSince, since)
+			}
+		})
+	}
+}
+
+func (a *actor) appendEvents(ctx context.Context, events []rheo.Event) ([]rheo.Event, error) {
+	began := nextTick()
+	stored, _, err := a.store.Append(ctx, store.AppendRequest{Stream: a.trial.name}, events)
+	a.noteConfirmed(began, stored...)
+	return stored, err
+}
+
+// appendNew appends events of each type, and one behind each kind of open event.
+func (a *actor) appendNew(ctx context.Context) ([]rheo.Event, error) {
+	var events []rheo.Event
+	call := nextTick()
+	for partition := range partitions {
+		add := func(key state, kind string) {
+			name := fmt.Sprintf("%s-%s-%d", key, kind, call)
+			events = append(events, a.trial.newEvent(partition, name, key, kind, timeOf(2*oldEvents)))
+		}
+		for _, kind := range []string{refundType, noteType, orderType} {
+			add("free", kind)
+		}
+		for _, key := range []state{waiting, due, toAck, toRetry, toReject} {
+			add(key, orderType)
+		}
+	}
+	return a.appendEvents(ctx, events)
+}
+
+func (a *actor) fetchOnce(ctx context.Context, group string) ([]*rheo.Delivery, store.FetchReport, error) {
+	began := nextTick()
+	deliveries, report, err := a.store.Fetch(ctx, store.FetchRequest{
+		Stream: a.trial.name, Group: group, Consumer: "test", Max: 1000, LeaseDuration: leaseDuration, StoredFilter: true,
+	})
+	for _, d := range deliveries {
+		if d.Payload == nil {
+			return nil, report, fmt.Errorf("event %d of partition %d was delivered without its content", d.Sequence, d.Partition)
+		}
+		a.trial.histories[group].edit(d.Event, func(r *record) { r.fetchedAt = max(r.fetchedAt, began) })
+	}
+	return deliveries, report, err
+}
+
+// fetchEach calls handle with the events of each fetch, until nothing is due.
+func (a *actor) fetchEach(ctx context.Context, group string, handle func([]*rheo.Delivery) error) error {
+	for {
+		deliveries, report, err := a.fetchOnce(ctx, group)
+		if err != nil || len(deliveries) == 0 && report.Skipped == 0 {
+			return err
+		}
+		if err := handle(deliveries); err != nil {
+			return err
+		}
+	}
+}
+
+// drain acknowledges events until nothing is due.
+func (a *actor) drain(ctx context.Context, group string) error {
+	return a.fetchEach(ctx, group, func(deliveries []*rheo.Delivery) error {
+		return a.settleEvents(ctx, group, deliveries, acknowledge)
+	})
+}
+
+func acknowledge(d *rheo.Delivery) store.Settlement { return newSettlement(d, store.Acknowledge) }
+
+// settleEvents handles events in their order, and settles them. Their leases may be stale.
+func (a *actor) settleEvents(
+	ctx context.Context, group string, deliveries []*rheo.Delivery, handle func(*rheo.Delivery) store.Settlement,
+) error {
+	if len(deliveries) == 0 {
+		return nil
+	}
+	request := store.SettleRequest{Stream: a.trial.name, Group: group}
+	var handledAt []tick
+	for _, d := range deliveries {
+		request.Settlements = append(request.Settlements, handle(d))
+		handledAt = append(handledAt, nextTick())
+	}
+	results, err := a.store.Settle(ctx, request)
+	if err != nil {
+		return err
+	}
+	for i, result := range results {
+		if result != nil && !errors.Is(result, rheo.ErrStaleLease) {
+			return result
+		}
+		if result == nil && request.Settlements[i].Outcome == store.Acknowledge {
+			a.noteAcknowledged(group, deliveries[i], handledAt[i])
+		}
+	}
+	return nil
+}
+
+func (a *actor) noteAcknowledged(group string, d *rheo.Delivery, handledAt tick) {
+	a.trial.histories[group].edit(d.Event, func(r *record) {
+		r.acks++
+		r.handledAt = max(r.handledAt, handledAt)
+		r.ackedAt = nextTick()
+	})
+}
+
+// readFirsts returns where the log of each partition begins.
+func (a *actor) readFirsts(ctx context.Context) ([]int64, error) {
+	infos, err := a.store.Streams(store.AllowPending(ctx), a.trial.name)
+	if err != nil {
+		return nil, err
+	}
+	return infos[0].First, nil
+}

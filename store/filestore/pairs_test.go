@@ -1,0 +1,20 @@
+package filestore_test
+
+import (
+	"testing"
+
+	"github.com/rheo-go/rheo/internal/cutoff"
+	"github.com/rheo-go/rheo/store/filestore"
+)
+
+// A stop is a call to the store. The test of kvstore stops between the steps of such a call, which are the same here.
+func TestPairs(t *testing.T) {
+	t.Parallel()
+	cutter := new(cutoff.Cutter)
+	config := cutoff.PairConfig{Stopper: cutter, Clock: new(cutoff.Clock)}
+	s := filestore.New(t.TempDir(), &filestore.Options{Clock: config.Clock})
+	t.Cleanup(func() { _ = s.Close() })
+	config.First = cutoff.Peer{Store: s, Observer: cutoff.CallCounter{Cutter: cutter}}
+	config.Second = cutoff.Peer{Store: s}
+	cutoff.RunPairs(t, config)
+}
