@@ -95,6 +95,14 @@ fuzz: ## run every fuzz test for FUZZTIME (10s)
 test-mysql: servers ## run the whole conformance suite with each connection string and on Galera; RHEO_TEST_MYSQLD=PATH uses MySQL
 	@go test -count=1 -timeout 25m ./store/mysqlstore -args -whole
 
+.PHONY: pairs
+pairs: servers ## run each act at each stop of each other act, on every store, for hours; PAIRS=100 tries a random sample
+	@status=0; for module in store/*store internal/tests/sqlitetest; do \
+		[ -f $$module/pairs_test.go ] || continue; \
+		(cd $$module && GOWORK=off go test -count=1 -timeout 0 -run '^TestPairs' . \
+			-args $(if $(PAIRS),-cutoff.pairs=$(PAIRS),-cutoff.all)) || status=1; \
+	done; exit $$status
+
 .PHONY: chaos
 chaos: servers ## kill consumers while they handle EVENTS (100000) that end badly; STORE=file, sqlite, postgres, mysql, redis, mongo, redis-cluster or mongo-shards, SEED=1, PROCESSES=20, DELAY=10ms
 	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 0 -run '^TestChaos(Schedule)?$$' . \

@@ -56,7 +56,7 @@ type Stopper interface {
 	Resume(ctx context.Context) error
 }
 
-var sampleSize = flag.Int("cutoff.pairs", 8, "how many random pairs of acts to try; -cutoff.all tries all")
+var sampleSize = flag.Int("cutoff.pairs", 4, "how many random pairs of acts to try; -cutoff.all tries all")
 
 // pair has two acts, and the state in which they begin.
 type pair struct {
