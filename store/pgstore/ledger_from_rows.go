@@ -14,19 +14,20 @@ import (
 
 // This file converts the progress of a group from rows (one for each open event) back to ledgers (one encoded value for each partition), inside
 // the transaction of ledger_convert.go. Each open event (reached, and not finished) becomes available in the ledger of its partition,
-// with its attempts and its due time. Leases end, but a leased event may be delayed, so that its handler can stop first (dueAfterLease).
+// with its attempts and its due time.
 //
 // Two other things are called rows here: a delivery.Row is one stored ledger, and waiting rows are the overflow of a ledger (package waiting).
 //
 // An operator does this with Store.Switch before a rollback, because earlier releases of Rheo know only ledgers. So the result must be what package
 // delivery would have written. The rows are deleted last, when the ledgers have all their events; TestSwitchKeepsWaitingEvents checks that none is lost.
 
-func (c *conversion) convertToLedgers(ctx context.Context) error {
-	for _, row := range c.ledgers {
+// copyToLedgers adds the waiting rows. It queues the statements that write the ledgers and delete the old rows in last.
+func (c *conversion) copyToLedgers(ctx context.Context, last *pgx.Batch) error {
+	write := &delivery.Write{Ordered: c.config.Ordering == rheo.OrderingPartition}
+	for _, row := range c.ledgers.Rows {
 		var cursor, missed int64 // missed counts the events that the log no longer had when the group came to them
 		err := c.send(ctx, func(batch *pgx.Batch) {
-			batch.Queue(c.sql("ledger/convert_begin"), c.group.id, row.Partition). // locks the rows, and allows writes of the ledger
-												QueryRow(func(r pgx.Row) error { return r.Scan(&cursor, &missed) })
+			batch.Queue(c.sql("ledger/convert_begin"), c.group.id, row.Partition).QueryRow(scanRow(new(bool), &cursor, &missed))
 		})
 		if err != nil {
 			return err
@@ -36,11 +37,14 @@ func (c *conversion) convertToLedgers(ctx context.Context) error {
 		if err := c.fillLedger(ctx, row); err != nil {
 			return err
 		}
+		write.Changes = append(write.Changes, &delivery.Change{Row: row, NewVersion: storekit.RandomVersion()})
 	}
-	return c.send(ctx, func(batch *pgx.Batch) { batch.Queue(c.sql("ledger/convert_to_ledgers"), c.group.id) }) // deletes the rows
+	c.queueWrite(last, write, updatePlain)
+	last.Queue(c.sql("ledger/convert_to_ledgers"), c.group.id)
+	return nil
 }
 
-// fillLedger writes the open events of a partition to its ledger, page by page. It writes the ledger even if there are none.
+// fillLedger adds the open events of a partition to row.Ledger, page by page.
 func (c *conversion) fillLedger(ctx context.Context, row delivery.Row) error {
 	storage := waiting.Storage{
 		Source: waitingRows{c.pgStore, c.send}, Memory: new(waiting.Memory),
@@ -55,7 +59,7 @@ func (c *conversion) fillLedger(ctx context.Context, row delivery.Row) error {
 		if err != nil {
 			return err
 		}
-		row.Version, err = c.addToLedger(ctx, row, page, storage)
+		err = c.addToLedger(ctx, row, page, storage)
 		if err != nil || len(page) < convertPage {
 			return err
 		}
@@ -63,33 +67,30 @@ func (c *conversion) fillLedger(ctx context.Context, row delivery.Row) error {
 	}
 }
 
-// addToLedger adds events to row.Ledger, and writes it. If the ledger becomes too large, events move to waiting rows.
-func (c *conversion) addToLedger(ctx context.Context, row delivery.Row, events []openEvent, storage waiting.Storage) (newVersion int64, err error) {
+// addToLedger adds events to row.Ledger. If the ledger becomes too large, events move to waiting rows.
+func (c *conversion) addToLedger(ctx context.Context, row delivery.Row, events []openEvent, storage waiting.Storage) (err error) {
 	runs := make([]ledger.Run, len(events))
 	for i := range events {
-		runs[i] = c.describeOpen(&events[i])
+		if events[i].Claim != nil {
+			return errProgressChanged
+		}
+		runs[i] = describeOpen(&events[i])
 	}
 	row.Ledger.Load(runs)
-	change := &delivery.Change{Row: row, NewVersion: storekit.RandomVersion()}
+	change := &delivery.Change{Row: row, NewVersion: row.Version} // the stored ledger stays as it is for now
 	change.Waiting, err = waiting.MakeRoom(ctx, row.Ledger, storage, c.config.Ordering == rheo.OrderingKey, c.now)
-	if err != nil {
-		return 0, err
+	if err != nil || change.Waiting == nil {
+		return err
 	}
-	write := &delivery.Write{Changes: []*delivery.Change{change}, Ordered: c.config.Ordering == rheo.OrderingPartition}
-	err = c.send(ctx, func(batch *pgx.Batch) { c.queueWrite(batch, write, updatePlain) })
-	return change.NewVersion, err
+	return c.send(ctx, func(batch *pgx.Batch) { c.queueWaiting(batch, c.group.id, change) })
 }
 
 // describeOpen returns an event as a run, the ledger's entry for a range of events. Strikes are its score as a possible poison message.
-func (c *conversion) describeOpen(e *openEvent) ledger.Run {
+func describeOpen(e *openEvent) ledger.Run {
 	const givenUpStrikes = 15 // how a ledger stores that an operator wants the event to become a dead letter; see [ledger.Run.IsGivenUp]
 	run := ledger.Run{From: e.Sequence, To: e.Sequence, State: ledger.Available, Attempt: e.Attempts, Strikes: e.Strikes, Reason: e.Reason}
-	due := e.Until
-	if e.Claim != nil { // it is leased, and its handler may still run, so it may have to wait
-		due = c.dueAfterLease(e.Until)
-	}
-	if due > 0 { // otherwise it is due at once, which is 0 in a run, too
-		run.At = ledger.DueAt(due, e.IsHeld) // the time also encodes whether a circuit breaker has deferred the event
+	if e.Until > 0 { // otherwise it is due at once, which is 0 in a run, too
+		run.At = ledger.DueAt(e.Until, e.IsHeld) // the time also encodes whether a circuit breaker has deferred the event
 	}
 	if e.IsGivenUp {
 		run.Strikes = givenUpStrikes

@@ -6,43 +6,37 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file converts the progress of a group from the layout [Ledgers] to [Rows] for [Store.Switch], inside the transaction of ledger_convert.go.
 // Before, each partition has a ledger: one value with the group's state. Afterwards, each unfinished event is a row in the table queued, with its
-// attempts and its due time. Leases end, so their events are queued, too, and come again without costing an attempt.
+// attempts and its due time.
 //
 // A ledger describes its unfinished events as runs: ranges in the same state. If they are many, some overflow into waiting rows, which belong to the old
 // layout, too. Both must be copied, or the group would count them as finished; TestSwitchKeepsWaitingEvents checks that.
 
-func (c *conversion) convertToRows(ctx context.Context, partitions []int) error {
-	everything := make([]delivery.Range, len(partitions))
-	for i, partition := range partitions {
-		everything[i] = delivery.Range{Partition: partition, From: 1, To: math.MaxInt64}
-	}
-	// A handler that acknowledges in its own transaction leaves a note, which the ledger may not have yet. The queue methods add statements to batch.
-	var committed reply
-	err := c.send(ctx, func(batch *pgx.Batch) {
-		c.queueTake(batch, c.group.id, partitions)  // from here on, no transaction can commit with an old lease
-		c.queueNotes(batch, everything, &committed) // so no note can follow these
-		// This deletes the notes, and starts the new layout.
-		batch.Queue(c.sql("ledger/convert_to_rows"), c.group.id)
-	})
+// copyToRows adds the rows, and queues the statements that replace the ledgers in last.
+func (c *conversion) copyToRows(ctx context.Context, last *pgx.Batch) error {
+	err := c.send(ctx, func(batch *pgx.Batch) { batch.Queue(c.sql("ledger/convert_cursors"), c.group.id) })
 	if err != nil {
 		return err
 	}
-	for _, row := range c.ledgers {
-		row.Notes = committed.notes[row.Partition]
-		change, err := delivery.NewChange(row) // finishes the events that have a note
+	for _, row := range c.ledgers.Rows {
+		l, err := storekit.DecodeLedger(row.Encoded, row.Cursor, row.Partition)
 		if err != nil {
 			return err
 		}
-		if err := c.copyLedger(ctx, row.Partition, change.Ledger); err != nil {
+		if err := c.copyLedger(ctx, row.Partition, l); err != nil {
 			return err
 		}
+		if l.Rows().Count > 0 {
+			last.Queue(c.sql("ledger/waiting_remove"), l.Rows().Set, l.Rows().Floor, int64(math.MaxInt64))
+		}
 	}
+	c.queueTake(last, c.group.id, c.partitions) // for a transaction whose snapshot still has a lease
+	last.Queue(c.sql("ledger/convert_to_rows"), c.group.id)
 	return nil
 }
 
@@ -62,6 +56,9 @@ type queuedRun struct {
 func (c *conversion) copyLedger(ctx context.Context, partition int, l *ledger.Ledger) error {
 	var runs []ledger.Run
 	for run := range l.All() {
+		if run.State == ledger.Leased {
+			return errProgressChanged
+		}
 		runs = append(runs, run)
 	}
 	if len(runs) > 0 || l.Missed() > 0 {
@@ -72,11 +69,11 @@ func (c *conversion) copyLedger(ctx context.Context, partition int, l *ledger.Le
 	if l.Rows().Count == 0 {
 		return nil
 	}
-	return c.moveWaitingRows(ctx, partition, l)
+	return c.copyWaitingRows(ctx, partition, l)
 }
 
-// moveWaitingRows copies the events in the waiting rows of a ledger and deletes these rows, page by page.
-func (c *conversion) moveWaitingRows(ctx context.Context, partition int, l *ledger.Ledger) error {
+// copyWaitingRows copies the events in the waiting rows of a ledger, page by page.
+func (c *conversion) copyWaitingRows(ctx context.Context, partition int, l *ledger.Ledger) error {
 	set := l.Rows().Set    // the ID that all waiting rows of this ledger carry
 	from := l.Rows().Floor // their lowest sequence
 	for {
@@ -91,18 +88,14 @@ func (c *conversion) moveWaitingRows(ctx context.Context, partition int, l *ledg
 		if err := c.copyRuns(ctx, partition, l.Missed(), runs); err != nil {
 			return err
 		}
-		last := rows[len(rows)-1].To
-		if err := c.send(ctx, func(batch *pgx.Batch) { batch.Queue(c.sql("ledger/waiting_remove"), set, from, last) }); err != nil {
-			return err
-		}
-		from = last + 1
+		from = rows[len(rows)-1].To + 1
 	}
 }
 
 // copyRuns sends runs to the function queue_runs, page by page. It sends one statement even if there are none, to store missed.
 func (c *conversion) copyRuns(ctx context.Context, partition int, missed int64, runs []ledger.Run) error {
 	for {
-		page, remaining := c.cutPage(runs)
+		page, remaining := cutPage(runs)
 		err := c.send(ctx, func(batch *pgx.Batch) {
 			batch.Queue(c.sql("ledger/convert_runs"), c.group.stream.id, c.group.id, partition, c.now, missed, encodeJSON(page))
 		})
@@ -114,12 +107,12 @@ func (c *conversion) copyRuns(ctx context.Context, partition int, missed int64, 
 }
 
 // cutPage returns the first convertPage events of runs, and the others. If the page ends within a run, it shortens that run in place.
-func (c *conversion) cutPage(runs []ledger.Run) (page []queuedRun, remaining []ledger.Run) {
+func cutPage(runs []ledger.Run) (page []queuedRun, remaining []ledger.Run) {
 	page = []queuedRun{} // in JSON, nil would not be an array
 	for room := int64(convertPage); room > 0 && len(runs) > 0; {
 		part := runs[0]
 		part.To = min(part.To, part.From+room-1)
-		page = append(page, c.describeRun(&part))
+		page = append(page, describeRun(&part))
 		room -= part.To - part.From + 1
 		if part.To == runs[0].To {
 			runs = runs[1:]
@@ -130,13 +123,8 @@ func (c *conversion) cutPage(runs []ledger.Run) (page []queuedRun, remaining []l
 	return page, runs
 }
 
-func (c *conversion) describeRun(run *ledger.Run) queuedRun {
+func describeRun(run *ledger.Run) queuedRun {
 	queued := queuedRun{First: run.From, Last: run.To, Strikes: run.Strikes, IsGivenUp: run.IsGivenUp(), Reason: run.Reason}
-	if run.State == ledger.Leased {
-		queued.Attempts = run.Attempt - 1    // the attempt that is under way has not failed
-		queued.Due = c.dueAfterLease(run.At) // At is the expiry of a lease, and otherwise the due time
-		return queued
-	}
 	queued.Attempts = run.Attempt
 	queued.Due = run.At
 	// A ledger marks an event that the circuit breaker defers by a special due time. DueAt(t, false) changes t only if it is such a time.

@@ -70,16 +70,11 @@ func TestUpgradeGivesWayToAnotherLockOrder(t *testing.T) {
 // This vacuum would take longer than the patience of the test.
 func TestUpgradeMakesAutovacuumYield(t *testing.T) {
 	t.Parallel()
-	url := testservers.OwnPostgres(t).URL("postgres")
+	url := testservers.OwnPostgres(t, "autovacuum_naptime=1").URL("postgres")
 	runMigrations(t, url, 1, 23)
-	for _, sql := range []string{
-		`ALTER TABLE rheo_events SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1, fillfactor = 10);
+	runSQL(t, url, `ALTER TABLE rheo_events SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1, fillfactor = 10);
 		INSERT INTO rheo_events (stream_id, sequence, ts, partition, id, key, type, payload)
-		SELECT 1, n, now(), 0, n, '', '', to_jsonb(repeat('x', 500)) FROM generate_series(1, 4000) n`,
-		"ALTER SYSTEM SET autovacuum_naptime = 1", "SELECT pg_reload_conf()",
-	} {
-		runSQL(t, url, sql)
-	}
+		SELECT 1, n, now(), 0, n, '', '', to_jsonb(repeat('x', 500)) FROM generate_series(1, 4000) n`)
 	pool := newPool(t, url, nil)
 	waitUntil(t, "autovacuum works", func() bool {
 		return queryValue[bool](t, pool, "SELECT EXISTS (SELECT FROM pg_stat_progress_vacuum WHERE relid = 'rheo_events'::regclass)")

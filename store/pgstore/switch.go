@@ -12,7 +12,10 @@ import (
 )
 
 // This file has Store.Switch, with which an operator moves consumer groups between the two layouts of their progress: to rows after an upgrade,
-// and back to ledgers before a rollback. It chooses the groups, and the layout of future ones. ledger_convert.go converts one group.
+// and back to ledgers before a rollback. It chooses the groups, and the layout of future ones.
+//
+// For each group, it begins a pause (switch_pause.go), ends the leases (switch_leases.go), and converts the progress
+// (ledger_convert.go).
 
 // Layout says how a group keeps its progress in PostgreSQL.
 type Layout string
@@ -30,8 +33,11 @@ const (
 // Switch a group to [Rows] when no process of an earlier release consumes it. Switch it back to [Ledgers] before you roll back. Consumers of
 // this release need no restart. Their leases end, so the events in flight come again, without costing an attempt.
 //
-// Each group is switched in one transaction, and pauses meanwhile: for a moment, or longer if very many events wait. If Switch
-// fails, repeat it; it continues with the groups that are left.
+// Each group pauses while its progress is copied: for a moment, or longer if very many events wait. If the group has an
+// ordering or limits its handlers, these get up to 5 seconds to finish. If one needs longer, the pause lasts until its
+// lease would have expired, also after Switch has returned.
+//
+// If Switch fails, repeat it; it continues with the groups that are left. If its process is killed, the pause ends by itself.
 func (s *Store) Switch(ctx context.Context, to Layout, groups ...store.GroupName) (switched []store.GroupName, err error) {
 	p := s.store
 	if to != Rows && to != Ledgers {
@@ -97,10 +103,13 @@ func (p *pgStore) chooseLayout(ctx context.Context, layout Layout) error {
 }
 
 func (p *pgStore) switchGroup(ctx context.Context, name store.GroupName, to Layout) (isChanged bool, err error) {
-	p.streams.Delete(name.Stream) // the name may mean another group by now
-	g, err := p.findGroup(ctx, name.Stream, name.Group)
-	if err == nil {
-		isChanged, err = p.convertGroup(ctx, g, to)
+	pause := &switchPause{store: p, group: name, reason: "the group is being switched to " + string(to)}
+	defer pause.end(ctx)
+	for try := range maxTries {
+		isChanged, err = p.trySwitch(ctx, name, to, pause, try >= unlockedTries)
+		if !errors.Is(err, errProgressChanged) {
+			break
+		}
 	}
 	if err != nil {
 		return false, fmt.Errorf("cannot switch group %q of stream %q to %s: %w", name.Group, name.Stream, to, err)
@@ -108,4 +117,24 @@ func (p *pgStore) switchGroup(ctx context.Context, name store.GroupName, to Layo
 	p.streams.Delete(name.Stream)
 	p.notifyWatchers(name.Stream)
 	return isChanged, nil
+}
+
+// unlockedTries is how often a switch copies without a lock. Then it locks first, or frequent erasures could starve it.
+const unlockedTries = 3
+
+// trySwitch returns false if the group has the layout already.
+func (p *pgStore) trySwitch(ctx context.Context, name store.GroupName, to Layout, pause *switchPause, locksFirst bool) (isChanged bool, err error) {
+	p.streams.Delete(name.Stream) // the name may mean another group by now
+	g, err := p.findGroup(ctx, name.Stream, name.Group)
+	if err != nil || (g.rows != nil) == (to == Rows) {
+		return false, err
+	}
+	c := newConversion(p, g)
+	err = pause.keepDuring(ctx, func() error {
+		if err := c.endLeases(ctx, pause); err != nil {
+			return err
+		}
+		return c.convertProgress(ctx, locksFirst)
+	})
+	return err == nil, err
 }

@@ -24,8 +24,9 @@ func (p *pgStore) findDueSwitch(ctx context.Context) ([]store.Defect, error) {
 	return []store.Defect{{
 		Severity: store.SeverityWarning,
 		Text:     subject + " progress in ledgers. With many processes, that is much slower than rows.",
-		Remedy:   "When no process of an earlier release consumes such a group any more, call Store.Switch, or run:",
-		Command:  "rheo switch rows",
+		Remedy: "A switch pauses each group, for some seconds if 100,000 events wait. " +
+			"When no process of an earlier release consumes such a group any more, call Store.Switch, or run:",
+		Command: "rheo switch rows",
 	}}, nil
 }
 

@@ -18,9 +18,13 @@ Switch to rows when no process of an earlier release consumes the groups any
 more. Switch back to ledgers before you roll back. Without STREAM and GROUP, it
 switches all groups, and new ones begin with the same layout.
 
-Consumers need no restart. Each group pauses for a moment, and its events in
-flight come again, without costing an attempt. If the command fails, run it
-again: it continues with the groups that are left.`
+Consumers need no restart. Each group pauses: for a moment, or for some seconds
+if 100,000 events wait. Its events in flight come again, without costing an
+attempt. With an order or a limit on handlers, a slow handler keeps the group
+paused until its lease would have expired.
+
+If the command fails or is killed, the groups go on by themselves. Run it again:
+it continues with those that are left.`
 
 func (a *app) newSwitchCommand() *cobra.Command {
 	cmd := newParentCommand("switch", "Move groups in PostgreSQL to rows, or back to ledgers",

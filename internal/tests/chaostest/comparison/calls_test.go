@@ -185,7 +185,7 @@ func (p *pair) switchLayout() {
 			p.Fatalf("the lease of %s has outlived the switch: %v", id, err)
 		}
 	}
-	p.passTime()
+	p.clock.Advance(24 * time.Hour) // a group with an order is paused for as long as its leases would have lasted
 }
 
 func (p *pair) compare() {

@@ -1,1 +1,1 @@
-SELECT c.cursor, c.missed FROM {freeze_rows}($1::bigint, $2::integer) c
+SELECT c.cursor, c.missed FROM {find_cursor}($1::bigint, $2::integer) c

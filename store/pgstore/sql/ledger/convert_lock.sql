@@ -1,2 +1,2 @@
 -- A deletion, too, locks the group before its ledgers.
-SELECT g.in_rows, g.config::text, {store_time}($2::bigint) FROM {groups} g WHERE g.id = $1::bigint AND g.name IS NOT NULL FOR NO KEY UPDATE
+SELECT 1 FROM {groups} g WHERE g.id = $1::bigint FOR NO KEY UPDATE

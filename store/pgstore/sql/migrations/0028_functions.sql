@@ -1,5 +1,15 @@
 -- New and changed functions. Their files in sql/functions say what they do.
 
+CREATE OR REPLACE FUNCTION {add_cursors}(of_group bigint) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO {cursors} (group_id, partition, cursor, has_key_order)
+    SELECT ledger.group_id, ledger.partition, ledger.cursor, (SELECT g.config ->> 'ordering' = 'key' FROM {groups} g WHERE g.id = of_group) IS TRUE
+    FROM {ledgers} ledger WHERE ledger.group_id = of_group
+    ON CONFLICT DO NOTHING;
+END $$;
+
+CALL {set_search_path}($n${add_cursors}$n$);
+
 CREATE OR REPLACE FUNCTION {count_open}(of_group bigint, in_partition integer, config jsonb, now bigint)
 RETURNS TABLE (
     cursor bigint, missed bigint, lowest bigint, in_flight bigint, retrying bigint, behind bigint, put_off bigint,
@@ -197,5 +207,40 @@ BEGIN
 END $$;
 
 CALL {set_search_path}($n${open_events}$n$);
+
+CREATE OR REPLACE FUNCTION {queue_runs}(of_stream bigint, of_group bigint, in_partition integer, test_time bigint, missed bigint, runs jsonb)
+RETURNS void LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    progress {cursors} := {lock_cursor}(of_group, in_partition, may_wait => true);
+    events   {queued}[];
+BEGIN
+    events := ARRAY(
+        SELECT {queued_row}(progress, event.sequence, event.lane, due => run.due, attempts => run.attempts, strikes => run.strikes,
+                            is_held => run.is_held, is_given_up => run.is_given_up, reason => run.reason)
+        FROM jsonb_to_recordset(runs) AS run(
+            first bigint, last bigint, due bigint, attempts integer, strikes integer, is_held boolean, is_given_up boolean, reason text)
+        CROSS JOIN LATERAL unnest({queued_from_log}(of_stream, progress, ARRAY(SELECT generate_series(run.first, run.last)))) event);
+    progress.missed := missed;
+    progress := {change_queued}(progress, {store_time}(test_time), removed => NULL, added => events);
+    PERFORM {save_cursor}(progress);
+    PERFORM {write_stand_in}(progress, progress.first_queued) FROM {groups} g WHERE g.id = of_group AND g.in_rows;
+END $$;
+
+CALL {set_search_path}($n${queue_runs}$n$);
+
+CREATE OR REPLACE FUNCTION {start_rows}(of_group bigint) RETURNS void LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    progress {cursors};
+BEGIN
+    UPDATE {groups} g SET in_rows = true WHERE g.id = of_group;
+    PERFORM {add_cursors}(of_group);
+    FOR progress IN SELECT * FROM {cursors} stored WHERE stored.group_id = of_group LOOP
+        PERFORM {write_stand_in}(progress, lowest_open => progress.first_queued);
+    END LOOP;
+END $$;
+
+CALL {set_search_path}($n${start_rows}$n$);
 
 INSERT INTO {migrations} (version) VALUES (-28);

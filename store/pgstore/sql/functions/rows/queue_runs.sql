@@ -1,7 +1,8 @@
 -- queue_runs carries over the unfinished events of a partition when its group switches from ledgers to rows; see Store.Switch. Each run is a range of
 -- sequences with the same state (queuedRun in Go), and becomes one row in queued for each event. Missed counts the events that the log lost before the
 -- group read them. The group has no lease yet, so its first queued event is the lowest unfinished one, which write_stand_in needs.
--- Locks: the caller has locked the ledger; this function locks the cursor.
+-- Call it between add_cursors and start_rows. An earlier release calls it after start_rows, so it writes the ledger then.
+-- Locks: the cursor, which no other transaction sees yet.
 CREATE OR REPLACE FUNCTION {queue_runs}(of_stream bigint, of_group bigint, in_partition integer, test_time bigint, missed bigint, runs jsonb)
 RETURNS void LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
@@ -17,7 +18,8 @@ BEGIN
         CROSS JOIN LATERAL unnest({queued_from_log}(of_stream, progress, ARRAY(SELECT generate_series(run.first, run.last)))) event);
     progress.missed := missed;
     progress := {change_queued}(progress, {store_time}(test_time), removed => NULL, added => events);
-    PERFORM {save_cursor}(progress), {write_stand_in}(progress, progress.first_queued);
+    PERFORM {save_cursor}(progress);
+    PERFORM {write_stand_in}(progress, progress.first_queued) FROM {groups} g WHERE g.id = of_group AND g.in_rows;
 END $$;
 
 CALL {set_search_path}($n${queue_runs}$n$);

@@ -8,13 +8,9 @@ DECLARE
     progress {cursors};
 BEGIN
     UPDATE {groups} g SET in_rows = true WHERE g.id = of_group;
-    FOR progress IN
-        INSERT INTO {cursors} (group_id, partition, cursor, has_key_order)
-        SELECT ledger.group_id, ledger.partition, ledger.cursor, (SELECT g.config ->> 'ordering' = 'key' FROM {groups} g WHERE g.id = of_group) IS TRUE
-        FROM {ledgers} ledger WHERE ledger.group_id = of_group
-        RETURNING *
-    LOOP
-        PERFORM {write_stand_in}(progress, lowest_open => NULL);
+    PERFORM {add_cursors}(of_group);
+    FOR progress IN SELECT * FROM {cursors} stored WHERE stored.group_id = of_group LOOP
+        PERFORM {write_stand_in}(progress, lowest_open => progress.first_queued);
     END LOOP;
 END $$;
 

@@ -1,0 +1,1 @@
+SELECT {add_cursors}($1::bigint)
