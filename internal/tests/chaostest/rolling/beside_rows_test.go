@@ -18,7 +18,7 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// A service with the last release shares a stream with a group in rows.
+// A service that knows only ledgers shares a stream with a group in rows.
 func TestReleaseBesideRows(t *testing.T) {
 	if !strings.Contains(*storesFlag, "postgres") {
 		t.Skip("it builds the last release; run make rolling-deploy")
@@ -75,7 +75,7 @@ type beside struct {
 func newBeside(t *testing.T) *beside {
 	t.Helper()
 	ctx := t.Context()
-	b := &beside{T: t, place: startServers(t, "postgres"), release: buildRelease(t)}
+	b := &beside{T: t, place: startServers(t, "postgres"), release: buildRelease(t, ledgersRelease)}
 	noError(t, b.openStore(ctx, b.place))
 	t.Cleanup(func() { noError(t, errors.Join(b.store.(*pgstore.Store).Close(), b.db.Close())) })
 	orders, err := rheo.New(b.store, nil).EnsureStream(ctx, "orders", &rheo.StreamConfig{Partitions: 1, MaxEvents: 1})

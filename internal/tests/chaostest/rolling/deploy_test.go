@@ -18,8 +18,9 @@ import (
 )
 
 var (
-	storesFlag = flag.String("stores", "", "run the deploy on these stores: postgres,mysql,redis")
-	showLogs   = flag.Bool("logs", false, "show the logs of the processes also if the test passes")
+	storesFlag   = flag.String("stores", "", "run the deploy on these stores: postgres,mysql,redis")
+	releasesFlag = flag.String("releases", "", "begin with these commits; default: the last release, and the last without rows")
+	showLogs     = flag.Bool("logs", false, "show the logs of the processes also if the test passes")
 )
 
 // placeVariable makes the test program a shop. Its value is a place as JSON.
@@ -57,13 +58,15 @@ func TestRollingDeploy(t *testing.T) {
 	}
 	newProgram, err := os.Executable()
 	noError(t, err)
-	programs := map[string]string{"old": buildRelease(t), "new": newProgram}
-	for store := range strings.SplitSeq(*storesFlag, ",") {
-		t.Run(store, func(t *testing.T) {
-			d := &deploy{T: t, programs: programs, place: startServers(t, store)}
-			d.createTables()
-			d.run()
-		})
+	for _, release := range listReleases(t) {
+		programs := map[string]string{"old": buildRelease(t, release), "new": newProgram}
+		for store := range strings.SplitSeq(*storesFlag, ",") {
+			t.Run(release+"/"+store, func(t *testing.T) {
+				d := &deploy{T: t, release: release, programs: programs, place: startServers(t, store)}
+				d.createTables()
+				d.run()
+			})
+		}
 	}
 }
 
@@ -89,6 +92,7 @@ func startServers(t *testing.T, store string) place {
 // deploy is one run of the test.
 type deploy struct {
 	*testing.T
+	release  string
 	programs map[string]string // by version
 	place    place
 	db       *sql.DB
@@ -150,16 +154,27 @@ func (d *deploy) run() {
 	}
 }
 
-// switchForthAndBack begins with new processes on all replicas. One of them is rolled back between the switches.
+// switchForthAndBack begins with new processes on all replicas. One of them is rolled back. If its release knows rows, it
+// works during the switches, and otherwise only between them.
 func (d *deploy) switchForthAndBack() {
-	for _, step := range []func(){
-		func() { d.switchGroups("rows") },
-		func() { d.restart(1, "new") },
-		func() { d.switchGroups("ledgers") },
+	steps := []func(){
 		func() { d.restart(2, "old") },
-		func() { d.restart(2, "new") },
+		func() { d.switchGroups("ledgers") },
+		func() { d.restart(1, "new") },
 		func() { d.switchGroups("rows") },
-	} {
+		func() { d.restart(2, "new") },
+	}
+	if d.release == ledgersRelease {
+		steps = []func(){
+			func() { d.switchGroups("rows") },
+			func() { d.restart(1, "new") },
+			func() { d.switchGroups("ledgers") },
+			func() { d.restart(2, "old") },
+			func() { d.restart(2, "new") },
+			func() { d.switchGroups("rows") },
+		}
+	}
+	for _, step := range steps {
 		step()
 		d.waitForLoad()
 	}

@@ -1,9 +1,9 @@
 // Package rolling tests a rolling deploy. During a deploy, two versions of Rheo share a store: the new one migrates while the old one works,
 // and old processes start again on the new schema. No other test has two versions in it.
 //
-//	make rolling-deploy STORES=postgres,mysql,redis
+//	make rolling-deploy STORES=postgres,mysql,redis RELEASES=29a07a42,8ec93c85
 //
-// Three processes of a small shop take orders and handle them. They begin with the last release, and are stopped or killed one after
+// Three processes of a small shop take orders and handle them. They begin with an earlier release, and are stopped or killed one after
 // the other, until all have the code of the working tree. Many orders fail for a while, so that they wait in rows. Some orders
 // schedule a reminder, and each process calls Repeat. In the end:
 //
