@@ -88,6 +88,21 @@ func TestNoBreakIsExcused(t *testing.T) {
 	s.expectFailure("rm -r .ci/released-api && "+check, "the released API is missing")
 }
 
+func TestNewNameForStoresNeedsAReason(t *testing.T) {
+	t.Parallel()
+	const list = ".ci/released-api/additions.txt"
+	s := newSandbox(t)
+	s.writeFile("store/store.go", "package store\ntype Request struct{}\n")
+	s.writeFile("store/ledger/ledger.go", "package ledger\ntype Ledger struct{}\n")
+	s.expectSuccess("bash .ci/api record")
+	s.writeFile("store/store.go", "package store\ntype Request struct{ Max int }\n")
+	s.writeFile("store/ledger/more.go", "package ledger\nfunc (*Ledger) Cut() {}\n")
+	s.writeFile(list, "store.Request.Max\n")
+	s.expectFailure("LC_ALL=C bash .ci/api check", "\nstore.Request.Max\nstore/ledger.(*Ledger).Cut\n")
+	s.writeFile(list, "store.Request.Max only a store can count\nstore/ledger.(*Ledger).Cut it needs the runs\n")
+	s.expectSuccess("bash .ci/api check")
+}
+
 // A user's store may be older than the core, and must still compile.
 func TestSharedPartsOfStoresDoNotBreak(t *testing.T) {
 	t.Parallel()
