@@ -47,19 +47,23 @@ After 410, 429 or Retry-After, all events wait, and lose no attempt.
 
 With --drain, it handles the events that are due now, applies retention, and
 exits. It does not wait for a later retry, a paused key or a slow rate, so it
-suits a cron job. --until-empty waits for all of these.
+suits a cron job. --until-empty waits for all of these. Give the job a
+--drain-timeout, so that commands that hang go behind the others in later runs.
+With --fail-on-error, the exit code is 1 if an event has failed.
 
 Ctrl-C stops fetching events and waits for the commands that run. A second
 Ctrl-C ends everything at once.`
 
 type consumeOptions struct {
-	exec       string
-	webhookURL string
-	webhook    rheo.Handler // posts to webhookURL
-	limit      int
-	untilEmpty bool
-	drain      bool
-	consumer   rheo.ConsumerOptions
+	exec         string
+	webhookURL   string
+	webhook      rheo.Handler // posts to webhookURL
+	limit        int
+	untilEmpty   bool
+	drain        bool
+	drainTimeout time.Duration
+	failOnError  bool
+	consumer     rheo.ConsumerOptions
 }
 
 func (a *app) newConsumeCommand() *cobra.Command {
@@ -80,13 +84,18 @@ func (a *app) newConsumeCommand() *cobra.Command {
 	cmd.Long = consumeHelp
 	cmd.Example = `  rheo consume quakes archive --until-empty > archive.ndjson
   rheo consume quakes alarms --exec 'python3 alarm.py'
-  rheo consume orders billing --drain --exec ./bill.sh
+  rheo consume orders billing --drain --fail-on-error --exec ./bill.sh
   rheo consume orders billing --webhook http://localhost:8000/events`
 	flags := cmd.Flags()
 	flags.StringVar(&o.exec, "exec", "", "run this `COMMAND` for each event")
 	flags.StringVar(&o.webhookURL, "webhook", "", "post each event to this `URL`")
 	flags.BoolVar(&o.untilEmpty, "until-empty", false, "stop when the group has finished all events")
 	flags.BoolVar(&o.drain, "drain", false, "handle the events that are due now, and stop")
+	flags.Var(durationFlag{&o.drainTimeout, time.Millisecond, noStopTimeout}, "drain-timeout",
+		"with --drain, begin no event after this time (default: no limit)")
+	flags.Var(durationFlag{&o.consumer.DrainWait, time.Millisecond, noStopTimeout}, "drain-wait",
+		"with --drain, wait so long for a rate or a throttle (default 3s)")
+	flags.BoolVar(&o.failOnError, "fail-on-error", false, "with --drain, exit with 1 if an event has failed")
 	addInt(cmd, &o.limit, "limit", 0, 1, math.MaxInt, "stop after so many events")
 	addInt(cmd, &o.consumer.Concurrency, "concurrency", 1, 1, store.MaxBatch, "how many events to handle at the same time")
 	cmd.Flags().Float64Var(&o.consumer.RateLimit, "rate-limit", 0, "handle at most `N` events in a second (default no limit)")
@@ -96,7 +105,7 @@ func (a *app) newConsumeCommand() *cobra.Command {
 	flags.Var(durationFlag{&o.consumer.HandlerTimeout, time.Millisecond, noStopTimeout}, "timeout",
 		"end commands and requests that take longer, and try their events again (default 15m; 30s with --webhook)")
 	flags.Var(durationFlag{&o.consumer.StopTimeout, time.Millisecond, noStopTimeout}, "stop-timeout",
-		"after Ctrl-C, kill commands that run longer (default: wait)")
+		"after Ctrl-C or --drain-timeout, kill commands that run longer (default: wait; 20s with --drain-timeout)")
 	addInts(cmd, &o.consumer.Partitions, "partitions", nil, 0, store.MaxPartitions-1, "only events of these partitions (default all)")
 	flags.StringVar(&a.processName, "process-name", "", "the `NAME` of the consumer (default: machine and process ID)")
 	flags.Var(durationFlag{&o.consumer.LeaseDuration, 10 * time.Millisecond, time.Hour}, "lease-duration",
@@ -151,6 +160,9 @@ func (a *app) runConsumer(ctx context.Context, group *rheo.Group, o consumeOptio
 		return err
 	}
 	c.printSummary(drained.Waiting)
+	if o.failOnError && drained.Failed > 0 {
+		return fmt.Errorf("%s failed; the last error: %q", countOf(drained.Failed, "event"), drained.LastError)
+	}
 	return c.checkCause(context.Cause(ctx))
 }
 
@@ -159,10 +171,17 @@ func (c *consumption) runOrDrain(ctx context.Context, consumer *rheo.Consumer) (
 	if !c.options.drain {
 		return rheo.DrainResult{}, consumer.Run(ctx)
 	}
-	result, err := consumer.Drain(ctx)
-	if err == nil && !result.Interrupted {
-		c.stop(errDrained)
+	timed := ctx
+	if c.options.drainTimeout > 0 {
+		var cancel context.CancelFunc
+		timed, cancel = context.WithTimeout(ctx, c.options.drainTimeout)
+		defer cancel()
 	}
+	result, err := consumer.Drain(timed)
+	if err == nil && result.Interrupted && ctx.Err() == nil {
+		c.app.printNote("--drain-timeout is over; the next run continues")
+	}
+	c.stop(errDrained) // an earlier cause, such as Ctrl-C, stays
 	return result, err
 }
 
@@ -173,6 +192,8 @@ func (o *consumeOptions) checkFlags() error {
 		return usagef("--batch-size works with --exec, and not with --limit")
 	case o.drain && o.untilEmpty:
 		return usagef("use --drain or --until-empty, not both")
+	case !o.drain && (o.drainTimeout > 0 || c.DrainWait > 0 || o.failOnError):
+		return usagef("--drain-timeout, --drain-wait and --fail-on-error need --drain")
 	case o.exec != "" && o.webhookURL != "":
 		return usagef("use --exec or --webhook, not both")
 	case c.MaxInFlight > 0 && c.MaxInFlight < max(c.Concurrency, c.BatchSize):
@@ -193,7 +214,7 @@ func (o consumeOptions) withDefaults() consumeOptions {
 			c.MaxInFlight = max(min(c.MaxInFlight, o.limit), c.Concurrency)
 		}
 	}
-	if c.StopTimeout == 0 {
+	if c.StopTimeout == 0 && o.drainTimeout == 0 {
 		c.StopTimeout = noStopTimeout
 	}
 	return o
