@@ -109,8 +109,9 @@ chaos: servers ## kill consumers while they handle EVENTS (100000) that end badl
 		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED) -processes=$(PROCESSES) -delay=$(DELAY) -failover
 
 .PHONY: rolling-deploy
-rolling-deploy: servers ## replace processes of the last release under load, and check events and waits; STORES=postgres,mysql,redis
-	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 30m -run '^Test(RollingDeploy|ReleaseBesideRows)$$' ./rolling -args -stores=$(STORES)
+rolling-deploy: servers ## replace processes of earlier releases under load, and check events and waits; STORES=postgres,mysql,redis, RELEASES=8ec93c85
+	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 60m -run '^Test(RollingDeploy|ReleaseBesideRows)$$' ./rolling \
+		-args -stores=$(STORES) -releases=$(RELEASES)
 
 .PHONY: incidents
 incidents: ## play INCIDENTS (500) generated incidents with and without the circuit breaker, in simulated time; SEED=0 is the first
