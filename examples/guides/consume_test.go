@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log"
 	"log/slog"
 	"testing"
@@ -132,6 +133,9 @@ func runJob(ctx context.Context, consumer *rheo.Consumer) error {
 	defer cancel()
 	result, err := consumer.Drain(ctx)
 	slog.Info("drained", "finished", result.Finished, "waiting", result.Waiting)
+	if err == nil && result.Failed > 0 {
+		return fmt.Errorf("%d events have failed; the last error: %s", result.Failed, result.LastError)
+	}
 	return err
 }
 
@@ -145,4 +149,8 @@ func TestJobEndsByItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectProgress(t, billing, "0 unfinished, 0 dead")
+	fail := func(context.Context, *rheo.Delivery) error { return errors.New("no route") }
+	if err := runJob(t.Context(), rheo.NewConsumer(newGroup(t, orders, "mail"), fail, nil)); err == nil {
+		t.Error("the job succeeds although its event has failed")
+	}
 }
