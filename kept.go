@@ -22,13 +22,40 @@ func (s *Stream) countKept(ctx context.Context) (n int64, isKnown bool, err erro
 	return n, err == nil, err
 }
 
+// KeptEvents returns the selected events that retention has removed from the log, and keeps for a group because they
+// wait or are dead letters. [Stream.Query] does not find them. They come partition by partition, in the order of the
+// log. An event can still be among them for up to two hours after it is finished.
+//
+// To miss no event, call Query first, because retention may move one meanwhile. That event can then come twice.
+func (s *Stream) KeptEvents(ctx context.Context, filter Filter) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		for event, err := range s.readKept(ctx, filter) {
+			if !yield(event, s.wrapError("read the kept events of", err)) {
+				return
+			}
+		}
+	}
+}
+
+// readKept is keptEvents for the log as it is when the iteration begins.
+func (s *Stream) readKept(ctx context.Context, filter Filter) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		info, err := s.readInfo(store.AllowPending(ctx), s.client.store)
+		if err != nil {
+			yield(Event{}, err)
+			return
+		}
+		s.keptEvents(ctx, &info, filter)(yield)
+	}
+}
+
 // keptEvents returns the selected copies, in the order of the log.
 func (s *Stream) keptEvents(ctx context.Context, info *StreamInfo, filter Filter) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		where, err := filter.parse()
 		var ranges []keptRange
 		if err == nil {
-			ranges, err = s.locateKept(ctx, info, &filter)
+			ranges, err = s.locateKept(ctx, info, &filter, where)
 		}
 		size := newExactPageSize(pendingPage)
 		for len(ranges) > 0 && err == nil {
@@ -60,34 +87,40 @@ type keptRange struct {
 	after, last int64
 }
 
-// locateKept returns where the selected copies can be, in the order of the log.
-func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filter) (ranges []keptRange, err error) {
-	if slices.Max(info.First) <= 1 {
+// locateKept returns where the selected copies can be, in the order of the log. Where is the parsed filter.
+func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filter, where []store.Predicate) ([]keptRange, error) {
+	var ranges []keptRange
+	for _, b := range selectBlocks(&store.QueryRequest{Where: where}, len(info.First)) {
+		r := keptRange{b.Partition, b.First - 1, min(b.Last, info.First[b.Partition]-1)}
+		if r.after < r.last {
+			ranges = append(ranges, r)
+		}
+	}
+	if len(ranges) == 0 {
 		return nil, nil
 	}
 	places, isKnown, err := s.findKept(ctx, filter)
 	if err != nil || isKnown {
+		ranges = nil
 		for _, at := range sortPlaces(places) {
 			ranges = append(ranges, keptRange{at.partition, at.sequence - 1, at.sequence})
 		}
 		return ranges, err
 	}
+	if len(ranges) == 1 { // to read it costs no more than to count
+		return ranges, nil
+	}
 	n, isCounted, err := s.countKept(ctx)
 	if err != nil || isCounted && n == 0 {
 		return nil, err
 	}
-	for p, first := range info.First {
-		if first > 1 {
-			ranges = append(ranges, keptRange{p, 0, first - 1})
-		}
-	}
 	return ranges, nil
 }
 
-// findKeptOpen returns the places of the selected events that the group has not finished, and that the log no longer has.
+// findKeptOpen returns the places of the selected events that are open or dead letters in the group, and that the log no longer has.
 func (g *Group) findKeptOpen(ctx context.Context, group *GroupInfo, filter Filter) ([]place, error) {
 	s := g.stream
-	if group.InFlight+group.Retrying == 0 || !s.client.store.Capabilities().KeepsOpen {
+	if group.InFlight+group.Retrying+group.DeadLetters == 0 || !s.client.store.Capabilities().KeepsOpen {
 		return nil, nil
 	}
 	info, err := s.readInfo(store.AllowPending(ctx), s.client.store)
@@ -104,9 +137,14 @@ func (g *Group) findKeptOpen(ctx context.Context, group *GroupInfo, filter Filte
 		}
 	}
 	progress, err := g.readProgress(ctx, group, places)
+	if err != nil {
+		return nil, err
+	}
+	letters, err := g.findDeadLetters(ctx, places)
 	return slices.DeleteFunc(places, func(at place) bool {
 		_, isOpen := progress.pending[at]
-		return !isOpen
+		_, isDead := letters[at]
+		return !isOpen && !isDead
 	}), err
 }
 
@@ -144,12 +182,8 @@ func (s *Stream) readByIDOrKept(ctx context.Context, wanted []eventID) ([]Event,
 	if len(missing.IDs) == 0 {
 		return events, nil
 	}
-	info, err := s.readInfo(store.AllowPending(ctx), s.client.store) // after the log, because a trim moves events from there to the copies
-	if err != nil {
-		return nil, err
-	}
-	kept, err := Collect(s.keptEvents(ctx, &info, missing))
-	return append(kept, events...), err // if an ID was used again, the later event counts
+	kept, err := Collect(s.readKept(ctx, missing)) // after the log, because a trim moves events from there to the copies
+	return append(kept, events...), err            // if an ID was used again, the later event counts
 }
 
 // checkSomeKept lets the store check the next copies, and remove those that are finished.

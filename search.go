@@ -288,7 +288,7 @@ func selectBlocks(r *store.QueryRequest, partitions int) (blocks []store.Block) 
 }
 
 // A search needs more of a store than Query: time marks, and a query that reads only some ranges of the log. This file
-// has the optional interface for that, and wraps it for the observer.
+// has the optional interface for that.
 
 // Searcher is a [Store] that keeps time marks, and can search parts of a log. Then a query by time reads about as much as it returns, and a
 // query without an index works in small steps. Other stores get each query as it is.

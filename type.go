@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"reflect"
 	"slices"
@@ -332,8 +333,9 @@ func (r TypeReport) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// Check tries the type on all events of the stream that have one of its names, in the log and scheduled. Run it before you deploy a
-// change of the payload. It changes nothing, and its memory does not grow with the number of events.
+// Check tries the type on all events of the stream that have one of its names: in the log, scheduled, and in
+// [Stream.KeptEvents]. Run it before you deploy a change of the payload. It changes nothing,
+// and its memory does not grow with the number of events.
 //
 // The report has what is wrong with the events. An error means that the check has not come to its end. The report then covers the
 // events up to there.
@@ -357,7 +359,7 @@ type typeCheck[T any] struct {
 	changed     problemList
 }
 
-// checkStream reads the scheduled events first, so that it does not miss an event that is appended meanwhile.
+// checkStream reads in the direction in which events move, so that it misses none: schedule, log, kept events.
 func (c *typeCheck[T]) checkStream(ctx context.Context, stream *Stream) error {
 	if c.checked.err != nil {
 		return c.checked.err
@@ -371,7 +373,14 @@ func (c *typeCheck[T]) checkStream(ctx context.Context, stream *Stream) error {
 			c.checkEvent(&page[i].Event)
 		}
 	}
-	for event, err := range stream.query(ctx, filter, QueryOptions{}) {
+	if err := c.checkEvents(stream.query(ctx, filter, QueryOptions{})); err != nil {
+		return err
+	}
+	return c.checkEvents(stream.readKept(ctx, filter))
+}
+
+func (c *typeCheck[T]) checkEvents(events iter.Seq2[Event, error]) error {
+	for event, err := range events {
 		if err != nil {
 			return err
 		}

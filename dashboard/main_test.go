@@ -37,7 +37,7 @@ func withDashboard(t *testing.T, test func(b *testbed)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		memory := memstore.New(nil)
-		b := &testbed{T: t, store: &countingStore{Store: memory, LimitKeeper: memory, HeartbeatKeeper: memory, HistoryKeeper: memory}}
+		b := &testbed{T: t, store: &countingStore{Store: memory, LimitKeeper: memory, HeartbeatKeeper: memory, HistoryKeeper: memory, KeptCounter: memory}}
 		logger := slog.New(slog.NewTextHandler(&b.log, nil))
 		b.client = rheo.New(b.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler), ProcessName: "worker-1"})
 		b.dashboard = New(b.client, &Options{
@@ -55,6 +55,7 @@ type countingStore struct {
 	store.LimitKeeper
 	store.HeartbeatKeeper
 	store.HistoryKeeper
+	store.KeptCounter
 	calls  atomic.Int64
 	isDown atomic.Bool
 }

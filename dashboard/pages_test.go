@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -113,6 +114,11 @@ func TestRemovedEvents(t *testing.T) {
 		b.consume(orders.Group("billing"), func(context.Context, *rheo.Delivery) error { return nil })
 		must(orders.Trim(b.Context()))
 		b.see("dead-letters", "no address for o-3", "&#34;total&#34;: 3")
+		kept := must(rheo.Collect(orders.KeptEvents(b.Context(), rheo.Filter{})))[0]
+		b.pass(time.Minute)
+		b.see("stream?stream=orders&key="+kept.Key, "Not searched: ", "rheo query orders --key "+kept.Key+" --kept")
+		b.see(fmt.Sprintf("payload?stream=orders&event=%d-%d", kept.Partition, kept.Sequence), "total")
+		b.see("replay?stream=orders&group=billing&key="+kept.Key, "Replay 1 event")
 	})
 }
 

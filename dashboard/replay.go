@@ -80,7 +80,42 @@ func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.F
 			n++
 		}
 	}
-	return n, false, nil
+	kept, err := countKept(ctx, v.client.Stream(g.Stream).Group(g.Name), filter)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return n + kept, true, nil
+	}
+	return n + kept, false, err
+}
+
+// countKept returns how many of the selected events beside the log are open or dead letters in the group.
+func countKept(ctx context.Context, group *rheo.Group, filter rheo.Filter) (n int64, err error) {
+	isKept := make(map[place]bool)
+	for e, err := range group.Stream().KeptEvents(ctx, filter) {
+		if err != nil {
+			return 0, err
+		}
+		isKept[placeOf(&e)] = true
+	}
+	if len(isKept) == 0 {
+		return 0, nil
+	}
+	for pending, err := range group.Pending(ctx) {
+		if err != nil {
+			return n, err
+		}
+		if isKept[placeOf(&pending.Event)] {
+			n++
+		}
+	}
+	for letter, err := range group.DeadLetters(ctx, filter) {
+		if err != nil {
+			return n, err
+		}
+		if isKept[placeOf(&letter.Event)] {
+			n++
+		}
+	}
+	return n, nil
 }
 
 // asConditions returns conditions that select the same events as a filter.

@@ -34,6 +34,8 @@ type streamPage struct {
 	Tables    []groupTable // one, of this stream
 	Parts     []partitionShare
 	Command   string
+	// KeptCommand makes the same search among the events beside the log.
+	KeptCommand string
 }
 
 // maxRows is how many events a page has.
@@ -76,6 +78,9 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	}
 	page.IsOld = before != nil
 	page.Command = v.searchCommand(page)
+	if !v.searchesShownPayload(&page.Search) {
+		page.KeptCommand = v.Command("query", []string{name}, append(page.Search.flags(), "--kept")...)
+	}
 	found, err := v.findNewest(ctx, s, page, before)
 	if err != nil {
 		return nil, err

@@ -46,6 +46,9 @@ type ExportOptions struct {
 
 // Export writes a stream as lines of JSON, for [Import]. Most lines are events. Others have only the field "scheduled" with a scheduled
 // event, or "erased" with the ID of an erased event. Groups are not exported.
+//
+// It includes the events of [rheo.Stream.KeptEvents]. If the ID of such an event was used again, Export leaves it out
+// and logs a warning, because no stream can import both.
 func Export(ctx context.Context, from rheo.Store, stream string, to io.Writer, options *ExportOptions) (Result, error) {
 	var o ExportOptions
 	if options != nil {
@@ -63,6 +66,10 @@ type exporter struct {
 	encoder *json.Encoder
 	through map[int]int64 // the last event of each partition that was looked at
 	result  Result
+
+	streamID   string
+	isSelected func(*rheo.Event) bool // by the filter
+	leftOut    int64                  // kept events
 }
 
 func (x *exporter) exportAll(ctx context.Context) error {
@@ -70,8 +77,13 @@ func (x *exporter) exportAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	x.isSelected, err = x.filter.Matcher()
+	if err != nil {
+		return err
+	}
+	x.streamID = cmp.Or(before.ID, before.CreatedAt.String())
 	x.through = make(map[int]int64)
-	if err := x.exportEvents(ctx); err != nil {
+	if err := x.exportLog(ctx); err != nil {
 		return err
 	}
 	err = x.from.readScheduled(ctx, x.filter, func(page []rheo.ScheduledEvent) (err error) {
@@ -88,38 +100,24 @@ func (x *exporter) exportAll(ctx context.Context) error {
 	now, err := x.from.readInfo(ctx)
 	for p := 0; p < min(len(now.Last), len(before.Last)) && err == nil; p++ {
 		if after := max(before.Last[p], x.through[p]); now.Last[p] > after {
-			err = x.exportEvents(ctx, rheo.Condition{Field: "partition", Op: "=", Value: p},
-				rheo.Condition{Field: "sequence", Op: ">", Value: after}, rheo.Condition{Field: "sequence", Op: "<=", Value: now.Last[p]})
+			err = x.exportLog(ctx, selectRange(p, after, now.Last[p])...)
 		}
 	}
 	if err != nil {
 		return err
+	}
+	if err := x.exportLastKept(ctx); err != nil {
+		return err
+	}
+	if x.leftOut > 0 {
+		x.from.logger.WarnContext(ctx, "the export leaves out kept events whose ID another event has; "+
+			"to see them, use rheo query --kept", "stream", x.from.name, "left_out", x.leftOut)
 	}
 	return x.exportErased(ctx, &now)
 }
 
-func (x *exporter) exportEvents(ctx context.Context, where ...rheo.Condition) error {
-	filter := x.filter
-	filter.Where = slices.Concat(filter.Where, where)
-	for e, err := range x.from.stream.Query(ctx, filter, nil) {
-		if err == nil {
-			err = x.encoder.Encode(&e)
-		}
-		if err != nil {
-			return err
-		}
-		x.through[e.Partition] = e.Sequence
-		x.result.Events++
-	}
-	return nil
-}
-
 // exportErased comes last. In a new stream, an erased ID must not hide an event of another key that has the same ID.
 func (x *exporter) exportErased(ctx context.Context, info *rheo.StreamInfo) error {
-	isSelected, err := x.filter.Matcher()
-	if err != nil {
-		return err
-	}
 	blocks, err := x.findBlocks(ctx, info)
 	if err != nil {
 		return err
@@ -127,7 +125,7 @@ func (x *exporter) exportErased(ctx context.Context, info *rheo.StreamInfo) erro
 	return x.from.readErased(ctx, blocks, func(page []rheo.Event) error {
 		for _, e := range page {
 			e.Payload = []byte("null")
-			if !isSelected(&e) {
+			if !x.isSelected(&e) {
 				continue
 			}
 			if err := x.encoder.Encode(line{Erased: &erasedID{e.ID, e.Type, e.Timestamp, e.Partition, info.Config.Partitions}}); err != nil {

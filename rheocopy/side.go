@@ -119,13 +119,23 @@ func (s *side) readPages(ctx context.Context, partition int, after, through int6
 	}
 }
 
-// findIDs returns the events that have one of the IDs of the given events, and meet the conditions.
+// findIDs returns the events that have one of the IDs of the given events and meet the conditions, also kept ones.
 func (s *side) findIDs(ctx context.Context, events []rheo.Event, where ...rheo.Condition) ([]rheo.Event, error) {
+	filter := rheo.Filter{IDs: listIDs(events), Where: where}
+	inLog, err := rheo.Collect(s.stream.Query(ctx, filter, nil))
+	if err != nil {
+		return nil, err
+	}
+	kept, err := rheo.Collect(s.stream.KeptEvents(ctx, filter))
+	return append(inLog, kept...), err
+}
+
+func listIDs(events []rheo.Event) []string {
 	ids := make([]string, len(events))
 	for i := range events {
 		ids[i] = events[i].ID
 	}
-	return rheo.Collect(s.stream.Query(ctx, rheo.Filter{IDs: ids, Where: where}, nil))
+	return ids
 }
 
 // listPartitions returns a block for each partition, with all its events.

@@ -22,6 +22,7 @@ func openRetentionCases() []testCase {
 		{name: "a backlog that waits stays in the log", run: backlogStaysInLog},
 		{name: "a kept event that waits keeps the order of its key", run: keptKeepsOrder},
 		{name: "a kept event that waits lasts over a restart", needs: []ability{durable}, run: keptOutlastsRestart},
+		{name: "a kept event that waits or is a dead letter is found, checked and replayed", run: keptIsFound},
 		{name: "a kept event that waits is erased", run: keptIsErased},
 		{name: "a kept event that waits is awaited, replayed and given up", run: keptIsRepaired},
 		{name: "a second replay from a kept event that waits delivers each event once", run: keptIsReplayedOnce},
@@ -57,6 +58,7 @@ func (s *subject) appendAndHandle(n int, waits func(sequence int64) bool) {
 	for i := range events {
 		sequence := int64(i + 1)
 		events[i] = newEvent(idAt(0, sequence))
+		events[i].Type = "placed"
 		events[i].Timestamp = keptTime(sequence)
 		if waits(sequence) {
 			events[i].Key = "slow"

@@ -19,7 +19,7 @@ const mostCounted = 1000
 // countSome returns how many events the filter selects, as a text, or "" if there are none. A hint is not worth an error.
 func countSome(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) string {
 	n := 0
-	for _, err := range stream.Query(ctx, filter, &rheo.QueryOptions{Limit: mostCounted}) {
+	for _, err := range findStored(ctx, stream, filter, mostCounted) {
 		if err == nil {
 			n++
 		}
@@ -118,12 +118,11 @@ func checkWherePath(ctx context.Context, stream *rheo.Stream, c rheo.Condition) 
 	if rest, ok := strings.CutPrefix(c.Field, "payload."); !ok || p.Set(rest) != nil {
 		return nil //nolint:nilerr // the call with the condition says what is wrong
 	}
-	one := &rheo.QueryOptions{Limit: 1}
-	found, err := rheo.Collect(stream.Query(ctx, rheo.Filter{Where: []rheo.Condition{{Field: c.Field, Op: "exists"}}}, one))
+	found, err := rheo.Collect(findStored(ctx, stream, rheo.Filter{Where: []rheo.Condition{{Field: c.Field, Op: "exists"}}}, 1))
 	if err != nil || len(found) > 0 {
 		return err
 	}
-	found, err = rheo.Collect(stream.Query(ctx, rheo.Filter{}, one))
+	found, err = rheo.Collect(findStored(ctx, stream, rheo.Filter{}, 1))
 	if len(found) == 0 {
 		return err
 	}

@@ -13,9 +13,14 @@ import (
 func (a *app) newQueryCommand() *cobra.Command {
 	var filter rheo.Filter
 	var options rheo.QueryOptions
+	var onlyKept bool
 	cmd := a.newCommand("query STREAM [flags]", "Find events", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
+				if onlyKept {
+					events := joinEvents(options.Limit, c.Stream(args[0]).KeptEvents(ctx, filter))
+					return printEvents(a, events, 0, "kept events", (*eventPrinter).printEvent)
+				}
 				return a.queryEvents(ctx, c.Stream(args[0]), filter, &options)
 			})
 		})
@@ -27,6 +32,9 @@ func (a *app) newQueryCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&options.ByTime, "by-time", false, "sort the events of all partitions by their time")
 	cmd.Flags().BoolVar(&options.Descending, "descending", false, "print the last events first")
 	addInt(cmd, &options.Limit, "limit", 0, 1, math.MaxInt, "print at most so many events")
+	cmd.Flags().BoolVar(&onlyKept, "kept", false, "print only the old events that retention keeps beside the log for a group")
+	cmd.MarkFlagsMutuallyExclusive("kept", "by-time")
+	cmd.MarkFlagsMutuallyExclusive("kept", "descending")
 	return cmd
 }
 
@@ -41,8 +49,12 @@ func (a *app) queryEvents(ctx context.Context, stream *rheo.Stream, filter rheo.
 		isEmpty = false
 		return p.printEvent(e)
 	})
-	if err == nil && isEmpty {
+	if err != nil {
+		return err
+	}
+	hasKept := a.noteKept(ctx, stream, filter)
+	if isEmpty && !hasKept {
 		a.explainNoMatch(ctx, stream, filter)
 	}
-	return err
+	return nil
 }

@@ -109,7 +109,7 @@ func (a *app) findEvents(ctx context.Context, group *rheo.Group, r *repair) ([]r
 // explainMissing says why the command has not found an ID. The stream may have the event all the same.
 func (r *repair) explainMissing(ctx context.Context, group *rheo.Group, id string) error {
 	if r.thing == "event" {
-		stored, err := rheo.Collect(group.Stream().Query(ctx, rheo.Filter{IDs: []string{id}}, &rheo.QueryOptions{Limit: 1}))
+		stored, err := findByID(ctx, group.Stream(), id)
 		if err == nil && len(stored) > 0 {
 			return fmt.Errorf("nothing has changed, because the event %q is finished, is a dead letter, has not been delivered yet, "+
 				"or does not fit the other flags", id)

@@ -115,10 +115,7 @@ func (r *waitRequest) wait(ctx context.Context, group *rheo.Group) error {
 	if r.key != "" {
 		return group.Wait(ctx, rheo.Event{ID: r.id, Key: r.key})
 	}
-	events, err := rheo.Collect(group.Stream().Query(ctx, rheo.Filter{IDs: []string{r.id}}, nil))
-	if err == nil && len(events) == 0 {
-		events, err = findKeptEvent(ctx, group, r.id)
-	}
+	events, err := findByID(ctx, group.Stream(), r.id)
 	if err != nil {
 		return err
 	}
@@ -126,23 +123,6 @@ func (r *waitRequest) wait(ctx context.Context, group *rheo.Group) error {
 		return fmt.Errorf("stream %q has no event with the ID %q", group.Stream().Name(), r.id)
 	}
 	return group.Wait(ctx, events...)
-}
-
-// findKeptEvent finds an event that retention has removed from the log, and that the store keeps because the group has not finished it.
-func findKeptEvent(ctx context.Context, group *rheo.Group, id string) ([]rheo.Event, error) {
-	stream, err := group.Stream().Info(ctx)
-	if err != nil || stream.Kept == 0 {
-		return nil, err
-	}
-	for event, err := range group.Pending(ctx) {
-		if err != nil || event.ID == id {
-			return []rheo.Event{event.Event}, err
-		}
-	}
-	for letter, err := range group.DeadLetters(ctx, rheo.Filter{IDs: []string{id}}) {
-		return []rheo.Event{letter.Event}, err
-	}
-	return nil, nil
 }
 
 // waitWithoutDeadLetters ignores dead letters after the position, because new events may fail at any time.
