@@ -13,14 +13,15 @@ import (
 )
 
 // This file has a group's settings, the description of its progress, and the calls that create, change and delete it. A
-// Group is only a pair of names: all its state is in the store. Its other calls are in repair.go, deadletters.go,
+// Group is little more than a pair of names: its state is in the store. Its other calls are in repair.go, deadletters.go,
 // pending.go, limits.go and wait.go.
 
 // Group is a named, durable reader of one stream. The store remembers which events the group has finished. Get one from
 // [Stream.Group] or [Stream.EnsureGroup], and run a [Consumer] to handle its events.
 type Group struct {
-	stream *Stream
-	name   string
+	stream    *Stream
+	name      string
+	ownFilter []store.Predicate // of the call of EnsureGroup that has returned the group
 }
 
 // GroupConfig is the configuration of a group. It is kept in the store and applies to all processes. The settings of one process
@@ -59,6 +60,9 @@ type GroupConfig struct {
 	// Filter selects the events that the group gets. All others are finished at once, which costs next to nothing. If you change the filter,
 	// the new one applies to the events that the group has not passed yet. You can replace a filter, but not remove it: to get all events
 	// again, set the condition sequence > 0. Default: all events.
+	//
+	// Handlers get only what their own program has asked for. If another program has stored a wider filter, the further
+	// events are retried for it, as [Route] does with an unknown type. A filter of an operator applies to all programs.
 	Filter Filter `json:"filter,omitzero"`
 	// Revision lets [Stream.EnsureGroup] apply these settings only once. Begin with 1, and raise it whenever you change a setting. A call
 	// with the stored revision or a lower one changes nothing, so an old process that restarts undoes neither a deploy nor an operator. If its
@@ -97,6 +101,9 @@ type GroupInfo struct {
 	ID string `json:"id,omitempty"`
 	// LastChange is the last change of Config. It is nil if there was none, or if the store or the process that made it keeps no such record.
 	LastChange *ConfigChange `json:"last_change,omitempty"`
+	// FilterSetBy says who has set Config.Filter: "program", or "operator" as in [Options].IsOperator. It is empty if that
+	// is not known. Such a filter applies to all programs, like that of an operator.
+	FilterSetBy string `json:"filter_set_by,omitempty"`
 	// Unfinished is the number of events that the group still has to handle. Each of them is in exactly one of the next five counts.
 	Unfinished int64 `json:"unfinished"`
 	// NotReached is the number of events that no fetch has come to yet. It includes those that the filter will exclude.
@@ -227,11 +234,16 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err != nil {
 		return err
 	}
+	g.rememberFilter(&c.Filter) // first, because running consumers get the further events at once
 	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
+		ctx = changes.WithRole(ctx, g.stream.client.role)
 		return g.stream.client.store.EnsureGroup(changes.WithStart(ctx, after), g.stream.name, g.name, c, after)
 	})
 	if result == nil {
 		return err
+	}
+	if result.IsNew && c.Filter.isEmpty() {
+		g.stream.client.ownFilters.forgetGroup(g.storeName()) // of an earlier group with this name
 	}
 	if result.IsNew {
 		g.logCreation(ctx, start, &stream, after)
@@ -349,6 +361,9 @@ func (g *Group) Delete(ctx context.Context) error {
 	}
 	if err == nil {
 		err = g.stream.client.store.DeleteGroup(ctx, g.stream.name, g.name)
+	}
+	if err == nil {
+		g.stream.client.ownFilters.forgetGroup(g.storeName())
 	}
 	return g.wrapError("delete", err)
 }

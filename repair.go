@@ -15,7 +15,7 @@ import (
 
 // Replay delivers the selected events to this group again, whether they were finished, failed or dead letters. Other groups do
 // not notice. Use it after you have fixed a bug. To see first what it will deliver, pass the same filter to [Stream.Query].
-// Replay also selects the unfinished events that retention has kept for the group, which Query does not find.
+// Replay also selects those of [Stream.KeptEvents] that are unfinished or dead letters in the group.
 //
 // Replay delivers only events that the filter of the group selects. It returns how many it will deliver again. Events that the group has never had do not count: they are still to
 // come. If the filter or one of its lists is empty, or a list has an empty string, Replay returns [ErrInvalid].

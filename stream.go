@@ -138,6 +138,9 @@ func (s *Stream) Delete(ctx context.Context) error {
 		err = s.client.store.DeleteStream(ctx, s.name)
 		s.client.partitions.Delete(s.name)
 	}
+	if err == nil {
+		s.client.ownFilters.forgetStream(s.name)
+	}
 	return s.wrapError("delete", err)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -73,7 +74,7 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	if err := g.replayEvents(ctx, g.open); err != nil {
 		return err
 	}
-	if err := to.EnsureGroup(ctx, stream, name, g.group.Config, position); err != nil {
+	if err := to.EnsureGroup(changes.WithRole(ctx, g.group.FilterSetBy), stream, name, g.group.Config, position); err != nil {
 		return err
 	}
 	if err := g.copyLimits(ctx); err != nil || g.group.Paused == "" {

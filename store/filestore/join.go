@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -71,7 +72,12 @@ func (j *joinedStore) Close() error {
 // sendChange sends a request that may change settings, and tells the owner which process makes the change.
 func (j *joinedStore) sendChange(ctx context.Context, r *request) error {
 	r.Author = settings.FindAuthor(ctx)
+	r.Role = storeparts.FindRole(ctx)
 	_, err := j.callOwner(ctx, r)
+	if isUnknownField(err) && r.Role != "" {
+		r.Role = ""
+		_, err = j.callOwner(ctx, r)
+	}
 	if isUnknownField(err) {
 		r.Author = settings.Author{}
 		_, err = j.callOwner(ctx, r)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 )
@@ -41,6 +42,7 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 		if r.Author.Process != "" { // the call comes from a client
 			ctx = settings.WithStart(ctx, r.After)
 		}
+		ctx = storeparts.WithRole(ctx, r.Role)
 		err = f.EnsureGroup(settings.WithAuthor(ctx, r.Author), r.Stream, r.Group, r.GroupConfig, r.After)
 	case "DeleteGroup":
 		err = f.DeleteGroup(ctx, r.Stream, r.Group)

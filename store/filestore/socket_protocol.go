@@ -48,6 +48,7 @@ type request struct {
 	Groups       []store.GroupName    `json:",omitzero"`
 	StreamConfig rheo.StreamConfig    `json:",omitzero"`
 	GroupConfig  rheo.GroupConfig     `json:",omitzero"`
+	Role         string               `json:",omitzero"`
 	Author       settings.Author      `json:",omitzero"`
 	After        []int64              `json:",omitzero"`
 	AfterLetter  *rheo.DeadLetter     `json:",omitzero"`

@@ -38,14 +38,16 @@ func (g Group) mayWiden(wanted *rheo.GroupConfig) bool {
 
 // isPinned also looks at the last change, because earlier releases set filters without recording their origin.
 func (g Group) isPinned() bool {
-	last := g.LastChange
-	hasChanged := func(name string) bool {
-		return last != nil && slices.ContainsFunc(last.Settings, func(s rheo.SettingChange) bool { return s.Name == name })
-	}
-	if !hasChanged("Filter") {
+	if !g.hasLastChanged("Filter") {
 		return g.FilterOrigin.IsPinned
 	}
-	return !hasChanged("Revision") && !last.Time.Equal(g.FilterOrigin.WidenedAt)
+	return !g.hasLastChanged("Revision") && !g.LastChange.Time.Equal(g.FilterOrigin.WidenedAt)
+}
+
+// hasLastChanged reports whether the last change includes a setting.
+func (g Group) hasLastChanged(name string) bool {
+	last := g.LastChange
+	return last != nil && slices.ContainsFunc(last.Settings, func(s rheo.SettingChange) bool { return s.Name == name })
 }
 
 // originAfter returns the origin of the filter after a call that has asked for wanted, and has changed the configuration to next.

@@ -28,19 +28,29 @@ type Group struct {
 	FilterOrigin FilterOrigin  `json:"filter_origin,omitzero"`
 	History      store.History `json:"history,omitzero"`
 
-	document string
+	filterAuthor filterAuthor
+	document     string
 }
 
 // groupFields is a Group without its methods for JSON.
 type groupFields Group
 
+// groupDocument also has the fields that no store needs.
+type groupDocument struct {
+	groupFields
+	FilterAuthor filterAuthor `json:"filter_author,omitzero"`
+}
+
 // DecodeGroup reads the document of a group. Settings that an older release has not written get their defaults.
 func DecodeGroup(document string) (Group, error) {
-	g := Group{document: document}
-	err := json.Unmarshal(orEmptyObject(document), (*groupFields)(&g))
+	var decoded groupDocument
+	err := json.Unmarshal(orEmptyObject(document), &decoded)
 	if err != nil {
 		return Group{}, fmt.Errorf("%w: cannot decode the configuration of the group: %w", rheo.ErrRefused, err)
 	}
+	g := Group(decoded.groupFields)
+	g.filterAuthor = decoded.FilterAuthor
+	g.document = document
 	g.GroupConfig, err = storekit.MergeGroupConfig(nil, g.GroupConfig)
 	return g, err
 }
@@ -53,7 +63,11 @@ func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
 	}
 	changes.FindTrace[rheo.GroupConfig](ctx).Report(changes.Result[rheo.GroupConfig]{IsNew: true, After: config})
 	origin := FilterOrigin{IsPinned: wanted.Revision == 0 && hasFilter(&wanted)}
-	return Group{GroupConfig: config, FilterOrigin: origin, History: newHistory(ctx)}.encode()
+	g := Group{GroupConfig: config, FilterOrigin: origin, History: newHistory(ctx)}
+	if hasFilter(&wanted) || wanted.Revision > 0 { // otherwise the first filter of any program applies
+		g.filterAuthor = newFilterAuthor(changes.FindRole(ctx), &config.Filter)
+	}
+	return g.encode()
 }
 
 // GroupEdit returns the settings of a group after a call. If nothing changes, they have the same document.
@@ -99,8 +113,14 @@ func PauseGroup(reason string, until time.Time) GroupEdit {
 func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *rheo.GroupConfig) (Group, error) {
 	trace := changes.FindTrace[rheo.GroupConfig](ctx)
 	trace.Report(changes.Result[rheo.GroupConfig]{Before: g.GroupConfig, After: config})
-	if reflect.DeepEqual(config, g.GroupConfig) {
+	role := g.roleAfter(&config, wanted, changes.FindRole(ctx))
+	isSame := reflect.DeepEqual(config, g.GroupConfig)
+	if isSame && role == g.filterRole() {
 		return g, nil
+	}
+	g.filterAuthor = newFilterAuthor(role, &config.Filter)
+	if isSame {
+		return g.encode()
 	}
 	change := describeChange(trace, g.GroupConfig, config)
 	g.FilterOrigin = g.originAfter(&config, wanted, change)
@@ -111,7 +131,7 @@ func (g Group) withConfig(ctx context.Context, config rheo.GroupConfig, wanted *
 
 // encode writes the fields into the document. It reads them back, so that the result shares no list of a filter with the caller.
 func (g Group) encode() (Group, error) {
-	document, err := KeepUnknown(g.document, groupFields(g))
+	document, err := KeepUnknown(g.document, groupDocument{groupFields(g), g.filterAuthor})
 	if err != nil {
 		return Group{}, fmt.Errorf("%w: cannot encode the configuration of the group: %w", rheo.ErrInvalid, err)
 	}
@@ -126,6 +146,7 @@ func (g Group) Describe(info *rheo.GroupInfo, now time.Time) {
 	const longestSilence = 2 * time.Minute // consumers report each minute
 	info.Config = g.GroupConfig
 	info.LastChange = cloneChange(g.LastChange)
+	info.FilterSetBy = g.filterRole()
 	info.History = cloneHistory(g.History)
 	info.HasLimits = g.hasLimits(now)
 	if g.Announced.WaitsUntil > now.UnixMicro() {

@@ -21,6 +21,7 @@ func settingsCases() []testCase {
 	return []testCase{
 		{name: "a revision of a stream is applied once", run: streamRevisionAppliesOnce},
 		{name: "a revision of a group is applied once", run: groupRevisionAppliesOnce},
+		{name: "the store records who has set the filter, so a program gets only what it or an operator has asked for", needs: []ability{recordsChanges}, run: ownFilterApplies},
 		{name: "the store applies a wider filter at an equal revision, unless an operator has set one", needs: []ability{recordsChanges}, run: widerFilterApplies},
 		{name: "the highest revision wins if processes start together", run: highestRevisionWins},
 		{name: "the store keeps the settings of a later release", needs: []ability{recordsChanges}, run: unknownSettingsStay},

@@ -27,6 +27,7 @@ command changes its settings, as "rheo group set" does.
 
 const groupSetHelp = `Changes the settings of a group that exists. Those that you leave out stay as
 they are, but --type, --key and --where together replace the whole filter.
+Handlers then get what it selects, even if their program asks for less.
 Running consumers follow within two minutes. A new --ordering is used for the
 events that they fetch from now on; key and partition remove the limit of
 --max-per-key.

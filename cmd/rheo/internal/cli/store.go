@@ -154,7 +154,7 @@ func (a *app) connectTo(ctx context.Context, kind storeKind, r request) (*connec
 	if err := checkStore(ctx, s, ensureSchema); err != nil {
 		return nil, errors.Join(err, closeStore())
 	}
-	client := rheo.New(s, &rheo.Options{Logger: r.logger, ProcessName: a.processName})
+	client := rheo.New(s, &rheo.Options{Logger: r.logger, ProcessName: a.processName, IsOperator: true})
 	return &connection{Client: client, store: s, close: closeStore}, nil
 }
 

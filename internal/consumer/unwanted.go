@@ -1,0 +1,126 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/store"
+)
+
+// A canary adds refunds to the filter of a group. The store then also leases refunds to the old version, whose handler
+// would bill them as orders. An event is unwanted unless one of these selects it:
+//
+//   - the program's own filter. A program without one wants all events.
+//   - the stored filter, if an operator has set it, or nobody knows who has.
+//
+// The fetch loop refuses an unwanted event: the attempt fails without a call of the handler, so that another version
+// gets its chance. That says nothing about the services behind the handler, so neither the circuit breaker nor the
+// limiter sees the event.
+
+// errUnwanted is the stored reason of a refusal. Other processes recognize the text before the colon.
+var errUnwanted = errors.New(unwantedReason + ": run a version whose filter selects it")
+
+const unwantedReason = "the program's filter excludes the event"
+
+// refuseUnwanted returns the batches of a fetch without the unwanted events, and without those that must follow one.
+func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wanted [][]*lease.Lease) {
+	foreign := r.findForeign(batches)
+	if len(foreign) == 0 {
+		return batches
+	}
+	unwanted, err := r.findUnwanted(ctx, foreign)
+	for _, batch := range batches {
+		first := slices.IndexFunc(batch, func(l *lease.Lease) bool { return unwanted[l] })
+		switch {
+		case first < 0:
+			wanted = append(wanted, batch)
+		case first > 0: // it is not its turn yet
+			wanted = append(wanted, slices.Clip(batch[:first]))
+			r.leases.ReleaseUnstarted(batch[first:])
+		case err != nil: // an operator may have asked for it, so it must not lose an attempt
+			r.leases.ReleaseLater(batch[0], time.Second)
+			r.leases.ReleaseUnstarted(batch[1:])
+		default:
+			r.refuseEvent(ctx, batch[0])
+			r.leases.ReleaseUnstarted(batch[1:])
+		}
+	}
+	return wanted
+}
+
+// findForeign returns the events that the program's own filters exclude.
+func (r *Run) findForeign(batches [][]*lease.Lease) (foreign []*lease.Lease) {
+	own := r.Group.ListOwnFilters()
+	if len(own) == 0 {
+		return nil
+	}
+	for _, batch := range batches {
+		for _, l := range batch {
+			if !slices.ContainsFunc(own, func(where []store.Predicate) bool { return r.Group.Selects(where, l) }) {
+				foreign = append(foreign, l)
+			}
+		}
+	}
+	return foreign
+}
+
+// findUnwanted returns those of the foreign events that no operator has asked for. If it returns an error, too, it has
+// judged by an outdated filter.
+func (r *Run) findUnwanted(ctx context.Context, foreign []*lease.Lease) (unwanted map[*lease.Lease]bool, err error) {
+	stored := r.config.Load().Filter
+	showsNewFilter := func(l *lease.Lease) bool {
+		return !r.Group.Selects(stored.Where, l) && !strings.Contains(l.StoredText, unwantedReason)
+	}
+	if slices.ContainsFunc(foreign, showsNewFilter) {
+		err = r.refreshFilter(ctx)
+		stored = r.config.Load().Filter
+	}
+	unwanted = make(map[*lease.Lease]bool, len(foreign))
+	for _, l := range foreign {
+		unwanted[l] = stored.IsOfProgram || !r.Group.Selects(stored.Where, l)
+	}
+	return unwanted, err
+}
+
+// refreshFilter keeps the rest of the configuration, because the fetch has divided its events by that ordering.
+func (r *Run) refreshFilter(ctx context.Context) error {
+	info, err := r.describeGroup(ctx)
+	if err = errors.Join(err, info.Config.Filter.Err); err != nil {
+		return err
+	}
+	config := *r.config.Load()
+	config.Filter = info.Config.Filter
+	r.config.Store(&config)
+	return nil
+}
+
+// refuseEvent fails the attempt. Like the failure of a handler, that shows in the heartbeat and the result of a drain.
+func (r *Run) refuseEvent(ctx context.Context, l *lease.Lease) {
+	if !l.BeginWork(nil) || !l.DecideOutcome() { // it was lost or given back meanwhile
+		return
+	}
+	l.BlockLater()
+	r.report.warnOfUnwanted(ctx, l)
+	decision := decisionFor(r.Group.RetryForOtherVersion(l, errUnwanted), l, r.config.Load())
+	refusal := []lease.Settlement{{Lease: l, Decision: decision}}
+	r.Activity.NoteResults(refusal)
+	r.drain.noteFailures(refusal)
+	r.drain.noteDecisions(refusal)
+	r.leases.Submit(refusal...)
+}
+
+// warnOfUnwanted logs at most one line in a minute.
+func (r *reporter) warnOfUnwanted(ctx context.Context, l *lease.Lease) {
+	if time.Since(r.unwantedAt) < time.Minute {
+		return
+	}
+	r.unwantedAt = time.Now()
+	r.logger.WarnContext(ctx, "the group has events that this program's filter excludes, so they are retried for "+
+		"another version and can become dead letters; deploy a version that asks for them and redrive them, "+
+		"or apply this program's filter with a higher Revision or with rheo group set",
+		"type", l.Event.Type, "id", l.Event.ID)
+}

@@ -1,0 +1,55 @@
+package storetest
+
+import (
+	"encoding/json"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// Two versions of a program and an operator set the filter of one group.
+func ownFilterApplies(s *subject) {
+	s.createStream(1)
+	ensure := func(isOperator bool, types ...string) *rheo.Group {
+		s.Helper()
+		client := rheo.New(s.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler), IsOperator: isOperator})
+		filter := rheo.Filter{Types: types, Where: []rheo.Condition{ // a database may write these values in another way
+			{Field: "sequence", Op: "<", Value: json.Number("1.0e3")},
+			{Field: "timestamp", Op: ">", Value: time.Unix(1, 1500).In(time.FixedZone("", 3600))},
+		}}
+		config := &rheo.GroupConfig{Filter: filter, MinRetryDelay: time.Hour}
+		group, err := client.Stream(s.stream.Name()).EnsureGroup(s.Context(), "g", config)
+		s.noError(err)
+		return group
+	}
+	old := rheo.NewReceiver(ensure(false, "placed"), nil)
+	s.Cleanup(func() { _ = old.Close() })
+	expect := func(who, eventType string) {
+		s.Helper()
+		equal(s, "who has set the filter", s.groupInfo("g").FilterSetBy, who)
+		deliveries, err := old.Receive(s.Context(), 1)
+		s.noError(err)
+		equal(s, "type", deliveries[0].Type, eventType)
+		equal(s, "attempt", deliveries[0].Attempt, 1)
+		s.noError(old.Settle(s.Context(), nil, deliveries...))
+	}
+
+	ensure(false, "placed", "refunded")
+	s.appendEvents(rheo.Event{Type: "refunded"}, rheo.Event{Type: "placed"})
+	expect("program", "placed")
+
+	s.rewriteDocuments(func(document string) string { return strings.ReplaceAll(document, "refunded", "paid") })
+	s.appendEvents(rheo.Event{Type: "paid"})
+	expect("", "paid")
+
+	ensure(true, "placed", "shipped")
+	s.appendEvents(rheo.Event{Type: "shipped"})
+	expect("operator", "shipped")
+	equal(s, "unfinished events", s.groupInfo("g").Unfinished, 1)
+
+	ensure(false, "placed")
+	ensure(true, "placed")
+	equal(s, "who has confirmed the filter", s.groupInfo("g").FilterSetBy, "operator")
+}
