@@ -117,35 +117,37 @@ func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filte
 	return ranges, nil
 }
 
-// findKeptOpen returns the places of the selected events that are open or dead letters in the group, and that the log no longer has.
-func (g *Group) findKeptOpen(ctx context.Context, group *GroupInfo, filter Filter) ([]place, error) {
-	s := g.stream
-	if group.InFlight+group.Retrying+group.DeadLetters == 0 || !s.client.store.Capabilities().KeepsOpen {
-		return nil, nil
+// findKeptToReplay returns the places of the selected copies that are open in the group, and of those that may be its
+// dead letters and meet its filter, which is own.
+func (g *Group) findKeptToReplay(
+	ctx context.Context, group *GroupInfo, filter Filter, own []store.Predicate,
+) (open, dead []place, err error) {
+	mayBeOpen := group.InFlight+group.Retrying > 0 && g.stream.client.store.Capabilities().KeepsOpen
+	if !mayBeOpen && group.DeadLetters == 0 {
+		return nil, nil, nil
 	}
-	info, err := s.readInfo(store.AllowPending(ctx), s.client.store)
-	if err != nil {
-		return nil, err
-	}
-	var places []place
-	for event, err := range s.keptEvents(ctx, &info, filter) {
+	for event, err := range g.stream.readKept(ctx, filter) {
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if event.Partition < len(group.Partitions) && event.Sequence < info.First[event.Partition] {
-			places = append(places, place{event.Partition, event.Sequence})
+		if event.Partition >= len(group.Partitions) {
+			continue
+		}
+		at := place{event.Partition, event.Sequence}
+		if mayBeOpen {
+			open = append(open, at)
+		}
+		if group.DeadLetters > 0 && meetsAll(own, &event) {
+			dead = append(dead, at)
 		}
 	}
-	progress, err := g.readProgress(ctx, group, places)
-	if err != nil {
-		return nil, err
+	progress, err := g.readProgress(ctx, group, open)
+	isOpen := func(at place) bool {
+		_, ok := progress.pending[at]
+		return ok
 	}
-	letters, err := g.findDeadLetters(ctx, places)
-	return slices.DeleteFunc(places, func(at place) bool {
-		_, isOpen := progress.pending[at]
-		_, isDead := letters[at]
-		return !isOpen && !isDead
-	}), err
+	open = slices.DeleteFunc(open, func(at place) bool { return !isOpen(at) })
+	return open, slices.DeleteFunc(dead, isOpen), err
 }
 
 // moveBeforeKept takes the sequences that resolveTime has found in the log. Where the log has no earlier event, it moves them before the first

@@ -43,12 +43,22 @@ func (g *Group) replayEvents(ctx context.Context, filter Filter) (int64, error) 
 	if err != nil {
 		return 0, err
 	}
-	kept, err := g.findKeptOpen(ctx, &info, filter)
+	open, dead, err := g.findKeptToReplay(ctx, &info, filter, own)
 	if err != nil {
 		return 0, err
 	}
-	return g.repairInSteps(ctx, store.Replay, func(yield func(place, error) bool) {
-		for _, at := range kept {
+	redriven, err := g.repairInSteps(ctx, store.Redrive, func(yield func(place, error) bool) { // it changes only dead letters
+		for _, at := range dead {
+			if !yield(at, nil) {
+				return
+			}
+		}
+	})
+	if err != nil {
+		return redriven, err
+	}
+	return g.continueRepair(ctx, redriven, store.Replay, func(yield func(place, error) bool) {
+		for _, at := range open {
 			if !yield(at, nil) {
 				return
 			}
@@ -192,6 +202,11 @@ func WithProgress(ctx context.Context, report func(changed int64)) context.Conte
 
 // repairInSteps changes the events at the places, which are ascending in each partition. It returns how many it has changed, also with an error.
 func (g *Group) repairInSteps(ctx context.Context, action store.RepairAction, places iter.Seq2[place, error]) (changed int64, err error) {
+	return g.continueRepair(ctx, 0, action, places)
+}
+
+// continueRepair is repairInSteps for a call that has changed some events already.
+func (g *Group) continueRepair(ctx context.Context, changed int64, action store.RepairAction, places iter.Seq2[place, error]) (int64, error) {
 	report, _ := ctx.Value(progressKey{}).(func(int64))
 	for ranges, err := range splitIntoSteps(action, places) {
 		if err == nil {

@@ -191,7 +191,7 @@ func (p *treePrinter) printWrapped(first, next, text string) {
 func (a *app) printAwaitedEvent(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo, r *waitRequest) (err error) {
 	events := []rheo.Event{{ID: r.id, Key: r.key}}
 	if r.key == "" {
-		events, err = rheo.Collect(group.Stream().Query(ctx, rheo.Filter{IDs: []string{r.id}}, nil))
+		events, err = findByID(ctx, group.Stream(), r.id)
 	}
 	if err != nil {
 		return err
