@@ -9,7 +9,7 @@ import (
 
 // runtimeImports says which other packages of the consumer's runtime each of them may import. All are below internal.
 var runtimeImports = map[string][]string{
-	"consumer":  {"breaker", "limiter", "lease", "holds", "suspects", "ratestate", "rates", "timing"},
+	"consumer":  {"breaker", "limiter", "places", "lease", "holds", "suspects", "ratestate", "rates", "timing"},
 	"breaker":   {"lease", "holds", "timing"},
 	"limiter":   {"lease", "ratestate", "places", "rates", "timing"},
 	"lease":     {"timing"},

@@ -7,6 +7,7 @@ import (
 	"github.com/rheo-go/rheo/internal/breaker"
 	"github.com/rheo-go/rheo/internal/holds"
 	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/internal/places"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -26,7 +27,11 @@ func (r *Consumer) newBreaker(o *Options) *breaker.Breaker {
 
 func (r *Consumer) countCapacity() (handlers, mostSlow int) {
 	handlers = min(r.Concurrency, r.demand.maxInFlight)
-	return handlers, max(handlers*9/10, 1)
+	mostSlow = places.CountForSlow(handlers)
+	if share, ok := r.places.Share(); ok {
+		return min(handlers, share.Places), min(mostSlow, share.ForSlow)
+	}
+	return handlers, mostSlow
 }
 
 func (r *Consumer) countBusy() int {

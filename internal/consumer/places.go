@@ -25,7 +25,7 @@ func (r *Run) newSemaphore() *limiter.Semaphore {
 }
 
 func (r *Run) countSlow() (running int, isKnown bool) {
-	return 0, r.breaker.HasIncident()
+	return r.breaker.CountSlow(), r.breaker.HasIncident()
 }
 
 // errPlaceLost is why the contexts of handlers are cancelled if the run cannot renew its places.

@@ -199,7 +199,7 @@ func (l *leaser) planUpdate(table *ratestate.Places) (d places.Demand, share pla
 	if time.Since(l.pinnedAt) < l.turn {
 		d.Pinned = max(d.Pinned, 1)
 	}
-	if time.Since(l.shortAt) < l.turn || knowsSlow && l.share.Places == l.share.Reserve {
+	if time.Since(l.shortAt) < l.turn || knowsSlow && l.share.ForSlow == 0 {
 		d.ShortSince = cmp.Or(l.shortSince, table.Now)
 	}
 	l.shortSince = d.ShortSince

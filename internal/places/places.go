@@ -48,7 +48,7 @@ type Holder struct {
 // Request asks the other holders for a place.
 type Request struct {
 	ID      string     `json:"id"`
-	Has     int        `json:"has"` // places, without the reserve that it keeps
+	Has     int        `json:"has"` // how many places it has for its events
 	Since   rates.Time `json:"since"`
 	Expires rates.Time `json:"expires"`
 }
@@ -60,7 +60,7 @@ type Demand struct {
 	Lease, Turn time.Duration
 
 	Capacity int // how many handlers it can run
-	Wanted   int // how many places it has a use for; 0 if it is idle or stops
+	Wanted   int // how many places it has a use for, up to Limit; 0 if it is idle or stops
 	Running  int // handlers, now
 	Used     int // the most handlers that it has recently run at once
 	// ShortSince is since when it has needed more places than it has, or 0.
@@ -118,21 +118,23 @@ func (t *Table) Update(d *Demand, now rates.Time) (share Share, isChanged bool) 
 		t.Holders = append(t.Holders, after)
 	}
 	request := t.Request
-	t.updateRequest(d, after.Places-share.Reserve, after.Places > before.Places, now)
+	t.updateRequest(d, before, after, now)
 	return share, after != before || t.Request != request
 }
 
 // chooseShare returns what a holder may use, and the counts of its entry. The table has only the other holders.
 func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Share, after Holder) {
 	roomForSlow := CountForSlow(d.Limit)
+	roomForReserve := d.Limit - roomForSlow
 	for _, h := range t.Holders {
 		share.Others += h.Places
 		roomForSlow -= h.ForSlow
+		roomForReserve -= h.Places - h.ForSlow
 	}
 	most := max(min(d.Wanted, d.Limit-share.Others), 0)
 	if d.KnowsSlow {
-		usable := min(d.Capacity, d.Limit)
-		share.Reserve = min(before.Places-before.ForSlow, usable-CountForSlow(usable), most)
+		ownReserve := d.Capacity - CountForSlow(d.Capacity)
+		share.Reserve = min(before.Places-before.ForSlow, ownReserve, max(roomForReserve, 0), most)
 	}
 
 	target := most
@@ -166,10 +168,16 @@ func (t *Table) countKept(d *Demand, has, reserve int, now rates.Time) int {
 }
 
 // updateRequest makes, renews or withdraws the request of a holder.
-func (t *Table) updateRequest(d *Demand, has int, hasGrown bool, now rates.Time) {
+func (t *Table) updateRequest(d *Demand, before, after Holder, now rates.Time) {
 	r := &t.Request
 	isOwn := r.ID == d.ID
-	needsMore := d.ShortSince != 0 && !hasGrown && t.Find(d.ID).Places < min(d.Wanted, d.Limit)
+	has := after.Places
+	if d.KnowsSlow { // with only the reserve, it could never find out that such events work again
+		has = after.ForSlow
+	}
+	hasGrown := after.Places > before.Places || after.ForSlow > before.ForSlow
+	canUseMore := after.Places < d.Wanted || has == 0 && d.Wanted > 0
+	needsMore := d.ShortSince != 0 && !hasGrown && canUseMore
 	goesFirst := r.ID == "" || has < r.Has || has == r.Has && d.ShortSince < r.Since
 	switch {
 	case isOwn && needsMore:

@@ -17,7 +17,7 @@ const start = rates.Time(1_800_000_000_000_000)
 func newDemand(number, limit, capacity int) Demand {
 	return Demand{
 		ID: fmt.Sprintf("%010d", number), Limit: limit, Lease: time.Hour, Turn: 3 * time.Second,
-		Capacity: capacity, Wanted: capacity, ShortSince: start,
+		Capacity: capacity, Wanted: min(capacity, limit), ShortSince: start,
 	}
 }
 
@@ -68,6 +68,27 @@ func TestBusyHoldersGetEvenShares(t *testing.T) {
 	slices.Sort(got)
 	if !slices.Equal(got, []int{1, 2, 2}) {
 		t.Errorf("the shares are %v", got)
+	}
+}
+
+// Each holder has one place that slow events may not use, as after the limit was lowered.
+func TestEachHolderGetsAPlaceForSlowEvents(t *testing.T) {
+	t.Parallel()
+	for _, capacity := range []int{1, 2, 10} {
+		var table Table
+		for number := range 3 {
+			table.Holders = append(table.Holders, Holder{ID: newDemand(number, 0, 0).ID, Places: 1, Expires: 2 * start})
+		}
+		hadPlace := make([]bool, 3)
+		for step := range 60 {
+			d := newDemand(step%3, 3, capacity)
+			d.KnowsSlow = true
+			share, _ := table.Update(&d, start.Add(time.Duration(step)*time.Second))
+			hadPlace[step%3] = hadPlace[step%3] || share.ForSlow > 0
+		}
+		if slices.Contains(hadPlace, false) {
+			t.Errorf("capacity %d: %v", capacity, hadPlace)
+		}
 	}
 }
 

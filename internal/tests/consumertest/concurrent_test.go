@@ -233,6 +233,31 @@ func TestHandlerThatNeverReturnsLosesItsPlace(t *testing.T) {
 	})
 }
 
+func TestHangingKeyLeavesOnePlace(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ limit, processes int }{{2, 1}, {2, 3}, {5, 8}} {
+		withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: c.limit}, func(b *testbed) {
+			var handled keyCalls
+			defer b.startProcesses(c.processes, handled.of(func(ctx context.Context, d *rheo.Delivery) error {
+				if d.Key == "hangs" {
+					return errors.Join(workFor(ctx, 10*time.Second), context.DeadlineExceeded)
+				}
+				return nil
+			}), nil)()
+			b.appendFor(100, "hangs")
+			for range 90 { // each process may have to learn of the key
+				b.appendFor(1, "early")
+				b.pass(time.Second)
+			}
+			for n := 1; n <= 20; n++ {
+				b.appendFor(1, "works")
+				b.pass(3 * time.Second)
+				handled.expect(b, "works", n, n)
+			}
+		})
+	}
+}
+
 // An event that crashes its process is handled alone, and needs a place for that.
 func TestPoisonMessageUnderMaxConcurrent(t *testing.T) {
 	t.Parallel()
