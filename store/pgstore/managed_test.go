@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/profile"
 	"github.com/rheo-go/rheo/internal/testservers"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -230,7 +231,8 @@ func TestProfileNoSessionState(t *testing.T) {
 	_, appendErr := orders.Append(ctx, rheo.Event{})
 	txErr := pgx.BeginFunc(ctx, d.pool, func(tx pgx.Tx) error { return orders.AppendTx(ctx, pgstore.PgxTx(tx), rheo.Event{}) })
 	handler := pgstore.HandlePgxTx(d.pool, func(context.Context, pgx.Tx, *rheo.Delivery, json.RawMessage) error { return nil })
-	got, err := rheo.NewConsumer(orders.Group("g"), handler, nil).Drain(ctx)
+	group := rheo.New(faultstore.WithLongTimeouts(d.store), nil).Stream("orders").Group("g")
+	got, err := rheo.NewConsumer(group, handler, nil).Drain(ctx)
 	if err := errors.Join(appendErr, txErr, err); err != nil || got != (rheo.DrainResult{Finished: 4}) || check.checked.Load() == 0 {
 		t.Errorf("%+v and %v, after %d statements", got, err, check.checked.Load())
 	}

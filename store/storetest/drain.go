@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 )
 
 // Drain needs no call of its own. It relies on a fetch being empty only if nothing is due.
@@ -19,9 +21,27 @@ func drainCases() []testCase {
 	}
 }
 
+// untimedFetches ignores the consumer's timeout for a fetch, which a busy machine can exceed. The events of such a fetch
+// may stay leased, and the result of a drain would not be exact.
+type untimedFetches struct {
+	rheo.Store
+	subject *subject
+}
+
+func (u untimedFetches) Unwrap() rheo.Store { return u.Store }
+
+func (u untimedFetches) Fetch(_ context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	return u.Store.Fetch(u.subject.Context(), r)
+}
+
+func (s *subject) groupToDrain() *rheo.Group {
+	quiet := &rheo.Options{Logger: slog.New(slog.DiscardHandler)}
+	return rheo.New(untimedFetches{s.store, s}, quiet).Stream(s.stream.Name()).Group("g")
+}
+
 func (s *subject) checkDrain(handler rheo.Handler, want rheo.DrainResult) {
 	s.Helper()
-	got, err := rheo.NewConsumer(s.stream.Group("g"), handler, nil).Drain(s.Context())
+	got, err := rheo.NewConsumer(s.groupToDrain(), handler, nil).Drain(s.Context())
 	s.noError(err)
 	equal(s, "result of Drain", got, want)
 }
@@ -52,7 +72,7 @@ func drainOverrun(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
 	s.appendEvents(rheo.Event{ID: "long", Key: "a"})
-	group := s.stream.Group("g")
+	group := s.groupToDrain()
 	const reason = "the handler has worked past the deadline of Drain"
 	overrun := func(context.Context, *rheo.Delivery) error { return rheo.RetryAfter(time.Hour, errors.New(reason)) }
 	s.checkDrain(overrun, rheo.DrainResult{Failed: 1, LastError: reason, Waiting: 1})
