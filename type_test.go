@@ -236,6 +236,10 @@ type generatedLog struct {
 	beforePage func()
 }
 
+func (l generatedLog) Streams(context.Context, ...string) ([]rheo.StreamInfo, error) {
+	return []rheo.StreamInfo{{First: []int64{1}, Last: []int64{l.events}}}, nil
+}
+
 func (l generatedLog) Query(_ context.Context, r store.QueryRequest) (page []rheo.Event, more bool, err error) {
 	l.beforePage()
 	last := min(l.events, r.AfterSequence+int64(r.Limit))

@@ -177,7 +177,8 @@ func (m *model) replaySome(g *modelGroup) {
 		filter.Where = append(filter.Where, rheo.Condition{Field: "partition", Op: "in", Value: partitions})
 	}
 	want := m.reopenEvents(g, partitions, func(p int, sequence int64, e *modelEvent) bool {
-		return (m.logs[p].has(sequence) || m.isKeptOpen(p, sequence, e)) && selects(p, sequence)
+		isDead := e != nil && e.state == dead
+		return (m.logs[p].has(sequence) || m.isKeptOpen(p, sequence, e) || isDead) && selects(p, sequence)
 	})
 	equal(m.subject, fmt.Sprintf("events of group %s replayed by %+v", g.name, filter), m.replay(g.name, filter), want)
 }
