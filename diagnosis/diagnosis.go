@@ -1,7 +1,11 @@
 // Package diagnosis says what is wrong with a group, and what to do about it. The command line, the dashboard and the metrics of package
 // rheootel all show its findings, so they agree. Use it for a status page or an alert of your own.
 //
-// [Diagnose] is a pure function of a [State]. A [Reader] gets that state from the store, and a [History] adds the trend:
+// The verdict comes first, and says only whether the work gets done. The findings then explain it. An obstacle is a
+// cause that holds up most of the work, so the first one gets the severity of the verdict.
+//
+// [Diagnose] is a pure function of a [State]. A [Reader] gets that state from the store. A [History] adds what you
+// have read before, which matters where consumers store no timeline:
 //
 //	var history diagnosis.History // keep it between calls
 //	groups, err := client.Groups(ctx)
@@ -21,6 +25,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/activity"
 )
 
 // State is what is known about a group at one time. Only Group and Now are needed. The other fields make the findings more precise.
@@ -28,8 +33,15 @@ type State struct {
 	Group rheo.GroupInfo
 	Now   time.Time
 	Trend Trend
-	// Limits is the result of [rheo.Group.Limits], or nil if it was not read.
-	Limits []rheo.Limit
+	// Timeline is the result of [rheo.Client.Timelines], and Schedule describes the scheduled events of the stream.
+	Timeline rheo.Timeline
+	Schedule rheo.ScheduleInfo
+	// Limits is the result of [rheo.Group.Limits], or nil if it was not read. MoreLimits is true if other keys may wait.
+	Limits     []rheo.Limit
+	MoreLimits bool
+	// NotReached is a sample of the events that no fetch has come to. OldestCall is the event of the oldest running call.
+	NotReached []rheo.Event
+	OldestCall *rheo.Event
 	// Pending has the first results of [rheo.Group.Pending], or is nil if they were not read. MorePending is true if others follow.
 	Pending     []rheo.PendingEvent
 	MorePending bool
@@ -39,10 +51,19 @@ type State struct {
 	MoreDeadLetters bool
 	// FormatTime formats the times in the texts. Default: as in 2026-05-17 09:30:00Z.
 	FormatTime func(time.Time) string
+
+	seen []rheo.Sample // what a History has noted
 }
 
 // Report is the diagnosis of a group.
 type Report struct {
+	// Verdict is [Critical] if work is overdue and next to none gets done. It is [Warning] if the backlog keeps growing, or
+	// some events or processes keep failing. Otherwise it is empty. VerdictText says it in a sentence. The first finding
+	// is at least as severe.
+	Verdict     Severity `json:"verdict,omitempty"`
+	VerdictText string   `json:"verdict_text"`
+	// MayGiveUp is true if a tool may suggest giving up failed events. It is false if they may be those of an outage.
+	MayGiveUp bool `json:"may_give_up,omitempty"`
 	// Findings has the worst finding first. It is empty for a healthy group.
 	Findings []Finding `json:"findings,omitempty"`
 	// KeepsUp is true only if there is evidence for it: no event waits for a consumer, the oldest one has just arrived, or the trend shows
@@ -94,7 +115,7 @@ type Cause string
 const (
 	BeyondEnd     Cause = "beyond_end"     // the group's position lies after the end of the log
 	NoConsumer    Cause = "no_consumer"    // no process runs the group
-	AllFailing    Cause = "all_failing"    // the circuit breaker is open for all events
+	AllFailing    Cause = "all_failing"    // no call succeeds
 	Blocked       Cause = "blocked"        // a partition gives the group no new events
 	NotFetching   Cause = "not_fetching"   // consumers run, but take none of the events that wait
 	Paused        Cause = "paused"         // an operator has paused the group
@@ -107,16 +128,24 @@ const (
 	Throttled     Cause = "throttled"      // a handler has asked for a wait
 	KeyPaused     Cause = "key_paused"     // an operator has paused a key
 	Backlog       Cause = "backlog"        // there is a backlog that is not known to grow
-	OldEvent      Cause = "old_event"      // an old event is unfinished, and nothing else explains it
+	OldEvent      Cause = "old_event"      // a call hangs
 	DeadLetters   Cause = "dead_letters"   // the group has given up on events
 	Missed        Cause = "missed"         // events were removed before the group could read them
+
+	ProcessFailing     Cause = "process_failing"     // calls fail in some processes, and succeed in the others
+	Released           Cause = "released"            // handlers release the same events again and again
+	ConcurrencyLimited Cause = "concurrency_limited" // events wait for MaxConcurrent
+	LimitIgnored       Cause = "limit_ignored"       // a process is too old for MaxConcurrent
+	ScheduleLate       Cause = "schedule_late"       // scheduled events are due, and running consumers do not append them
+	NoProgress         Cause = "no_progress"         // work does not get done, and no other cause explains it
 )
 
 var (
 	severities = []Severity{Critical, Warning, Info}
 	causes     = []Cause{
-		BeyondEnd, NoConsumer, AllFailing, Blocked, NotFetching, Paused, HandlersStuck, PoolFull, SomeFailing, Retrying,
-		FallingBehind, RateLimited, Throttled, KeyPaused, Backlog, OldEvent, DeadLetters, Missed,
+		BeyondEnd, NoConsumer, AllFailing, Blocked, NotFetching, Paused, HandlersStuck, ProcessFailing, PoolFull,
+		SomeFailing, Retrying, Released, ScheduleLate, NoProgress, RateLimited, ConcurrencyLimited, Throttled, OldEvent,
+		FallingBehind, LimitIgnored, KeyPaused, Backlog, DeadLetters, Missed,
 	}
 )
 
@@ -138,46 +167,137 @@ func (r *Report) Current() []Finding {
 	return slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.IsPast() })
 }
 
-// Diagnose returns the findings of a group. It reads neither the store nor the clock.
+// Diagnose returns the verdict and the findings of a group. It reads neither the store nor the clock.
 func Diagnose(s *State) Report {
 	d := newDiagnosis(s)
+	var report Report
+	d.verdict, report.VerdictText = d.judge()
+
+	// The likelier obstacles come first.
 	d.checkPosition()
 	d.checkPause()
 	d.checkConsumers()
 	d.checkBlocked()
+	d.checkOutage()
+	d.checkCalls()
+	d.checkProcesses()
 	d.checkHolds()
 	d.checkRetries()
-	d.checkLimits()
+	d.checkKeyPauses()
+	d.checkThrottles()
+	d.checkReleases()
+	d.checkSchedule()
 	d.checkPools()
-	d.checkSpeed() // after all that can explain a backlog
-	d.checkAge()
+	d.checkRates()
+	d.checkConcurrency()
+	d.checkFetches()
+	d.checkSpeed()
+	d.explainVerdict()
+	d.noteMissingEvidence()
+	d.checkOldProcesses()
 	d.checkDeadLetters()
 	d.checkMissed()
-	slices.SortStableFunc(d.findings, func(a, b Finding) int { return Compare(&a, &b) })
-	report := Report{Findings: d.findings, Outlook: d.describeOutlook()}
+
+	d.sortFindings()
+	report.Verdict = d.verdict
+	report.Findings = d.findings
+	report.Outlook = d.describeOutlook()
 	report.KeepsUp = len(report.Current()) == 0 && d.showsThatItKeepsUp()
+	report.MayGiveUp = d.mayGiveUp()
 	return report
 }
 
 // diagnosis is the working state of one call of Diagnose.
 type diagnosis struct {
 	*State
-	g        *rheo.GroupInfo
-	age      time.Duration // of the oldest unfinished event
-	findings []Finding
-	// isStopped is true if a finding explains why the group as a whole makes too little progress. Advice about its speed would then mislead.
-	isStopped bool
+	g   *rheo.GroupInfo
+	age time.Duration // of the oldest unfinished event
+
+	// The facts.
+	samples      []rheo.Sample   // the oldest first, and the present last
+	calls        activity.Report // of all processes
+	hasEvidence  bool            // there are processes, and all report their calls
+	callLimit    time.Duration
+	lastProgress time.Time
+	longestStay  time.Duration
+	work         work
+	isRising     bool
+	badProcesses []rheo.ProcessInfo
+
+	verdict   Severity
+	findings  []Finding
+	obstacles []Cause
 }
 
 func newDiagnosis(s *State) *diagnosis {
-	d := &diagnosis{State: s, g: &s.Group}
-	if oldest := s.Group.OldestUnfinished; !oldest.IsZero() {
-		d.age = max(0, s.Now.Sub(oldest))
-	}
+	d := &diagnosis{State: s, g: &s.Group, age: s.measureAge(), samples: s.listSamples()}
+	d.readEvidence()
+	d.longestStay = d.measureLongestStay()
+	d.work = d.measureWork()
+	d.isRising = d.doLowPointsRise()
+	d.badProcesses = d.findBadProcesses()
 	return d
 }
 
+// measureAge returns the age of the oldest unfinished event.
+func (s *State) measureAge() time.Duration {
+	if s.Group.OldestUnfinished.IsZero() {
+		return 0
+	}
+	return max(0, s.Now.Sub(s.Group.OldestUnfinished))
+}
+
 func (d *diagnosis) add(f Finding) { d.findings = append(d.findings, f) }
+
+func (d *diagnosis) addObstacle(f Finding) {
+	switch {
+	case len(d.obstacles) > 0:
+	case d.verdict == Critical:
+		f.Severity = Critical
+	case d.isRising && f.Severity == Info:
+		f.Severity = Warning
+	}
+	d.obstacles = append(d.obstacles, f.Cause)
+	d.add(f)
+}
+
+// addFor adds a finding that concerns so many events. It is an obstacle if these are half of the backlog.
+func (d *diagnosis) addFor(events int64, f Finding) {
+	if events > 0 && 2*events >= d.work.backlogNotReached+d.work.backlogRetrying {
+		d.addObstacle(f)
+	} else {
+		d.add(f)
+	}
+}
+
+func (d *diagnosis) has(cause Cause) bool {
+	return slices.ContainsFunc(d.findings, func(f Finding) bool { return f.Cause == cause })
+}
+
+func (d *diagnosis) sortFindings() {
+	slices.SortStableFunc(d.findings, func(a, b Finding) int { return Compare(&a, &b) })
+}
+
+// explainVerdict makes sure that a finding is as severe as the verdict, even if no check has found the cause.
+func (d *diagnosis) explainVerdict() {
+	explains := func(f Finding) bool { return f.Severity == Critical || f.Severity == d.verdict && f.Cause != KeyPaused }
+	if d.verdict == "" || slices.ContainsFunc(d.findings, explains) {
+		return
+	}
+	d.add(Finding{
+		Cause: NoProgress, Severity: d.verdict, Summary: "leaves work undone",
+		Detail:  joinSentences(d.describeWaiting(), d.describeLastProgress()),
+		Advice:  "Look for crashes, lost leases and errors of the store in the log of its processes. To see the events:",
+		Command: d.command("pending"),
+	})
+}
+
+func (d *diagnosis) noteMissingEvidence() {
+	d.sortFindings()
+	if len(d.findings) > 0 && d.findings[0].Cause != Paused && d.findings[0].Cause != KeyPaused {
+		d.findings[0].Detail = joinSentences(d.describeMissingEvidence(), d.findings[0].Detail)
+	}
+}
 
 // command returns a command for this group. Flag is empty, or has a name and a value.
 func (d *diagnosis) command(name string, flag ...string) *Command {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/dashboard/reasons"
+	"github.com/rheo-go/rheo/internal/activity"
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
@@ -16,112 +17,164 @@ const (
 	// An event keeps failing after severalAttempts, or if its next attempt is longWait away. A healthy group has single failures all the time.
 	severalAttempts = 3
 	longWait        = 10 * time.Second
-	// fewEvents is the number of events up to which trouble concerns single ones, and below which a trend is chance.
-	fewEvents = 10
 	// recently is how long a dead letter is news.
 	recently = 24 * time.Hour
 )
 
 const retryAdvice = "Fix the cause. Consumers then go on by themselves. To end the backoff at once:"
 
-func (d *diagnosis) checkHolds() {
-	if len(d.g.Holds) == 0 {
+// doOthersGoOn reports whether calls have just succeeded, and no circuit breaker has opened since.
+func (d *diagnosis) doOthersGoOn() bool {
+	if holds := d.listHolds(); len(holds) > 0 && d.lastProgress.Sub(reasons.MergeHolds(holds).Since()) < time.Second && d.hasEvidence {
+		return false
+	}
+	return d.verdict != Critical && d.hasProgressWithin(stuckAge)
+}
+
+func (d *diagnosis) mayGiveUp() bool {
+	if d.has(AllFailing) || d.has(ProcessFailing) {
+		return false
+	}
+	return d.doOthersGoOn() || len(d.g.Holds) == 0 && countFailed(d.g) <= fewEvents && d.verdict != Critical
+}
+
+// listHolds leaves out those of a bad process, which say nothing about keys and types.
+func (d *diagnosis) listHolds() []rheo.Hold {
+	return slices.DeleteFunc(slices.Clone(d.g.Holds), func(h rheo.Hold) bool {
+		return slices.ContainsFunc(d.badProcesses, func(p rheo.ProcessInfo) bool { return p.Name == h.Consumer })
+	})
+}
+
+func (d *diagnosis) isOutage() bool {
+	hasHold := func(kind rheo.HoldKind) bool {
+		return slices.ContainsFunc(d.listHolds(), func(h rheo.Hold) bool { return h.Kind == kind })
+	}
+	switch {
+	case d.doOthersGoOn():
+		return false
+	case hasHold(rheo.HoldEverything):
+		return true
+	case d.hasFruitlessDrain():
+		return d.lastDrain().Failed > 0 && d.countLeftByDrain() > fewEvents
+	case d.verdict == Critical:
+		return d.calls.FailedInRow >= activity.SeveralFailures && countFailed(d.g) > 1 && (d.calls.Failed > 0 || d.calls.Running > 0)
+	}
+	return d.calls.FailedInRow >= 2*fewEvents && countFailed(d.g) > fewEvents && !hasHold(rheo.HoldKey)
+}
+
+func (d *diagnosis) checkOutage() {
+	if !d.isOutage() {
 		return
 	}
-	holds := reasons.MergeHolds(d.g.Holds)
+	f := Finding{Cause: AllFailing, Severity: Warning, Summary: "fails at all events", Advice: retryAdvice, Command: d.command("retry-now")}
+	if d.hasProgressWithin(quietTime) && d.verdict == Critical {
+		f.Summary = "fails at nearly all events"
+	}
+	f.Detail = joinSentences(d.describeWaiting(), d.describeLastProgress())
+	if last := d.lastDrain(); d.hasFruitlessDrain() {
+		f.Detail += fmt.Sprintf(" In its last run of Drain, %s failed or met the deadline.", wording.Count(last.Failed, "call"))
+	}
+	var intro string
+	intro, f.Error = d.describeFailing(d.listFailed())
+	if holds := reasons.MergeHolds(d.listHolds()); len(holds.List) > 0 && holds.List[0].Kind == rheo.HoldEverything {
+		f.Summary = "has an open circuit breaker for " + holds.Subject()
+		intro = "Its consumers send only probes, because events have kept failing since " + d.formatTime(holds.Since()) + ":"
+		f.Error = holds.List[0].Reason
+	}
+	f.Detail = joinSentences(f.Detail, intro)
+	d.addObstacle(f)
+}
+
+func (d *diagnosis) checkHolds() {
+	holds := reasons.MergeHolds(d.listHolds())
+	if len(holds.List) == 0 || holds.List[0].Kind == rheo.HoldEverything && d.has(AllFailing) {
+		return
+	}
 	first := &holds.List[0]
 	f := Finding{
 		Cause: SomeFailing, Severity: Warning, Summary: "has an open circuit breaker for " + holds.Subject(),
-		Detail: "Other events go on. These have kept failing since " + d.formatTime(holds.Since()) + ":", Error: first.Reason,
-		Advice: retryAdvice, Command: d.command("retry-now"),
+		Detail: joinSentences(d.describeLastProgress(), "These have kept failing since "+d.formatTime(holds.Since())+":"),
+		Error:  first.Reason, Advice: retryAdvice, Command: d.command("retry-now"),
 	}
 	if first.Kind == rheo.HoldEverything {
-		f.Cause = AllFailing
-		f.Severity = Critical
-		f.Detail = "Its consumers send only probes, because events have kept failing since " + d.formatTime(holds.Since()) + ":"
-		d.isStopped = true
+		f.Summary += fmt.Sprintf(" in process %.60q", first.Consumer)
 	}
-	d.add(f)
+	d.addFor(d.work.counts[afterFailure], f)
 }
 
-// countFailed also counts expired leases.
-func countFailed(g *rheo.GroupInfo) int64 { return g.Retrying - g.Behind - g.PutOff }
-
-// listFailing returns the pending events that keep failing, and that no hold explains.
-func (d *diagnosis) listFailing() (failing []*rheo.PendingEvent) {
+// listFailed returns the pending events that have failed.
+func (d *diagnosis) listFailed() (failed []*rheo.PendingEvent) {
 	for i := range d.Pending {
 		e := &d.Pending[i]
-		waitsLong := e.Attempts > 0 && e.Consumer == "" && e.Until.Sub(d.Now) >= longWait
-		isHeld := slices.ContainsFunc(d.g.Holds, func(h rheo.Hold) bool {
-			return (h.Kind != rheo.HoldKey || h.Key == e.Key) && (h.Kind != rheo.HoldType || h.Type == e.Type)
-		})
-		if (e.Attempts >= severalAttempts || waitsLong) && !isHeld {
-			failing = append(failing, e)
+		hasGoneOn := e.Progress != "" && (e.Consumer != "" || !e.Until.After(d.Now)) // the failures were in earlier steps
+		if e.Attempts > 0 && !hasGoneOn {
+			failed = append(failed, e)
 		}
 	}
-	return failing
+	return failed
 }
 
+// listFailing returns the pending events that keep failing.
+func (d *diagnosis) listFailing() []*rheo.PendingEvent {
+	return slices.DeleteFunc(d.listFailed(), func(e *rheo.PendingEvent) bool {
+		waitsLong := e.Consumer == "" && e.Until.Sub(d.Now) >= longWait
+		return e.Attempts < severalAttempts && !waitsLong
+	})
+}
+
+func (d *diagnosis) isHeld(e *rheo.PendingEvent) bool {
+	return slices.ContainsFunc(d.g.Holds, func(h rheo.Hold) bool {
+		return (h.Kind != rheo.HoldKey || h.Key == e.Key) && (h.Kind != rheo.HoldType || h.Type == e.Type)
+	})
+}
+
+// checkRetries finds the failing events that no other finding has named.
 func (d *diagnosis) checkRetries() {
 	failing := d.listFailing()
+	if len(failing) == 0 && (d.verdict == Critical || d.keepsFailing()) {
+		failing = d.listFailed()
+	}
+	if d.has(SomeFailing) {
+		failing = slices.DeleteFunc(failing, d.isHeld)
+	}
 	count := int64(len(failing))
-	isWhole := d.Pending != nil && !d.MorePending
-	if !isWhole && len(d.g.Holds) == 0 && (count > 0 || d.countsShowRetries()) {
+	if !d.has(SomeFailing) && (d.MorePending && count > 0 || d.countsShowRetries()) {
 		count = max(count, countFailed(d.g))
 	}
-	if count <= 0 {
+	if count <= 0 || d.has(AllFailing) {
 		return
 	}
 	f := Finding{
-		Cause: Retrying, Severity: Warning, Summary: "keeps failing at " + wording.Count(count, "event"),
+		Cause: Retrying, Severity: Info, Summary: "keeps failing at " + wording.Count(count, "event"),
 		Advice: retryAdvice, Command: d.command("retry-now"),
 	}
-	behind, sentence := d.countBehindRetries()
-	if behind > 0 {
-		f.Summary = "is stuck behind " + wording.Count(count, "event")
-	}
-	if count+behind > fewEvents {
-		f.Severity = Critical
-	}
-	if count > d.Trend.Finished && count > fewEvents {
-		d.isStopped = true
+	if d.keepsFailing() || slices.ContainsFunc(failing, func(e *rheo.PendingEvent) bool { return e.Until.Sub(d.Now) >= normalAge }) {
+		f.Severity = Warning
 	}
 	f.Detail, f.Error = d.describeFailing(failing)
-	f.Detail = joinSentences(sentence, f.Detail)
-	d.add(f)
+	if behind := d.describeBehindRetries(); behind != "" && !d.has(SomeFailing) {
+		f.Summary = "is stuck behind " + wording.Count(count, "event")
+		f.Detail = joinSentences(behind, f.Detail)
+	}
+	d.addFor(d.work.counts[afterFailure], f)
 }
 
 // countsShowRetries is the rule for failed events that were not read.
 func (d *diagnosis) countsShowRetries() bool {
-	var seen int64
-	for i := range d.Pending {
-		if e := &d.Pending[i]; e.Attempts > 0 && e.Consumer == "" {
-			seen++
-		}
-	}
-	return seen == 0 && d.g.WaitingForTime > d.g.PutOff && d.age >= normalAge
+	return d.Pending == nil && countFailed(d.g) > 0 && d.g.WaitingForTime > d.g.PutOff && d.work.failedFor >= 2*normalAge
 }
 
-// countBehindRetries returns how many events the ordering keeps behind a retry, and a sentence that says so.
-func (d *diagnosis) countBehindRetries() (behind int64, sentence string) {
-	ordering := d.g.Config.Ordering
-	for i := range d.g.Partitions {
-		p := &d.g.Partitions[i]
-		switch {
-		case p.WaitingForTime == 0:
-		case ordering == rheo.OrderingPartition:
-			behind += p.WaitingForKey + p.NotReached
-		case ordering == rheo.OrderingKey:
-			behind += p.WaitingForKey
-		}
-	}
+// describeBehindRetries says how many events the ordering keeps behind a retry. It returns "" if there are none.
+func (d *diagnosis) describeBehindRetries() string {
+	behind := d.work.counts[afterFailure] - d.g.WaitingForTime
 	switch {
-	case behind == 0:
-		return 0, ""
-	case ordering == rheo.OrderingPartition:
-		return behind, wording.CountVerb(behind, "later event", "waits", "wait") + ", because this group handles each partition in order."
+	case behind <= 0:
+	case d.g.Config.Ordering == rheo.OrderingPartition:
+		return wording.CountVerb(behind, "later event", "waits", "wait") + ", because this group handles each partition in order."
+	case d.g.Config.Ordering == rheo.OrderingKey:
+		return joinSentences(wording.CountVerb(behind, "later event", "waits for its key", "wait for their key")+".", d.describeLastProgress())
 	}
-	return behind, wording.CountVerb(behind, "later event", "waits for its key", "wait for their key") + ". Other keys go on."
+	return ""
 }
 
 func (d *diagnosis) describeFailing(failing []*rheo.PendingEvent) (intro, reason string) {
@@ -174,8 +227,9 @@ func (d *diagnosis) checkDeadLetters() {
 	if d.g.DeadLetters == 0 {
 		return
 	}
+	total := max(d.g.DeadLetters, int64(len(d.DeadLetters))) // they were read after the count
 	f := Finding{
-		Cause: DeadLetters, Severity: Info, Summary: "has " + wording.Count(d.g.DeadLetters, "dead letter"),
+		Cause: DeadLetters, Severity: Info, Summary: "has " + wording.Count(total, "dead letter"),
 		Advice: "Fix the cause, then redrive or discard them. To see them:", Command: d.command("dead-letters"),
 	}
 	switch {

@@ -1,8 +1,11 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -17,9 +20,7 @@ const (
 	backlogAge = 5 * time.Second
 	// stuckAge is how old events must be before a group that finishes none counts as stuck.
 	stuckAge = 30 * time.Second
-	// lateAge is the age from which a backlog needs attention unless it shrinks.
-	lateAge = 5 * time.Minute
-	// oldAge is the age from which an event needs attention, and the longest time that a backlog may still take.
+	// oldAge is the age from which an event needs attention if nothing else is known.
 	oldAge = time.Hour
 )
 
@@ -39,38 +40,16 @@ type Outlook struct {
 // NeedsTrend reports whether the findings depend on a trend that the state lacks. If so, read the group again after a few seconds.
 func (s *State) NeedsTrend() bool {
 	d := newDiagnosis(s)
-	return s.Trend.Span == 0 && d.hasConsumer() && s.Group.Paused == "" && d.hasBacklog(d.countQueued()+d.countKeyRateWaits())
+	return s.Trend.Span == 0 && d.hasConsumer() && s.Group.Paused == "" && d.hasBacklog()
 }
 
-// countQueued returns the events that faster handlers would finish sooner. It leaves out those that wait for a delay or a limit of
-// their key, or behind such an event.
-func (d *diagnosis) countQueued() (queued int64) {
-	hasKeyLimit := slices.ContainsFunc(d.Limits, func(l rheo.Limit) bool { return l.Key != "" }) || d.g.HasLimits && d.Limits == nil
-	for i := range d.g.Partitions {
-		p := &d.g.Partitions[i]
-		isDelayed := p.WaitingForTime > 0 || hasKeyLimit && p.WaitingForKey > 0
-		switch {
-		case !isDelayed:
-			queued += p.NotReached + p.Ready + p.WaitingForKey
-		case d.g.Config.Ordering != rheo.OrderingPartition:
-			queued += p.NotReached + p.Ready
-		}
-	}
-	return queued
-}
+// countQueued returns the events that faster handlers, or a higher limit, would finish sooner.
+func (d *diagnosis) countQueued() int64 { return d.work.counts[forHandler] }
 
-// countKeyRateWaits returns the events that wait for RatePerKey, if nothing else makes keys wait.
-func (d *diagnosis) countKeyRateWaits() int64 {
-	hasRate := slices.ContainsFunc(d.Limits, func(l rheo.Limit) bool { return l.Key != "" && l.Kind == rheo.LimitRate })
-	hasOther := slices.ContainsFunc(d.Limits, func(l rheo.Limit) bool { return l.Kind != rheo.LimitRate })
-	if !hasRate || hasOther {
-		return 0
-	}
-	return d.g.WaitingForKey
-}
-
-func (d *diagnosis) hasBacklog(queued int64) bool {
-	if queued == 0 || d.age < backlogAge || float64(queued) <= d.Trend.perSecond(d.Trend.Finished)*backlogAge.Seconds() {
+func (d *diagnosis) hasBacklog() bool {
+	queued := d.countQueued()
+	isQuick := float64(queued) <= d.Trend.perSecond(d.Trend.Finished)*backlogAge.Seconds()
+	if isQuick || d.work.age < backlogAge || d.isBetweenDrains() {
 		return false
 	}
 	// A few events may have just arrived, while the age is that of another one.
@@ -79,13 +58,19 @@ func (d *diagnosis) hasBacklog(queued int64) bool {
 
 func (d *diagnosis) showsThatItKeepsUp() bool {
 	const justArrived = 2 * time.Second
-	return d.countQueued() == 0 || d.age < justArrived || d.Trend.Finished > 0 && !d.Trend.grows()
+	switch {
+	case d.age < justArrived, d.Trend.Finished > 0 && !d.Trend.grows():
+		return true
+	case d.isBetweenDrains():
+		return d.countLeftByDrain() <= fewEvents
+	}
+	return d.countQueued() == 0 && (d.g.Retrying <= fewEvents || d.hasProgressWithin(quietTime))
 }
 
 // checkPools finds handlers that wait for connections. That is no trouble as long as the group has no backlog.
 func (d *diagnosis) checkPools() {
 	starved := slices.DeleteFunc(slices.Clone(d.g.Processes), func(p rheo.ProcessInfo) bool { return p.FullPool.Size == 0 })
-	if d.isStopped || len(starved) == 0 || !d.hasBacklog(d.countQueued()) {
+	if len(starved) == 0 || !d.hasBacklog() {
 		return
 	}
 	worst := slices.MaxFunc(starved, func(a, b rheo.ProcessInfo) int { return a.FullPool.NeededSize - b.FullPool.NeededSize })
@@ -94,46 +79,106 @@ func (d *diagnosis) checkPools() {
 		where += " and " + wording.Count(len(starved)-1, "other")
 	}
 	pool := worst.FullPool
-	d.isStopped = true
-	d.add(Finding{
-		Cause: PoolFull, Severity: Warning, Summary: "has a full connection pool",
+	d.addLimit(d.countQueued(), Finding{
+		Cause: PoolFull, Severity: Info, Summary: "has a full connection pool",
 		Detail: fmt.Sprintf("In %s, handlers wait for a pool of %s. %s", where, wording.Count(pool.Size, "connection"), d.describeWaiting()),
 		Advice: fmt.Sprintf("Raise %s to %d, if the database allows that many connections for each process. Otherwise make the transactions shorter.",
 			pool.Setting, pool.NeededSize),
 	})
 }
 
+// checkSpeed describes a backlog. Beside an obstacle, advice about speed would mislead, so it adds only what that
+// finding lacks: the key that fills the backlog.
 func (d *diagnosis) checkSpeed() {
-	queued := d.countQueued()
-	if d.isStopped || !d.hasBacklog(queued) {
+	if !d.hasBacklog() && !d.isRising {
 		return
 	}
-	if d.Trend.Span > 0 && d.Trend.Finished == 0 && d.age >= stuckAge && queued > d.Trend.Arrived {
-		d.addStandstill()
-		return
-	}
-	remedy := "start more processes, raise Concurrency, or make the handler faster."
-	if d.isBoundByOrder() {
-		remedy = "make the handler faster. More processes do not help, because most events wait for others of their key or partition."
-	}
-	f := Finding{Cause: Backlog, Severity: Info, Summary: "has a backlog", Detail: d.describeWaiting(), Advice: "If it does not shrink, " + remedy}
+	f := Finding{Cause: Backlog, Severity: Info, Summary: "has a backlog", Detail: d.describeWaiting(), Advice: "If it does not shrink, "}
 	switch {
-	case d.Trend.grows():
+	case d.isRising, d.Trend.grows():
 		f.Cause = FallingBehind
-		f.Severity = Warning
 		f.Summary = "falls behind"
-		f.Advice = "To catch up, " + remedy
+		f.Advice = "To catch up, "
 	case d.Trend.shrinks():
 		f.Summary = "is catching up"
-		f.Advice = "To be done sooner, " + remedy
-		if d.Trend.timeFor(queued) > oldAge {
-			f.Severity = Warning
-		}
-	case d.age >= lateAge:
+		f.Advice = "To be done sooner, "
+	case d.work.waited >= overdueAge:
+		f.Summary = "is " + wording.Duration(d.work.waited) + " behind"
+	}
+	f.Advice += d.chooseRemedy()
+	f.Detail = joinSentences(f.Detail, d.describeHandlerTime())
+	if d.isRising && d.verdict != Critical && (len(d.obstacles) == 0 || !slices.Contains(limitCauses, d.obstacles[0])) {
 		f.Severity = Warning
-		f.Summary = "is " + wording.Duration(d.age) + " behind"
+	}
+	key, share := d.findBusiestKey()
+	if key != "" {
+		f.Detail += fmt.Sprintf(" The key %.60q has about %.0f%% of them.", key, 100*share)
+	}
+	switch {
+	case len(d.obstacles) > 0 && key == "" && f.Severity == Info:
+		return
+	case len(d.obstacles) > 0, d.verdict == Critical:
+		f.Advice = "First follow the advice of the other findings."
+	case key != "" && d.canLimitKeys():
+		f.Advice += " To let other keys go ahead of it:"
+		f.Command = d.command("group set", "--max-per-key", strconv.FormatInt(max(1, d.calls.Running/2), 10))
 	}
 	d.add(f)
+}
+
+// limitCauses themselves say that a group falls behind, if they are a warning.
+var limitCauses = []Cause{RateLimited, ConcurrencyLimited, Throttled, PoolFull}
+
+func (d *diagnosis) chooseRemedy() string {
+	switch {
+	case d.isRunByDrains():
+		return "run its job more often or for longer, raise Concurrency, or make the handler faster."
+	case d.g.InFlight == 0 && d.g.Claimable > 0:
+		return "check that its processes are alive and run each partition, and look at their RateLimit. No event is in flight."
+	case d.isBoundByOrder() && d.g.Config.MaxPerKey > 0:
+		return "raise MaxPerKey, or make the handler faster. More processes do not help, because most events wait for their key."
+	case d.isBoundByOrder():
+		return "make the handler faster. More processes do not help, because most events wait for others of their key or partition."
+	}
+	return "start more processes, raise Concurrency, or make the handler faster."
+}
+
+func (d *diagnosis) describeHandlerTime() string {
+	took := d.calls.HandlerTime
+	switch {
+	case took < time.Millisecond:
+		return ""
+	case took < 10*time.Second:
+		return "A call takes " + wording.Number(took.Milliseconds()) + " ms."
+	}
+	return "A call takes " + wording.Duration(took) + "."
+}
+
+// findBusiestKey returns the key that has at least a third of the backlog, and twice as much as any other.
+func (d *diagnosis) findBusiestKey() (busiest string, share float64) {
+	if d.work.counts[onPurpose] > d.countQueued() || len(d.NotReached)+len(d.Pending) < 2*fewEvents {
+		return "", 0
+	}
+	shares := make(map[string]float64)
+	notReached := float64(d.g.NotReached) / float64(d.g.Unfinished)
+	for i := range d.NotReached {
+		shares[d.NotReached[i].Key] += notReached / float64(len(d.NotReached))
+	}
+	for i := range d.Pending {
+		shares[d.Pending[i].Key] += (1 - notReached) / float64(len(d.Pending))
+	}
+	keys := slices.SortedFunc(maps.Keys(shares), func(a, b string) int { return cmp.Compare(shares[b], shares[a]) })
+	share = shares[keys[0]]
+	if 3*share < 1 || len(keys) > 1 && share < 2*shares[keys[1]] {
+		return "", 0
+	}
+	return keys[0], share
+}
+
+// canLimitKeys reports whether MaxPerKey is allowed, and keys do not take turns already.
+func (d *diagnosis) canLimitKeys() bool {
+	c := &d.g.Config
+	return c.Ordering == rheo.OrderingNone && max(c.MaxPerKey, c.MaxConcurrent, c.Rate.Events, c.RatePerKey.Events) <= 0
 }
 
 // isBoundByOrder reports whether one more process would find little to do.
@@ -141,46 +186,15 @@ func (d *diagnosis) isBoundByOrder() bool {
 	if d.g.Config.Ordering == rheo.OrderingPartition {
 		return d.g.Claimable == 0
 	}
-	return !d.g.HasLimits && d.g.WaitingForKey > d.g.NotReached+d.g.Ready
-}
-
-func (d *diagnosis) addStandstill() {
-	span := wording.Duration(d.Trend.Span)
-	if d.g.InFlight == 0 {
-		d.add(Finding{
-			Cause: NotFetching, Severity: Critical, Summary: "fetches no events",
-			Detail: "Its consumers run, but have none in flight, and have finished none in the last " + span + ". " + d.describeWaiting(),
-			Advice: "Look for errors of the store in their log. If they set ConsumerOptions.Partitions, run each partition somewhere.",
-		})
-		return
-	}
-	d.add(Finding{
-		Cause: HandlersStuck, Severity: Warning, Summary: "has finished no event in the last " + span,
-		Detail: wording.CountVerb(d.g.InFlight, "event", "is", "are") + " in flight. " + d.describeWaiting(),
-		Advice: restartAdvice, Command: d.command("pending"),
-	})
-}
-
-const restartAdvice = "If the handler should not take so long, restart its process, and give its calls a timeout. To see the process:"
-
-func (d *diagnosis) checkAge() {
-	if len(d.findings) > 0 || d.age < oldAge || d.g.InFlight == 0 || d.g.WaitingForTime > 0 {
-		return
-	}
-	if d.Trend.shrinks() { // it works through the last events of an old log, as at the end of a replay
-		return
-	}
-	d.add(Finding{
-		Cause: OldEvent, Severity: Warning, Summary: "has not finished an event from " + wording.Duration(d.age) + " ago",
-		Detail: wording.CountVerb(d.g.InFlight, "event", "is", "are") + " in flight.",
-		Advice: restartAdvice, Command: d.command("pending"),
-	})
+	c := &d.g.Config
+	limitsKeys := c.Ordering == rheo.OrderingKey || c.MaxPerKey > 0
+	return limitsKeys && d.g.WaitingForKey-d.work.counts[onPurpose] > d.g.NotReached+d.g.Ready
 }
 
 func (d *diagnosis) describeOutlook() *Outlook {
 	t := d.Trend
-	queued := d.countQueued() + d.countKeyRateWaits()
-	if t.Span == 0 || !d.hasBacklog(queued) {
+	queued := d.countQueued()
+	if t.Span == 0 || !d.hasBacklog() {
 		return nil
 	}
 	o := &Outlook{Arriving: t.perSecond(t.Arrived), Finishing: t.perSecond(t.Finished), Span: t.Span, Grows: t.grows()}

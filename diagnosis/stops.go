@@ -1,8 +1,10 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -27,7 +29,7 @@ func (d *diagnosis) checkPosition() {
 	p := &d.g.Partitions[i]
 	seek := d.command("group seek")
 	seek.Args = append(seek.Args, "TIME")
-	d.add(Finding{
+	d.addObstacle(Finding{
 		Cause: BeyondEnd, Severity: Critical,
 		Summary: fmt.Sprintf("is at sequence %d of partition %d, which ends at %d", p.Frontier, p.Partition, p.Last),
 		Detail:  "It can skip new events up to there.",
@@ -43,42 +45,95 @@ func (d *diagnosis) checkPause() {
 	if !d.g.PausedUntil.IsZero() {
 		summary += " until " + d.formatTime(d.g.PausedUntil)
 	}
-	d.isStopped = true
-	d.add(Finding{
+	d.addObstacle(Finding{
 		Cause: Paused, Severity: Warning, Summary: summary,
 		Detail: fmt.Sprintf("The reason is %.200q. %s", d.g.Paused, d.describeWaiting()),
 		Advice: "To resume it now:", Command: d.command("group resume"),
 	})
 }
 
-// hasConsumer also trusts leases, because a process can fetch before the store has its first heartbeat.
-func (d *diagnosis) hasConsumer() bool { return d.g.HasConsumers || d.g.InFlight > 0 }
-
 func (d *diagnosis) checkConsumers() {
-	if d.hasConsumer() || d.g.Paused != "" { // during a pause, an autoscaler may stop them
-		return
-	}
 	f := Finding{
 		Cause: NoConsumer, Severity: Info, Summary: "has no consumer", Detail: d.describeWaiting(),
 		Advice: "Start its processes. If they run, check that they use this store, and look for the error of Run in their log.",
 	}
-	if d.g.Idle >= normalAge {
-		f.Detail = "It has had none for " + wording.Duration(d.g.Idle) + ". " + f.Detail
+	hasWork := d.work.due > 0 || d.work.late > 0
+	if hasWork {
+		f.Severity = Warning
 	}
 	switch {
-	case d.g.Claimable > 0 && d.age >= normalAge:
-		f.Severity = Critical
-	case d.g.Claimable > 0:
-		f.Severity = Warning
-	case d.g.Idle >= forgottenAfter:
-		f.Severity = Warning
-		f.Advice += " If nobody needs the group, delete it."
+	case d.g.Paused != "": // an autoscaler may stop them
+		return
+	case len(d.g.Processes) > 0 && len(d.selectProcesses(isSilent)) == len(d.g.Processes):
+		f.Summary = "may have lost its consumers"
+	case d.hasConsumer(), d.isBetweenDrains() && !d.isDrainLate():
+		return
+	case d.isBetweenDrains():
+		f.Summary = "has missed a run of Drain"
+		f.Detail = fmt.Sprintf("The last run began %s ago, and the next was expected at %s. %s",
+			wording.Duration(d.Now.Sub(d.lastDrain().Began)), d.formatTime(d.findNextDrain()), f.Detail)
+		f.Advice = "Start its job. If that runs, look for the error of Drain in its log."
+	case d.g.Idle >= normalAge:
+		f.Detail = "It has had none for " + wording.Duration(d.g.Idle) + ". " + f.Detail
+		if d.g.Idle >= forgottenAfter && d.g.Unfinished == 0 && d.Schedule.Waiting == 0 {
+			f.Severity = Warning
+			f.Advice += " If nobody needs the group, delete it."
+		}
 	}
-	d.isStopped = true
-	d.add(f)
+	d.addObstacle(f)
+}
+
+func (d *diagnosis) checkFetches() {
+	isIdle := d.g.InFlight == 0 && d.Now.Sub(d.calls.LastCall()) >= stuckAge && !d.hasProgressWithin(stuckAge)
+	hasWork := d.g.Claimable > 0 && d.work.counts[forHandler] > 0 && d.work.waited >= stuckAge
+	if !d.hasConsumer() || !isIdle || !hasWork || d.isUnobserved() || d.waitsForRate() || d.has(NoConsumer) {
+		return
+	}
+	d.addObstacle(Finding{
+		Cause: NotFetching, Severity: Warning, Summary: "fetches no events",
+		Detail: "Its consumers run, but have none in flight. " + d.describeWaiting(),
+		Advice: "Look for errors of the store in their log. If they set ConsumerOptions.Partitions, run each partition somewhere.",
+	})
+}
+
+func (d *diagnosis) checkSchedule() {
+	if d.work.late < normalAge || !d.hasConsumer() {
+		return
+	}
+	f := Finding{
+		Cause: ScheduleLate, Severity: Warning, Summary: "does not get its scheduled events", Detail: d.describeWaiting(),
+		Advice: "Its consumers should append them. Look for errors of the store in their log, such as a missing permission.",
+	}
+	if d.work.due == 0 {
+		d.addObstacle(f)
+	} else {
+		d.add(f)
+	}
 }
 
 func (d *diagnosis) describeWaiting() string {
+	if d.work.late == 0 {
+		return d.describeUnfinished()
+	}
+	scheduled := "A scheduled event has been due for " + wording.Duration(d.work.late) + "."
+	if d.g.Unfinished == d.g.InFlight {
+		return scheduled
+	}
+	return d.describeUnfinished() + " " + scheduled
+}
+
+// describeLastProgress returns "" if that is not known.
+func (d *diagnosis) describeLastProgress() string {
+	switch {
+	case !d.hasEvidence || d.lastProgress.IsZero():
+		return ""
+	case d.doOthersGoOn():
+		return "Other events go on."
+	}
+	return "The last known success was " + wording.Duration(d.Now.Sub(d.lastProgress)) + " ago."
+}
+
+func (d *diagnosis) describeUnfinished() string {
 	waiting := d.g.Unfinished - d.g.InFlight
 	if waiting <= 0 {
 		return "No event waits."
@@ -96,8 +151,7 @@ func (d *diagnosis) checkBlocked() {
 		return
 	}
 	p := &d.g.Partitions[i]
-	d.isStopped = true
-	d.add(Finding{
+	d.addObstacle(Finding{
 		Cause: Blocked, Severity: Critical, Summary: fmt.Sprintf("is blocked in partition %d", p.Partition),
 		Detail: "It gets no new events there: " + p.Blocked + ".",
 		Advice: "Restart a process that does not finish its events, or fix the handler. To see the events:", Command: d.command("pending"),
@@ -108,13 +162,9 @@ func (d *diagnosis) selectLimits(kind rheo.LimitKind) []rheo.Limit {
 	return slices.DeleteFunc(slices.Clone(d.Limits), func(l rheo.Limit) bool { return l.Kind != kind })
 }
 
-func (d *diagnosis) checkLimits() {
+func (d *diagnosis) checkKeyPauses() {
 	if paused := d.selectLimits(rheo.LimitPause); len(paused) > 0 {
 		d.add(d.describeKeyPauses(paused))
-	}
-	d.checkThrottles()
-	if d.g.Paused == "" && (!d.isStopped || !d.hasConsumer()) {
-		d.checkRates()
 	}
 }
 
@@ -143,9 +193,9 @@ func (d *diagnosis) commandToResume(key string) *Command {
 // describeKeyWaits speaks of the group, because the store does not count the events of each key.
 func (d *diagnosis) describeKeyWaits() string {
 	if d.g.WaitingForKey == 0 {
-		return "Other keys go on."
+		return "The pause concerns no other key."
 	}
-	return "Other keys go on. In the whole group, " + wording.CountVerb(d.g.WaitingForKey, "event", "waits for its key", "wait for their key") + "."
+	return "In the whole group, " + wording.CountVerb(d.g.WaitingForKey, "event", "waits for its key", "wait for their key") + "."
 }
 
 // isNoticeable reports whether a limit makes events wait for longer than a busy group does anyway.
@@ -164,15 +214,38 @@ func (d *diagnosis) checkThrottles() {
 		Detail: "A handler has asked to wait until " + d.formatTime(first.Until) + ".",
 		Advice: "The wait ends by itself. If the service takes requests again, end it now:", Command: d.command("group resume"),
 	}
-	if first.Key == "" {
-		d.isStopped = true
-	} else {
+	if first.Key != "" {
 		f.Command = d.commandToResume(first.Key)
 	}
-	if first.Key == "" && d.age >= lateAge {
+	repeated := d.work.counts[deferredAgain] + d.work.counts[lingering]
+	if repeated > 0 {
+		f.Detail = joinSentences(f.Detail+" "+d.describeWaiting(), d.describeLastProgress())
+		f.Advice = "Find out why the service keeps refusing, and set a Rate or MaxConcurrent that it allows. Then end the wait:"
+	}
+	if d.waitsAgain() {
 		f.Severity = Warning
 	}
-	d.add(f)
+	d.addFor(repeated, f)
+}
+
+func (d *diagnosis) checkReleases() {
+	repeated := d.work.counts[deferredAgain] + d.work.counts[lingering]
+	if d.waitsAgain() {
+		repeated = d.work.due
+	}
+	isNoticeable := d.waitsAgain() || repeated > fewEvents && d.Timeline.LongestWait > 0 && d.g.PutOff > 0
+	if repeated == 0 || !isNoticeable || d.has(Throttled) && d.g.PutOff == 0 {
+		return
+	}
+	f := Finding{
+		Cause: Released, Severity: Info, Summary: "puts its events off again and again",
+		Detail: joinSentences("Its handlers return Release or a throttle. "+d.describeWaiting(), d.describeLastProgress()),
+		Advice: "Find out what the handlers wait for. To see the events:", Command: d.command("pending"),
+	}
+	if d.waitsAgain() {
+		f.Severity = Warning
+	}
+	d.addFor(repeated, f)
 }
 
 func (d *diagnosis) checkRates() {
@@ -180,23 +253,51 @@ func (d *diagnosis) checkRates() {
 	rates := slices.DeleteFunc(d.selectLimits(rheo.LimitRate), func(l rheo.Limit) bool {
 		return l.Key == "" || !d.isNoticeable(l) || d.g.WaitingForKey == 0 && !isAtRate
 	})
-	f := Finding{Cause: RateLimited, Severity: Info, Detail: d.describeWaiting()}
+	f := Finding{
+		Cause: RateLimited, Severity: Info, Detail: d.describeWaiting(),
+		Advice: "More processes do not help with that. If the service allows it, raise the rate:",
+	}
+	limited := d.countQueued()
 	switch {
+	case d.g.Paused != "":
+		return
 	case isAtRate:
 		rates = slices.Insert(rates, 0, rheo.Limit{Kind: rheo.LimitRate})
 		f.Command = d.command("group set", "--rate", "RATE")
-		d.isStopped = true
 	case len(rates) > 0:
+		limited = min(limited, d.g.WaitingForKey)
 		f.Command = d.command("group set", "--rate-per-key", "RATE")
 	default:
 		return
 	}
-	if d.hasBacklog(d.countQueued()+d.countKeyRateWaits()) && d.Trend.grows() {
-		f.Severity = Warning
-	}
 	f.Summary = reasons.DescribeLimits(rates, &d.g.Config)
-	f.Advice = "More processes do not help with that. If the service allows it, raise the rate:"
-	d.add(f)
+	d.addLimit(limited, f)
+}
+
+// addLimit adds a cause that makes a group slow, but cannot stop it.
+func (d *diagnosis) addLimit(events int64, f Finding) {
+	if d.verdict == Critical {
+		events = 0
+	}
+	d.addFor(events, f)
+}
+
+func (d *diagnosis) checkConcurrency() {
+	limit := d.g.Config.MaxConcurrent
+	handlers := 0
+	for i := range d.g.Processes {
+		handlers += cmp.Or(d.g.Processes[i].Concurrency, limit) // a receiver takes any number
+	}
+	isUsed := 2*max(d.g.InFlight, d.calls.Running) >= int64(limit)
+	if limit <= 0 || handlers < limit || !isUsed || !d.hasBacklog() || len(d.obstacles) > 0 && d.verdict == Critical {
+		return
+	}
+	d.addLimit(d.countQueued(), Finding{
+		Cause: ConcurrencyLimited, Severity: Info, Summary: "waits for its limit of " + wording.Count(limit, "concurrent call"),
+		Detail:  joinSentences(d.describeWaiting(), d.describeHandlerTime()),
+		Advice:  "More processes do not help with that. Make the handler faster. Or, if the service allows it, raise the limit:",
+		Command: d.command("group set", "--max-concurrent", strconv.Itoa(2*limit)),
+	})
 }
 
 // isAtRate reports whether the rate of the whole group is what its events wait for. A rate is used up for a moment after each event, also
@@ -208,7 +309,7 @@ func (d *diagnosis) isAtRate() bool {
 		return false
 	}
 	if allowed := float64(rate.Events) * d.Trend.Span.Seconds() / rate.Per.Seconds(); allowed >= fewEvents {
-		return d.hasBacklog(d.countQueued()) && float64(d.Trend.Finished) >= usedShare*allowed
+		return d.hasBacklog() && float64(d.Trend.Finished) >= usedShare*allowed
 	}
 	return slices.ContainsFunc(d.selectLimits(rheo.LimitRate), func(l rheo.Limit) bool { return l.Key == "" && d.isNoticeable(l) })
 }

@@ -2,13 +2,14 @@ package diagnosis
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo"
 )
 
-// A store knows only how far a group is now, so a trend needs two readings. If the log has grown by 900 events between them, and 300
+// A trend needs two samples, from the timeline in the store or from a History. If the log has grown by 900 events between them, and 300
 // more are unfinished, the group has finished 600.
 
 // Trend says what has happened in a group during the last Span. The zero value means that this is not known.
@@ -49,70 +50,111 @@ const (
 	readingInterval = 2 * time.Second
 )
 
-// History remembers about the last minute of groups. The zero value is ready, and safe for concurrent use.
+// History remembers the last minute of groups, and a sample a minute of their last hour. The zero value is ready, and safe for concurrent use.
 type History struct {
 	mu       sync.Mutex
-	readings map[groupKey][]reading // the oldest first
+	readings map[groupKey][]rheo.Sample // the oldest first
+	hours    map[groupKey][]rheo.Sample // the same, since the group last had nothing to do
 	sweptAt  time.Time
 }
 
 type groupKey struct{ stream, name, id string }
 
-type reading struct {
-	at                   time.Time
-	appended, unfinished int64
-}
-
-func (r reading) since(before reading) Trend {
-	growth := r.unfinished - before.unfinished
-	finished := max(0, r.appended-before.appended-growth)
-	return Trend{Span: r.at.Sub(before.at), Arrived: max(0, finished+growth), Finished: finished}
+func trendBetween(before, after rheo.Sample) Trend {
+	growth := after.Unfinished - before.Unfinished
+	finished := max(0, after.Appended-before.Appended-growth)
+	return Trend{Span: after.At.Sub(before.At), Arrived: max(0, finished+growth), Finished: finished}
 }
 
 // Add notes how far a group is at a time, and returns its trend up to then.
 func (h *History) Add(g *rheo.GroupInfo, at time.Time) Trend {
-	now := reading{at: at, unfinished: g.Unfinished}
-	for i := range g.Partitions {
-		now.appended += g.Partitions[i].Last
-	}
+	now := g.Sample(at)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.forgetOldGroups(at)
 	key := groupKey{g.Stream, g.Name, g.ID}
 	readings := h.readings[key]
-	for len(readings) > 1 && at.Sub(readings[1].at) >= trendSpan || len(readings) > 0 && at.Sub(readings[0].at) > maxSpan {
+	for len(readings) > 1 && at.Sub(readings[1].At) >= trendSpan || len(readings) > 0 && at.Sub(readings[0].At) > maxSpan {
 		readings = readings[1:]
 	}
 	trend := findTrend(readings, now)
-	if len(readings) == 0 || at.Sub(readings[len(readings)-1].at) >= readingInterval {
+	if len(readings) == 0 || at.Sub(readings[len(readings)-1].At) >= readingInterval {
 		readings = append(readings, now)
 	}
 	h.readings[key] = readings
+	h.hours[key] = addToHour(h.hours[key], now)
 	return trend
+}
+
+func addToHour(hour []rheo.Sample, s rheo.Sample) []rheo.Sample {
+	switch {
+	case len(hour) == 0, s.Unfinished == 0:
+		return []rheo.Sample{s}
+	case s.At.Sub(hour[len(hour)-1].At) < time.Minute:
+		return hour
+	case s.At.Sub(hour[0].At) > time.Hour:
+		hour = hour[1:]
+	}
+	return append(hour, s)
+}
+
+func (h *History) listHour(g *rheo.GroupInfo) []rheo.Sample {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.hours[groupKey{g.Stream, g.Name, g.ID}])
+}
+
+// listSamples returns all that is known of the group's past, the oldest first, and then the present.
+func (s *State) listSamples() []rheo.Sample {
+	samples := slices.Concat(s.Timeline.Samples, s.seen)
+	samples = slices.DeleteFunc(samples, func(one rheo.Sample) bool { return s.Now.Sub(one.At) < minSpan })
+	slices.SortFunc(samples, func(a, b rheo.Sample) int { return a.At.Compare(b.At) })
+	return append(samples, s.Group.Sample(s.Now))
+}
+
+// trendOver returns the trend since the latest sample that is at least so old.
+func (d *diagnosis) trendOver(span time.Duration) Trend {
+	for _, s := range slices.Backward(d.samples) {
+		if d.Now.Sub(s.At) >= span {
+			return trendBetween(s, d.samples[len(d.samples)-1])
+		}
+	}
+	return Trend{}
+}
+
+// findStoredTrend returns the trend of the last one or two minutes of the timeline.
+func (s *State) findStoredTrend() Trend {
+	recent := slices.DeleteFunc(slices.Clone(s.Timeline.Samples), func(one rheo.Sample) bool {
+		age := s.Now.Sub(one.At)
+		return age < backlogAge || age > 2*trendSpan
+	})
+	return findTrend(recent, s.Group.Sample(s.Now))
 }
 
 func (h *History) forgetOldGroups(now time.Time) {
 	if h.readings == nil {
-		h.readings = make(map[groupKey][]reading)
+		h.readings = make(map[groupKey][]rheo.Sample)
+		h.hours = make(map[groupKey][]rheo.Sample)
 	}
 	if now.Sub(h.sweptAt) < maxSpan {
 		return
 	}
 	h.sweptAt = now
-	maps.DeleteFunc(h.readings, func(_ groupKey, readings []reading) bool { return now.Sub(readings[len(readings)-1].at) > maxSpan })
+	maps.DeleteFunc(h.readings, func(_ groupKey, readings []rheo.Sample) bool { return now.Sub(readings[len(readings)-1].At) > maxSpan })
+	maps.DeleteFunc(h.hours, func(key groupKey, _ []rheo.Sample) bool { return h.readings[key] == nil })
 }
 
 // findTrend uses all readings, unless the backlog has grown over them and shrinks in their second half. That is a burst or a replay that the group is
 // working off.
-func findTrend(readings []reading, now reading) Trend {
-	if len(readings) == 0 || now.at.Sub(readings[0].at) < minSpan {
+func findTrend(readings []rheo.Sample, now rheo.Sample) Trend {
+	if len(readings) == 0 || now.At.Sub(readings[0].At) < minSpan {
 		return Trend{}
 	}
-	whole := now.since(readings[0])
+	whole := trendBetween(readings[0], now)
 	recent := whole
 	for _, r := range readings {
-		if now.at.Sub(r.at) >= max(min(whole.Span, trendSpan)/2, backlogAge) {
-			recent = now.since(r)
+		if now.At.Sub(r.At) >= max(min(whole.Span, trendSpan)/2, backlogAge) {
+			recent = trendBetween(r, now)
 		}
 	}
 	if whole.grows() && recent.shrinks() {

@@ -21,10 +21,11 @@ import (
 // GaugeOptions configures [Observer.RegisterGauges].
 type GaugeOptions struct {
 	// Groups are the groups whose progress you want to see. A collection needs only a few round trips, also for thousands, and three
-	// for each group with a rate, a throttle or a paused key. For up to 12 groups with failed events, it also reads the first 1,000 pending ones.
+	// for each group with a rate, a throttle or a paused key. For up to 12 groups with failed events, it also reads the first 1,000 pending ones,
+	// and 100 for 12 groups whose events may wait on purpose.
 	// Default: none.
 	Groups []*rheo.Group
-	// AllGroups adds all groups of the client's store, also groups that are created later. Set it if you have a stream for each tenant.
+	// AllGroups adds all groups of the client's store, also groups that are created later. With it, services watch each other.
 	// Default: only Groups.
 	AllGroups bool
 	// Streams are more streams whose scheduled events you want to see. Each collection counts them. Default: only the streams of Groups.
@@ -48,7 +49,7 @@ type gauges struct {
 	unfinished, inFlight, retrying, deadLetters, lag, blockedPartitions metric.Int64ObservableGauge
 	behind, putOff, groupHolds                                          metric.Int64ObservableGauge
 	notReached, ready, waitingForTime, waitingForKey, claimable         metric.Int64ObservableGauge
-	estimated, findings                                                 metric.Int64ObservableGauge
+	estimated, findings, deleted                                        metric.Int64ObservableGauge
 	oldestUnfinished, oldestHold                                        metric.Float64ObservableGauge
 
 	trimBacklog   metric.Int64ObservableGauge
@@ -71,6 +72,7 @@ func newGauges(meter metric.Meter) gauges {
 		estimated:         m.newGauge("rheo.group.estimated", "{group}", "1 if the split between ready and waiting events is an estimate"),
 		claimable:         m.newGauge("rheo.group.claimable", "{event}", "Events that one more process could take"),
 		findings:          m.newGauge("rheo.group.finding", "{finding}", "1 for each finding of the diagnosis, by cause and severity"),
+		deleted:           m.newGauge("rheo.group.deleted", "{group}", "1 for ten minutes after a reported group was deleted"),
 		behind:            m.newGauge("rheo.group.behind", "{event}", "Retrying events that have not failed, and wait for their turn"),
 		putOff:            m.newGauge("rheo.group.put_off", "{event}", "Retrying events that have not failed, and were given back with a delay"),
 		groupHolds:        m.newGauge("rheo.group.holds", "{hold}", "Open circuit breakers of all processes, by kind"),
@@ -91,7 +93,7 @@ func (g *gauges) listInstruments() []metric.Observable {
 	return []metric.Observable{
 		g.limited, g.limitedKeys, g.notReached, g.ready, g.waitingForTime, g.waitingForKey, g.estimated, g.claimable, g.findings,
 		g.consumerInFlight, g.unfinished, g.inFlight, g.retrying, g.deadLetters, g.lag, g.blockedPartitions, g.oldestUnfinished,
-		g.holds, g.behind, g.putOff, g.groupHolds, g.oldestHold, g.scheduled, g.scheduledLate, g.trimBacklog,
+		g.holds, g.behind, g.putOff, g.groupHolds, g.oldestHold, g.scheduled, g.scheduledLate, g.trimBacklog, g.deleted,
 	}
 }
 
@@ -131,8 +133,12 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 			for i := range groups {
 				o.observeGroup(to, &g, &groups[i])
 			}
-			o.observeScheduled(ctx, to, &g, selected.client, selected.listStreams(groups))
-			o.observeDiagnosis(ctx, to, &g, diagnosis.Reader{Client: selected.client, History: &histories[i]}, groups, with.NameLimits)
+			for _, name := range selected.deletions.list() {
+				to.ObserveInt64(g.deleted, 1, o.newLabelOptions(labels{stream: name.Stream, group: name.Group}).observe...)
+			}
+			reader := diagnosis.Reader{Client: selected.client, History: &histories[i]}
+			reader.Schedules = o.observeScheduled(ctx, to, &g, selected.client, selected.listStreams(groups))
+			o.observeDiagnosis(ctx, to, &g, reader, groups, with.NameLimits)
 		}
 		return nil // after an error, a periodic reader would export none of the metrics of the process
 	}, g.listInstruments()...)
@@ -142,19 +148,26 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 	return registration, nil
 }
 
-func (o *Observer) observeScheduled(ctx context.Context, to metric.Observer, g *gauges, client *rheo.Client, streams []string) {
+// observeScheduled returns what it has read, which is never nil.
+func (o *Observer) observeScheduled(
+	ctx context.Context, to metric.Observer, g *gauges, client *rheo.Client, streams []string,
+) map[string]rheo.ScheduleInfo {
 	infos, err := client.ScheduleInfos(ctx, streams...)
+	if infos == nil {
+		infos = make(map[string]rheo.ScheduleInfo)
+	}
 	if err != nil {
 		if !errors.Is(err, rheo.ErrUnsupported) {
 			otel.Handle(err)
 		}
-		return
+		return infos
 	}
 	for _, name := range streams {
 		options := o.labelOptions(labels{stream: name}).observe
 		to.ObserveInt64(g.scheduled, infos[name].Waiting, options...)
 		to.ObserveFloat64(g.scheduledLate, infos[name].Late.Seconds(), options...)
 	}
+	return infos
 }
 
 // observeConsumers adds up the consumers and receivers of a group, because a process can have several receivers.

@@ -17,6 +17,7 @@ const maxLimitedKeys = 1000
 func (o *Observer) observeDiagnosis(ctx context.Context, to metric.Observer, g *gauges, r diagnosis.Reader, groups []rheo.GroupInfo, hasNames bool) {
 	r.Keys = maxLimitedKeys
 	r.SkipDeadLetters = true
+	r.SkipNames = true
 	states, err := r.Read(ctx, groups...)
 	if err != nil {
 		otel.Handle(err)

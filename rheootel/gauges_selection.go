@@ -2,6 +2,7 @@ package rheootel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -20,6 +21,8 @@ type selection struct {
 	isAll   bool
 	groups  []*rheo.Group
 	streams []string // more than those of the groups
+
+	deletions deletions
 }
 
 // selectByClient sorts the groups and streams by their client, because one call can describe all those of a client.
@@ -49,11 +52,13 @@ func (s *selection) describeGroups(ctx context.Context) []rheo.GroupInfo {
 	if s.isAll || len(s.groups) > few {
 		infos, err := s.describeTogether(ctx)
 		if err == nil {
+			s.deletions.noteExisting(infos)
 			return infos
 		}
 		otel.Handle(err) // perhaps one group is damaged, and the others can have values
 	}
 	var infos []rheo.GroupInfo
+	isComplete := !s.isAll
 	for _, group := range s.groups {
 		info, err := group.Info(ctx)
 		if err == nil {
@@ -61,9 +66,13 @@ func (s *selection) describeGroups(ctx context.Context) []rheo.GroupInfo {
 			continue
 		}
 		otel.Handle(err)
+		isComplete = isComplete && errors.Is(err, rheo.ErrNotFound)
 		if ctx.Err() != nil {
-			break
+			return infos
 		}
+	}
+	if isComplete {
+		s.deletions.noteExisting(infos)
 	}
 	return infos
 }

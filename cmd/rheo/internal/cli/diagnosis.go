@@ -19,9 +19,9 @@ import (
 // defaultSample is for how long a command measures the rates of a backlog.
 const defaultSample = 3 * time.Second
 
-const sampleHelp = `If a group has a backlog and consumers, the command first measures for 3 seconds
-how fast events arrive and are finished. With --json, it measures only if you
-give --sample.`
+const sampleHelp = `The rates of a backlog come from the last minutes, which consumers store. If
+they are missing, the command first measures for 3 seconds. With --json, it
+measures only if you give --sample.`
 
 // diagnosedGroup is also the JSON output for a group.
 type diagnosedGroup struct {
@@ -31,7 +31,7 @@ type diagnosedGroup struct {
 
 // addSample gives --sample to a command that calls [app.diagnoseGroups].
 func (a *app) addSample(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().Var(sampleFlag{a}, "sample", "measure the rates for this time; 0 does not measure (default 3s, if there is a backlog)")
+	cmd.Flags().Var(sampleFlag{a}, "sample", "measure the rates for this time; 0 does not measure (default 3s, if none are stored)")
 	return cmd
 }
 
@@ -84,11 +84,12 @@ func (a *app) readStates(ctx context.Context, client *rheo.Client, list func() (
 
 // chooseSample returns for how long to measure. A script that polls with --json must not become slower when a backlog appears.
 func (a *app) chooseSample(states []diagnosis.State) time.Duration {
-	lacksTrend := slices.ContainsFunc(states, func(s diagnosis.State) bool { return s.Trend.Span == 0 })
 	switch {
-	case a.sample != nil && lacksTrend:
-		return *a.sample
-	case a.sample == nil && !a.json && slices.ContainsFunc(states, func(s diagnosis.State) bool { return s.NeedsTrend() }):
+	case a.sample != nil:
+		sample := *a.sample
+		*a.sample = 0 // with --watch, the later readings have the earlier ones
+		return sample
+	case !a.json && slices.ContainsFunc(states, func(s diagnosis.State) bool { return s.NeedsTrend() }):
 		return defaultSample
 	}
 	return 0

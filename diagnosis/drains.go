@@ -1,0 +1,85 @@
+package diagnosis
+
+import (
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// A group that Drain runs has no consumer most of the time, and its events wait for the next run. Nobody tells Rheo the
+// schedule, so this file learns it from the last runs.
+
+// lastDrain returns the zero value if there is none.
+func (d *diagnosis) lastDrain() rheo.DrainRun {
+	if runs := d.Timeline.Drains; len(runs) > 0 {
+		return runs[len(runs)-1]
+	}
+	return rheo.DrainRun{}
+}
+
+// isRunByDrains is false after a single drain of a group that other consumers have run. That one was probably started
+// by hand, and must not hide that the service is down.
+func (d *diagnosis) isRunByDrains() bool {
+	runs := d.Timeline.Drains
+	if d.Timeline.LastRun.IsZero() {
+		return len(runs) > 0
+	}
+	return len(runs) > 1 && runs[len(runs)-2].Began.After(d.Timeline.LastRun)
+}
+
+func (d *diagnosis) isBetweenDrains() bool { return !d.hasConsumer() && d.isRunByDrains() }
+
+// findDrainInterval returns the longest time between two runs, so that a weekend is none too long. It assumes a day
+// until there are two runs.
+func (d *diagnosis) findDrainInterval() (interval time.Duration) {
+	runs := d.Timeline.Drains
+	if len(runs) < 2 {
+		return 24 * time.Hour
+	}
+	for i := 1; i < len(runs); i++ {
+		interval = max(interval, runs[i].Began.Sub(runs[i-1].Began))
+	}
+	return interval
+}
+
+// findNextDrain returns when a run is expected. A job that outlasts its interval skips the starts in between.
+func (d *diagnosis) findNextDrain() time.Time {
+	last := d.lastDrain()
+	interval := d.findDrainInterval()
+	return last.Began.Add(last.Ended.Sub(last.Began).Truncate(interval) + interval)
+}
+
+// isDrainLate allows a twentieth of the interval, which covers daylight saving time in a nightly job.
+func (d *diagnosis) isDrainLate() bool {
+	return d.Now.Sub(d.findNextDrain()) > max(time.Minute, d.findDrainInterval()/20)
+}
+
+func (d *diagnosis) countLeftByDrain() int64 {
+	return min(d.work.due, d.lastDrain().Left-(d.g.Unfinished-d.work.due))
+}
+
+// hasFruitlessDrain reports whether the last run has tried, and has done next to none of its work.
+func (d *diagnosis) hasFruitlessDrain() bool {
+	last := d.lastDrain()
+	hasTried := last.Failed > last.Done || last.Done == 0 && (countFailed(d.g) > 0 || d.waitsAgain())
+	return d.isRunByDrains() && hasTried && d.countLeftByDrain() > nextToNone*last.Done
+}
+
+// doDrainsFallBehind reports whether each run of a quarter of an hour, and at least each of two, has left more than the
+// one before.
+func (d *diagnosis) doDrainsFallBehind() bool {
+	runs := d.Timeline.Drains
+	if d.hasConsumer() { // the last one may go on
+		runs = runs[:len(runs)-1]
+	}
+	first := len(runs) - 1
+	for first > 0 && runs[first-1].Left < runs[first].Left {
+		first--
+	}
+	if len(runs)-first < 3 {
+		return false
+	}
+	last := runs[len(runs)-1]
+	isLasting := last.Ended.Sub(runs[first].Ended) >= risingTime || first == 0 && len(runs) > 5
+	return isLasting && min(last.Left-runs[first].Left, d.countLeftByDrain()) >= fewEvents && d.work.age > d.Now.Sub(last.Began)
+}

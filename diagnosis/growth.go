@@ -1,0 +1,85 @@
+package diagnosis
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// A producer on a timer makes a backlog jump and fall, so one reading says little. A group keeps up if its backlog
+// always comes down again. So this file looks at the low points: the samples that no later one gets down to.
+//
+//	0 90 40  0 90 40  0 90    one low point, which is the last 0
+//	0 90 80 70 60 50 40 30    one low point: an import that is being worked off
+//	0 90 50 20 99 70 40 99    0, 20 and 40: the group falls behind
+
+// risingTime is how long the low points must rise.
+const risingTime = 15 * time.Minute
+
+type lowPoint struct {
+	at      time.Time
+	backlog int64
+}
+
+// countBacklog assumes that the share of the events that wait on purpose was the same as now.
+func (d *diagnosis) countBacklog(s *rheo.Sample) int64 {
+	if s.IsPaused {
+		return 0
+	}
+	notReached := s.Unfinished - s.InFlight - s.Retrying
+	return scale(notReached, d.work.backlogNotReached, d.g.NotReached) + scale(s.Retrying, d.work.backlogRetrying, d.g.Retrying)
+}
+
+// listLowPoints returns the latest first. The present is none, because the backlog may still fall.
+func (d *diagnosis) listLowPoints() (points []lowPoint) {
+	present := len(d.samples) - 1
+	lowest := d.countBacklog(&d.samples[present])
+	for i := present - 1; i >= 0; i-- {
+		if backlog := d.countBacklog(&d.samples[i]); backlog < lowest {
+			lowest = backlog
+			points = append(points, lowPoint{d.samples[i].At, backlog})
+		}
+	}
+	return points
+}
+
+func (d *diagnosis) doLowPointsRise() bool {
+	if d.isRunByDrains() {
+		return d.doDrainsFallBehind()
+	}
+	points := d.listLowPoints()
+	if len(points) == 0 {
+		return false
+	}
+	// What the group finishes within a minute may have been gone between two samples.
+	trend := d.trendOver(risingTime)
+	if d.work.age < overdueAge && float64(points[0].backlog) < trend.perSecond(trend.Finished)*time.Minute.Seconds() {
+		return false
+	}
+	for i := range points {
+		if d.isSteadyRise(points[:i+1]) {
+			return true
+		}
+	}
+	return false
+}
+
+// isSteadyRise reports whether the points rise for long enough, in more than one jump, and up to the present.
+func (d *diagnosis) isSteadyRise(points []lowPoint) bool {
+	last := points[0]
+	first := points[len(points)-1]
+	span := last.at.Sub(first.at)
+	rise := last.backlog - first.backlog
+	if span < risingTime || rise < fewEvents {
+		return false
+	}
+	hasMiddle := slices.ContainsFunc(points, func(p lowPoint) bool {
+		return min(p.at.Sub(first.at), last.at.Sub(p.at)) >= span/3 && min(p.backlog-first.backlog, last.backlog-p.backlog) >= rise/5
+	})
+	var period time.Duration
+	for i := 1; i < len(points); i++ {
+		period = max(period, points[i-1].at.Sub(points[i].at))
+	}
+	return hasMiddle && d.Now.Sub(last.at) <= period+2*time.Minute
+}

@@ -1,0 +1,200 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/wording"
+)
+
+// This file finds the process that is to blame: one that fails while others work, has a call that hangs, or is too old
+// for a setting.
+
+// nameProcesses names the first process with its build, and counts the others.
+func (d *diagnosis) nameProcesses(processes ...rheo.ProcessInfo) string {
+	p := &processes[0]
+	name := fmt.Sprintf("process %.60q", p.Name)
+	started := "started " + wording.Duration(p.LastSeen.Sub(p.StartedAt)+p.Idle) + " ago"
+	switch {
+	case p.IsEarlierRelease:
+		name = "a process without heartbeats"
+	case p.Build != "":
+		name += fmt.Sprintf(" (build %.60q, %s)", p.Build, started)
+	case !p.StartedAt.IsZero():
+		name += " (" + started + ")"
+	}
+	if len(processes) > 1 {
+		name += " and " + wording.Count(len(processes)-1, "other")
+	}
+	return name
+}
+
+func (d *diagnosis) selectProcesses(isSelected func(rheo.ProcessInfo) bool) []rheo.ProcessInfo {
+	return slices.DeleteFunc(slices.Clone(d.g.Processes), func(p rheo.ProcessInfo) bool { return !isSelected(p) })
+}
+
+// findBadProcesses returns the processes in which most calls fail, if nine in ten succeed in the others.
+func (d *diagnosis) findBadProcesses() (bad []rheo.ProcessInfo) {
+	if d.work.failedFor >= overdueAge && len(d.listFailing()) > fewEvents { // no other process has done them either
+		return nil
+	}
+	var others activity.Report
+	for _, p := range d.g.Processes {
+		a := p.Activity
+		switch {
+		case a == nil:
+		case a.FailedInRow > fewEvents, a.Failed > max(fewEvents, 2*(a.Succeeded+a.Continued)):
+			bad = append(bad, p)
+		default:
+			others.Add((*activity.Report)(a))
+		}
+	}
+	done := others.Succeeded + others.Continued
+	if done <= 9*others.Failed || others.FailedInRow >= activity.SeveralFailures {
+		return nil
+	}
+	// At the start of an outage, some heartbeats are still from before it.
+	return slices.DeleteFunc(bad, func(p rheo.ProcessInfo) bool {
+		return p.Activity.FailedInRow > fewEvents && others.LastProgress.Sub(p.Activity.LastProgress) < backlogAge
+	})
+}
+
+func (d *diagnosis) checkProcesses() {
+	if len(d.badProcesses) == 0 {
+		return
+	}
+	first := &d.badProcesses[0]
+	a := first.Activity
+	f := Finding{
+		Cause: ProcessFailing, Severity: Warning, Summary: "fails in " + d.nameProcesses(d.badProcesses...),
+		Detail: fmt.Sprintf("%s of its last %s calls have failed.", wording.Number(a.Failed), wording.Number(a.Failed+a.Succeeded+a.Continued)),
+		Advice: "Stop it, or roll its build back. If the others have the same build, compare their settings and their network.",
+	}
+	if a.FailedInRow > fewEvents {
+		f.Detail = "Its last " + wording.Number(a.FailedInRow) + " calls have failed."
+	}
+	f.Detail += " Calls succeed elsewhere."
+	if i := slices.IndexFunc(d.g.Holds, func(h rheo.Hold) bool { return h.Consumer == first.Name }); i >= 0 {
+		f.Detail += " The reason:"
+		f.Error = d.g.Holds[i].Reason
+	}
+	d.add(f)
+}
+
+func (d *diagnosis) checkOldProcesses() {
+	old := d.selectProcesses(func(p rheo.ProcessInfo) bool { return p.StartedAt.IsZero() })
+	if d.g.Config.MaxConcurrent <= 0 || len(old) == 0 {
+		return
+	}
+	d.add(Finding{
+		Cause: LimitIgnored, Severity: Warning,
+		Summary: "may exceed its limit of " + wording.Count(d.g.Config.MaxConcurrent, "concurrent call"),
+		Detail:  "The release of Rheo in " + d.nameProcesses(old...) + " ignores MaxConcurrent.",
+		Advice:  "Upgrade or stop each such process.",
+	})
+}
+
+const restartAdvice = "If the handler should not take so long, restart its process, and give its calls a timeout. To see all calls:"
+
+// checkCalls finds calls that take far longer than is usual in this group.
+func (d *diagnosis) checkCalls() {
+	if d.g.InFlight == 0 {
+		return
+	}
+	f := Finding{Cause: OldEvent, Severity: Warning, Detail: d.describeOldestCall(), Advice: restartAdvice, Command: d.command("pending")}
+	oldest := d.calls.OldestCall
+	f.Summary = "has a call that has run for " + wording.Duration(oldest)
+	switch {
+	case d.areHandlersStuck():
+		f.Cause = HandlersStuck
+		f.Summary = "has finished no event in the last " + wording.Duration(d.measureStandstill())
+		f.Detail = joinSentences(f.Detail, d.describeWaiting())
+		d.addObstacle(f)
+	case d.calls.Hanging > 0:
+		d.add(f)
+	case oldest >= max(normalAge, 20*d.findUsualCall()) && d.findUsualCall() > 0 && d.hasBacklog():
+		f.Severity = Info
+		d.add(f)
+	case !d.hasEvidence && d.work.waited >= oldAge && d.work.due == d.g.InFlight && !d.Trend.shrinks():
+		f.Summary = "has not finished an event from " + wording.Duration(d.age) + " ago"
+		d.add(f)
+	}
+}
+
+func (d *diagnosis) areHandlersStuck() bool {
+	if !d.hasEvidence {
+		return d.hasBacklog() && d.Trend.Span > 0 && d.Trend.Finished == 0 && d.work.waited >= stuckAge
+	}
+	if d.hasProgressWithin(stuckAge) || d.calls.OldestCall < stuckAge {
+		return false
+	}
+	if d.verdict == Critical {
+		return true
+	}
+	isAnnounced := d.callLimit > activity.DefaultCallLimit && d.calls.Hanging == 0 && d.findUsualCall() == 0
+	return d.g.Unfinished > d.calls.Running && d.calls.OldestCall > 3*d.findUsualCall() && !isAnnounced
+}
+
+// measureStandstill returns for how long the group is known to have finished nothing although it had work.
+func (d *diagnosis) measureStandstill() time.Duration {
+	if !d.hasEvidence {
+		return max(d.Trend.Span, d.measureBusyTime())
+	}
+	return min(d.Now.Sub(d.lastProgress), d.age, max(d.longestStay, d.calls.OldestCall))
+}
+
+// findUsualCall returns the median handler time of the last hour, or 0 if no call has returned.
+func (d *diagnosis) findUsualCall() time.Duration {
+	var times []time.Duration
+	for i := range d.samples {
+		if t := d.samples[i].HandlerTime; t > 0 {
+			times = append(times, t)
+		}
+	}
+	if len(times) == 0 {
+		return 0
+	}
+	slices.Sort(times)
+	return times[len(times)/2]
+}
+
+func (d *diagnosis) describeOldestCall() string {
+	c := &d.calls
+	owners := d.selectProcesses(func(p rheo.ProcessInfo) bool {
+		a := p.Activity
+		return a != nil && a.OldestCall > 0 && a.OldestPartition == c.OldestPartition && a.OldestSequence == c.OldestSequence
+	})
+	if len(owners) == 0 {
+		return wording.CountVerb(d.g.InFlight, "event", "is", "are") + " in flight."
+	}
+	event := fmt.Sprintf("sequence %d of partition %d", c.OldestSequence, c.OldestPartition)
+	if e := d.OldestCall; e != nil {
+		event = fmt.Sprintf("event %.60q", e.ID)
+		if e.Key != "" {
+			event += fmt.Sprintf(" with the key %.60q", e.Key)
+		}
+	}
+	return fmt.Sprintf("The oldest call has run for %s, for %s, in %s.", wording.Duration(c.OldestCall), event, d.nameProcesses(owners[0]))
+}
+
+// describeMissingEvidence returns "" if all processes have just reported their calls.
+func (d *diagnosis) describeMissingEvidence() string {
+	const consequence = ", so this relies on the counts of the store."
+	if unknown := d.selectProcesses(lacksActivity); len(unknown) > 0 {
+		reason := "whose release of Rheo is older"
+		if !unknown[0].StartedAt.IsZero() {
+			reason = "whose heartbeat is full"
+		}
+		return "There is no evidence of the calls in " + d.nameProcesses(unknown...) + ", " + reason + consequence
+	}
+	if silent := d.selectProcesses(isSilent); len(silent) > 0 {
+		return "The last heartbeat of " + d.nameProcesses(silent...) + " is " + wording.Duration(silent[0].Idle) + " old."
+	}
+	if d.hasConsumer() && !d.hasEvidence {
+		return "There are no heartbeats" + consequence
+	}
+	return ""
+}

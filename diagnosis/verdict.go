@@ -1,0 +1,83 @@
+package diagnosis
+
+import (
+	"time"
+
+	"github.com/rheo-go/rheo/internal/activity"
+)
+
+// This file judges only whether the work of a group gets done. It knows no causes and no circuit breakers. work.go
+// says which events are work, progress.go what was done, and growth.go where the backlog is heading.
+
+const (
+	// overdueAge is how long work may wait.
+	overdueAge = 5 * time.Minute
+	// quietTime is how long a group with overdue work may go without progress.
+	quietTime = 3 * time.Minute
+	// fewEvents is the number of events up to which trouble concerns single ones, and below which a trend is chance.
+	fewEvents = 10
+	// nextToNone is how many events must be left behind for each one that is done.
+	nextToNone = 20
+)
+
+// judge returns the verdict, and a sentence that says what it means.
+func (d *diagnosis) judge() (Severity, string) {
+	isStalled := d.isOverdue() && !d.getsWorkDone()
+	switch {
+	case isStalled && !d.hasFewFailing():
+		return Critical, "Work is overdue, and next to none gets done."
+	case d.isRising:
+		return Warning, "The backlog has kept growing for at least a quarter of an hour."
+	case len(d.badProcesses) > 0:
+		return Warning, "The work gets done, but not in each process."
+	case isStalled || d.keepsFailing():
+		return Warning, "Some events do not get done."
+	case d.isOverdue() && !d.hasEvidence && !d.hasProgressWithin(quietTime):
+		return "", "It is not known whether the work gets done."
+	case d.isOverdue():
+		return "", "Work is late, but goes on."
+	}
+	return "", "No work is overdue."
+}
+
+func (d *diagnosis) isOverdue() bool {
+	hasWork := d.work.due > 0 || d.work.late > 0
+	switch {
+	case !hasWork:
+		return false
+	case d.isBetweenDrains():
+		return d.isDrainLate() || d.hasFruitlessDrain() && d.work.waited >= overdueAge
+	case d.areConsumersGone():
+		return true
+	}
+	return max(d.work.waited, d.work.late) >= overdueAge
+}
+
+func (d *diagnosis) getsWorkDone() bool {
+	switch {
+	case !d.hasConsumer():
+		return false
+	case d.hasProgressWithin(quietTime) && !d.isNextToNone():
+		return true
+	}
+	return d.hasProgressingCall() || d.waitsForRate() || d.isUnobserved()
+}
+
+// hasFewFailing reports whether consumers try, and at most ten events fail, including those that wait behind them.
+func (d *diagnosis) hasFewFailing() bool {
+	if d.isBetweenDrains() {
+		return !d.isDrainLate() && d.countLeftByDrain() <= fewEvents
+	}
+	isTried := countFailed(d.g)+d.g.PutOff > 0 || d.g.InFlight == d.work.due || d.calls.CountResults() > 0 || d.waitsAgain()
+	return d.hasConsumer() && isTried && d.work.due <= fewEvents && d.work.late < overdueAge
+}
+
+// keepsFailing reports whether some events have failed for longer than those of a healthy group do.
+func (d *diagnosis) keepsFailing() bool {
+	for _, e := range d.listFailing() {
+		if d.Now.Sub(e.Timestamp) >= 2*normalAge {
+			return true
+		}
+	}
+	return d.countsShowRetries() || d.work.failedFor >= overdueAge && d.calls.Failed >= activity.SeveralFailures
+}
