@@ -29,9 +29,9 @@ func (p *problem) Sign() string {
 	switch p.Cause {
 	case diagnosis.DeadLetters:
 		return "dead"
-	case diagnosis.Retrying, diagnosis.SomeFailing, diagnosis.AllFailing:
+	case diagnosis.Retrying, diagnosis.SomeFailing, diagnosis.AllFailing, diagnosis.ProcessFailing:
 		return "retry"
-	case diagnosis.Paused, diagnosis.KeyPaused, diagnosis.Throttled, diagnosis.RateLimited:
+	case diagnosis.Paused, diagnosis.KeyPaused, diagnosis.Throttled, diagnosis.RateLimited, diagnosis.ConcurrencyLimited:
 		return "paused"
 	}
 	return "late"
@@ -41,10 +41,9 @@ func (p *problem) Sign() string {
 func (d *Dashboard) readStates(ctx context.Context, key string, groups ...rheo.GroupInfo) ([]diagnosis.State, error) {
 	const limitGroups = 4 * maxProblems // most groups with limits have no problem
 	return share(ctx, d, "states "+key, func(ctx context.Context, _ []diagnosis.State) ([]diagnosis.State, error) {
-		states, err := diagnosis.Reader{Client: d.client, LimitGroups: limitGroups}.Read(ctx, groups...)
+		states, err := diagnosis.Reader{Client: d.client, History: &d.history.lastMinute, LimitGroups: limitGroups}.Read(ctx, groups...)
 		for i := range states {
 			s := &states[i]
-			s.Trend = d.history.trendOf(groupID{s.Group.Stream, s.Group.Name})
 			s.Group.Holds = d.listHolds(&s.Group)
 			s.FormatTime = formatTime
 		}

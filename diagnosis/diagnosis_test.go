@@ -43,11 +43,11 @@ func TestDiagnose(t *testing.T) {
 		"too early to tell":                          {State{Group: withBacklog(100, 3*time.Second)}, "", "", false},
 		"growth that has just begun":                 {State{Group: withBacklog(100, 3*time.Second), Trend: minute(150, 50)}, "", "", false},
 		"a backlog without a trend":                  {State{Group: withBacklog(100, time.Minute)}, "info backlog", "", false},
-		"an old backlog without a trend":             {State{Group: withBacklog(100, 24*time.Hour)}, "warning backlog", "", false},
-		"a backlog that stays":                       {State{Group: withBacklog(6000, 10*time.Minute), Trend: minute(600, 600)}, "warning backlog", "does not shrink", false},
-		"a backlog that grows":                       {State{Group: withBacklog(1074, time.Minute), Trend: minute(900, 600)}, "warning falling_behind", "15/s arrived and 10/s were finished, so the backlog grows by 5/s", false},
+		"an old backlog without a trend":             {State{Group: withBacklog(100, 24*time.Hour)}, "info backlog", "", false},
+		"a backlog that stays":                       {State{Group: withBacklog(6000, 10*time.Minute), Trend: minute(600, 600)}, "info backlog", "does not shrink", false},
+		"a backlog that grows":                       {State{Group: withBacklog(1074, time.Minute), Trend: minute(900, 600)}, "info falling_behind", "15/s arrived and 10/s were finished, so the backlog grows by 5/s", false},
 		"a rebuild from old events":                  {State{Group: withBacklog(1200, 999*time.Hour), Trend: minute(0, 300)}, "info backlog", "done in 4 min", false},
-		"a rebuild that takes a day":                 {State{Group: withBacklog(432_000, time.Hour), Trend: minute(0, 300)}, "warning backlog", "done in 24 h", false},
+		"a rebuild that takes a day":                 {State{Group: withBacklog(432_000, time.Hour), Trend: minute(0, 300)}, "info backlog", "done in 24 h", false},
 		"too few events for a forecast":              {State{Group: withBacklog(100, time.Minute), Trend: minute(0, 1)}, "info backlog", "too few events", false},
 		"an idle group that has just lost its last":  {State{}, "info no_consumer", "", false},
 		"a forgotten group":                          {State{Group: rheo.GroupInfo{Idle: 72 * time.Hour, Missed: 7}}, "warning no_consumer, info missed", "", false},
@@ -55,7 +55,7 @@ func TestDiagnose(t *testing.T) {
 		"failures whose errors were not read":        {State{Group: unread}, "critical retrying", "", false},
 		"an outage comes before a new dead letter":   {State{Group: rheo.GroupInfo{Unfinished: 9, Claimable: 9, OldestUnfinished: now.Add(-time.Hour), DeadLetters: 1, LastFailedAt: now}}, "critical no_consumer, warning dead_letters", "", false},
 		"a pause explains why there is no consumer":  {State{Group: rheo.GroupInfo{Paused: "repair", Unfinished: 9, Idle: time.Hour}}, "warning paused", "", false},
-		"a throttle explains why nothing is fetched": {State{Group: withBacklog(100, time.Minute), Trend: minute(0, 0), Limits: []rheo.Limit{{Kind: rheo.LimitThrottle, Until: now.Add(time.Hour)}}}, "info throttled", "does not shrink", false},
+		"a throttle explains why nothing is fetched": {State{Group: withBacklog(100, time.Minute), Trend: minute(0, 0), Limits: []rheo.Limit{{Kind: rheo.LimitThrottle, Until: now.Add(time.Hour)}}}, "info throttled", "", false},
 	} {
 		c.state.Now = now
 		report := Diagnose(&c.state)

@@ -115,8 +115,10 @@ func (d *diagnosis) checkCalls() {
 		d.addObstacle(f)
 	case d.calls.Hanging > 0:
 		d.add(f)
-	case oldest >= max(normalAge, 20*d.findUsualCall()) && d.findUsualCall() > 0 && d.hasBacklog():
-		f.Severity = Info
+	case oldest >= max(normalAge, 20*d.findUsualCall()) && d.findUsualCall() > 0:
+		if d.work.waited < d.callLimit || d.hasBacklog() { // otherwise it has probably hung before
+			f.Severity = Info
+		}
 		d.add(f)
 	case !d.hasEvidence && d.work.waited >= oldAge && d.work.due == d.g.InFlight && !d.Trend.shrinks():
 		f.Summary = "has not finished an event from " + wording.Duration(d.age) + " ago"

@@ -216,7 +216,7 @@ func (s *State) readNotReached(ctx context.Context, stream *rheo.Stream, isSampl
 	isSelected := func(*rheo.Event) bool { return true }
 	if matcher, err := s.Group.Config.Filter.Matcher(); isSample && err == nil {
 		limit = sampledEvents / sampledPlaces
-		step = max(int64(limit), (step+sampledPlaces-1)/sampledPlaces)
+		step = max(int64(limit), (step-int64(limit))/(sampledPlaces-1))
 		isSelected = matcher
 	}
 	var offset int64

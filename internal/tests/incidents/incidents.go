@@ -14,7 +14,8 @@ const Age = 3 * time.Minute
 // Incident is one kind of trouble, or a healthy group.
 type Incident struct {
 	Name string
-	// Cause and Severity are those of the worst finding. They are empty if no tool may report anything.
+	// Cause and Severity are those of the worst finding at that age, when no work has waited five minutes yet. They are
+	// empty if no tool may report anything.
 	Cause, Severity string
 	// Says is a part of what each tool prints, and Advice a part of its advice.
 	Says, Advice string
@@ -78,7 +79,7 @@ func listStops() []Incident {
 			},
 		},
 		{
-			Name: "no process runs a partition", Cause: "not_fetching", Severity: "critical", Alert: "RheoGroupStopped", partitions: 2,
+			Name: "no process runs a partition", Cause: "not_fetching", Severity: "warning", Alert: "RheoGroupStopped", partitions: 2,
 			Says: "fetches no events", Advice: "run each partition", Follow: (*Service).restart,
 			stage: func(s *Service) {
 				s.appendEvents(0, 100, 50)
@@ -94,13 +95,15 @@ func listStops() []Incident {
 			Says: "has finished no event", Advice: "restart its process", Follow: (*Service).restart, stage: onPool(4, busy(hang)),
 		},
 		{
-			Name: "one old event hangs", Cause: "old_event", Severity: "warning", Alert: "RheoEventTooOld",
-			Says: "has not finished an event from", Advice: "restart its process", Follow: (*Service).restart,
+			Name: "one call hangs", Cause: "old_event", Severity: "info", Alert: "RheoEventTooOld",
+			Says: "has a call that has run for", Advice: "restart its process", Follow: (*Service).restart,
 			stage: func(s *Service) {
-				_, err := s.group.Stream().Append(s.t.Context(), rheo.Event{Timestamp: time.Now().Add(-2 * time.Hour)})
-				s.must(err)
-				s.fault = hang
-				s.consume(rheo.ConsumerOptions{HandlerTimeout: 24 * time.Hour})
+				busy(func(ctx context.Context, d *rheo.Delivery) error {
+					if isFirst(d) {
+						return hang(ctx, d)
+					}
+					return nil
+				})(s)
 			},
 		},
 		{
@@ -168,7 +171,7 @@ func keepEveryOtherEvent(s *Service) {
 func listFailures() []Incident {
 	return []Incident{
 		{
-			Name: "a service is down", Cause: "all_failing", Severity: "critical", Alert: "RheoEverythingHeld",
+			Name: "a service is down", Cause: "all_failing", Severity: "warning", Alert: "RheoEverythingHeld",
 			Says: "has an open circuit breaker for all events", Advice: "Fix the cause", Follow: (*Service).fixHandler, stage: busy(failIf(all, errDown)),
 		},
 		{
@@ -181,11 +184,28 @@ func listFailures() []Incident {
 			},
 		},
 		{
+			Name: "one process fails", Cause: "process_failing", Severity: "warning", Alert: "RheoProcessFails",
+			Says: "worker-0", Advice: "roll its build back", Follow: func(s *Service) { s.stops[0]() },
+			stage: func(s *Service) {
+				s.consumeWith(failIf(all, errDown), rheo.ConsumerOptions{})
+				slow(5, 50, 1)(s)
+			},
+		},
+		{
+			Name: "each event is released", Cause: "released", Severity: "warning", Alert: "RheoNoProgress",
+			Says: "puts its events off", Advice: "what the handlers wait for", Follow: (*Service).fixHandler,
+			stage: func(s *Service) {
+				s.fault = failIf(all, rheo.Release(20*time.Second))
+				s.appendEvents(0, 50, 50)
+				s.consume(rheo.ConsumerOptions{})
+			},
+		},
+		{
 			Name: "one event fails", Cause: "retrying", Severity: "warning", Alert: "RheoEventTooOld",
 			Says: "keeps failing at 1 event", Advice: "Fix the cause", Follow: (*Service).fixHandler, stage: busy(failIf(isFirst, errDown)),
 		},
 		{
-			Name: "one event stops its partition", Cause: "retrying", Severity: "critical", Alert: "RheoEventsRetrying",
+			Name: "one event stops its partition", Cause: "retrying", Severity: "warning", Alert: "RheoEventsRetrying",
 			config: rheo.GroupConfig{Ordering: rheo.OrderingPartition, MinRetryDelay: time.Hour},
 			Says:   "is stuck behind 1 event", Advice: "Fix the cause", Follow: (*Service).fixHandler, stage: busy(failIf(isFirst, errDown)),
 		},
@@ -210,36 +230,40 @@ func listBacklogs() []Incident {
 	addProcess := func(s *Service) { s.consume(rheo.ConsumerOptions{Concurrency: 20}) }
 	return []Incident{
 		{
-			Name: "15 arrive and 10 are handled", Cause: "falling_behind", Severity: "warning", Alert: "RheoGroupFallsBehind",
+			Name: "15 arrive and 10 are handled", Cause: "falling_behind", Severity: "info", Alert: "RheoGroupFallsBehind",
 			Says: "were finished, so the backlog grows by", Advice: "start more processes", Follow: addProcess, stage: slow(15, 50, 2),
 		},
 		{
-			Name: "handlers wait for connections", Cause: "pool_full", Severity: "warning", Alert: "RheoPoolFull",
+			Name: "handlers wait for connections", Cause: "pool_full", Severity: "info", Alert: "RheoPoolFull",
 			Says: "has a full connection pool", Advice: "Raise pool_max_conns to 18", stage: onPool(4, slow(5, 50, 10)),
 			Follow: func(s *Service) { onPool(18, (*Service).restart)(s) },
 		},
 		{
-			Name: "long transactions fill the pool", Cause: "pool_full", Severity: "warning", Alert: "RheoPoolFull",
+			Name: "long transactions fill the pool", Cause: "pool_full", Severity: "info", Alert: "RheoPoolFull",
 			Says: "wait for a pool of 2 connections", Advice: "make the transactions shorter", stage: onPool(2, slow(5, 50, 4)),
 			Follow: func(s *Service) { s.handlerTime.Store(int64(10 * time.Millisecond)) },
 		},
 		{
-			Name: "slow handlers do not reach the rate", Cause: "falling_behind", Severity: "warning", Alert: "RheoGroupFallsBehind",
+			Name: "slow handlers do not reach the rate", Cause: "falling_behind", Severity: "info", Alert: "RheoGroupFallsBehind",
 			config: rheo.GroupConfig{Rate: perSecond(100)},
 			Says:   "the backlog grows", Advice: "start more processes", Follow: addProcess, stage: slow(15, 50, 2),
 		},
 		{
-			Name: "one ordered key has all events", Cause: "falling_behind", Severity: "warning", Alert: "RheoGroupFallsBehind",
+			Name: "one ordered key has all events", Cause: "falling_behind", Severity: "info", Alert: "RheoGroupFallsBehind",
 			config: rheo.GroupConfig{Ordering: rheo.OrderingKey},
 			Says:   "the backlog grows", Advice: "More processes do not help", stage: slow(5, 1, 4),
 			Follow: func(s *Service) { s.handlerTime.Store(int64(time.Millisecond)) },
 		},
 		{
-			Name: "more arrive than the rate allows", Cause: "rate_limited", Severity: "warning", Alert: "RheoRateTooLow",
+			Name: "more arrive than the rate allows", Cause: "rate_limited", Severity: "info", Alert: "RheoRateTooLow",
 			config: rheo.GroupConfig{Rate: perSecond(5)}, Says: "waits for its rate of 5/s", Advice: "raise the rate", stage: busy(nil),
 		},
 		{
-			Name: "a key gets more than its rate allows", Cause: "rate_limited", Severity: "warning", Alert: "RheoRateTooLow",
+			Name: "more arrive than MaxConcurrent allows", Cause: "concurrency_limited", Severity: "info", Alert: "RheoRateTooLow",
+			config: rheo.GroupConfig{MaxConcurrent: 4}, Says: "limit of 4 concurrent calls", Advice: "raise the limit", stage: slow(5, 50, 10),
+		},
+		{
+			Name: "a key gets more than its rate allows", Cause: "rate_limited", Severity: "info", Alert: "RheoRateTooLow",
 			config: rheo.GroupConfig{RatePerKey: perSecond(1)}, Says: "(rate 1/s)", Advice: "raise the rate", stage: slow(5, 1, 1),
 		},
 		{

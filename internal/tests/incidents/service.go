@@ -92,7 +92,9 @@ func (s *Service) produce(perSecond, keys int) {
 }
 
 // consume starts one more process.
-func (s *Service) consume(options rheo.ConsumerOptions) {
+func (s *Service) consume(options rheo.ConsumerOptions) { s.consumeWith(s.handle, options) }
+
+func (s *Service) consumeWith(handler rheo.Handler, options rheo.ConsumerOptions) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	group := s.newClient(fmt.Sprint("worker-", len(s.stops))).Stream(Stream).Group(Group)
 	done := make(chan struct{})
@@ -100,7 +102,6 @@ func (s *Service) consume(options rheo.ConsumerOptions) {
 		cancel()
 		<-done
 	})
-	handler := s.handle
 	if s.poolSize > 0 {
 		handler = inTransaction(s.poolSize, handler)
 	}

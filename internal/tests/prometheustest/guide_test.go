@@ -30,10 +30,10 @@ func TestSetUp(t *testing.T) {
 
 		orders, err := client.EnsureStream(t.Context(), "orders", nil)
 		must(t, err)
-		billing, err := orders.EnsureGroup(t.Context(), "billing", nil)
+		_, err = orders.EnsureGroup(t.Context(), "billing", nil)
 		must(t, err)
 
-		gauges, err := observer.RegisterGauges(client, &rheootel.GaugeOptions{Groups: []*rheo.Group{billing}})
+		gauges, err := observer.RegisterGauges(client, &rheootel.GaugeOptions{AllGroups: true})
 		if err != nil {
 			return err
 		}

@@ -159,6 +159,8 @@ func TestDashboard(t *testing.T) {
 	}
 }
 
+var findingExpr = regexp.MustCompile(`rheo_group_finding\{rheo_cause=~?"([\w|]+)"`)
+
 // TestAlertRules checks that Prometheus can load the rules of the guide, and that the guides say what to do for each alert.
 func TestAlertRules(t *testing.T) {
 	t.Parallel()
@@ -167,6 +169,7 @@ func TestAlertRules(t *testing.T) {
 			Name  string
 			Rules []struct {
 				Alert, Expr, For    string
+				KeepFiringFor       string `yaml:"keep_firing_for"`
 				Labels, Annotations map[string]string
 			}
 		}

@@ -24,6 +24,7 @@ type Incident struct {
 
 	Troubles []Trouble
 	Restarts []Restart
+	Operation
 }
 
 // Scope says what the calls have in common that a trouble hits.
@@ -46,6 +47,9 @@ type Trouble struct {
 	From, Until time.Duration
 	CallTime    time.Duration
 	Succeeds    bool // the calls are only slow
+	// Outcome is a release or a throttle for Wait, which the calls return in place of an error.
+	Outcome error
+	Wait    time.Duration
 }
 
 // Restart replaces a process.

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -44,21 +45,15 @@ type service struct {
 	processes   []*process
 	starts      int
 	failedCalls int
+	progress    int           // successes and steps
+	waitEnds    time.Duration // of the first wait that a trouble has asked for
 }
 
 // Play plays the incident in simulated time, until each event is finished.
 func Play(t *testing.T, incident Incident, options Options) (result Result) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := &service{
-			t:         t,
-			incident:  &incident,
-			options:   options,
-			store:     memstore.New(nil),
-			start:     time.Now(),
-			events:    incident.listEvents(),
-			processes: make([]*process, incident.Processes),
-		}
+		s := newService(t, &incident, options)
 		s.run(t.Context())
 		result = s.measureResult()
 		_ = sleep(t.Context(), time.Minute) // for the last timers of the consumers
@@ -66,11 +61,20 @@ func Play(t *testing.T, incident Incident, options Options) (result Result) {
 	return result
 }
 
-func (s *service) run(ctx context.Context) {
-	defer s.running.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+func newService(t *testing.T, incident *Incident, options Options) *service {
+	t.Helper()
+	return &service{
+		t:         t,
+		incident:  incident,
+		options:   options,
+		store:     memstore.New(nil),
+		start:     time.Now(),
+		events:    incident.listEvents(),
+		processes: make([]*process, incident.Processes),
+	}
+}
 
+func (s *service) startService(ctx context.Context) *rheo.Group {
 	stream, err := newClient(s.store, "producer").EnsureStream(ctx, Stream, nil)
 	s.failOn(err)
 	group, err := stream.EnsureGroup(ctx, Group, &s.incident.Config)
@@ -81,7 +85,19 @@ func (s *service) run(ctx context.Context) {
 	for _, restart := range s.incident.Restarts {
 		s.running.Go(func() { s.restartProcess(ctx, restart) })
 	}
-	s.appendEvents(ctx, stream)
+	s.running.Go(func() { s.startDrains(ctx) })
+	s.running.Go(func() { s.stopProcesses(ctx) })
+	s.running.Go(func() { s.pauseGroup(ctx, group) })
+	return group
+}
+
+func (s *service) run(ctx context.Context) {
+	defer s.running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	group := s.startService(ctx)
+	s.appendEvents(ctx, group.Stream())
 	for s.now() < s.incident.Duration+patience {
 		s.failOn(sleep(ctx, 10*time.Second))
 		info, err := group.Info(ctx)
@@ -100,17 +116,32 @@ func (s *service) appendEvents(ctx context.Context, stream *rheo.Stream) {
 		if s.incident.Traffic.Keys > 0 {
 			event.Key = "customer-" + strconv.Itoa(e.Key)
 		}
+		if s.incident.EventAge > 0 {
+			event.Timestamp = s.start.Add(e.Appended - s.incident.EventAge)
+		}
 		batch = append(batch, event)
 		if i+1 < len(s.events) && s.events[i+1].Appended == e.Appended {
 			continue
 		}
 		s.failOn(sleep(ctx, e.Appended-s.now()))
 		for part := range slices.Chunk(batch, 1000) {
-			_, err := stream.Append(ctx, part...)
-			s.failOn(err)
+			s.failOn(s.publishEvents(ctx, stream, part))
 		}
 		batch = nil
 	}
+}
+
+func (s *service) publishEvents(ctx context.Context, stream *rheo.Stream, events []rheo.Event) error {
+	if !s.incident.IsScheduled {
+		_, err := stream.Append(ctx, events...)
+		return err
+	}
+	scheduled := make([]rheo.ScheduledEvent, len(events))
+	for i := range events {
+		scheduled[i] = rheo.ScheduledEvent{Event: events[i], At: time.Now().Add(time.Second)}
+	}
+	_, err := stream.Schedule(ctx, scheduled...)
+	return err
 }
 
 var errTrouble = errors.New("the service has failed")
@@ -123,16 +154,22 @@ func (s *service) handleEvent(ctx context.Context, d *rheo.Delivery, process int
 	}
 	e := s.events[index]
 	began := s.now()
-	callTime, succeeds := s.beginCall(e, process)
-	if err := sleep(ctx, callTime); err != nil {
-		return err
-	}
+	callTime, outcome := s.beginCall(e, process)
+	err = sleep(ctx, callTime)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !succeeds {
+	e.progressUntil = 0
+	if err != nil {
+		return err
+	}
+	if outcome != nil {
 		s.failedCalls++
-		return errTrouble
+		return outcome
+	}
+	s.progress++
+	if len(d.Progress) < s.incident.Steps {
+		return rheo.Continue(d.Progress + ".")
 	}
 	if !e.IsDone {
 		e.IsDone = true
@@ -142,16 +179,44 @@ func (s *service) handleEvent(ctx context.Context, d *rheo.Delivery, process int
 }
 
 // beginCall counts a call, and decides how it goes.
-func (s *service) beginCall(e *Event, process int) (callTime time.Duration, succeeds bool) {
+func (s *service) beginCall(e *Event, process int) (callTime time.Duration, outcome error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer func() { e.Calls++ }()
-	for _, trouble := range s.incident.Troubles {
-		if trouble.lastsAt(s.now()) && s.incident.isInScope(trouble, e, process) {
-			return trouble.CallTime, trouble.Succeeds
+	callTime, outcome = s.chooseOutcome(e, process)
+	e.Calls++
+	const callLimit = 10 * time.Minute
+	if outcome == nil || callTime > callLimit {
+		e.progressUntil = s.now() + callLimit
+	}
+	return callTime, outcome
+}
+
+func (s *service) chooseOutcome(e *Event, process int) (callTime time.Duration, outcome error) {
+	in := s.incident
+	now := s.now()
+	if p := in.Pause; p.IsThrottle && p.From <= now && now < p.Until && p.concerns(e) {
+		if p.IsOfKey {
+			return 0, rheo.Throttle(p.Until - now)
+		}
+		return 0, rheo.ThrottleGroup(p.Until - now)
+	}
+	if in.FirstWait > 0 && e.Calls == 0 {
+		e.waitEnds = now + in.FirstWait
+		return 0, rheo.Release(in.FirstWait)
+	}
+	for _, trouble := range in.Troubles {
+		switch {
+		case !trouble.lastsAt(now) || !in.isInScope(trouble, e, process):
+		case trouble.Succeeds:
+			return trouble.CallTime, nil
+		case trouble.Outcome != nil:
+			s.waitEnds = cmp.Or(s.waitEnds, now+trouble.Wait)
+			return trouble.CallTime, trouble.Outcome
+		default:
+			return trouble.CallTime, errTrouble
 		}
 	}
-	return e.callTime, true
+	return e.callTime, nil
 }
 
 func (t Trouble) lastsAt(at time.Duration) bool { return t.From <= at && at < t.Until }

@@ -38,7 +38,7 @@ func (s *service) startProcess(ctx context.Context, number int) (old *process) {
 	options := &rheo.ConsumerOptions{Concurrency: s.incident.Concurrency, IgnoreOutages: s.options.IgnoreOutages}
 	consumer := rheo.NewConsumer(client.Stream(Stream).Group(Group), handler, options)
 	s.running.Go(func() {
-		if err := consumer.Run(running); err != nil {
+		if err := s.runConsumer(running, consumer); err != nil {
 			s.t.Errorf("%v: %v", s.incident, err)
 		}
 	})
@@ -46,7 +46,7 @@ func (s *service) startProcess(ctx context.Context, number int) (old *process) {
 }
 
 func (s *service) restartProcess(ctx context.Context, restart Restart) {
-	if sleep(ctx, restart.At-s.now()) != nil {
+	if sleep(ctx, restart.At-s.now()) != nil || s.isStopped() {
 		return
 	}
 	old := s.startProcess(ctx, restart.Process)
@@ -98,4 +98,18 @@ func (c *connection) SwapLimits(ctx context.Context, g store.LimitGroup, swaps [
 		return nil, err
 	}
 	return c.Store.SwapLimits(ctx, g, swaps)
+}
+
+func (c *connection) SaveHeartbeat(ctx context.Context, id int64, value string) error {
+	if err := c.checkAlive(); err != nil {
+		return err
+	}
+	return c.Store.SaveHeartbeat(ctx, id, value)
+}
+
+func (c *connection) SaveHolds(ctx context.Context, stream, group, consumer string, holds []rheo.Hold, keepFor time.Duration) error {
+	if err := c.checkAlive(); err != nil {
+		return err
+	}
+	return c.Store.SaveHolds(ctx, stream, group, consumer, holds, keepFor)
 }

@@ -25,8 +25,10 @@ type Event struct {
 	IsDone    bool          // a call has succeeded
 	Began     time.Duration // that call
 
-	payload  float64 // from 0 to 1
-	callTime time.Duration
+	payload       float64 // from 0 to 1
+	callTime      time.Duration
+	waitEnds      time.Duration // of its first wait
+	progressUntil time.Duration // its running call counts as progress until then
 }
 
 func drawTraffic(random *rand.Rand) Traffic {
@@ -49,7 +51,7 @@ func (in *Incident) listEvents() []*Event {
 	random := rand.New(rand.NewPCG(in.Seed, 1))
 	traffic := in.Traffic
 	var events []*Event
-	for at := time.Duration(0); at < in.Duration; at += toDuration(random.ExpFloat64() / traffic.PerSecond) {
+	for at := time.Duration(0); at < in.Duration; {
 		e := &Event{
 			Key:      random.IntN(max(traffic.Keys, 1)),
 			Type:     random.IntN(traffic.Types),
@@ -61,6 +63,9 @@ func (in *Incident) listEvents() []*Event {
 			e.Key = traffic.LargeKey
 		}
 		events = append(events, e)
+		if len(events) > in.Import {
+			at += toDuration(random.ExpFloat64() / traffic.PerSecond)
+		}
 	}
 	return events
 }

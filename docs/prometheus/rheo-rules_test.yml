@@ -1,0 +1,39 @@
+# Run: promtool test rules rheo-rules_test.yml
+rule_files: [rheo-rules.yml]
+tests:
+  - name: a service dies with its metrics, and another group is deleted
+    interval: 1m
+    input_series:
+      - {series: 'rheo_group_unfinished{rheo_stream="mails", rheo_group="mailer"}', values: 0x30}
+      - {series: 'rheo_group_unfinished{rheo_stream="orders", rheo_group="billing"}', values: 0x9 stale}
+      - {series: 'rheo_group_unfinished{rheo_stream="orders", rheo_group="old"}', values: 0x9 stale}
+      - {series: 'rheo_group_deleted{rheo_stream="orders", rheo_group="old"}', values: _x10 1x9 stale}
+    promql_expr_test:
+      - expr: &firing count by (alertname, rheo_group) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="RheoGroupUnreported", rheo_group="billing"}', value: 1}]
+  - name: all metrics vanish, which is one alert
+    interval: 1m
+    input_series:
+      - {series: 'rheo_group_unfinished{rheo_stream="orders", rheo_group="billing"}', values: 0x9 stale}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="RheoProgressUnknown"}', value: 1}]
+  - name: a deploy replaces the process that reports, and long calls page only when they are critical
+    interval: 1m
+    input_series:
+      - {series: 'rheo_group_unfinished{instance="a", rheo_stream="orders", rheo_group="billing"}', values: 9x4 stale}
+      - {series: 'rheo_group_unfinished{instance="b", rheo_stream="orders", rheo_group="billing"}', values: _x6 9x30}
+      - series: 'rheo_group_finding{rheo_stream="orders", rheo_group="billing", rheo_cause="handlers_stuck", rheo_severity="warning"}'
+        values: 1x19 stale
+      - series: 'rheo_group_finding{rheo_stream="orders", rheo_group="billing", rheo_cause="handlers_stuck", rheo_severity="critical"}'
+        values: _x20 1x9
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+      - expr: *firing
+        eval_time: 21m
+        exp_samples: [{labels: '{alertname="RheoHandlersStuck", rheo_group="billing"}', value: 1}]

@@ -1,0 +1,104 @@
+package prometheustest
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/internal/tests/simulation"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "the seed of the first generated incident")
+	seeds     = flag.Uint64("incidents", 5, "how many incidents to generate")
+)
+
+// score counts, for each claim, how often it has applied and how often it was true.
+type score map[string]struct{ True, Of int }
+
+func (s score) note(claim string, isTrue bool) bool {
+	counts := s[claim]
+	counts.Of++
+	if isTrue {
+		counts.True++
+	}
+	s[claim] = counts
+	return isTrue
+}
+
+const namesCause = "the first finding names a true cause"
+
+// TestAlertsTellTheTruth compares the alerts of generated services with what has really happened in them.
+func TestAlertsTellTheTruth(t *testing.T) {
+	t.Parallel()
+	s := make(score)
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkSeed(t, seed, s) })
+	}
+	for claim, counts := range s {
+		t.Logf("%s: %d of %d", claim, counts.True, counts.Of)
+	}
+	if counts := s[namesCause]; 10*counts.True < 9*counts.Of {
+		t.Error("fewer than nine in ten first findings name a true cause")
+	}
+}
+
+func checkSeed(t *testing.T, seed uint64, s score) {
+	t.Helper()
+	incident := simulation.GenerateOperation(seed)
+	var m *monitor
+	var last diagnosis.Report
+	truth := simulation.Watch(t, incident, scrapeInterval, func(t *testing.T, store rheo.Store, isLast bool) {
+		t.Helper()
+		if m == nil {
+			m = newMonitor(t, store)
+		}
+		m.scrape(t)
+		if isLast {
+			last = diagnoseOnce(t, store)
+		}
+	})
+	alerts := m.listAlerts(t)
+	isCritical := func(a alert) bool { return a.Severity == "critical" }
+	describe := fmt.Sprintf("%v\n%+v\ntruth %+v\nalerts %+v\nat the end %+v", &incident, incident.Operation, truth, alerts, last)
+	check := func(claim string, isTrue bool) {
+		if !s.note(claim, isTrue) {
+			t.Errorf("not true: %s\n%s", claim, describe)
+		}
+	}
+	if len(incident.Causes) == 0 {
+		check("a healthy service fires no alert", len(alerts) == 0)
+		return
+	}
+	if truth.Standstill > 0 {
+		isInTime := func(a alert) bool { return isCritical(a) && a.At <= truth.Standstill+5*time.Minute }
+		check("a standstill pages within 5 minutes of being overdue", slices.ContainsFunc(alerts, isInTime))
+	}
+	if truth.Overload > 0 {
+		isInTime := func(a alert) bool { return a.At <= truth.Overload+30*time.Minute }
+		check("a lasting overload warns within 30 minutes", slices.ContainsFunc(alerts, isInTime))
+	}
+	if truth.GetsWorkDone {
+		check("trouble pages nobody while work gets done", !slices.ContainsFunc(alerts, isCritical))
+	}
+	if truth.Standstill+truth.Overload > 0 || len(alerts) > 0 {
+		if !s.note(namesCause, len(last.Findings) > 0 && slices.Contains(incident.Causes, string(last.Findings[0].Cause))) {
+			t.Logf("a wrong cause\n%s", describe)
+		}
+	}
+}
+
+// diagnoseOnce does what a command does: it has no earlier reading.
+func diagnoseOnce(t *testing.T, store rheo.Store) diagnosis.Report {
+	t.Helper()
+	client := rheo.New(store, nil)
+	groups, err := client.Groups(t.Context())
+	must(t, err)
+	states, err := diagnosis.Reader{Client: client}.Read(t.Context(), groups...)
+	must(t, err)
+	return diagnosis.Diagnose(&states[0])
+}

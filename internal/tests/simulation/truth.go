@@ -1,0 +1,115 @@
+package simulation
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+// This file says what has really happened in a service. It asks only the handlers and the incident, and never Rheo.
+
+// Truth is what alerts should tell. A time is 0 if there was no such thing.
+type Truth struct {
+	// Standstill is the first time from which work was overdue, and none got done, for five minutes.
+	Standstill time.Duration
+	// Overload is the start of an overload that has lasted half an hour, and left at least one event a minute behind.
+	Overload time.Duration
+	// GetsWorkDone is true if, in any two minutes with late work, the progress was at least a fifth of the arrivals.
+	GetsWorkDone bool
+}
+
+// moment is the state of the service at one time.
+type moment struct {
+	at                time.Duration
+	arrived, progress int
+	owed              int // events that wait, but not on purpose
+	isOverdue, isLate bool
+	hasLongCall       bool // one runs that counts as progress
+}
+
+// Watch plays the incident for its Duration, and calls look after each interval.
+func Watch(t *testing.T, incident Incident, interval time.Duration, look func(t *testing.T, store rheo.Store, isLast bool)) (truth Truth) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t, &incident, Options{})
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		group := s.startService(ctx)
+		s.running.Go(func() { s.appendEvents(ctx, group.Stream()) })
+		var moments []moment
+		for s.now() <= incident.Duration {
+			s.failOn(sleep(ctx, interval+3*time.Millisecond)) // not in step with the producer
+			moments = append(moments, s.describeMoment())
+			look(t, s.store, s.now() > incident.Duration)
+		}
+		truth = incident.findTruth(moments, interval)
+		cancel()
+		s.running.Wait()
+		_ = sleep(t.Context(), time.Minute) // for the last timers of the consumers
+	})
+	return truth
+}
+
+func (s *service) describeMoment() moment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	in := s.incident
+	m := moment{at: s.now(), progress: s.progress}
+	var waited time.Duration
+	for _, e := range s.events {
+		if e.Appended > m.at {
+			break
+		}
+		m.arrived++
+		m.hasLongCall = m.hasLongCall || m.at < e.progressUntil
+		due := max(e.Appended, e.waitEnds, s.waitEnds)
+		if in.Pause.From <= m.at && in.Pause.concerns(e) {
+			due = max(due, in.Pause.Until)
+		}
+		if !e.IsDone && due <= m.at && m.at >= e.progressUntil {
+			m.owed++
+			waited = max(waited, m.at-due)
+		}
+		m.isLate = m.isLate || !e.IsDone && m.at-e.Appended >= 2*time.Minute
+	}
+	m.isOverdue = m.owed > 10 && waited >= 5*time.Minute+2*in.DrainInterval
+	if in.StopAt > 0 && m.at >= in.StopAt.Truncate(in.DrainInterval)+in.DrainInterval {
+		m.isOverdue = m.owed > 0
+	}
+	return m
+}
+
+func (p Pause) concerns(e *Event) bool { return !p.IsOfKey || e.Key == 0 }
+
+func (in *Incident) findTruth(moments []moment, interval time.Duration) Truth {
+	during := func(from, length time.Duration) []moment {
+		return moments[min(int(from/interval), len(moments)-1):min(int((from+length)/interval)+1, len(moments))]
+	}
+	truth := Truth{GetsWorkDone: in.StopAt == 0}
+	for _, m := range moments {
+		goesOn := func(later moment) bool { return !later.isOverdue || later.hasLongCall || later.progress > m.progress }
+		hasTime := m.at+5*time.Minute <= in.Duration
+		if truth.Standstill == 0 && hasTime && !goesOn(m) && !slices.ContainsFunc(during(m.at, 5*time.Minute), goesOn) {
+			truth.Standstill = m.at
+		}
+		before := during(max(0, m.at-2*time.Minute-interval), 0)[0]
+		if m.isLate && 5*(m.progress-before.progress) <= m.arrived-before.arrived {
+			truth.GetsWorkDone = false
+		}
+	}
+	if in.OverloadAt > 0 {
+		lowest := func(from time.Duration) int {
+			return slices.MinFunc(during(from, 10*time.Minute), func(a, b moment) int { return a.owed - b.owed }).owed
+		}
+		begin := max(in.OverloadAt, in.FirstWait)
+		middle := lowest(begin + 10*time.Minute)
+		if begin+30*time.Minute <= in.Duration && min(middle-lowest(begin), lowest(begin+20*time.Minute)-middle) >= 10 {
+			truth.Overload = begin
+		}
+	}
+	return truth
+}
