@@ -121,6 +121,10 @@ incidents: ## play INCIDENTS (500) generated incidents with and without the circ
 concurrency: ## check MaxConcurrent with 300 seeds of kills, outages and changing limits, in simulated time; SEED=0 is the first
 	@RHEO_TEST_SEED=$(SEED) go test -count=1 -timeout 0 -run '^TestConcurrencyProperties$$' ./internal/tests/consumertest -args -concurrency-seeds=300
 
+.PHONY: alerts
+alerts: servers ## compare the alerts with the truth in INCIDENTS (500) generated services, in simulated time; SEED=0 is the first
+	@cd internal/tests/prometheustest && GOWORK=off go test -v -count=1 -cpu 1 -timeout 0 -run '^TestAlertsTellTheTruth$$' . -args -seed=$(SEED) -incidents=$(INCIDENTS)
+
 .PHONY: trouble
 trouble: servers ## put each store into trouble for 8 seconds at a time, and print how soon it is back to work
 	@cd internal/tests/chaostest && GOWORK=off go test -count=1 -timeout 20m -run '^TestTroublePasses$$' -args -trouble=8s

@@ -25,7 +25,6 @@ type history struct {
 	latest  sample
 
 	lastMinute diagnosis.History
-	trends     map[groupID]diagnosis.Trend // up to the latest sample
 }
 
 type sample struct {
@@ -49,17 +48,15 @@ type point struct {
 // add keeps one sample a minute, and the latest one. In the first minutes it keeps more, so that the charts appear soon.
 func (h *history) add(p *progress, handlerTimes map[groupID]time.Duration) {
 	now := sample{at: p.At, groups: make(map[groupID]counts), handlerTimes: handlerTimes}
-	trends := make(map[groupID]diagnosis.Trend)
 	for i := range p.Streams {
 		for _, g := range p.Streams[i].Groups {
 			now.groups[groupID{g.Stream, g.Name}] = countEvents(&g)
-			trends[groupID{g.Stream, g.Name}] = h.lastMinute.Add(&g, p.At)
+			h.lastMinute.Add(&g, p.At)
 		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.latest = now
-	h.trends = trends
 	if n := len(h.samples); n > 0 {
 		interval := min(max(minSpan, now.at.Sub(h.samples[0].at)/10), sampleInterval-time.Second)
 		if now.at.Sub(h.samples[n-1].at) < interval {
@@ -70,12 +67,6 @@ func (h *history) add(p *progress, handlerTimes map[groupID]time.Duration) {
 	for now.at.Sub(h.samples[0].at) > time.Hour+sampleInterval {
 		h.samples = h.samples[1:]
 	}
-}
-
-func (h *history) trendOf(id groupID) diagnosis.Trend {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.trends[id]
 }
 
 func countEvents(g *rheo.GroupInfo) counts {

@@ -38,10 +38,10 @@ func (d *diagnosis) mayGiveUp() bool {
 	return d.doOthersGoOn() || len(d.g.Holds) == 0 && countFailed(d.g) <= fewEvents && d.verdict != Critical
 }
 
-// listHolds leaves out those of a bad process, which say nothing about keys and types.
+// listHolds leaves out those for slow calls, and those of a bad process, which say nothing about keys and types.
 func (d *diagnosis) listHolds() []rheo.Hold {
 	return slices.DeleteFunc(slices.Clone(d.g.Holds), func(h rheo.Hold) bool {
-		return slices.ContainsFunc(d.badProcesses, func(p rheo.ProcessInfo) bool { return p.Name == h.Consumer })
+		return h.Slow || slices.ContainsFunc(d.badProcesses, func(p rheo.ProcessInfo) bool { return p.Name == h.Consumer })
 	})
 }
 
@@ -124,7 +124,7 @@ func (d *diagnosis) listFailing() []*rheo.PendingEvent {
 
 func (d *diagnosis) isHeld(e *rheo.PendingEvent) bool {
 	return slices.ContainsFunc(d.g.Holds, func(h rheo.Hold) bool {
-		return (h.Kind != rheo.HoldKey || h.Key == e.Key) && (h.Kind != rheo.HoldType || h.Type == e.Type)
+		return !h.Slow && (h.Kind != rheo.HoldKey || h.Key == e.Key) && (h.Kind != rheo.HoldType || h.Type == e.Type)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard/reasons"
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
@@ -90,7 +91,7 @@ func (d *diagnosis) checkPools() {
 // checkSpeed describes a backlog. Beside an obstacle, advice about speed would mislead, so it adds only what that
 // finding lacks: the key that fills the backlog.
 func (d *diagnosis) checkSpeed() {
-	if !d.hasBacklog() && !d.isRising {
+	if !d.hasBacklog() && !d.isRising && d.describeSlowHolds() == "" {
 		return
 	}
 	f := Finding{Cause: Backlog, Severity: Info, Summary: "has a backlog", Detail: d.describeWaiting(), Advice: "If it does not shrink, "}
@@ -110,6 +111,7 @@ func (d *diagnosis) checkSpeed() {
 	if d.isRising && d.verdict != Critical && (len(d.obstacles) == 0 || !slices.Contains(limitCauses, d.obstacles[0])) {
 		f.Severity = Warning
 	}
+	f.Detail = joinSentences(f.Detail, d.describeSlowHolds())
 	key, share := d.findBusiestKey()
 	if key != "" {
 		f.Detail += fmt.Sprintf(" The key %.60q has about %.0f%% of the backlog.", key, 100*share)
@@ -141,6 +143,15 @@ func (d *diagnosis) chooseRemedy() string {
 		return "make the handler faster. More processes do not help, because most events wait for others of their key or partition."
 	}
 	return "start more processes, raise Concurrency, or make the handler faster."
+}
+
+// describeSlowHolds names the keys and types whose calls succeed, but fill their share of the handlers.
+func (d *diagnosis) describeSlowHolds() string {
+	slow := slices.DeleteFunc(slices.Clone(d.g.Holds), func(h rheo.Hold) bool { return !h.Slow })
+	if len(slow) == 0 {
+		return ""
+	}
+	return "Calls are slow for " + reasons.MergeHolds(slow).Subject() + "."
 }
 
 func (d *diagnosis) describeHandlerTime() string {

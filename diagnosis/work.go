@@ -193,10 +193,14 @@ func (d *diagnosis) classifyWait(age time.Duration) waitKind {
 	return onPurpose
 }
 
-// classifyDelay is for an event that was released with a delay: by its handler, or by a consumer because others fail.
+// classifyDelay is for an event that was released with a delay: by its handler, or by a consumer because others fail
+// or are slow.
 func (d *diagnosis) classifyDelay(age time.Duration) waitKind {
 	if d.Timeline.LongestWait == 0 && countFailed(d.g) > 0 || d.calls.FailedInRow > 2*fewEvents && d.calls.Failed > fewEvents {
 		return afterFailure
+	}
+	if d.Timeline.LongestWait == 0 && d.calls.OldestCall >= time.Second && d.calls.Progressing > 0 {
+		return forHandler
 	}
 	return d.classifyWait(age)
 }

@@ -79,7 +79,7 @@ func serveMetrics(t *testing.T) (names []string) {
 		must(t, err)
 		billing, err := orders.EnsureGroup(t.Context(), "billing", nil)
 		must(t, err)
-		gauges, err := observer.RegisterGauges(rheoClient, &rheootel.GaugeOptions{Groups: []*rheo.Group{billing}})
+		gauges, err := observer.RegisterGauges(rheoClient, &rheootel.GaugeOptions{AllGroups: true})
 		must(t, err)
 		for range 2 { // the second one is a duplicate
 			_, err = orders.Append(t.Context(), rheo.Event{ID: "order-1"})
@@ -94,6 +94,8 @@ func serveMetrics(t *testing.T) (names []string) {
 			names = append(names, listMetrics(t, registry)...)
 			return nil
 		}, &rheo.ConsumerOptions{Concurrency: 1}).Run(ctx))
+		names = append(names, listMetrics(t, registry)...)
+		must(t, billing.Delete(t.Context()))
 		names = append(names, listMetrics(t, registry)...)
 		must(t, gauges.Unregister())
 	})
