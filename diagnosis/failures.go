@@ -54,6 +54,8 @@ func (d *diagnosis) isOutage() bool {
 		return false
 	case hasHold(rheo.HoldEverything):
 		return true
+	case hasHold(rheo.HoldEarlier) && !hasHold(rheo.HoldType): // new events have worked since
+		return false
 	case d.hasFruitlessDrain():
 		return d.lastDrain().Failed > 0 && d.countLeftByDrain() > fewEvents
 	case d.verdict == Critical:
