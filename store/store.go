@@ -179,7 +179,8 @@ type FetchRequest struct {
 // rules.
 type FetchReport struct {
 	// SuspectDue is true if the fetch has found suspects. It hides them from others for 30 seconds, so that this process can
-	// finish what it works on, and then fetch them one by one with Alone.
+	// finish what it works on, and then fetch them one by one with Alone. With an ordering, a suspect counts only once
+	// the events before it are finished.
 	SuspectDue bool
 	// Dead has the events that the fetch has made dead letters.
 	Dead []DeadRange

@@ -53,9 +53,14 @@ func (s rowSource) Heads(ctx context.Context, set, from int64, limit int) ([]wai
 
 // Lanes implements [waiting.Source].
 func (s rowSource) Lanes(ctx context.Context, set int64, lanes []int64, limit int) ([]waiting.Row, error) {
+	return s.LanesFrom(ctx, set, lanes, 0, limit)
+}
+
+// LanesFrom is the optional method of [waiting.Source].
+func (s rowSource) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	scans := make([]rowScan, len(lanes))
 	for i, lane := range lanes {
-		scans[i].prefix = fmt.Sprintf("lanes/%019d/", lane)
+		scans[i] = rowScan{fmt.Sprintf("lanes/%019d/", lane), fmt.Sprintf("%019d", rank)}
 	}
 	return s.readRows(ctx, set, limit, scans...)
 }

@@ -55,6 +55,8 @@ func (c *claimer) takeEvent(e *editor, key uint64) {
 	case !c.keys.isFree(sequence, key):
 		c.result.KeyWaits = true
 		c.result.Blocked = ExtendRanges(c.result.Blocked, sequence)
+	case c.keys.taken[key] && c.wouldHide(e.current): // no fetch could take the suspect before the leased event is finished
+		c.result.KeyWaits = true
 	case c.hasTurn(&e.current, key):
 		done = c.takeRun(e, sequence) // it moves the editor on, unless it returns actionKeep
 	}

@@ -84,7 +84,14 @@ func (c *claimer) takeInOrder(e *editor, firstOutside int64) (isAtEnd bool) {
 		if !isDue || c.placesForOpenEvents() == 0 || e.current.From > firstOutside {
 			return false
 		}
-		done := c.takeRun(e, e.current.To)
+		last := e.current.To
+		if c.wouldHide(e.current) {
+			if len(c.result.Spans) > 0 {
+				return false
+			}
+			last = e.current.From
+		}
+		done := c.takeRun(e, last)
 		if done == actionKeep || done == actionHide {
 			return false
 		}
@@ -118,6 +125,16 @@ func (c *Claim) chooseAction(run *Run) (chosen action, rejectReason string) {
 		return actionKeep, ""
 	}
 	return actionLease, ""
+}
+
+// wouldHide reports whether takeRun would hide a run that is due. With an ordering, a claim hides only a suspect that is
+// next. The consumer could not fetch a later one, and would forget it, so that it would stay hidden for SuspectDelay.
+func (c *claimer) wouldHide(run Run) bool {
+	if run.State == Leased {
+		run = run.afterExpiry()
+	}
+	chosen, _ := c.request.chooseAction(&run)
+	return chosen == actionHide
 }
 
 // hasAttemptsLeft reports whether another attempt may follow run.Attempt. A maxAttempts below 1 is no limit.

@@ -80,8 +80,8 @@ type Dead struct {
 type Claimed struct {
 	Spans []Span
 	Dead  []Dead
-	// Suspect is true if a suspect is due. Claim then hides all due suspects from other processes for [SuspectDelay].
-	// The caller has that time to fetch them with Alone.
+	// Suspect is true if a suspect is due. Claim then hides the suspects that wait for no earlier event from other
+	// processes, for [SuspectDelay]. The caller has that time to fetch them with Alone.
 	Suspect bool
 	// Missed is the number of new events that the partition no longer has, and Unselected the number of those that the filter
 	// does not select. The cursor has moved past both, so they count as finished.

@@ -77,6 +77,9 @@ func (k *keyClaim) takeDue(s int64, key uint64, e entry) {
 		k.dead++
 		delete(k.open, s)
 		k.got.Dead = deadAfter(k.got.Dead, s, e.Attempt, reason)
+	case reason == "" && suspect && !k.Alone && k.taken[key]:
+		k.got.KeyWaits = true
+		k.pass(s, key, before)
 	case reason == "" && suspect && !k.Alone:
 		e.At, k.got.Suspect = k.Now+ledger.SuspectDelay, true
 		k.open[s] = e

@@ -110,9 +110,11 @@ func (m *model) claim(c ledger.Claim) (got ledger.Claimed) {
 			dead++
 			delete(m.open, s)
 			got.Dead = deadAfter(got.Dead, s, e.Attempt, reason)
+		case suspect && !c.Alone && c.Ordered && len(got.Spans) > 0:
+			return got
 		case suspect && !c.Alone:
 			e.At, got.Suspect = c.Now+ledger.SuspectDelay, true
-			for last := m.endOfRun(s); s < last; s++ {
+			for last := m.endOfRun(s); s < last && !c.Ordered; s++ {
 				m.open[s] = e
 			}
 			m.open[s] = e

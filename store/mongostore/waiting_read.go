@@ -70,8 +70,13 @@ const maxLanesInPipeline = 45
 
 // Lanes implements [waiting.Source].
 func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit int) ([]waiting.Row, error) {
+	return w.LanesFrom(ctx, set, lanes, 0, limit)
+}
+
+// LanesFrom is the optional method of [waiting.Source].
+func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	firstRows := func(lanes []int64, limit int) mongo.Pipeline {
-		filter := bson.D{{Key: "lane", Value: bson.D{{Key: "$in", Value: lanes}}}, {Key: "set", Value: set}}
+		filter := bson.D{{Key: "lane", Value: bson.D{{Key: "$in", Value: lanes}}}, {Key: "set", Value: set}, atLeast("rank", rank)}
 		return selectFirst(filter, limit, "lane", "set", "rank", "to")
 	}
 	readTogether := func(lanes []int64, limit int) ([]waiting.Row, error) { // the limit is for all lanes

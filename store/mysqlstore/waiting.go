@@ -34,12 +34,17 @@ func (w waitingRows) Heads(ctx context.Context, set, from int64, limit int) ([]w
 
 // Lanes implements [waiting.Source].
 func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit int) ([]waiting.Row, error) {
+	return w.LanesFrom(ctx, set, lanes, 0, limit)
+}
+
+// LanesFrom is the optional method of [waiting.Source].
+func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	return waiting.ScanLanes(lanes, limit, func(lanes []int64, limit int) ([]waiting.Row, error) {
-		return queryRows(ctx, w.session, scanWaiting, "waiting-lanes", set, commaList(lanes), limit)
+		return queryRows(ctx, w.session, scanWaiting, "waiting-lanes", set, commaList(lanes), rank, limit)
 	}, func(lanes []int64, limit int) ([]waiting.Row, error) {
 		each := make([]clause, len(lanes))
 		for i, lane := range lanes {
-			each[i] = newClause("($1)", w.session.store.newStatement("waiting-lanes", set, lane, limit))
+			each[i] = newClause("($1)", w.session.store.newStatement("waiting-lanes", set, lane, rank, limit))
 		}
 		return queryRows(ctx, w.session, scanWaiting, "waiting-union", joinList(" UNION ALL ", each))
 	})

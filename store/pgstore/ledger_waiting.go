@@ -43,7 +43,12 @@ func (w waitingRows) Heads(ctx context.Context, set, from int64, limit int) ([]w
 
 // Lanes implements [waiting.Source].
 func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit int) ([]waiting.Row, error) {
-	return w.readRows(ctx, w.store.sql("ledger/waiting_lanes"), set, lanes, limit)
+	return w.LanesFrom(ctx, set, lanes, 0, limit)
+}
+
+// LanesFrom is the optional method of [waiting.Source].
+func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
+	return w.readRows(ctx, w.store.sql("ledger/waiting_lanes"), set, lanes, rank, limit)
 }
 
 func (w waitingRows) readRows(ctx context.Context, statement string, args ...any) (found []waiting.Row, err error) {

@@ -28,8 +28,13 @@ func (w waitingRows) Heads(ctx context.Context, set, from int64, limit int) ([]w
 
 // Lanes implements [waiting.Source].
 func (w waitingRows) Lanes(ctx context.Context, set int64, lanes []int64, limit int) ([]waiting.Row, error) {
+	return w.LanesFrom(ctx, set, lanes, 0, limit)
+}
+
+// LanesFrom is the optional method of [waiting.Source].
+func (w waitingRows) LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]waiting.Row, error) {
 	list, _ := json.Marshal(lanes) // numbers never fail
-	return w.readRows(ctx, "waiting-lanes", string(list), set, limit)
+	return w.readRows(ctx, "waiting-lanes", string(list), set, rank, limit)
 }
 
 func (w waitingRows) readRows(ctx context.Context, statement string, args ...any) (rows []waiting.Row, err error) {

@@ -30,6 +30,8 @@ func limitCases() []testCase {
 		{name: "the pause of a key lasts over a restart", needs: []ability{durable}, run: keyPauseOutlastsRestart},
 		{name: "a fetch for no event of a key leases nothing", run: fetchOnlyQueues},
 		{name: "keys take turns among the events of a filter", run: turnsFollowFilter},
+		{name: "keys take turns after the clock was set back", run: turnsIgnoreClock},
+		{name: "due retries and the backlog of their key share its turns", run: retriesPassBacklogInTurn},
 		{name: "many closed keys can be opened", run: manyKeysAreOpened},
 		{name: "the events of one key can be retried and given up", run: keyIsRepaired},
 		{name: "consumers share the rates", run: consumersShareRates},

@@ -16,8 +16,7 @@ import (
 type findable struct {
 	due      []int64
 	suspects []*modelEvent
-	first    *modelEvent   // the suspect that a fetch of suspects must return, if the group keeps the order of keys
-	behind   []*modelEvent // suspects that an ordered partition holds up; a fetch may hide them together with the first
+	behind   []*modelEvent // suspects that wait for an earlier event; a store may hide them together with others
 }
 
 func (m *model) findDue(g *modelGroup, p int) (f findable) {
@@ -37,7 +36,7 @@ func (m *model) findDue(g *modelGroup, p int) (f findable) {
 		switch {
 		case e.isInFlight(now), e.isSpent(now):
 			continue
-		case e.isSuspect(now) && blocked:
+		case e.isSuspect(now) && (blocked || g.ordered && len(f.due) > 0):
 			f.behind = append(f.behind, e)
 		case e.isSuspect(now):
 			f.suspects = append(f.suspects, e)
@@ -75,13 +74,10 @@ func (m *model) findDueByKey(g *modelGroup, p int, open []int64) (f findable) {
 		switch {
 		case e.isInFlight(now), e.isSpent(now) && !held[key]:
 			continue
-		case e.isSuspect(now) && held[key]:
+		case e.isSuspect(now) && (held[key] || dueKeys[key]):
 			f.behind = append(f.behind, e)
 		case e.isSuspect(now):
 			f.suspects = append(f.suspects, e)
-			if f.first == nil && !dueKeys[key] {
-				f.first = e
-			}
 		case held[key]:
 		case e.state == leased || !now.Before(e.at):
 			f.due = append(f.due, sequence)
@@ -158,11 +154,12 @@ func (m *model) fetchSome(g *modelGroup, n int, partitions []int) int {
 	return n - left
 }
 
-// doubtExpired notes that a fetch of a group that keeps the order of keys may have ended leases that had expired.
+// doubtExpired notes that a fetch of a group with an ordering may have ended leases that had expired.
 func (m *model) doubtExpired(g *modelGroup, partitions []int) {
 	for _, p := range m.orAll(partitions) {
 		for sequence, e := range g.partitions[p].events {
-			if g.keyed && keyAt(sequence) != "" && e.state == leased && !e.isInFlight(m.clock.Now()) {
+			waitsForOthers := g.keyed && keyAt(sequence) != "" || g.ordered && e.isSuspect(m.clock.Now())
+			if waitsForOthers && e.state == leased && !e.isInFlight(m.clock.Now()) {
 				e.unsure = true
 			}
 		}

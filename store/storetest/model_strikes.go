@@ -1,7 +1,6 @@
 package storetest
 
 import (
-	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/store"
@@ -43,19 +42,15 @@ func (m *model) fetchSuspect(g *modelGroup, partitions []int) int {
 	first := make(map[int]*modelEvent) // of each partition
 	var suspects []*modelEvent
 	for _, p := range m.orAll(partitions) {
-		if f := m.findDue(g, p); len(f.suspects) > 0 {
+		f := m.findDue(g, p)
+		if len(f.suspects) > 0 {
 			first[p] = f.suspects[0]
-			if g.keyed {
-				first[p] = f.first
-			}
-			if first[p] == nil {
-				delete(first, p)
-			}
-			suspects = slices.Concat(suspects, f.suspects, f.behind)
 		}
-	}
-	if g.ordered {
-		first = m.firstInOrder(g, first)
+		for _, e := range g.partitions[p].events {
+			if e.isSuspect(m.clock.Now()) {
+				suspects = append(suspects, e)
+			}
+		}
 	}
 	duration := m.chooseLease()
 	deliveries, report := m.fetchReport(g.name, store.FetchRequest{
@@ -78,17 +73,6 @@ func (m *model) fetchSuspect(g *modelGroup, partitions []int) int {
 		g.fetches = append(g.fetches, deliveries)
 	}
 	return len(deliveries)
-}
-
-// firstInOrder returns those suspects that no earlier event of an ordered partition holds up.
-func (m *model) firstInOrder(g *modelGroup, suspects map[int]*modelEvent) map[int]*modelEvent {
-	first := make(map[int]*modelEvent)
-	for p, e := range suspects {
-		if len(m.findDue(g, p).due) == 0 {
-			first[p] = e
-		}
-	}
-	return first
 }
 
 // recordDead adds the dead letters that a fetch has reported.

@@ -97,7 +97,10 @@ func (f *simpleFetch) dueSequences(p int) []int64 {
 		if e.leased && now.Before(e.at) && !ordered {
 			continue
 		}
-		if !keys.isFree(sequence) {
+		if ordered && len(due) > 0 && f.wouldHide(e) {
+			return due
+		}
+		if !keys.isFree(sequence) || f.wouldHide(e) && keys.followsAny(sequence, due) {
 			keys.add(sequence, false)
 			f.report.KeyWaits = true
 			continue
@@ -195,6 +198,11 @@ func (f *simpleFetch) examine(e *simpleEvent, at place) finding {
 		return isSuspect
 	}
 	return isDue
+}
+
+func (f *simpleFetch) wouldHide(e *simpleEvent) bool {
+	strikes := f.countStrikes(e)
+	return !f.Alone && strikes >= 2 && strikes < 10
 }
 
 // countStrikes returns the strikes of an event, with that of a lease that has expired.

@@ -2,6 +2,7 @@ package storetest_test
 
 import (
 	"math"
+	"slices"
 
 	"github.com/rheo-go/rheo"
 )
@@ -45,6 +46,12 @@ func (c *keyCount) keyOf(sequence int64) string {
 func (c *keyCount) isFree(sequence int64) bool {
 	key := c.keyOf(sequence)
 	return key == "" || c.held[key] < c.limit
+}
+
+// followsAny reports whether an event must come after one of the earlier ones.
+func (c *keyCount) followsAny(sequence int64, earlier []int64) bool {
+	key := c.keyOf(sequence)
+	return c.inOrder && key != "" && slices.ContainsFunc(earlier, func(other int64) bool { return c.keyOf(other) == key })
 }
 
 // add notes that the fetch leases the event, or that it stays available.

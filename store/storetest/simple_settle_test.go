@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -81,6 +82,9 @@ func (b *simpleStore) applySettlement(g *simpleGroup, at place, e *simpleEvent, 
 		e.leaseID = ""
 	}
 	e.at, e.isDelayed = now.Add(s.Delay), s.Delay > 0
+	if !e.isDelayed {
+		e.at = time.Time{}
+	}
 	switch s.Outcome {
 	case store.Acknowledge:
 		delete(g.events, at)

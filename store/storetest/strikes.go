@@ -23,6 +23,8 @@ func strikeCases() []testCase {
 		{name: "a release keeps strikes", run: releaseKeepsStrikes},
 		{name: "a replay clears strikes", run: replayClearsStrikes},
 		{name: "suspects hold up their ordered partition and come in order", run: suspectsInOrder},
+		{name: "a suspect comes as soon as the retry before it is finished", run: suspectsFollowRetries},
+		{name: "a suspect does not change the order of other events", run: suspectTakesNoPlace},
 		{name: "a warning says that leases were lost", run: warnOfLostLeases},
 		{name: "a warning says that a fetch has made a dead letter", run: warnOfDeadLetter},
 	}

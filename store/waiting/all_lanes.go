@@ -16,8 +16,8 @@ import (
 // A change must keep these rules:
 //
 //   - Events are leased only from lanes, or they would not wait for their key's turn; see TestNothingIsLeasedUntilALargeReplayIsInLanes.
-//   - An event that a consumer has given back unfinished comes before the later events of its key. So it is parked first, and at the front of its
-//     lane; see the case keysTakeTurns of package storetest.
+//   - An event that a consumer has given back unfinished comes before the later events of its key. So it is parked first;
+//     see the case keysTakeTurns of package storetest.
 //   - A closed lane costs no further writes while it waits. TestEventsOfLimitedKeysAreWrittenThreeTimes in package delivery counts them.
 
 // Turns has the fields of a store.Turns, with lanes in place of keys. A claim with Turns leases no new event directly. It
@@ -79,7 +79,7 @@ type parkResult struct {
 
 // parkAll parks the events that were given back to the ledger, and then up to maxNew new ones.
 func (f *fetch) parkAll(ctx context.Context, claim ledger.Claim, maxNew int) (parkResult, error) {
-	givenBack, err := f.parkRuns(ctx, firstParkable(f.ledger, anyRun), claim.Keys, atFront)
+	givenBack, err := f.parkRuns(ctx, firstParkable(f.ledger, anyRun), claim.Keys)
 	if err != nil {
 		return parkResult{}, err
 	}
@@ -90,7 +90,7 @@ func (f *fetch) parkAll(ctx context.Context, claim ledger.Claim, maxNew int) (pa
 	claim.Max = min(maxNew, maxNewParked, maxParked-1-int(givenBack)) // both kinds together stay below maxParked
 	cursorBefore := f.ledger.Cursor()
 	opened := f.ledger.OpenNew(claim) // moves the cursor, and puts the new events into the ledger without a lease
-	fresh, err := f.parkRuns(ctx, firstParkable(f.ledger, anyRun), claim.Keys, atBack)
+	fresh, err := f.parkRuns(ctx, firstParkable(f.ledger, anyRun), claim.Keys)
 	if err != nil {
 		return parkResult{}, err
 	}

@@ -42,7 +42,7 @@ func (f *fetch) sortPage(ctx context.Context) (claimed ledger.Claimed, w *Write,
 	}
 	f.loadStored(rows) // takes them out of their lanes, and parkRows puts them back
 	for i := range rows {
-		rows[i].Rank = f.findRank(&rows[i], atBack) // if sorted by due time, a row without a delay goes behind those that are due already
+		rows[i].Rank = f.findRank(&rows[i])
 	}
 	f.parkRows(rows)
 

@@ -47,7 +47,7 @@ func (f *fetch) claimFromLogAndLanes(ctx context.Context, claim ledger.Claim) (l
 	// Park the blocked events last, because only the claim has found out which they are. Behind has the new ones, and Blocked the older ones.
 	blocked := slices.Concat(claimed.Blocked, claimed.Behind)
 	hasRows := f.hasRows() || parkedDelayed > 0
-	parkedBlocked, err := f.parkRuns(ctx, f.chooseBlocked(blocked, hasRows), claim.Keys, atBack)
+	parkedBlocked, err := f.parkRuns(ctx, f.chooseBlocked(blocked, hasRows), claim.Keys)
 	if err != nil {
 		return ledger.Claimed{}, nil, err
 	}
@@ -84,7 +84,7 @@ func (f *fetch) parkDelayed(ctx context.Context, keys *ledger.Keys) (parked int6
 	if delayed <= ledger.FewDelayed && !f.hasRows() {
 		return 0, nil
 	}
-	return f.parkRuns(ctx, firstParkable(f.ledger, isDelayed), keys, atBack)
+	return f.parkRuns(ctx, firstParkable(f.ledger, isDelayed), keys)
 }
 
 // chooseBlocked returns the blocked events if they should be parked, and otherwise none. They should if they are many. They also should if

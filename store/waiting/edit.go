@@ -53,8 +53,8 @@ func Finish(ctx context.Context, l *ledger.Ledger, source Source, ranges []ledge
 	return w, changed, err
 }
 
-// newRepair begins a change that leases nothing, and so needs no clock. It acts at the time 0, so the events that it makes due come
-// first in their lane (the queue of one key), unless the lane is sorted by sequence.
+// newRepair begins a change that leases nothing, and so needs no clock. It acts at the time 0, so a lane (the queue of one key) that it
+// makes due is served first.
 func newRepair(l *ledger.Ledger, source Source) *change { return newChange(l, source, 0) }
 
 func anyRow(*Row) bool { return true }

@@ -67,9 +67,14 @@ func (x *Index) Heads(_ context.Context, set, from int64, limit int) ([]Row, err
 }
 
 // Lanes implements [Source].
-func (x *Index) Lanes(_ context.Context, set int64, lanes []int64, limit int) (rows []Row, err error) {
+func (x *Index) Lanes(ctx context.Context, set int64, lanes []int64, limit int) ([]Row, error) {
+	return x.LanesFrom(ctx, set, lanes, 0, limit)
+}
+
+// LanesFrom is the optional method of [Source].
+func (x *Index) LanesFrom(_ context.Context, set int64, lanes []int64, rank int64, limit int) (rows []Row, err error) {
 	for _, lane := range lanes {
-		found := x.readFirst(set, &x.inLane, &Row{Lane: lane}, byLane, limit) // after a short lane, it goes on with the next ones
+		found := x.readFirst(set, &x.inLane, &Row{Lane: lane, Rank: rank}, byLane, limit) // after a short lane, it goes on with the next ones
 		rows = append(rows, slices.DeleteFunc(found, func(r Row) bool { return r.Lane != lane })...)
 	}
 	return rows, nil

@@ -7,7 +7,7 @@ import "slices"
 //
 // Rows are sorted by due time, or by sequence if the key must stay in order (findRank in move.go).
 // A lane may have a million rows, so an operation reads only its beginning. The first row, the head, carries the lane's turn: the time from
-// which a fetch may serve it. Fetches serve the lanes by their turns, so findTurn alone decides how fair they are.
+// which a fetch may serve it, or a position (position.go). Fetches serve the lanes by their turns, so findTurn alone decides how fair they are.
 //
 // Two rules must hold, which TestWaitingRowsAgreeWithAModel in package delivery checks: take rows from the front only while knowsHead is
 // true, and never let a turn come before the head is due. Times are Unix microseconds.
@@ -22,6 +22,8 @@ type lane struct {
 	readDepth  int  // how many rows were asked for
 	lastRead   Row  // valid if readDepth > 0; all unread rows come after it
 	isComplete bool // no stored row is unread
+
+	hasReadDelayed bool // see delayed.go
 
 	// What the next turn depends on.
 	storedHead  Row // valid if its isHead is true; otherwise the lane is new, or its head was not read
@@ -58,18 +60,27 @@ func (l *lane) reopen() {
 // findTurn returns the next turn of a lane that has rows.
 func (l *lane) findTurn(now int64) int64 {
 	due := l.rows[0].Due
-	backOfQueue := max(now, earliestTurn) // a turn of 0 would mean that the row is no head
+	turnAt := func(at int64) int64 {
+		waitsForNothing := due <= lastPosition && at <= now
+		if waitsForNothing {
+			at = positionAt(at)
+		}
+		return max(due, at)
+	}
 	switch {
 	case l.turnChange == turnClosed:
 		return max(due, l.closedUntil)
 	case l.turnChange == turnServed:
-		return max(due, backOfQueue)
+		return turnAt(now)
 	case l.turnChange == turnKept && l.hasPlaceInQueue(now):
+		if l.storedHead.Turn > lastPosition {
+			return turnAt(l.storedHead.Turn)
+		}
 		return max(due, l.storedHead.Turn)
 	case due > dueAtOnce: // the lane joins the queue anew, at its head's due time. A head without a delay has the time 0, and must not jump the queue
 		return due
 	}
-	return backOfQueue
+	return turnAt(now)
 }
 
 // hasPlaceInQueue reports whether the stored turn still counts: it has come, or the lane is closed. Any other turn is only the due time

@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo/store/ledger"
@@ -38,6 +39,7 @@ type heads struct {
 	stamp  int64
 	asked  int // how many heads the read has asked for
 	rows   []Row
+	later  []Row // if rows has only past positions (position.go), the first heads beyond the present position
 	byLane map[int64]Row
 }
 
@@ -75,7 +77,7 @@ func (m *Memory) AllowsLateKeys(l *ledger.Ledger) bool {
 
 // readHeads returns at least the wanted number of next heads, or all if there are fewer. It reads only if the cached ones will not do.
 // Summary is what the ledger knows of its rows, and summary.Set is their ID in the store.
-func (m *Memory) readHeads(ctx context.Context, source Source, summary ledger.Rows, wanted int) (*heads, error) {
+func (m *Memory) readHeads(ctx context.Context, source Source, summary ledger.Rows, wanted int, now int64) (*heads, error) {
 	cached := m.heads.Load()
 	isCurrent := cached != nil && cached.stamp == summary.Stamp
 	if isCurrent && (cached.asked >= wanted || cached.areAll()) {
@@ -87,7 +89,13 @@ func (m *Memory) readHeads(ctx context.Context, source Source, summary ledger.Ro
 		return nil, err
 	}
 	read := &heads{stamp: summary.Stamp, asked: asked, rows: rows, byLane: make(map[int64]Row, len(rows))}
-	for _, r := range rows {
+	if !read.areAll() && rows[asked-1].Turn <= positionAt(now) {
+		read.later, err = source.Heads(ctx, summary.Set, positionAt(now)+1, asked)
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, r := range slices.Concat(rows, read.later) {
 		read.byLane[r.Lane] = r
 	}
 	m.heads.Store(read)

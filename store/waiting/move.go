@@ -16,30 +16,19 @@ import (
 // An unfinished event must be in the ledger or in one row, never in both or in neither. So each function here changes both sides, and sets
 // isChanged. TestWaitingRowsAgreeWithAModel in package delivery checks that.
 
-// laneEnd says where an event without a delay joins its lane.
-type laneEnd int
-
-const (
-	atBack  laneEnd = iota // behind the events that are due already
-	atFront                // before them
-)
-
 // firstRank sorts before all times. Rows with the same rank are sorted by sequence.
 const firstRank = 0
 
 // findRank returns the sort key of a row in its lane.
-func (c *change) findRank(r *Row, end laneEnd) int64 {
-	hasOrderPerKey := c.summary.InOrder && r.Lane != laneWithoutKey // InOrder: the group keeps the order of each key
-	switch {
-	case hasOrderPerKey: // all rows of the lane get the same rank, so only their sequences count
-		return firstRank
-	case r.Due > dueAtOnce: // the row has a delay, as before a retry
-		return r.Due
-	case end == atFront:
+func (c *change) findRank(r *Row) int64 {
+	if c.isOrdered(r.Lane) || r.Due == dueAtOnce {
 		return firstRank
 	}
-	return c.now
+	return r.Due
 }
+
+// isOrdered reports whether the events of a lane must stay in the order of their sequences.
+func (c *change) isOrdered(lane int64) bool { return c.summary.InOrder && lane != laneWithoutKey }
 
 // load moves events into the ledger that the caller has taken out of their lanes.
 func (c *change) load(rows []Row) {
@@ -91,7 +80,7 @@ func (c *change) parkLoaded() {
 		r.Reason = run.Reason
 		if r.Due != run.At {
 			r.Due = run.At
-			r.Rank = c.findRank(&r, atBack)
+			r.Rank = c.findRank(&r)
 		}
 		rows = append(rows, r)
 	}

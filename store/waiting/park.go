@@ -29,7 +29,7 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 	if !f.hasRows() { // otherwise the new rows must be sorted like the others, until a fetch sorts all again
 		f.summary.InOrder = inOrder
 	}
-	if _, err := f.parkRuns(ctx, firstParkable(l, anyRun), nil, atBack); err != nil {
+	if _, err := f.parkRuns(ctx, firstParkable(l, anyRun), nil); err != nil {
 		return nil, err
 	}
 	return f.commit(ctx)
@@ -71,9 +71,8 @@ func firstParkable(l *ledger.Ledger, isSelected func(ledger.Run) bool) (runs []l
 	return runs
 }
 
-// parkRuns parks the events of ascending runs, and returns how many. Known has the keys that the caller has already, and may be nil. End says
-// whether the events without a delay go before (atFront) or behind (atBack) those of their lane that are due already.
-func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run, known *ledger.Keys, end laneEnd) (parked int64, err error) {
+// parkRuns parks the events of ascending runs, and returns how many. Known has the keys that the caller has already, and may be nil.
+func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run, known *ledger.Keys) (parked int64, err error) {
 	if len(runs) == 0 {
 		return 0, nil
 	}
@@ -91,7 +90,7 @@ func (f *fetch) parkRuns(ctx context.Context, runs []ledger.Run, known *ledger.K
 				continue
 			}
 			r := Row{From: sequence, To: sequence, Lane: lane, Due: run.At, Attempt: run.Attempt, Reason: run.Reason}
-			r.Rank = f.findRank(&r, end) // the sort key in its lane
+			r.Rank = f.findRank(&r) // the sort key in its lane
 			rows = append(rows, r)
 		}
 		parked += countEvents(run)

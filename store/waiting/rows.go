@@ -48,8 +48,8 @@ type Row struct {
 	ID       int64
 	From, To int64 // sequences, both included
 	Lane     int64 // a hash of the key, or 0 if the events have none
-	// Rank sorts the rows of a lane, together with To. It is a due time, or 0 if the key must stay in the order of its
-	// sequences.
+	// Rank sorts the rows of a lane, together with To. It is a due time, or 0 if the row has none or the key must stay in
+	// the order of its sequences.
 	Rank    int64
 	Turn    int64 // when the lane may be served; 0 unless this is its first row, the head
 	Due     int64 // in microseconds; 0 is at once
@@ -99,6 +99,11 @@ func compareInLane(a, b Row) int { return cmp.Or(cmp.Compare(a.Rank, b.Rank), cm
 // method returns fewer rows than the limit only if there are no more. It must not lag behind the ledger that the caller has
 // read: it sees the rows that were written with that ledger, and all earlier writes. The caller may keep and change the
 // slices.
+//
+// A Source should also have the following method, which is Lanes for the rows with at least this Rank. Without it, a
+// due retry passes the backlog of its key only if it is among the 1,000 lowest rows.
+//
+//	LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]Row, error)
 type Source interface {
 	// Rows returns the first rows with To >= from, sorted by To.
 	Rows(ctx context.Context, set, from int64, limit int) ([]Row, error)

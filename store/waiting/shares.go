@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/rheo-go/rheo/store/ledger"
@@ -29,7 +30,7 @@ func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueL
 			lanes[i].room = min(d.room, perKey)
 		}
 	}
-	if err := f.loadShares(ctx, lanes, places); err != nil {
+	if err := f.loadShares(ctx, lanes, places, rand.Int64N(2)); err != nil {
 		return ledger.Claimed{}, err
 	}
 	claimed, err := f.claimOnLedger(ctx, claim)
@@ -45,7 +46,8 @@ func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueL
 func (d dueLane) hasNoRoom() bool { return d.room == 0 }
 
 // loadShares loads events of the lanes in rounds, until the places are filled or no lane has a due event left.
-func (c *change) loadShares(ctx context.Context, lanes []dueLane, places int64) error {
+// Delayed events get half of their lane's share. CoinFlip is 0 or 1, and rounds that half down or up.
+func (c *change) loadShares(ctx context.Context, lanes []dueLane, places, coinFlip int64) error {
 	var rows []Row
 	for len(lanes) > 0 && places > 0 {
 		lanes = lanes[:min(int64(len(lanes)), places)] // the other lanes keep their turn for the next fetch
@@ -53,11 +55,16 @@ func (c *change) loadShares(ctx context.Context, lanes []dueLane, places int64) 
 		if err := c.readForRound(ctx, lanes, share); err != nil {
 			return err
 		}
+		if err := c.readDelayed(ctx, lanes, int(share)); err != nil {
+			return err
+		}
 		for i, d := range lanes {
-			var taken int64
-			rows, taken = c.lanes[d.id].takeDue(rows, min(share, d.room), c.now)
-			lanes[i].room -= taken
-			places -= taken
+			wanted := min(share, d.room)
+			var delayed, others int64
+			rows, delayed = c.lanes[d.id].takeDelayed(rows, (wanted+coinFlip)/2, c.now)
+			rows, others = c.lanes[d.id].takeDue(rows, wanted-delayed, c.now)
+			lanes[i].room -= delayed + others
+			places -= delayed + others
 		}
 		lanes = slices.DeleteFunc(lanes, func(d dueLane) bool { return d.hasNoRoom() || c.lanes[d.id].isKnownToWait(c.now) })
 	}

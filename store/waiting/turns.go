@@ -1,6 +1,7 @@
 package waiting
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -62,7 +63,7 @@ func (f *fetch) mayStoredLaneBeDue() bool { return f.hasRows() && f.summary.Due 
 func (f *fetch) readNextHeads(ctx context.Context, wanted int) (err error) {
 	helpsKeepOrder := f.hasRows() && f.summary.InOrder // with order per key, the heads also tell which events wait behind a row
 	if f.mayStoredLaneBeDue() || helpsKeepOrder {
-		f.nextHeads, err = f.storage.Memory.readHeads(ctx, f.source, f.summary, wanted)
+		f.nextHeads, err = f.storage.Memory.readHeads(ctx, f.source, f.summary, wanted, f.now)
 		if err != nil {
 			return err
 		}
@@ -83,7 +84,7 @@ func (f *fetch) listDueHeads() (due []Row) {
 		}
 	}
 	if f.nextHeads != nil {
-		for _, head := range f.nextHeads.rows {
+		for _, head := range slices.Concat(f.nextHeads.rows, f.nextHeads.later) {
 			if head.Turn > f.now { // and so are all later ones
 				break
 			}
@@ -92,7 +93,9 @@ func (f *fetch) listDueHeads() (due []Row) {
 			}
 		}
 	}
-	slices.SortFunc(due, compareTurns)
+	slices.SortFunc(due, func(a, b Row) int {
+		return cmp.Or(cmp.Compare(findSortKey(a.Turn, f.now), findSortKey(b.Turn, f.now)), compareSequences(a, b))
+	})
 	return due
 }
 

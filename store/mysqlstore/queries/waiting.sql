@@ -8,7 +8,7 @@ WHERE set_id = $1 AND turn >= $2 ORDER BY turn, last_seq LIMIT $3;
 
 -- name: waiting-lanes
 SELECT first_seq, last_seq, lane, lane_rank, turn, due_at, attempt, reason FROM {waiting} FORCE INDEX (by_lane)
-WHERE set_id = $1 AND lane IN ($2) ORDER BY lane, lane_rank, last_seq LIMIT $3;
+WHERE set_id = $1 AND lane IN ($2) AND lane_rank >= $3 ORDER BY lane, lane_rank, last_seq LIMIT $4;
 
 -- name: waiting-union
 SELECT * FROM ($1) w;

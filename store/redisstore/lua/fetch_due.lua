@@ -178,5 +178,5 @@ local function find_quiet_time(fetch, scan)
       return fetch.now + within
     end
   end
-  return fetch.now
+  return AT_ONCE
 end

@@ -10,8 +10,8 @@
 -- It is joined with prelude.lua and the files below, with their includes. fetch_new.lua has the functions that pass gaps in the log and trimmed events.
 -- Includes: fetch_parking.lua, fetch_selected.lua
 
-local function new_parked(fetch, sequence, event)
-  return {sequence = sequence, lane = key_of(event) or NO_KEY, failures = 0, due = fetch.now}
+local function new_parked(sequence, event)
+  return {sequence = sequence, lane = key_of(event) or NO_KEY, failures = 0, due = AT_ONCE}
 end
 
 -- pass_next moves the position over about round_robin.new_events events, and returns them in the form that park_events takes.
@@ -29,7 +29,7 @@ local function pass_next(fetch)
       if move_before(fetch, entry[ID]) then -- false for an entry that Rheo has not written
         local event = event_of(entry)
         progress.position = progress.position + 1
-        events[#events + 1] = new_parked(fetch, progress.position, event)
+        events[#events + 1] = new_parked(progress.position, event)
         bytes = bytes + #event
       end
     end
@@ -51,7 +51,7 @@ local function park_new(fetch)
     -- '' stands in for an event that the log has lost since the selection. park_events leaves it out, and adds it to batch.missing.
     for _, sequence in ipairs(fetch.selection.sequences) do
       if sequence > before then
-        events[#events + 1] = new_parked(fetch, sequence, event_at(fetch, sequence) or '')
+        events[#events + 1] = new_parked(sequence, event_at(fetch, sequence) or '')
       end
     end
     pass_selection(fetch, fetch.selection.through)

@@ -69,7 +69,6 @@ end
 -- park_waiting parks up to PAGE events that wait for a retry or for their key. It returns whether more may be left.
 local function park_waiting(fetch)
   local progress, events = fetch.progress, {}
-  local undelayed = fetch.round_robin and AT_ONCE or fetch.now -- the due time of an event without a delay. AT_ONCE keeps it before new events
   local owners = progress.has_behind and list_waiting_owners(fetch) or {WAITING}
   for _, owner in ipairs(owners) do
     if #events == PAGE then
@@ -78,11 +77,11 @@ local function park_waiting(fetch)
     local rows = call('XPENDING', fetch.log, fetch.group, '-', '+', PAGE - #events, owner)
     local listed_at = owner == WAITING and #rows > 0 and find_list_time(fetch.log, fetch.group, rows[1]) -- rows have only an age, relative to this time
     for _, row in ipairs(rows) do
-      local event = {sequence = sequence_of(row[ID]), failures = row[FAILURES], due = undelayed}
+      local event = {sequence = sequence_of(row[ID]), failures = row[FAILURES], due = AT_ONCE}
       if owner == WAITING then
         event.lane = key_at(fetch, event.sequence) or NO_KEY
         event.is_delayed = has_delay(row, listed_at)
-        event.due = event.is_delayed and due_time_of(row, listed_at) or undelayed
+        event.due = event.is_delayed and due_time_of(row, listed_at) or AT_ONCE
       else
         event.lane = string.sub(owner, #BEHIND + 1)
       end
@@ -109,7 +108,7 @@ local function rebuild_lanes(fetch, after)
   for i, sequence in ipairs(sequences) do
     events[i] = known[sequence]
     if not events[i] then -- Redis has lost the hash with the due times
-      events[i] = {lane = key_at(fetch, sequence) or NO_KEY, sequence = sequence, cause = cause_of(rows[i][FAILURES]), due = fetch.now}
+      events[i] = {lane = key_at(fetch, sequence) or NO_KEY, sequence = sequence, cause = cause_of(rows[i][FAILURES]), due = AT_ONCE}
     end
   end
   add_to_lanes(fetch.lanes, events)
@@ -210,7 +209,7 @@ local function finish_parking(fetch, has_leased_new)
   local batch, progress, events = fetch.batch, fetch.progress, {}
   for key, list in pairs(fetch.keys.behind) do
     for i, sequence in ipairs(list.sequences) do
-      events[#events + 1] = {lane = key, sequence = sequence, failures = list.attempts[i], due = fetch.now}
+      events[#events + 1] = {lane = key, sequence = sequence, failures = list.attempts[i], due = AT_ONCE}
     end
   end
   park_events(fetch, events)

@@ -48,12 +48,12 @@ local function may_lease_suspect(fetch, sequence)
     return true
   end
   load_keys(fetch, {key})
-  if not is_free(fetch, key, sequence) then
-    return false
-  elseif fetch.wants_suspect and fetch.keys.in_order then -- a report skips this scan, because a needless one costs just one fetch
-    return not has_earlier_waiting(fetch, key, sequence)
+  local may_lease = is_free(fetch, key, sequence)
+  if may_lease and fetch.keys.in_order then
+    may_lease = not fetch.keys.leased[key] and not has_earlier_waiting(fetch, key, sequence)
   end
-  return true
+  fetch.batch.key_waits = fetch.batch.key_waits or not may_lease
+  return may_lease
 end
 
 -- find_suspect returns the row of the next suspect that may be leased, or nil. If there are no suspects at all, it notes that.
@@ -81,8 +81,7 @@ end
 local function report_suspects(fetch)
   local REPORT_INTERVAL = 30000 -- ms for which no other process hears of them, so that only one drains
   local progress = fetch.progress
-  local has_new = #fetch.batch.suspected.sequences > 0 -- events that have become suspects in this fetch
-  local must_report = has_new or (progress.next_suspect_report <= fetch.now and find_suspect(fetch) ~= nil)
+  local must_report = progress.next_suspect_report <= fetch.now and find_suspect(fetch) ~= nil
   if must_report then
     progress.next_suspect_report = fetch.now + REPORT_INTERVAL
   end
@@ -111,12 +110,15 @@ end
 
 -- lease_suspect leases a suspect, if there is one. It returns the part "again" of the reply.
 local function lease_suspect(fetch)
-  local has_none = fetch.progress.next_suspect_report == NEVER
-  local is_order_unknown = fetch.keys.in_order and fetch.batch.must_park_more -- the lanes are incomplete, and may lack an earlier event of its key
-  if has_none or is_order_unknown then
+  local progress = fetch.progress
+  if progress.next_suspect_report == NEVER then
     return {}
   end
-  local row = find_suspect(fetch)
+  local is_order_unknown = fetch.keys.in_order and fetch.batch.must_park_more -- the lanes are incomplete, and may lack an earlier event of its key
+  local row = not is_order_unknown and find_suspect(fetch)
+  if not row and progress.next_suspect_report ~= NEVER then -- the process stops asking, so the next free suspect needs a new report
+    progress.next_suspect_report = AT_ONCE
+  end
   local again = row and lease_alone(fetch, row) or {}
   end_later_leases(fetch) -- keeps the order: ends the expired leases of later events with the same key
   save_strikes(fetch)

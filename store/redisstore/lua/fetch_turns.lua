@@ -11,20 +11,9 @@
 -- With it, new events are parked, too (fetch_park_new.lua), so the lanes may fill the whole batch.
 -- Names that are not defined here come from prelude.lua and the files under Includes, with their own includes. NO_KEY is the lane of keyless events.
 --
--- A change may give the lanes other shares, which TestEverybodyGetsATurn checks. It must take the events of a lane from its head only, and leave each
+-- A change may give the lanes other shares, which TestEverybodyGetsATurn checks. It must take the events of an ordered lane from its head only, and leave each
 -- lane that has events in lanes.turns; TestLanesAgainstModel checks that.
 -- Includes: fetch_due.lua, fetch_keys.lua, lanes.lua
-
--- next_turn returns a score behind all lanes of the queue. It caches the last one in lanes.last_turn.
-local function next_turn(lanes)
-  local EMPTY_QUEUE = -2 ^ 52 -- so that the scores stay negative, and a Lua number still counts them exactly
-  if not lanes.last_turn then
-    local score = call('ZREVRANGEBYSCORE', lanes.turns, '(0', '-inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
-    lanes.last_turn = tonumber(score) or EMPTY_QUEUE
-  end
-  lanes.last_turn = lanes.last_turn + 1
-  return lanes.last_turn
-end
 
 -- queue_due_lanes puts lanes into the queue in the order in which they have become due, and returns whether there were any.
 local function queue_due_lanes(fetch, count)
@@ -124,10 +113,35 @@ local function take_parked(fetch, key, sequence)
   return row[FAILURES] > 0
 end
 
+-- list_next returns at least count members of a lane, or all, in the order in which to take them. A lane without an
+-- order begins with its backlog, which has no due time. Due retries alternate with that, so that neither waits for all
+-- of the other. The random token decides which comes first.
+local function list_next(fetch, lane, count)
+  local lanes = fetch.lanes
+  local members = read_lane(lanes, lane, count)
+  if #members < 2 or (lanes.by_sequence and lane ~= NO_KEY) or select(2, parse_member(lanes, members[1])) ~= AT_ONCE then
+    return members
+  end
+  local from, to = string.format('[%s%016.0f', lane, AT_ONCE + 1), string.format('(%s%016.0f', lane, fetch.now + 1)
+  local retries = call('ZRANGEBYLEX', lanes.members, from, to, 'LIMIT', 0, count)
+  local lists = fetch.token % 2 == 0 and {retries, members} or {members, retries}
+  local merged, is_merged = {}, {}
+  for i = 1, #members do
+    for _, list in ipairs(lists) do
+      local member = list[i]
+      if member and not is_merged[member] then
+        is_merged[member] = true
+        merged[#merged + 1] = member
+      end
+    end
+  end
+  return merged
+end
+
 -- take_from_lane takes up to count events, moves the lane to the end of the queue, and returns whether its next event is due, too.
 local function take_from_lane(fetch, lane, count, has_room)
   local lanes, key = fetch.lanes, key_of_lane(fetch, lane)
-  local members = read_lane(lanes, lane, count + 1) -- one more, to learn when the lane is due again
+  local members = list_next(fetch, lane, count + 1) -- one more, to learn when the lane is due again
   local taken, have_all_failed = {}, true
   local next_due -- of the first event that stays, if any
   for i, member in ipairs(members) do

@@ -100,7 +100,18 @@ local function count_causes(lanes, events, sign)
   end
 end
 
--- update_turn makes the score of a lane fit its head.
+-- next_turn returns a score behind all lanes of the queue. It caches the last one in lanes.last_turn.
+local function next_turn(lanes)
+  local EMPTY_QUEUE = -2 ^ 52 -- so that the scores stay negative, and a Lua number still counts them exactly
+  if not lanes.last_turn then
+    local score = call('ZREVRANGEBYSCORE', lanes.turns, '(0', '-inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
+    lanes.last_turn = tonumber(score) or EMPTY_QUEUE
+  end
+  lanes.last_turn = lanes.last_turn + 1
+  return lanes.last_turn
+end
+
+-- update_turn makes the score of a lane fit its head. A lane that waits for no time joins the queue, whatever the clock says.
 local function update_turn(lanes, lane)
   local head = read_lane(lanes, lane, 1)[1]
   if not head then
@@ -109,9 +120,14 @@ local function update_turn(lanes, lane)
   end
   local score = tonumber(call('ZSCORE', lanes.turns, lane) or 0)
   local is_queued = score < 0 -- then it keeps its place
-  if not is_queued then
-    local _, due = parse_member(lanes, head)
-    call('ZADD', lanes.turns, is_closed(score) and max(due, score) or due, lane)
+  if is_queued then
+    return
+  end
+  local _, due = parse_member(lanes, head)
+  if is_closed(score) then
+    call('ZADD', lanes.turns, max(due, score), lane)
+  else
+    call('ZADD', lanes.turns, due == AT_ONCE and next_turn(lanes) or due, lane)
   end
 end
 

@@ -266,7 +266,7 @@ local function release_events(result, run, events)
   if #suspects.sequences > 0 then
     set_waiting(log, group, SUSPECT, suspects, NEVER)
     local next_report = tonumber(call('HGET', state, 'suspects') or NEVER) -- when a fetch next tells its process to ask for suspects
-    call('HSET', state, 'suspects', min(next_report, now + run.delay))
+    call('HSET', state, 'suspects', run.delay == 0 and AT_ONCE or min(next_report, now + run.delay))
   end
 end
 

@@ -8,7 +8,7 @@ SELECT first, last, lane, rank, turn, due, attempt, reason FROM {waiting} INDEXE
 
 -- name: waiting-lanes
 SELECT first, last, lane, rank, turn, due, attempt, reason FROM json_each(?) n CROSS JOIN {waiting} w ON w.rowid IN (
-  SELECT rowid FROM {waiting} INDEXED BY {waiting_by_lane} WHERE set_id = ? AND lane = n.value ORDER BY rank, last LIMIT ?);
+  SELECT rowid FROM {waiting} INDEXED BY {waiting_by_lane} WHERE set_id = ? AND lane = n.value AND rank >= ? ORDER BY rank, last LIMIT ?);
 
 -- name: add-waiting
 INSERT INTO {waiting} (set_id, group_id, partition, first, last, lane, rank, turn, due, attempt, reason) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?);

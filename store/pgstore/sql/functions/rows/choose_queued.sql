@@ -9,9 +9,13 @@
 -- Each expired lease gives its event a strike. A suspect has so many that it may be a poison message; see store.FetchReport.
 --
 -- A chain is a set of events that must come in order: the partition, or one key. Once an event stays queued, no later one of its chain may be leased. So
--- each of the three sources of candidates must list a chain by ascending sequence.
+-- each of the three sources of candidates must list a chain by ascending sequence. A suspect is hidden only if it is the first of its chain:
+-- the consumer could not fetch a later one, and would forget it.
 --
--- A lane is the hash of a key. If with_delayed is false, keys whose next event has failed or had a due time may be left out.
+-- Once an event is dead, gone or hidden, no later candidate is leased. That event may have kept an earlier one off the list, so
+-- lease_queued asks again.
+--
+-- A lane is the hash of a key. If with_delayed is false, keys whose next event had a due time may be left out.
 --
 -- If is_simple_scan holds, one scan by sequence takes the place of a lookup for each lane. BenchmarkTuning/retries needs that.
 --
@@ -34,6 +38,7 @@ DECLARE
     event           {queued};
     chain           bigint; -- null if the event waits for no other
     blocked_chains  bigint[] := '{}';
+    follows_lease   boolean;
 BEGIN
     IF request.ordering = 'partition' OR (is_simple_scan AND NOT request.for_suspect) THEN
         -- It asks for spare candidates, because some may not be leased.
@@ -70,10 +75,19 @@ BEGIN
         WHEN NOT candidate.is_stored THEN
             gone := gone || event;
         WHEN event.strikes >= suspect_strikes AND NOT request.for_suspect THEN
-            event.due := request.now + {suspect_delay}();
-            hidden := hidden || event;
+            follows_lease := chain IS NOT NULL AND EXISTS (
+                SELECT FROM (
+                    SELECT earlier.lane FROM unnest(leased) earlier
+                    UNION ALL -- with those of earlier rounds
+                    SELECT lease.lane FROM {in_flight} lease
+                    WHERE lease.claim = request.claim AND lease.run_end >= 0 AND lease.partition + 0 = progress.partition
+                ) own WHERE request.ordering = 'partition' OR own.lane = event.lane);
+            IF NOT follows_lease THEN
+                event.due := request.now + {suspect_delay}();
+                hidden := hidden || event;
+            END IF;
             blocked_chains := blocked_chains || chain;
-        WHEN event.strikes < suspect_strikes AND request.for_suspect THEN
+        WHEN (event.strikes < suspect_strikes AND request.for_suspect) OR coalesce(dead, gone, hidden) IS NOT NULL THEN
             blocked_chains := blocked_chains || chain;
         ELSE
             leased := leased || event;

@@ -1,5 +1,5 @@
 -- close_queues makes fetches skip the queued events of some keys for a while, for example because of a rate limit; reopen_queues undoes that. Closed maps
--- each key to the end of that time; see store.Turns. Only a queue whose turn has come is changed. Progress is the group's row in cursors.
+-- each key to the end of that time; see store.Turns. Only a queue that is due is changed. Progress is the group's row in cursors.
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {close_queues}(INOUT progress {cursors}, now bigint, closed jsonb) LANGUAGE plpgsql AS $$
 DECLARE
@@ -7,7 +7,7 @@ DECLARE
         SELECT {turn_change}(queue.lane, waits_since => closing.until::bigint)
         FROM jsonb_each_text(closed) AS closing(key, until)
         CROSS JOIN LATERAL {find_queue}(progress, {lane_of}(progress.group_id, progress.partition, closing.key)) queue
-        WHERE closing.until::bigint > now AND queue.turn <= now);
+        WHERE closing.until::bigint > now AND (queue.turn <= now OR NOT queue.is_delayed));
 BEGIN
     IF cardinality(changes) > 0 THEN
         progress := {refresh_queues}(progress, now, changes);

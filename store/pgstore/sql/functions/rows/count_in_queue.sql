@@ -8,7 +8,7 @@
 CREATE OR REPLACE FUNCTION {count_in_queue}(progress {cursors}, queue {queues}, now bigint, max_per_key integer, max_events integer)
 RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUAGE sql STABLE AS $$
     SELECT least(queue.event_count - not_due.events, CASE -- a null sets no bound
-               WHEN queue.turn > now THEN 0
+               WHEN queue.is_delayed AND queue.turn > now THEN 0
                WHEN {is_ordered_lane}(progress, queue.lane) THEN (leased.events = 0)::integer
                WHEN queue.lane >= 0 AND max_per_key > 0 THEN greatest(max_per_key - leased.events, 0) END), -- a negative lane has no key
            not_due.events,
@@ -20,11 +20,11 @@ RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUA
     ) due
     CROSS JOIN LATERAL (
         SELECT CASE WHEN due.events < max_events THEN queue.event_count - due.events
-                    ELSE (queue.turn > greatest(queue.waits_since, now))::integer END AS events
+                    ELSE (queue.is_delayed AND queue.turn > greatest(queue.waits_since, now))::integer END AS events
     ) not_due
     CROSS JOIN LATERAL (
         SELECT count(*) AS events FROM {in_flight} lease
-        WHERE queue.turn <= now AND lease.lane = queue.lane
+        WHERE (queue.turn <= now OR NOT queue.is_delayed) AND lease.lane = queue.lane
           AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor AND lease.group_id + 0 = progress.group_id -- for the index; see lane_room
     ) leased
 $$;

@@ -2,8 +2,9 @@
 -- fetch could lease now, and those that wait for a time. The rest wait for earlier events of their key. Max_per_key limits the leases of a key.
 -- Progress is the group's row in cursors. Its put_off_count is the number of queued events that have a due time but have not failed.
 --
--- Each key has a queue, whose turn is the time from which a fetch may serve it. A queue is delayed if its next event has failed or has a due time, and
--- due if its turn has come. To keep the cost flat, the function counts only a sample of the queues. It estimates the events outside the sample:
+-- Each key has a queue, whose turn is the time from which a fetch may serve it. A queue is delayed if it was closed or its next event has a due time.
+-- It is due unless it is delayed and its turn is still to come.
+-- To keep the cost flat, the function counts only a sample of the queues. It estimates the events outside the sample:
 --
 --   - Those that have failed or have a due time count as waiting for a time, unless 100 or more delayed queues are due.
 --   - All that remain count as ready if 100 or more queues of one kind, delayed or not, are due. Otherwise they count as waiting for their key.
@@ -25,7 +26,7 @@ BEGIN
            coalesce(sum(counts.waiting_for_time), 0) AS waiting_for_time,
            coalesce(sum(counts.ready), 0) AS ready,
            count(*) FILTER (WHERE queue.turn <= now AND queue.is_delayed) = max_queues AS has_more_delayed,
-           count(*) FILTER (WHERE queue.turn <= now AND NOT queue.is_delayed) = max_queues AS has_more_ready,
+           count(*) FILTER (WHERE NOT queue.is_delayed) >= max_queues AS has_more_ready,
            bool_or(counts.is_partial) AS has_partial_count
     INTO sample
     FROM (VALUES (false, progress.first_ready_turn), (true, progress.first_delayed_turn)) AS kind(is_delayed, first_turn)

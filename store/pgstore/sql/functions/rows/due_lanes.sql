@@ -1,7 +1,8 @@
 -- due_lanes returns the keys whose queued events a fetch may lease now, each as its lane: the hash of the key. Progress is the group's row in cursors.
 --
--- The queue of a lane is delayed if its next event has failed or had a due time. The function returns up to max_lanes whose queue is not, longest wait
+-- The queue of a lane is delayed if it was closed or its next event had a due time. The function returns up to max_lanes whose queue is not, longest wait
 -- first. With with_delayed, it adds as many whose queue is. So neither kind can crowd out the other.
+-- A queue that is not delayed can have its turn in the future, after the clock was set back. It comes first, and so gets a new turn.
 --
 -- It skips the lanes that their leases block. There are at most as many of these as leases, so a million events behind a busy key cost nothing;
 -- TestWaitingEventsCostOthersNoRows checks that.
@@ -13,11 +14,13 @@ RETURNS {due_lane}[] LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN ARRAY(
         SELECT of_kind.lane
-        FROM (VALUES (false, progress.first_ready_turn), (true, CASE WHEN with_delayed THEN progress.first_delayed_turn END))
-            AS kind(is_delayed, first_turn) -- a null first_turn matches no queue
+        FROM (VALUES (false, progress.first_ready_turn, request.now), -- a null matches no queue
+                     (false, CASE WHEN progress.first_ready_turn IS NOT NULL THEN request.now + 1 END, 9223372036854775807),
+                     (true, CASE WHEN with_delayed THEN progress.first_delayed_turn END, request.now))
+            AS kind(is_delayed, first_turn, last_turn)
         CROSS JOIN LATERAL (
-            SELECT ROW(queue.lane, queue.first_sequence, queue.turn, allowed.room)::{due_lane} AS lane
-            FROM {queues_by_turn}(progress, kind.is_delayed, kind.first_turn, request.now) queue
+            SELECT ROW(queue.lane, queue.first_sequence, CASE WHEN queue.turn > request.now THEN 0 ELSE queue.turn END, allowed.room)::{due_lane} AS lane
+            FROM {queues_by_turn}(progress, kind.is_delayed, kind.first_turn, kind.last_turn) queue
             CROSS JOIN LATERAL {lane_room}(progress, request, queue.lane, expired_sequences) allowed
             WHERE allowed.room > 0 LIMIT max_lanes
         ) of_kind);

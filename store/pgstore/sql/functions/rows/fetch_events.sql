@@ -90,6 +90,8 @@ BEGIN
         IF may_wait THEN -- wait, and then ask again, because other fetches may have taken the work meanwhile
             has_waited := true;
             state := {await_other_fetches}(state, request.stream_id);
+            request.now := {store_time}(test_time); -- the others have given turns by a later time
+            due_by := greatest(due_by, request.now);
             CONTINUE WHEN NOT {has_events}(state.progress, state.last_sequence, request.ordering, due_by) AND NOT {needs_sweep}(state.progress, now);
             IF state.progress IS DISTINCT FROM work.progress AND {waits_for_keys}(state.progress, state.last_sequence, request) THEN
                 state.key_waits := true;

@@ -1,5 +1,5 @@
 -- lease_next leases up to wanted events in one partition: first those that the group has reached before, such as retries and expired leases, and then
--- new ones from the log. If with_delayed is false, it may leave out the keys whose next event has failed or had a due time. fetch_partition uses that
+-- new ones from the log. If with_delayed is false, it may leave out the keys whose next event had a due time. fetch_partition uses that
 -- for half of a fetch, so that many retries cannot starve the other events. The functions that it calls update the state of the fetch:
 --
 --     progress   the group's row in cursors. Its cursor is the last event that the group has reached, and queued_count is how many wait without a lease

@@ -1,5 +1,5 @@
 -- lease_queued leases up to wanted events that the group has reached before: queued ones that are due, such as retries, and those whose lease has expired.
--- Each key has its own queue, and a lane is the hash of a key. If with_delayed is false, keys whose next event has failed or was given a delay may be left
+-- Each key has its own queue, and a lane is the hash of a key. If with_delayed is false, keys whose next event was given a delay may be left
 -- out, so that retries do not starve other events. If request.for_suspect is set, the fetch wants only a possible poison message, to handle it alone.
 --
 -- In the state of the fetch it updates progress (the group's row in cursors), expired (the expired leases, or null), remaining (how many more events

@@ -2,18 +2,20 @@
 --
 -- A lane is the hash of a key. The events that wait in a lane are its rows in the table queued, and those in expired, whose lease has expired. Progress is
 -- the group's row in cursors. A lane is ordered if the group has order per key and the events have a key. Wanted is how many events the fetch wants.
--- If with_delayed is false, due_lanes leaves out the lanes whose next event has failed or had a due time.
+-- If with_delayed is false, due_lanes leaves out the lanes whose next event had a due time.
 --
 -- Usually it lists all events that may be leased, by sequence. But with rate limits or more than 64 queued events (is_round_robin), the lanes take
 -- turns, so that one key cannot starve the others: first comes one event of each lane, then a second one of each.
 -- If 30 are wanted, a lane with 5,000 events and one with 50 get 15 each.
+-- In a lane without an order, events whose due time has come then alternate with those that have none. So a retry does not
+-- wait for the backlog of its key, and endless retries do not starve that. The random claim decides which kind begins.
 --
 -- A change may alter how lanes share the fetch. It must keep these rules:
 --
 --   - An ordered lane is listed from its lowest sequence on, without gaps, even if an event is not due. So choose_queued sees what blocks the later ones.
 --   - No lane lists more events than its room, which is what the limits per key still allow.
 --   - Without round-robin, no event that may be leased is left out. count_left relies on that.
---   - It reads no more than per_lane rows of a lane. TestWaitingEventsCostOthersNoRows checks that long queues cost nothing.
+--   - It reads no more than per_lane rows of each kind in a lane. TestWaitingEventsCostOthersNoRows checks that long queues cost nothing.
 --
 -- Locks: the caller has locked the cursor.
 -- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
@@ -25,6 +27,8 @@ DECLARE
     -- Without round-robin, at most few_events are queued, so this covers all of them.
     max_listed  CONSTANT integer := CASE WHEN takes_turns THEN wanted ELSE greatest(wanted, {few_events}()) END;
     lanes       {due_lane}[] := {due_lanes}(progress, request, expired_sequences, with_delayed, max_lanes => max_listed);
+    has_delayed CONSTANT boolean := progress.failed_count + progress.put_off_count > 0;
+    coin_flip   CONSTANT boolean := request.claim & 2 = 0; -- fetch_partition uses the lowest bit
     per_lane    integer;
 BEGIN
     IF expired IS NOT NULL THEN
@@ -39,14 +43,23 @@ BEGIN
         FROM unnest(lanes) AS due_lane(lane, first_queued, turn, room) -- turn is the time since which the lane has waited to be served
         CROSS JOIN LATERAL (SELECT {is_ordered_lane}(progress, due_lane.lane) AS is_ordered) lane
         CROSS JOIN LATERAL (
-            SELECT ROW(waiting.*)::{queued} AS event, waiting.sequence,
-                   row_number() OVER (ORDER BY CASE WHEN takes_turns AND NOT lane.is_ordered THEN waiting.due END, waiting.sequence) AS place_in_lane
+            SELECT waiting.event, (waiting.event).sequence,
+                   row_number() OVER (ORDER BY CASE WHEN takes_turns AND NOT lane.is_ordered THEN waiting.place END, (waiting.event).sequence) AS place_in_lane
             FROM (
-                SELECT * FROM {queue_front}(progress, due_lane.lane, due_lane.first_queued, by_sequence => lane.is_ordered, max_events => per_lane)
+                SELECT front AS event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place
+                FROM {queue_front}(progress, due_lane.lane, due_lane.first_queued, by_sequence => lane.is_ordered, max_events => per_lane) front
+                WHERE lane.is_ordered OR front.due = 0
                 UNION ALL
-                SELECT * FROM unnest(expired) lapsed WHERE lapsed.lane = due_lane.lane
+                SELECT retry.event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) + CASE WHEN coin_flip THEN 1 ELSE -1 END
+                FROM (
+                    SELECT queued AS event FROM {queued} queued -- for the conditions, see queue_front
+                    WHERE has_delayed AND NOT lane.is_ordered AND queued.lane = due_lane.lane AND queued.due BETWEEN 1 AND request.now
+                      AND queued.group_id + 0 = progress.group_id
+                    ORDER BY queued.due, queued.sequence LIMIT per_lane
+                ) retry
+                UNION ALL
+                SELECT lapsed, 0 FROM unnest(expired) lapsed WHERE lapsed.lane = due_lane.lane
             ) waiting
-            WHERE lane.is_ordered OR waiting.due + 0 <= request.now -- "+ 0" rules out the index on due times for this test
         ) candidate
         WHERE candidate.place_in_lane <= least(per_lane, due_lane.room)
         ORDER BY CASE WHEN takes_turns THEN candidate.place_in_lane END, CASE WHEN takes_turns THEN due_lane.turn END, candidate.sequence);

@@ -3,9 +3,12 @@
 -- function inserts or updates these rows. For each lane in changes, it deletes the row if no event is left, and otherwise computes:
 --
 --     first_sequence  the lane's lowest sequence
---     waits_since     when the row was made or a fetch last served the lane, unless the change gives another time
---     turn            from when a fetch may serve it: the later of waits_since and the due time of its next event
---     is_delayed      whether that event has failed, or has a due time; if not, the lane is "ready"
+--     waits_since     until when the lane is closed (see close_queues), or 0
+--     is_delayed      whether it is closed, or its next event has a due time; if not, the lane is "ready"
+--     turn            for a delayed lane, from when a fetch may serve it. A ready lane is always due, whatever the clock
+--                     says: its turn only sorts it among the others
+--
+-- A change with a waits_since puts the lane behind the others, and closes it if that time is in the future.
 --
 -- The next event (head) is the lowest one in an ordered lane, and otherwise the one that is due first.
 --
@@ -21,14 +24,19 @@ DECLARE
 BEGIN
     WITH fresh AS MATERIALIZED (
         SELECT change.lane, coalesce(old.event_count, 0) + change.count_change AS event_count, lowest.sequence AS first_sequence,
-               waits.since AS waits_since, greatest(waits.since, head.due) AS turn, head.attempts > 0 OR head.due > 0 AS is_delayed
+               closed.until AS waits_since, kind.is_delayed,
+               CASE WHEN change.waits_since IS NOT NULL THEN greatest(change.waits_since, head.due)
+                    WHEN NOT kind.is_delayed AND NOT old.is_delayed THEN old.turn
+                    ELSE greatest(least(old.turn, now), closed.until, head.due) END AS turn
         FROM unnest(changes) change
         LEFT JOIN LATERAL {find_queue}(progress, change.lane) old ON true
-        CROSS JOIN LATERAL (SELECT coalesce(change.waits_since, old.waits_since, now) AS since) waits
+        CROSS JOIN LATERAL (SELECT coalesce(change.waits_since, old.waits_since) AS since) waits
+        CROSS JOIN LATERAL (SELECT CASE WHEN waits.since > now THEN waits.since ELSE 0 END AS until) closed
         LEFT JOIN LATERAL {queue_front}(
             progress, change.lane, least(change.first_sequence, old.first_sequence), by_sequence => true, max_events => 1) lowest ON true
         LEFT JOIN LATERAL {queue_front}(
             progress, change.lane, lowest.sequence, by_sequence => {is_ordered_lane}(progress, change.lane), max_events => 1) head ON true
+        CROSS JOIN LATERAL (SELECT head.due > 0 OR closed.until > 0 AS is_delayed) kind
     ), emptied AS (
         -- A search by ctid is fast even with wrong statistics. A partitioned table repeats ctids, so the group is compared, too; "+ 0" rules out its index.
         DELETE FROM {queues} queue WHERE queue.group_id + 0 = progress.group_id AND queue.ctid = ANY (ARRAY(

@@ -3,7 +3,7 @@
 -- Each key with waiting events has a queue, identified by the key's hash (lane). Its turn is
 -- the time from which a fetch may serve it: the later of waits_since and the due time of its next event. close_queues postpones turns, for example for a
 -- rate limit, by setting waits_since to a future time. This function sets it back to now. A queue whose turn is late only because of a retry delay stays
--- as it is. A queue is_delayed if its next event has failed or has a due time.
+-- as it is. A queue is_delayed if it was closed, or its next event has a due time.
 --
 -- The argument keys says which queues to reopen. If it is null, the function looks at one page of the queues whose turn is in the future and not before
 -- from_turn. Then next_turn is the from_turn for the next call, or null after the last page. The result changed counts the reopened queues. It is null if
@@ -29,10 +29,7 @@ BEGIN
         RETURN;
     END IF;
     IF keys IS NULL THEN
-        page := ARRAY( -- the index has the delayed queues apart from the others, so it merges both kinds
-            SELECT of_kind.queue FROM (VALUES (false), (true)) AS kind(is_delayed)
-            CROSS JOIN LATERAL (SELECT queue FROM {queues_by_turn}(progress, kind.is_delayed, greatest(from_turn, now + 1)) queue LIMIT page_size) of_kind
-            ORDER BY (of_kind.queue).turn LIMIT page_size);
+        page := ARRAY(SELECT queue FROM {queues_by_turn}(progress, delayed => true, from_turn => greatest(from_turn, now + 1)) queue LIMIT page_size);
     ELSE
         page := ARRAY(
             SELECT queue FROM (SELECT DISTINCT {lane_of}(of_group, in_partition, key) AS lane FROM unnest(keys) key) wanted,

@@ -1,0 +1,184 @@
+package storetest
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+)
+
+// These cases check that an event which could go does not wait: not for a clock that was set back, not for the backlog
+// of its key, and not because a fetch has hidden it as a suspect before anybody could take it.
+
+// fetchSkipping fetches from the group g until it gets events, or until a fetch has skipped none.
+func (s *subject) fetchSkipping(r store.FetchRequest) []*rheo.Delivery {
+	s.Helper()
+	for {
+		deliveries, report := s.fetchReport("g", r)
+		if len(deliveries) > 0 || report.Skipped == 0 {
+			return deliveries
+		}
+	}
+}
+
+// forEachGroup calls check with a new group g of each configuration.
+func (s *subject) forEachGroup(configs []rheo.GroupConfig, check func(config rheo.GroupConfig)) {
+	s.Helper()
+	for _, config := range configs {
+		s.Logf("with ordering %q and MaxPerKey %d", config.Ordering, config.MaxPerKey)
+		s.createGroup("g", config)
+		check(config)
+		s.noError(s.stream.Group("g").Delete(s.Context()))
+		s.clock.Advance(time.Second)
+	}
+}
+
+// parkedBacklog is so many events behind busy keys that each store keeps them in queues.
+const parkedBacklog = 1200
+
+func freeKeysIgnoreClock(s *subject) {
+	random := s.newRandom()
+	outcomes := []store.Outcome{store.Acknowledge, store.Release, store.Retry}
+	configs := []rheo.GroupConfig{{Ordering: rheo.OrderingKey}, {MaxPerKey: 2}}
+	s.createStream(1)
+	for _, n := range []int{40, parkedBacklog} {
+		s.appendCycle(n, "ab")
+		s.forEachGroup(configs, func(rheo.GroupConfig) {
+			for round := range 8 {
+				deliveries := s.fetchSkipping(store.FetchRequest{Max: 4})
+				if len(deliveries) == 0 {
+					s.Fatalf("round %d: a fetch returned none of %d events, although their keys are free", round, n)
+				}
+				deliveries = append(deliveries, s.fetchSkipping(store.FetchRequest{Max: 2000})...)
+				s.settleAll(store.Settlement{Outcome: outcomes[random.IntN(len(outcomes))]}, deliveries[:1])
+				s.release(deliveries[1:]...)
+				s.clock.Advance(-time.Second << random.IntN(20))
+			}
+		})
+	}
+}
+
+func turnsIgnoreClock(s *subject) {
+	const keys = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMN" // more than a fetch of one event looks at
+	s.createStream(1, "g")
+	s.appendCycle(3*len(keys), keys)
+	s.queueAll()
+	for round := range 2 {
+		s.clock.Advance(-time.Hour)
+		served := make(map[string]bool)
+		for range keys {
+			deliveries := s.fetchInTurn(1, 1, nil)
+			equal(s, "events of a fetch", len(deliveries), 1)
+			served[deliveries[0].Key] = true
+			s.ack(deliveries...)
+		}
+		equal(s, fmt.Sprint("keys that had a turn in round ", round), len(served), len(keys))
+	}
+}
+
+func retriesPassBacklog(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{MaxPerKey: 40})
+	s.appendCycle(parkedBacklog, "a")
+	s.checkRetriesPassBacklog(nil)
+}
+
+func retriesPassBacklogInTurn(s *subject) {
+	s.createStream(1)
+	for _, key := range []string{"a", ""} {
+		s.forEachGroup([]rheo.GroupConfig{{Start: rheo.End, Ordering: rheo.OrderingNone}}, func(rheo.GroupConfig) {
+			s.appendFor(slices.Repeat([]string{key}, 400)...)
+			s.checkRetriesPassBacklog(&store.Turns{New: 5000, PerKey: 40})
+		})
+	}
+}
+
+// checkRetriesPassBacklog lets 80 events of one key wait for a day, and the next 40 for a second.
+func (s *subject) checkRetriesPassBacklog(turns *store.Turns) {
+	s.Helper()
+	for _, delay := range []time.Duration{24 * time.Hour, 24 * time.Hour, time.Second} {
+		deliveries := s.fetchSkipping(store.FetchRequest{Max: 40, Turns: turns})
+		if turns == nil {
+			s.fetchAll("g") // the backlog now waits behind its key
+		}
+		s.retry("failed", delay, deliveries...)
+	}
+	s.ack(s.fetchSkipping(store.FetchRequest{Turns: turns})...)
+	s.clock.Advance(2 * time.Second)
+	for _, size := range []int{1, 2} {
+		s.fetchUntilAttempt(2, store.FetchRequest{Max: size, Turns: turns})
+		if turns != nil { // retries that never end must not use up the whole rate
+			s.fetchUntilAttempt(1, store.FetchRequest{Max: size, Turns: turns})
+		}
+	}
+}
+
+// fetchUntilAttempt fails the test unless an event with this attempt comes within 40 fetches, which allows a store to
+// choose at random. It finishes the events that have not failed, and lets the others come again.
+func (s *subject) fetchUntilAttempt(attempt int, r store.FetchRequest) {
+	s.Helper()
+	for range 40 {
+		deliveries := s.fetchSkipping(r)
+		for _, d := range deliveries {
+			how := store.Settlement{Outcome: store.Acknowledge}
+			if d.Attempt > 1 {
+				how = store.Settlement{Outcome: store.Release, Delay: time.Second}
+			}
+			s.settleAll(how, []*rheo.Delivery{d})
+		}
+		s.clock.Advance(2 * time.Second)
+		if slices.ContainsFunc(deliveries, func(d *rheo.Delivery) bool { return d.Attempt == attempt }) {
+			return
+		}
+	}
+	s.Fatalf("40 fetches of %d returned no event with attempt %d", r.Max, attempt)
+}
+
+// The case plays a consumer: it asks for suspects from a report until it gets none. Each suspect needs a second try.
+func suspectsFollowRetries(s *subject) {
+	const n = 6
+	random := s.newRandom()
+	s.createStream(1)
+	s.appendCycle(n, "a")
+	configs := []rheo.GroupConfig{{Ordering: rheo.OrderingKey}, {Ordering: rheo.OrderingPartition}, {MaxPerKey: n}}
+	s.forEachGroup(configs, func(config rheo.GroupConfig) {
+		s.makeSuspects(n, "g")
+		finished := 0
+		hasSuspects := false
+		for fetches := 0; finished < n; fetches++ {
+			if fetches == 10*n {
+				s.Fatalf("%d fetches have finished only %d of %d suspects", fetches, finished, n)
+			}
+			s.clock.Advance(300 * time.Millisecond)
+			deliveries, report := s.fetchReport("g", store.FetchRequest{Max: n, Alone: hasSuspects})
+			if hasSuspects {
+				s.retry("busy", time.Duration(random.IntN(2))*time.Second, deliveries...)
+				hasSuspects = len(deliveries) > 0
+				continue
+			}
+			hasSuspects = report.SuspectDue
+			finished += len(deliveries)
+			if config.MaxPerKey == 0 && len(deliveries) > 0 {
+				equal(s, "a suspect behind a leased event is reported", report.SuspectDue, false)
+			}
+			if config.Ordering == rheo.OrderingKey && len(deliveries) > 0 && finished < n {
+				equal(s, "KeyWaits", report.KeyWaits, true)
+			}
+			s.ack(deliveries...)
+		}
+	})
+}
+
+// A suspect comes first among the events without a key. It must not take the place of the next one.
+func suspectTakesNoPlace(s *subject) {
+	s.createStream(1)
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.appendFor("", "", "ann")
+	s.fetchNext("g", 1)
+	s.expireLeases()
+	s.fetchAll("g", 1, 2, 3)
+	s.expireLeases()
+	s.fetchNext("g", 2)
+}

@@ -1,0 +1,67 @@
+package waiting
+
+import (
+	"context"
+	"slices"
+)
+
+// Without order per key, a lane has two parts: first its backlog, which has no due time, and then its delayed rows,
+// such as retries, by due time. So a retry that is not due blocks nothing. But one that is due must not wait for the
+// whole backlog, and endless retries must not starve the backlog. So a fetch takes from the front of both parts.
+
+// rankedSource is a [Source] with its optional method.
+type rankedSource interface {
+	LanesFrom(ctx context.Context, set int64, lanes []int64, rank int64, limit int) ([]Row, error)
+}
+
+// readDelayed reads up to limit delayed rows of each lane whose backlog hides them.
+func (c *change) readDelayed(ctx context.Context, lanes []dueLane, limit int) error {
+	if c.summary.Failed+c.summary.PutOff == 0 {
+		return nil
+	}
+	var ids []int64
+	for _, d := range lanes {
+		l := c.lanes[d.id]
+		if !c.isOrdered(d.id) && !l.isComplete && !l.hasReadDelayed && l.lastRead.Rank == firstRank {
+			l.hasReadDelayed = true
+			ids = append(ids, d.id)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	slices.Sort(ids)
+	rows, err := c.findDelayed(ctx, ids, limit)
+	if err != nil {
+		return err
+	}
+	for _, r := range rows {
+		c.addStored(c.lanes[r.Lane], r)
+	}
+	for _, id := range ids {
+		c.lanes[id].sortRows()
+	}
+	return nil
+}
+
+func (c *change) findDelayed(ctx context.Context, lanes []int64, limit int) ([]Row, error) {
+	if source, ok := c.source.(rankedSource); ok {
+		return source.LanesFrom(ctx, c.summary.Set, lanes, firstRank+1, limit)
+	}
+	// Retries are older than the backlog of their key, so they are usually among the lowest rows.
+	rows, err := c.source.Rows(ctx, c.summary.Set, c.summary.Floor, pageRows)
+	return slices.DeleteFunc(rows, func(r Row) bool { return r.Rank == firstRank || !slices.Contains(lanes, r.Lane) }), err
+}
+
+// takeDelayed is takeDue for the delayed rows behind a backlog.
+func (l *lane) takeDelayed(list []Row, wanted, now int64) (extended []Row, taken int64) {
+	first := slices.IndexFunc(l.rows, func(r Row) bool { return r.Rank != firstRank })
+	if first <= 0 {
+		return list, 0
+	}
+	delayed := lane{rows: l.rows[first:], isComplete: true}
+	list, taken = delayed.takeDue(list, wanted, now)
+	l.rows = append(l.rows[:first], delayed.rows...)
+	l.isChanged = l.isChanged || delayed.isChanged
+	return list, taken
+}
