@@ -155,3 +155,26 @@ func TestValuesComeBackUnchanged(t *testing.T) {
 		}
 	}
 }
+
+func TestAckTxWithSettings(t *testing.T) {
+	dsn := newDatabase(t)
+	p := newProcess(t, dsn, nil)
+	for _, setting := range []string{
+		"sql_select_limit = 0", "sql_select_limit = 1", "sql_safe_updates = 1", "unique_checks = 0, foreign_key_checks = 0",
+		"sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES'", "NAMES latin1", "NAMES gbk", "max_join_size = 1",
+	} {
+		p.appendTo(0, 1)
+		leases := p.fetchLeases(2)
+		tx := beginTx(t, openPool(t, dsn))
+		execSQL(t, tx, "SET "+setting)
+		if err := p.ackInTx(tx, leases); err != nil {
+			noError(t, tx.Rollback())
+			p.ackLeases(leases)
+			continue
+		}
+		noError(t, tx.Commit())
+		info, err := p.stream.Group("g").Info(t.Context())
+		noError(t, err)
+		checkEqual(t, "unfinished events with "+setting, info.Unfinished, 0)
+	}
+}

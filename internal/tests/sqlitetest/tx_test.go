@@ -322,3 +322,26 @@ func TestShopWaitsForLock(t *testing.T) {
 		t.Errorf("busy_timeout is %d ms, want 5000; %v", milliseconds, err)
 	}
 }
+
+func TestAckTxWithSettings(t *testing.T) {
+	t.Parallel()
+	eachSetting(t, func(b *bundle) {
+		ctx := b.Context()
+		for _, pragma := range []string{"query_only", "count_changes", "defer_foreign_keys", "reverse_unordered_selects"} {
+			b.appendIn(b.store, pragma)
+			deliveries, err := b.fetch(ctx, 1)
+			b.noError(err)
+			tx := b.begin()
+			_, err = tx.ExecContext(ctx, "PRAGMA "+pragma+" = ON")
+			b.noError(err)
+			results, ackErr := settleIn(ctx, b.inTx(tx), store.Acknowledge, deliveries...)
+			ackErr = errors.Join(append(results, ackErr)...)
+			_, err = tx.ExecContext(ctx, "PRAGMA "+pragma+" = OFF")
+			b.noError(errors.Join(err, tx.Commit()))
+			isFinished := errors.Is(b.ack(ctx, deliveries...), rheo.ErrStaleLease)
+			if isFinished != (ackErr == nil) {
+				b.Errorf("with %s, AckTx has returned %v; the event is finished: %v", pragma, ackErr, isFinished)
+			}
+		}
+	})
+}

@@ -8,6 +8,12 @@ SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     result bytea;
 BEGIN
+    IF current_setting('session_replication_role') = 'replica' THEN -- the trigger check_acked must fire for the note
+        SET LOCAL session_replication_role = origin;
+        result := {ack_event}(of_group, in_partition, with_sequence, with_claim);
+        SET LOCAL session_replication_role = replica;
+        RETURN result;
+    END IF;
     IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
         PERFORM WHERE {note_in_snapshot}(
             of_group, jsonb_build_array(jsonb_build_object('partition', in_partition, 'sequence', with_sequence, 'claim', with_claim)));

@@ -7,7 +7,14 @@ DECLARE
     of_id    bigint;
     wanted   integer[] := ARRAY(SELECT DISTINCT e.partition FROM jsonb_to_recordset(events) AS e(partition integer));
     repeated json;
+    result   json;
 BEGIN
+    IF current_setting('session_replication_role') = 'replica' THEN -- the trigger check_acked must fire for the note
+        SET LOCAL session_replication_role = origin;
+        result := {ack_events}(of_stream, of_group, events);
+        SET LOCAL session_replication_role = replica;
+        RETURN result;
+    END IF;
     SELECT g.id INTO of_id FROM {streams} s JOIN {groups} g ON g.stream_id = s.id WHERE s.name = of_stream AND g.name = of_group;
     IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
         IF NOT {note_in_snapshot}(of_id, events) THEN

@@ -10,13 +10,18 @@
 -- until the transaction ends. It ignores the field after. With more reads, PostgreSQL would widen its predicate locks to whole pages, and handlers would
 -- cause each other serialization failures.
 --
--- Locks: none.
+-- If the trigger would not fire, because the transaction has turned triggers off, it deletes the lease at once.
+--
+-- Locks: none, or without the trigger the lease.
 -- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {note_acks}(of_group bigint, items jsonb)
 RETURNS TABLE (refused_partition integer, refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
     is_serializable CONSTANT boolean := current_setting('transaction_isolation') = 'serializable';
+    has_trigger     CONSTANT boolean := current_setting('session_replication_role') <> 'replica' AND EXISTS (
+        SELECT FROM pg_trigger t
+        WHERE t.tgrelid = $n${noted}$n$::regclass AND t.tgfoid = $n${commit_noted}$n$::regproc AND t.tgenabled IN ('O', 'A'));
     item            record;
 BEGIN
     FOR item IN SELECT * FROM jsonb_to_recordset(items) AS given(partition integer, sequence bigint, claim bigint, after bigint) LOOP
@@ -31,7 +36,10 @@ BEGIN
             SELECT 'early' INTO problem WHERE {is_open}(of_group, item.partition, item.after) AND NOT EXISTS (
                 SELECT FROM {noted} note WHERE note.claim = item.claim AND note.sequence = item.after AND note.partition = item.partition);
         END IF;
-        IF problem IS NULL THEN
+        IF problem IS NULL AND NOT has_trigger THEN
+            PERFORM {commit_event}(of_group, item.partition, item.sequence, item.claim, after => 0);
+            CONTINUE;
+        ELSIF problem IS NULL THEN
             INSERT INTO {noted} (group_id, partition, sequence, claim) VALUES (of_group, item.partition, item.sequence, item.claim)
             ON CONFLICT DO NOTHING;
             CONTINUE WHEN FOUND; -- it is noted
