@@ -62,11 +62,14 @@ func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, er
 	if len(others) == 0 {
 		return deliveries, nil
 	}
-	_, err := f.settleLeases(ctx, store.SettleRequest{Settlements: others}, flushLater)
+	_, err := f.settleUnreturned(ctx, others)
 	if err != nil && len(deliveries) == 0 {
 		return nil, err
 	}
-	return deliveries, nil // if the store has failed, the other events come again when their leases end
+	if err != nil {
+		f.unreturned.AddUnsettled(others)
+	}
+	return deliveries, nil
 }
 
 // chooseDeliveries returns the deliveries that handlers may have now, and how to settle the others. It counts skipped events in the report.
@@ -112,7 +115,7 @@ func (b *batch) newRequest() ReadRequest {
 		}
 	}
 	sortRanges(ranges)
-	return ReadRequest{Ranges: ranges, Receive: b.receiveEvent}
+	return ReadRequest{Ranges: ranges, MaxBytes: b.maxBytes, Receive: b.receiveEvent}
 }
 
 // receiveEvent puts an event into its delivery, and reports whether there is room for more. It ignores an event that the batch has not leased.

@@ -100,6 +100,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 	s.write.Config = s.config.encoded // the claims rely on its pause, filter and ordering
 	s.write.FlushLater = true         // if a crash undoes a lease, the event is only delivered again
 	s.write.Leased = a.batch.newRequest()
+	f.planned.Store(a.batch)
 	return a, nil
 }
 

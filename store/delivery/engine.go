@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
@@ -97,6 +98,8 @@ type memory struct {
 	contendedUntil atomic.Int64           // until this Unix microsecond, calls expect long waits for locks; see contention.go
 	lastPoll       storekit.LastLook      // limits how long fetches rely on cached ledgers without a poll
 	sizes          storekit.EventSizes    // the mean size of events, to turn a limit in bytes into a number of events
+
+	unreturned storeparts.UnreturnedLeases
 }
 
 // partition has what a process remembers of a group in one partition.

@@ -2,7 +2,9 @@ package delivery
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -44,6 +46,8 @@ type fetch struct {
 	report  *store.FetchReport // each step adds what it has written
 	start   int                // the partition to try first
 	matches filterMatches      // if the group has a filter
+	// planned has the leases of the last step. After an error, the storage may still run the step that sets it.
+	planned atomic.Pointer[batch]
 }
 
 // found is the result of a pass over the partitions, or of a part of it.
@@ -70,15 +74,16 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		if err := storekit.CheckGroupID(r.GroupID, g.options.ID); err != nil {
 			return nil, err
 		}
-		f := &fetch{Group: g, request: r, report: &report}
-		f.request.Max = g.sizes.LimitCount(r)
-		leased, err := f.leaseEvents(ctx)
-		report.Limits = g.config.Load().limits
-		if err != nil || leased == nil {
+		if err := g.unreturned.Release(ctx, g.settleUnreturned); err != nil {
 			return nil, err
 		}
-		deliveries, err := f.finishBatch(ctx, leased)
-		return deliveries, markAmbiguous(err, true) // the leases are written, even if the call fails now
+		f := &fetch{Group: g, request: r, report: &report}
+		f.request.Max = g.sizes.LimitCount(r)
+		deliveries, err := f.fetchDeliveries(ctx)
+		if errors.Is(err, rheo.ErrAmbiguous) {
+			g.unreturned.Add(f.listPlannedLeases)
+		}
+		return deliveries, err
 	})
 	// Suspects (possible poison messages), dead letters and skipped events are stored already, so no later fetch would report them. An error
 	// would make the caller discard the report.
@@ -87,6 +92,35 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		return deliveries, report, nil // if an error lasts, the next fetch returns it
 	}
 	return deliveries, report, err
+}
+
+func (f *fetch) fetchDeliveries(ctx context.Context) ([]*rheo.Delivery, error) {
+	leased, err := f.leaseEvents(ctx)
+	f.report.Limits = f.config.Load().limits
+	if err != nil || leased == nil {
+		return nil, err
+	}
+	deliveries, err := f.finishBatch(ctx, leased)
+	return deliveries, markAmbiguous(err, true) // the leases are written, even if the call fails now
+}
+
+// listPlannedLeases returns the leases that a failed fetch may have written.
+func (f *fetch) listPlannedLeases(context.Context) (leases []store.Lease, _ error) {
+	b := f.planned.Load()
+	if b == nil {
+		return nil, nil
+	}
+	for _, c := range b.claims {
+		for _, d := range b.plan.Deliveries(nil, c.Partition, c.claimed.Spans, func(int64, *rheo.Event) {}) {
+			leases = append(leases, d.Lease)
+		}
+	}
+	return leases, nil
+}
+
+// settleUnreturned ends leases that no consumer has got.
+func (g *Group) settleUnreturned(ctx context.Context, settlements []store.Settlement) ([]error, error) {
+	return g.settleLeases(ctx, store.SettleRequest{Settlements: settlements}, flushLater)
 }
 
 // leaseEvents passes over the partitions until it has made progress, or knows that there is nothing. It returns nil if it has leased no event.

@@ -74,10 +74,24 @@ func (b *batch) findUnread() (unread []Range) {
 	return unread
 }
 
+// countLeadingBytes returns the size of the events before the first unread one.
+func (b *batch) countLeadingBytes() (bytes int) {
+	for _, c := range b.claims {
+		for _, d := range b.deliveriesOf(c) {
+			if !isRead(d) {
+				return bytes
+			}
+			bytes += storekit.EventBytes(&d.Event)
+		}
+	}
+	return bytes
+}
+
 // readAgain is the second read. It ends the leases of the events that it does not find, and sets the loss of each partition of the step.
 func (b *batch) readAgain(ctx context.Context, s *step, unread []Range, losses map[int]loss) error {
-	b.received = readSize{}
-	if err := readAll(ctx, s.reader, ReadRequest{Ranges: unread, Receive: b.receiveEvent}); err != nil {
+	b.received = readSize{bytes: b.countLeadingBytes()}
+	request := ReadRequest{Ranges: unread, MaxBytes: max(b.maxBytes-b.received.bytes, 0), Receive: b.receiveEvent}
+	if err := readAll(ctx, s.reader, request); err != nil {
 		return err
 	}
 	stoppedEarly := b.isFull(b.received.bytes)

@@ -91,6 +91,9 @@ type ReadRequest struct {
 	Ranges []Range
 	// KeysOnly says that the type, the metadata and the payload are not needed.
 	KeysOnly bool
+	// MaxBytes says after how many bytes Receive will want no more events, so that a server need not send them. 0 means
+	// no limit. A reader may ignore it.
+	MaxBytes int
 	// Receive gets the events. Any order works, and ascending is fastest. It copies the struct but not the payload or the
 	// metadata, so do not use their memory again. If it returns false, it wants no more events.
 	Receive func(*rheo.Event) bool

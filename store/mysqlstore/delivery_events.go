@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -20,11 +21,15 @@ import (
 // Select implements [delivery.Storage].
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
 	query := storekit.PlanQuery(store.QueryRequest{Where: where, Limit: limit}, g.stream.partitions)
+	statement := "query-without-payload"
+	if storeparts.NeedsPayload(where) {
+		statement = "query"
+	}
 	return delivery.SelectEach(where, ranges, limit, func(r delivery.Range) iter.Seq2[*rheo.Event, error] {
 		query.Partitions = []int{r.Partition}
 		query.After = r.From - 1
 		query.Until = r.To
-		return g.stream.walkEvents(ctx, g.session, query, g.session.store.throughIndex("PRIMARY"))
+		return g.stream.walkEvents(ctx, g.session, statement, query, g.session.store.throughIndex("PRIMARY"))
 	})
 }
 
@@ -34,7 +39,8 @@ type eventSource struct {
 	session *session
 }
 
-// Read implements [delivery.Reader].
+// Read implements [delivery.Reader]. MySQL has no cheap running total. So of an event that exceeds its share of MaxBytes,
+// the server sends only the size, and a second read gets those that fit.
 func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 	statements := []string{"read-events", "read-kept"}
 	if r.KeysOnly {
@@ -44,29 +50,57 @@ func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
 	for _, wanted := range r.Ranges {
 		missing += wanted.To - wanted.From + 1
 	}
+	room := storeparts.ChooseReplyLimit(r.MaxBytes)
+	share := room / max(missing, 1)
+	var large []delivery.Range
 	wantsMore := true
 	var e rheo.Event // Receive copies it
+	var size int64
 	passOn := func(rows *sql.Rows, _ *struct{}) error {
-		if !wantsMore {
+		if !wantsMore || room <= 0 {
 			return nil
 		}
 		e = rheo.Event{}
-		if err := s.stream.scanEvent(rows, &e); err != nil {
+		if err := s.stream.scanEventAnd(rows, &e, &size); err != nil {
 			return err
 		}
 		missing--
-		wantsMore = r.Receive(&e)
+		room -= size
+		if size > share {
+			large = append(large, delivery.Range{Partition: e.Partition, From: e.Sequence, To: e.Sequence})
+		} else {
+			wantsMore = r.Receive(&e)
+		}
 		return nil
 	}
 	for _, statement := range statements {
-		if missing <= 0 || !wantsMore {
-			break
-		}
-		if _, err := queryInRanges(ctx, s.session, passOn, statement, s.stream.id, groupRanges(r.Ranges)); err != nil {
-			return err
+		for _, condition := range matchRanges(groupRanges(r.Ranges)) {
+			if missing <= 0 || !wantsMore || room <= 0 {
+				break
+			}
+			if _, err := queryRows(ctx, s.session, passOn, statement, s.stream.id, condition, share); err != nil {
+				return err
+			}
 		}
 	}
-	return nil
+	if len(large) == 0 || !wantsMore {
+		return nil
+	}
+	return s.readLarge(ctx, r, large)
+}
+
+// readLarge reads the events of a request that Read has left out. If all of them are gone meanwhile, it begins again,
+// because an empty read would mean that the later events are gone, too.
+func (s eventSource) readLarge(ctx context.Context, r delivery.ReadRequest, large []delivery.Range) error {
+	hasFound := false
+	err := s.Read(ctx, delivery.ReadRequest{Ranges: large, Receive: func(e *rheo.Event) bool {
+		hasFound = true
+		return r.Receive(e)
+	}})
+	if err != nil || hasFound {
+		return err
+	}
+	return s.Read(ctx, r)
 }
 
 // groupRanges returns the ranges by partition.

@@ -52,7 +52,7 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 		return nil, false, err
 	}
 	page := plan.NewPage()
-	for e, err := range l.stream.walkEvents(ctx, l.db.pool, plan, source) {
+	for e, err := range l.stream.walkEvents(ctx, l.db.pool, "query", plan, source) {
 		if err != nil {
 			return nil, false, explainTimeout(err)
 		}
@@ -128,7 +128,7 @@ func (m *mysqlStore) throughIndex(names string) clause {
 }
 
 // walkEvents yields the events that may be in the result of a query, in its order. The caller compares them with the conditions.
-func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.QueryPlan, source clause) iter.Seq2[*rheo.Event, error] {
+func (s *stream) walkEvents(ctx context.Context, q *session, statement string, plan storekit.QueryPlan, source clause) iter.Seq2[*rheo.Event, error] {
 	const maxChunk = 4096
 	return func(yield func(*rheo.Event, error) bool) {
 		if len(plan.Partitions) == 0 || plan.After >= plan.Until {
@@ -138,7 +138,7 @@ func (s *stream) walkEvents(ctx context.Context, q *session, plan storekit.Query
 		where := translateQuery(&plan)
 		for size := min(r.Limit+1, maxChunk); ; size = min(4*size, maxChunk) {
 			order, following := translateOrder(&r)
-			events, isFull, err := s.queryPage(ctx, q, "query", s.id, source, newClause("$1 AND ($2)", where, following), order, size)
+			events, isFull, err := s.queryPage(ctx, q, statement, s.id, source, newClause("$1 AND ($2)", where, following), order, size)
 			if err != nil {
 				yield(nil, err)
 				return

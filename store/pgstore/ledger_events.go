@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -16,7 +17,7 @@ import (
 // partition (ledger_storage.go). It reads the leased events, the keys of events that may be leased, and the events that meet a filter. It writes nothing.
 //
 // That package may finish an event which a read does not return, as gone. So a read must not miss an event that exists, until Receive asks for no more.
-// Trim moves unfinished events from the log to the table kept, so Read looks in both. The statement ledger/keys does that by itself.
+// Trim moves unfinished events from the log to the table kept, so each statement looks in both.
 
 // eventReader is a [delivery.Reader]. Its sender decides whether it reads in the transaction of a lock, or on any connection.
 type eventReader struct {
@@ -44,51 +45,19 @@ func (e eventReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 			batch.Queue(g.sql("ledger/keys"), s.id, partitions, first, last).Query(scanEvents(s.name, r.Receive))
 			return
 		}
-		// The log must be read first, or an event that moves to kept between the statements would be missed.
 		g.queueEvents(batch, r, func(int) bool { return true })
-		batch.Queue(g.sql("ledger/read_kept"), s.id, partitions, first, last).Query(scanEvents(s.name, r.Receive))
 	})
 }
 
-// queueEvents queues statements that read events of the log. When their rows arrive, they ignore the partitions that are not wanted, and all events
-// after r.Receive has returned false.
+// queueEvents queues a statement that reads events. When its rows arrive, it ignores the partitions that are not wanted.
 func (g *groupStorage) queueEvents(batch *pgx.Batch, r delivery.ReadRequest, isWanted func(partition int) bool) {
-	hasRoom := true
-	scan := scanEvents(g.group.stream.name, func(e *rheo.Event) bool {
-		if !hasRoom || !isWanted(e.Partition) {
-			return false
-		}
-		hasRoom = r.Receive(e)
-		return hasRoom
-	})
-	for remaining := r.Ranges; len(remaining) > 0; {
-		count := 1
-		for count < len(remaining) && remaining[count].Partition == remaining[0].Partition {
-			count++
-		}
-		g.queueRanges(batch, remaining[:count], scan)
-		remaining = remaining[count:]
-	}
-}
-
-// queueRanges queues the statements for ranges of one partition. A few ranges, such as 101..200, get a range scan each. Many, such as scattered
-// retries, are read by one list of their sequences; see TestScatteredEventsAreLookedUp.
-func (g *groupStorage) queueRanges(batch *pgx.Batch, ranges []delivery.Range, scan func(pgx.Rows) error) {
-	const maxScans = 4
-	stream := g.group.stream.id
-	if len(ranges) <= maxScans {
-		for _, r := range ranges {
-			batch.Queue(g.sql("ledger/read_span"), stream, r.Partition, r.From, r.To).Query(scan)
-		}
+	if len(r.Ranges) == 0 {
 		return
 	}
-	var sequences []int64
-	for _, r := range ranges {
-		for sequence := r.From; sequence <= r.To; sequence++ {
-			sequences = append(sequences, sequence)
-		}
-	}
-	batch.Queue(g.sql("ledger/read_each"), stream, ranges[0].Partition, sequences).Query(scan)
+	s := g.group.stream
+	partitions, first, last := flattenRanges(r.Ranges)
+	batch.Queue(g.sql("ledger/read_events"), s.id, partitions, first, last, storeparts.ChooseReplyLimit(r.MaxBytes)).
+		Query(scanEvents(s.name, func(e *rheo.Event) bool { return !isWanted(e.Partition) || r.Receive(e) }))
 }
 
 // Select implements [delivery.Storage], in one round trip. For each range it returns which events meet the filter. The server
@@ -96,7 +65,7 @@ func (g *groupStorage) queueRanges(batch *pgx.Batch, ranges []delivery.Range, sc
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
 	s := g.group.stream
 	plan := storekit.PlanQuery(store.QueryRequest{Stream: s.name, Where: where, Limit: limit}, s.partitions)
-	q := query{QueryPlan: plan, db: g.pgStore, stream: s, where: translateQuery(&plan)}
+	q := query{QueryPlan: plan, db: g.pgStore, stream: s, where: translateQuery(&plan), omitsPayloads: !storeparts.NeedsPayload(where)}
 	spans := make([]span, len(ranges))
 	for i, r := range ranges {
 		first, last := q.Bounds(r.Partition, r.To)

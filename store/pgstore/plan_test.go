@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-//go:embed sql/ledger/read_each.sql
-var readEachStatement string
+//go:embed sql/ledger/read_events.sql
+var readEventsStatement string
 
 //go:embed sql/ledger/keys.sql
 var keysStatement string
@@ -51,7 +51,7 @@ func TestScatteredEventsAreLookedUp(t *testing.T) {
 	readNumber(`WITH added AS (
 		INSERT INTO rheo_rejected (group_id, partition, sequence, attempts, reason, rejected_at)
 		SELECT id, 0, n, 1, '', now() FROM rheo_groups, generate_series(1, 5000) n) SELECT id FROM rheo_groups`)
-	tables := strings.NewReplacer("{", "rheo_", "}", "")
+	tables := strings.NewReplacer("{}", "{}", "{", "rheo_", "}", "")
 	expectRows := func(want int64, statement string, args ...any) {
 		t.Helper()
 		before := readNumber(countRows)
@@ -62,7 +62,7 @@ func TestScatteredEventsAreLookedUp(t *testing.T) {
 			t.Errorf("the server has read %d rows, want %d, for\n%s", n, want, statement)
 		}
 	}
-	expectRows(100, readEachStatement, stream, 0, sequences)
+	expectRows(100, readEventsStatement, stream, make([]int, len(sequences)), sequences, sequences, 1<<20)
 	expectRows(100, keysStatement, stream, make([]int, len(sequences)), sequences, sequences)
 	expectRows(0, deadLettersSettings)
 	expectRows(200, deadLettersStatement, stream, "billing", 0, 2000, 100)

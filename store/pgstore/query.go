@@ -87,6 +87,8 @@ type query struct {
 	byKey  bool           // whether it uses the index by key
 	ids    []string       // if not nil, each event of the result has one of them
 	page   *storekit.Page // nil for the selection of a fetch
+
+	omitsPayloads bool // the caller needs none
 }
 
 // span is the part of a partition that is still to be read.
@@ -176,6 +178,9 @@ func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rhe
 
 // chooseSpanSource returns the beginning of a statement that reads a span.
 func (q *query) chooseSpanSource(w *where, s span) string {
+	if q.ids == nil && q.omitsPayloads {
+		return q.db.sql("query_without_payload")
+	}
 	if q.ids == nil {
 		return q.db.sql("query")
 	}

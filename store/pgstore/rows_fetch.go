@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -53,12 +54,16 @@ type rowsFetch struct {
 	newHash   *int64
 	hasStaged bool  // appended events still wait to be moved into the log
 	leftOver  int64 // about how many events it has left for others
+	leases    int   // how many events it has leased
 	leased    leasedEvents
 }
 
 // fetch implements [rheo.Store.Fetch]. The report is valid also with an error.
 func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	if err := errors.Join(storekit.CheckGroupID(r.GroupID, g.group.identity), g.group.stream.checkPartitions(r.Partitions)); err != nil {
+		return nil, store.FetchReport{}, err
+	}
+	if err := g.unreturned.Release(ctx, g.settle); err != nil {
 		return nil, store.FetchReport{}, err
 	}
 	r.Max = g.sizes.LimitCount(r)
@@ -114,6 +119,9 @@ func (f *rowsFetch) leavesNothing() bool {
 func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 	for {
 		err := g.fetchPool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
+			if f.leases > 0 { // the try before has failed after it had leased events
+				g.noteUnreturned(f.plan)
+			}
 			*f = rowsFetch{request: f.request, config: g.config.Load(), leased: leasedEvents{maxBytes: f.request.MaxBytes}}
 			f.plan = storekit.NewFetch(f.request, storekit.Group{Partitions: g.group.stream.partitions}, time.Time{})
 			g.queueLease(batch, f)
@@ -122,7 +130,17 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 		})
 		switch {
 		case err != nil:
+			if f.leases > 0 || f.plan != nil && errors.Is(err, rheo.ErrAmbiguous) {
+				g.noteUnreturned(f.plan)
+			}
 			return err
+		case len(f.leased.events) < f.leases:
+			// An erasure or a replay between the transactions has ended a lease, which can hide its whole run from
+			// fetched_events. The remaining events could overtake that run, so all come again with the next fetch.
+			g.noteUnreturned(f.plan)
+			f.leased = leasedEvents{}
+			f.report.Skipped++
+			return nil
 		case f.now == nil:
 			return errSwitched
 		case f.newConfig == nil:
@@ -143,14 +161,14 @@ func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 	}
 	request := encodeJSON(f.newRequest(g.clock.NowParameter()))
 	batch.Queue(g.sql("rows/fetch"), g.group.id, partitions, f.config.hash, request,
-		f.request.LeaseDuration.Microseconds(), g.names.notifyChannel(), g.describeServed(g.group),
+		f.request.LeaseDuration.Microseconds(), g.names.notifyChannel(), g.describeServed(g.group), int64(f.plan.Claim()),
 	).QueryRow(func(row pgx.Row) error {
 		var dead *string // JSON
 		var visited []int
 		var ends []int64
 		report := &f.report
 		err := row.Scan(&f.now, &f.newConfig, &f.newHash, &f.hasStaged, &report.Skipped, &report.Missed, &report.Deleted, &report.KeyWaits,
-			&report.SuspectDue, &dead, &f.leftOver, &visited, &ends)
+			&report.SuspectDue, &dead, &f.leftOver, &visited, &ends, &f.leases)
 		for i, partition := range visited {
 			hasShrunk := g.noteEnd(partition, knownEnds[partition], ends[i])
 			if hasShrunk {
@@ -168,7 +186,8 @@ func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 func (g *rowsGroup) queueReadLeased(batch *pgx.Batch, f *rowsFetch) {
 	s := g.group.stream
 	var state leaseState
-	batch.Queue(g.sql("rows/fetched"), s.id, int64(f.plan.Claim())).Query(scanEvents(s.name, func(e *rheo.Event) bool {
+	limit := storeparts.ChooseReplyLimit(f.request.MaxBytes)
+	batch.Queue(g.sql("rows/fetched"), s.id, int64(f.plan.Claim()), limit).Query(scanEvents(s.name, func(e *rheo.Event) bool {
 		f.leased.add(e, &state)
 		return true
 	}, &state.attempts, &state.reason, &state.expires, &state.isHeld, &state.isWoken))

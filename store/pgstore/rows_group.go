@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -12,7 +13,7 @@ import (
 
 // This file has what a process remembers of a consumer group in the layout Rows, which stores a table row for each unfinished event (rows.go).
 // All of it is only a cache: the server has the progress, and tells a fetch if the settings have changed. Calls share it without a lock, so each
-// field that changes must be atomic.
+// field that changes must be safe for concurrent use.
 
 // rowsGroup is a group that keeps its progress in rows.
 type rowsGroup struct {
@@ -24,6 +25,8 @@ type rowsGroup struct {
 	ends    []atomic.Int64 // the last sequence of each partition that fetches have seen; only to notice a log that has lost events
 	// sizes has the mean event size of the last fetch, so that the next one seldom leases more bytes than it may return.
 	sizes storekit.EventSizes
+
+	unreturned storeparts.UnreturnedLeases
 }
 
 // rowsConfig has the settings of a group as this process has last seen them. A fetch leases nothing if the stored ones have another hash.

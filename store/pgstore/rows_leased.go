@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -13,7 +15,8 @@ import (
 // This file turns the events that a fetch has leased (rows_fetch.go) into deliveries. It serves groups that keep their progress
 // in table rows (rows.go). PostgreSQL returns the events by partition and sequence.
 //
-// PostgreSQL limits only their number. So events beyond the request's limit in bytes (the surplus) are leased, too, and the fetch must release them.
+// PostgreSQL leases events before it knows their size. It sends those beyond the request's limit in bytes (the surplus)
+// without their content, and the fetch releases them.
 
 // leasedEvents collects the rows that the SQL function fetched_events returns.
 type leasedEvents struct {
@@ -40,7 +43,7 @@ type leaseState struct {
 // add collects an event. Of the surplus it keeps only the partition and the sequence, which is enough to release an event.
 func (l *leasedEvents) add(e *rheo.Event, state *leaseState) {
 	isFull := l.maxBytes > 0 && l.bytes >= l.maxBytes
-	if isFull {
+	if isFull || e.Payload == nil {
 		l.events = append(l.events, leasedEvent{rheo.Event{Partition: e.Partition, Sequence: e.Sequence}, *state})
 		return
 	}
@@ -94,13 +97,37 @@ func (e *leasedEvent) newSpan(isAlone bool) ledger.Span {
 	}
 }
 
-// releaseSurplus gives back the events that exceed the limit in bytes. If that fails, they come again when their leases end.
+// releaseSurplus gives back the events that exceed the limit in bytes. If that fails, the next fetch does.
 func (g *rowsGroup) releaseSurplus(ctx context.Context, surplus []*rheo.Delivery) {
 	releases := make([]store.Settlement, len(surplus))
 	for i, d := range surplus {
 		releases[i] = store.Settlement{Lease: d.Lease, Outcome: store.Release}
 	}
-	if len(releases) > 0 {
-		_, _ = g.settle(ctx, releases)
+	if len(releases) == 0 {
+		return
 	}
+	if _, err := g.settle(ctx, releases); err != nil {
+		g.unreturned.AddUnsettled(releases)
+	}
+}
+
+// noteUnreturned lets the next fetch release all leases of this one.
+func (g *rowsGroup) noteUnreturned(plan *storekit.Fetch) {
+	g.unreturned.Add(func(ctx context.Context) (leases []store.Lease, _ error) {
+		var partition int
+		var sequence int64
+		addLease := func() error {
+			d := plan.Deliveries(nil, partition, []ledger.Span{{From: sequence, To: sequence}}, func(int64, *rheo.Event) {})
+			leases = append(leases, d[0].Lease)
+			return nil
+		}
+		err := g.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+			g.queueSettings(batch, txSettings{})
+			batch.Queue(g.sql("rows/leases_of_fetch"), g.group.id, int64(plan.Claim())).Query(func(rows pgx.Rows) error {
+				_, err := pgx.ForEachRow(rows, []any{&partition, &sequence}, addLease)
+				return err
+			})
+		})
+		return leases, err
+	})
 }

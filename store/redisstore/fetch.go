@@ -25,8 +25,9 @@ import (
 // Each run leases its events at once, so a fetch must return them even if a later partition fails. trips_test.go counts the round trips.
 
 var (
-	fetchScript    = loadScript("fetch")
-	mayFetchScript = loadScript("may_fetch")
+	fetchScript      = loadScript("fetch")
+	mayFetchScript   = loadScript("may_fetch")
+	listLeasedScript = loadScript("list_leased")
 )
 
 // maxSequential is the number of partitions that a fetch tries one after the other. If it then still needs events, it first asks
@@ -51,11 +52,17 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 	if err != nil {
 		return nil, store.FetchReport{}, err
 	}
+	err = g.fetches.unreturned.Release(ctx, func(ctx context.Context, releases []store.Settlement) ([]error, error) {
+		return rs.Settle(ctx, store.SettleRequest{Stream: r.Stream, Group: r.Group, Settlements: releases})
+	})
+	if err != nil {
+		return nil, store.FetchReport{}, err
+	}
 	if r.Alone {
 		r.Max = 1
 	}
 	f := fetch{redisStore: rs, group: g, request: r, token: newToken()}
-	order := storekit.NewFetch(r, storekit.Group{Partitions: len(g.keys)}, time.Time{}).Order(g.fetchCount.Add(1))
+	order := storekit.NewFetch(r, storekit.Group{Partitions: len(g.keys)}, time.Time{}).Order(g.fetches.count.Add(1))
 	err = f.run(ctx, order)
 	if f.hasChangedGroup() {
 		err = nil // the caller must learn of the change. The next fetch will return the error if it lasts
@@ -143,6 +150,9 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 	knownLast := f.group.stream.lasts[partition].Load()
 	c := newCall(fetchScript, append(keys.all(), keys.erased), args...)
 	if _, err := f.runOnGroup(ctx, mayChange, f.group, []int{partition}, c); err != nil {
+		if errors.Is(err, rheo.ErrAmbiguous) {
+			f.noteLostReply(partition)
+		}
 		return nil, err
 	}
 	reply, ok := parseFetchReply(c.reply)
@@ -163,6 +173,26 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 		f.positions += reply.position
 	}
 	return next, f.addDeliveries(partition, &reply, selected)
+}
+
+// noteLostReply lets a later fetch release what a run of the script may have leased. An earlier run in the same
+// partition has the same token, and the caller gets its events.
+func (f *fetch) noteLostReply(partition int) {
+	isReturned := make(map[string]bool)
+	for _, d := range f.deliveries {
+		isReturned[d.Lease.ID] = true
+	}
+	f.group.fetches.unreturned.Add(func(ctx context.Context) (leases []store.Lease, _ error) {
+		keys := []string{f.group.keys[partition].log}
+		reply, err := f.runScript(ctx, readOnly, listLeasedScript, keys, f.group.name, f.request.Consumer, f.token)
+		for _, sequence := range leadingIntegers(reply) {
+			id, receipt := leaseID(f.token, partition, sequence)
+			if !isReturned[id] {
+				leases = append(leases, store.Lease{ID: id, Receipt: receipt, Partition: partition, Sequence: sequence})
+			}
+		}
+		return leases, err
+	})
 }
 
 // findPartitions returns the partitions that may have events to fetch.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -30,14 +31,21 @@ var (
 
 // group is a cached group. Only the record can change: it is as it was when the group was read.
 type group struct {
-	stream     *stream
-	name       string
-	identity   string
-	record     groupRecord
-	filter     string // digest of the filter in the record
-	where      []store.Predicate
-	keys       []groupKeys    // by partition
-	fetchCount *atomic.Uint64 // says at which partition the next fetch begins
+	stream   *stream
+	name     string
+	identity string
+	record   groupRecord
+	filter   string // digest of the filter in the record
+	where    []store.Predicate
+	keys     []groupKeys // by partition
+	fetches  *fetchMemory
+}
+
+// fetchMemory has what a process remembers of a group's fetches. It outlasts a reload of the group.
+type fetchMemory struct {
+	count      atomic.Uint64 // says at which partition the next fetch begins
+	eventBytes atomic.Int64  // the highest mean size of the events in a page that the last selection has read
+	unreturned storeparts.UnreturnedLeases
 }
 
 type groupName struct{ stream, group string }
@@ -155,16 +163,16 @@ func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, rec
 	if record.Deletion != "" {
 		return nil, storekit.ErrNoGroup
 	}
-	g := &group{stream: s, name: name, record: record, keys: make([]groupKeys, len(s.partitions)), fetchCount: new(atomic.Uint64)}
+	g := &group{stream: s, name: name, record: record, keys: make([]groupKeys, len(s.partitions)), fetches: new(fetchMemory)}
 	g.identity = identityOf(record.CreatedAt)
 	g.filter = digestFilter(&record.Config.Filter)
 	var err error
 	if g.where, err = record.Config.Filter.Predicates(); err != nil {
 		return nil, err
 	}
-	g.fetchCount.Store(rand.Uint64N(1 << 32)) // so that processes which start together begin at different partitions
+	g.fetches.count.Store(rand.Uint64N(1 << 32)) // so that processes which start together begin at different partitions
 	if cached, ok := rs.groups.Load(groupName{s.name, name}); ok {
-		g.fetchCount = cached.(*group).fetchCount
+		g.fetches = cached.(*group).fetches
 	}
 	for p := range g.keys {
 		g.keys[p] = s.partitions[p].forGroup(name)

@@ -112,15 +112,22 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 	s := &selection{after: next.after, through: min(next.last, next.after+storekit.MaxSelected), fence: next.fence}
 	p := part{f.group.stream, partition}
 	size := newPageSize()
+	// XRANGE has no limit in bytes, so the size of the last events decides how many fit into a page.
+	pageLimit := cmp.Or(f.request.MaxBytes, math.MaxInt) / 4
+	eventBytes := &f.group.fetches.eventBytes
+	lastSize := eventBytes.Swap(0)
 	for from := s.after + 1; from <= s.through; {
+		expected := int(max(lastSize, eventBytes.Load(), 1))
+		size.count = min(size.count, max(pageLimit/expected, 1))
 		entries, err := f.readEntries(ctx, p, from, s.through, size.count)
 		if err != nil {
+			eventBytes.Store(int64(pageLimit / max(size.count/4, 1))) // the page may have been too large
 			return nil, err
 		}
-		pageBytes := 0
+		pageBytes := countEntryBytes(entries)
+		eventBytes.Store(max(eventBytes.Load(), int64(pageBytes/max(len(entries), 1))))
 		for _, entry := range entries {
 			sequence, text := splitEntry(entry)
-			pageBytes += len(text)
 			if sequence == 0 { // another program has added the entry
 				continue
 			}
@@ -143,6 +150,14 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange)
 	}
 	s.noteGapBefore(s.through + 1)
 	return s, nil
+}
+
+func countEntryBytes(entries []any) (bytes int) {
+	for _, entry := range entries {
+		_, text := splitEntry(entry)
+		bytes += len(text)
+	}
+	return bytes
 }
 
 // matchesFilter reports whether the filter selects an event. It selects events that it cannot read, so that somebody notices them.

@@ -81,15 +81,23 @@ UNION ALL
  WHERE stream_id = $1 AND part = $2 AND seq > $3 ORDER BY seq LIMIT $4);
 
 -- name: read-events
-SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+SELECT part, seq, ts, id, event_key, type, IF(LENGTH(payload) + COALESCE(LENGTH(metadata), 0) > $3, NULL, metadata),
+       IF(LENGTH(payload) + COALESCE(LENGTH(metadata), 0) > $3, NULL, payload), COALESCE(LENGTH(payload) + COALESCE(LENGTH(metadata), 0), 0)
+FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
 -- name: read-kept
-SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+SELECT part, seq, ts, id, event_key, type, IF(LENGTH(payload) + COALESCE(LENGTH(metadata), 0) > $3, NULL, metadata),
+       IF(LENGTH(payload) + COALESCE(LENGTH(metadata), 0) > $3, NULL, payload), COALESCE(LENGTH(payload) + COALESCE(LENGTH(metadata), 0), 0)
+FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
 -- name: read-keys
-SELECT part, seq, ts, id, event_key, '', NULL, NULL FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2)
+SELECT part, seq, ts, id, event_key, '', NULL, NULL, 0 FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2)
 UNION ALL
-SELECT part, seq, ts, id, event_key, '', NULL, NULL FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+SELECT part, seq, ts, id, event_key, '', NULL, NULL, 0 FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+
+-- name: query-without-payload
+SELECT part, seq, ts, id, event_key, type, metadata, 'null' FROM $2
+WHERE stream_id = $1 AND payload IS NOT NULL AND $3 ORDER BY $4 LIMIT $5;
 
 -- name: query
 SELECT part, seq, ts, id, event_key, type, metadata, payload FROM $2

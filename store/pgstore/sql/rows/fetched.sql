@@ -1,1 +1,8 @@
-SELECT * FROM {fetched_events}($1::bigint, $2::bigint)
+-- The events after the first $3 bytes come without their content. "#>" makes pg_column_size measure a value uncompressed.
+SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, CASE WHEN e.fits THEN e.metadata END, CASE WHEN e.fits THEN e.payload END,
+       e.attempts, e.reason, e.expires, e.is_held, e.is_woken
+FROM (
+    SELECT e.*, coalesce(sum(pg_column_size(e.payload #> '{}') + coalesce(pg_column_size(e.metadata #> '{}'), 0))
+                         OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING), 0) < $3::bigint AS fits
+    FROM {fetched_events}($1::bigint, $2::bigint) e
+) e

@@ -1,0 +1,45 @@
+package storeparts_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/store"
+)
+
+func TestReleaseIsRepeated(t *testing.T) {
+	for name, c := range map[string]struct {
+		reachedAt, storedAt int // the number of a fetch
+		want                []int
+	}{
+		"stored":          {want: []int{1}},
+		"after an outage": {reachedAt: 3, want: []int{1, 2, 3}},
+		"stored late":     {storedAt: 5, want: []int{1, 2, 4, 8}},
+		"never stored":    {storedAt: 5000, want: []int{1, 2, 4, 8, 16, 32, 64, 128, 256, 512}},
+	} {
+		var unreturned storeparts.UnreturnedLeases
+		unreturned.AddUnsettled(make([]store.Settlement, 1))
+		var tries []int
+		for fetch := 1; fetch < 2000; fetch++ {
+			err := unreturned.Release(t.Context(), func(context.Context, []store.Settlement) ([]error, error) {
+				tries = append(tries, fetch)
+				switch {
+				case fetch < c.reachedAt:
+					return nil, rheo.ErrUnavailable
+				case fetch < c.storedAt:
+					return []error{rheo.ErrStaleLease}, nil
+				}
+				return []error{nil}, nil
+			})
+			if (err != nil) != (fetch < c.reachedAt) {
+				t.Errorf("%s: before fetch %d, Release returned %v", name, fetch, err)
+			}
+		}
+		if !slices.Equal(tries, c.want) {
+			t.Errorf("%s: it has tried before the fetches %v, want %v", name, tries, c.want)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package costtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/pgstore"
+)
+
+// onServers runs a test with a stream of two partitions on each of the stores. "ledgers" is PostgreSQL with that layout.
+func onServers(t *testing.T, names []string, run func(t *testing.T, d database, stream *rheo.Stream)) {
+	t.Helper()
+	for _, name := range names {
+		t.Run(name, func(t *testing.T) {
+			d := openDatabase(t, strings.Replace(name, "ledgers", "postgresql", 1), new(clock))
+			if name == "ledgers" {
+				check(t, errorOf(d.store.(*pgstore.Store).Switch(t.Context(), pgstore.Ledgers)))
+			}
+			client := rheo.New(d.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
+			stream, err := client.EnsureStream(t.Context(), "documents", &rheo.StreamConfig{Partitions: 2})
+			check(t, err)
+			run(t, d, stream)
+		})
+	}
+}
+
+func newFetchRequest(group string) store.FetchRequest {
+	return store.FetchRequest{Stream: "documents", Group: group, Consumer: "indexer", Max: 500, LeaseDuration: time.Hour, StoredFilter: true}
+}
+
+// MongoDB is missing, because its replies have a fixed limit of 16 MiB.
+func TestFetchSendsLittleMoreThanMaxBytes(t *testing.T) {
+	const (
+		maxBytes = 500_000
+		each     = 40 // large events in a partition, which are four times maxBytes
+	)
+	onServers(t, []string{"postgresql", "ledgers", "mysql", "redis"}, func(t *testing.T, d database, stream *rheo.Stream) {
+		t.Helper()
+		ctx := t.Context()
+		large := rheo.Event{Type: "document", Payload: rheo.JSON(strings.Repeat("x", maxBytes/10))}
+		for partition := range 2 {
+			check(t, errorOf(stream.AppendTo(ctx, partition, slices.Repeat([]rheo.Event{{Type: "document"}}, 20)...)))
+			check(t, errorOf(stream.AppendTo(ctx, partition, slices.Repeat([]rheo.Event{large}, each)...)))
+		}
+		for name, config := range map[string]rheo.GroupConfig{
+			"plain": {}, "ordered": {Ordering: rheo.OrderingKey}, "filtered": {Filter: rheo.Filter{Types: []string{"document"}}},
+		} {
+			check(t, errorOf(stream.EnsureGroup(ctx, name, &config)))
+			r := newFetchRequest(name)
+			r.MaxBytes = maxBytes
+			for fetched := 0; fetched < 2*(20+each); {
+				before := d.proxy.Bytes()
+				deliveries, _, err := d.store.Fetch(ctx, r)
+				check(t, err)
+				sent := d.proxy.Bytes() - before
+				learnsSize := fetched == 0 && name == "filtered" && strings.HasSuffix(t.Name(), "redis")
+				if len(deliveries) == 0 || sent > maxBytes*3/2 && !learnsSize {
+					t.Fatalf("group %s: after %d events, a fetch of %d has sent %d bytes", name, fetched, len(deliveries), sent)
+				}
+				fetched += len(deliveries)
+			}
+		}
+	})
+}
+
+// The test loses each reply of a fetch in turn. No lease expires, so the events can only come if they were released.
+func TestFailedFetchIsReleased(t *testing.T) {
+	const events = 12
+	onServers(t, []string{"postgresql", "ledgers", "mysql", "redis", "mongodb"}, func(t *testing.T, d database, stream *rheo.Stream) {
+		t.Helper()
+		ctx := t.Context()
+		for partition := range 2 {
+			check(t, errorOf(stream.AppendTo(ctx, partition, slices.Repeat([]rheo.Event{{Payload: rheo.JSON("12345678")}}, events/2)...)))
+		}
+		for trip := int64(8); trip > 0; trip-- { // downwards, because the first fetches also load scripts and statements
+			r := newFetchRequest(fmt.Sprint("index-", trip))
+			r.MaxBytes = 75 // so that a fetch has a surplus to release
+			check(t, errorOf(stream.EnsureGroup(ctx, r.Group, nil)))
+			d.proxy.CutAt(trip, true)
+			var acks []store.Settlement
+			for fetches := 0; len(acks) < events; fetches++ {
+				if fetches == 600 {
+					t.Fatalf("after reply %d was lost, only %d of %d events have come", trip, len(acks), events)
+				}
+				limited, cancel := context.WithTimeout(ctx, 2*time.Second) // a driver may wait for a new connection
+				deliveries, _, _ := d.store.Fetch(limited, r)
+				cancel()
+				d.proxy.Refuse(false)
+				for _, delivery := range deliveries {
+					acks = append(acks, store.Settlement{Lease: delivery.Lease, Outcome: store.Acknowledge})
+				}
+			}
+			results, err := d.store.Settle(ctx, store.SettleRequest{Stream: r.Stream, Group: r.Group, Settlements: acks})
+			check(t, errors.Join(append(results, err)...))
+		}
+	})
+}
