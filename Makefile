@@ -63,6 +63,10 @@ race: ## run the tests of libraries and programs with the race detector
 test-newest: testgate servers ## run the conformance suite and the table of costs on the newest servers; SERVERS='postgres mysql redis valkey mongo'
 	@bash .ci/test-newest $(SERVERS)
 
+.PHONY: model
+model: servers ## compare each store with the model for SEEDS (200) fresh seeds; ONLY='memory file sqlite redis postgres ledgers mysql mongo'
+	@bash .ci/test-model $(or $(SEEDS),200) $(ONLY)
+
 .PHONY: lint
 lint: ## run golangci-lint, with go vet and a check of the format, on every module
 	@bash .ci/lint
