@@ -133,8 +133,8 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for i, plan := range p.planTransactions(state) {
-		err := p.changeSchema(ctx, plan)
+	for i, plans := range p.planMigrations(state) {
+		err := p.changeSchema(ctx, plans...)
 		if err != nil && i > 0 && !errors.Is(err, rheo.ErrAmbiguous) {
 			return fmt.Errorf("%w: only some migrations were applied; call EnsureSchema again: %w", rheo.ErrAmbiguous, err)
 		}
@@ -153,12 +153,13 @@ func (p *pgStore) ensureSchema(ctx context.Context) error {
 	return err
 }
 
-// planTransactions returns a plan for each transaction that the missing migrations need.
-func (p *pgStore) planTransactions(state schemaState) (plans []schemaPlan) {
+// planMigrations returns the plans for the transactions of each missing migration.
+func (p *pgStore) planMigrations(state schemaState) (migrations [][]schemaPlan) {
 	if state.isEmpty {
-		return []schemaPlan{p.planInstallation}
+		return [][]schemaPlan{{p.planInstallation}}
 	}
 	for _, m := range state.missing {
+		var plans []schemaPlan
 		for _, sql := range m.transactions {
 			plans = append(plans, func(ctx context.Context, tx pgx.Tx) ([]string, error) {
 				present, err := p.querySchemaState(ctx, tx)
@@ -168,8 +169,9 @@ func (p *pgStore) planTransactions(state schemaState) (plans []schemaPlan) {
 				return []string{p.names.fillMigration(m, sql)}, nil
 			})
 		}
+		migrations = append(migrations, plans)
 	}
-	return plans
+	return migrations
 }
 
 // planInstallation is the [schemaPlan] for an empty database.

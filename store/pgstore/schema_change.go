@@ -29,30 +29,44 @@ const (
 // waited for the lock.
 type schemaPlan func(ctx context.Context, tx pgx.Tx) (steps []string, err error)
 
-// changeSchema runs the steps of a plan in one transaction. It tries again until it gets the locks.
-func (p *pgStore) changeSchema(ctx context.Context, plan schemaPlan) error {
-	return p.withSchemaLock(ctx, func(tx pgx.Tx) error {
-		steps, err := plan(ctx, tx)
-		if err != nil || len(steps) == 0 {
+// changeSchema runs each plan in a transaction. If one does not get its locks, it begins again with the first.
+func (p *pgStore) changeSchema(ctx context.Context, plans ...schemaPlan) error {
+	for remaining := plans; len(remaining) > 0; {
+		var isDone bool
+		err := p.withSchemaLock(ctx, func(tx pgx.Tx) (err error) {
+			isDone, err = p.attemptPlan(ctx, tx, remaining[0])
 			return err
-		}
-		if _, err := tx.Exec(ctx, p.sql("schema_change_begin"), p.names.quoteName("streams")); err != nil {
+		})
+		switch {
+		case err != nil:
 			return err
+		case isDone:
+			remaining = remaining[1:]
+		default:
+			remaining = plans
 		}
-		for {
-			holders, err := p.readLockHolders(ctx, tx)
-			if err != nil {
-				return err
-			}
-			err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error { return runSteps(ctx, savepoint, steps) })
-			if !hasCode(err, codeLockNotAvailable, codeDeadlock) {
-				return err
-			}
-			if err := p.waitForLockHolders(ctx, tx, holders); err != nil {
-				return err
-			}
-		}
-	})
+	}
+	return nil
+}
+
+// attemptPlan runs the steps of a plan. If they do not get their locks, it waits until another attempt may succeed.
+func (p *pgStore) attemptPlan(ctx context.Context, tx pgx.Tx, plan schemaPlan) (isDone bool, err error) {
+	steps, err := plan(ctx, tx)
+	if err != nil || len(steps) == 0 {
+		return err == nil, err
+	}
+	if _, err := tx.Exec(ctx, p.sql("schema_change_begin"), p.names.quoteName("streams")); err != nil {
+		return false, err
+	}
+	holders, err := p.readLockHolders(ctx, tx)
+	if err != nil {
+		return false, err
+	}
+	err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error { return runSteps(ctx, savepoint, steps) })
+	if !hasCode(err, codeLockNotAvailable, codeDeadlock) {
+		return err == nil, err
+	}
+	return false, p.waitForLockHolders(ctx, tx, holders)
 }
 
 func runSteps(ctx context.Context, tx pgx.Tx, steps []string) error {

@@ -8,30 +8,39 @@ import (
 
 // A migration locks tables while consumers lock the same tables in each order. If it holds rheo_groups and waits for
 // rheo_ledgers, a busy fleet always has a fetch that holds rheo_ledgers and waits for rheo_groups. So this file arranges
-// the statements of a migration by two rules:
+// the statements of a migration by three rules:
 //
 //   - A new column needs a lock that blocks even readers. It gets a transaction of its own, with no second such lock.
+//   - The groups pause meanwhile. Otherwise even one such lock never comes: a settlement locks a ledger's row and queues
+//     behind the migration for rheo_groups, while a fetch that has read rheo_groups waits for that row.
 //   - Each transaction takes all its locks first, with sql/schema_lock.sql.
 //
 // TestUpgradeTakesItsLocksFirst fails if a migration needs a lock that the patterns here do not find.
 
 var (
-	addColumn     = regexp.MustCompile(`(?m)^(?:--.*\n)*ALTER TABLE (\{\w+\}) ADD COLUMN (\w+) .*;$`)
+	addColumn     = regexp.MustCompile(`(?m)^(?:--.*\n)*ALTER TABLE \{(\w+)\} ADD COLUMN (\w+) .*;$`)
 	attachToTable = regexp.MustCompile(`(?m)^ *CREATE [A-Z ]*(?:TRIGGER|INDEX) .*? ON \{(\w+)\}`)
 )
 
 // splitIntoTransactions returns the SQL of each transaction of a migration. All but the last are idempotent. Older has
 // the objects that exist before the migration.
 func splitIntoTransactions(text string, older []string) (transactions []string) {
-	// A tool may run all in one transaction. Then only the first can wait for autovacuum, so it does for all tables.
-	tables := findObjects(attachToTable, text, older)
-	for _, match := range addColumn.FindAllStringSubmatch(text, -1) {
-		table := match[1]
-		lock := formatLocks(append([]string{table}, tables...), []string{"LOCK TABLE " + table})
+	columns := addColumn.FindAllStringSubmatch(text, -1)
+	if len(columns) == 0 {
+		return []string{prependLocks(text, older)}
+	}
+	altered := findObjects(addColumn, text, older)
+	tables := slices.Concat(altered, findObjects(attachToTable, text, older))
+	fill := strings.NewReplacer("ALTERED", joinLiterals(altered), "TABLES", joinLiterals(tables))
+	transactions = append(transactions, formatLocks(tables, nil)+fill.Replace(readSQL("schema_pause")))
+	for _, match := range columns {
+		table := "{" + match[1] + "}"
+		lock := formatLocks([]string{table}, []string{"LOCK TABLE " + table})
 		fill := strings.NewReplacer("TABLE", table, "COLUMN", match[2], "STATEMENTS", lock+match[0])
 		transactions = append(transactions, fill.Replace(readSQL("schema_add_column")))
 	}
-	return append(transactions, prependLocks(addColumn.ReplaceAllString(text, ""), older))
+	rest := readSQL("schema_resume") + "\n\n" + addColumn.ReplaceAllString(text, "")
+	return append(transactions, prependLocks(rest, older))
 }
 
 // prependLocks returns SQL that first locks those of the older tables and views that it changes.

@@ -2,6 +2,8 @@ package pgstore_test
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -47,24 +49,53 @@ func TestUpgradeTakesItsLocksFirst(t *testing.T) {
 	}
 }
 
-// A transaction holds one table, and asks for the others when the upgrade waits for it.
-func TestUpgradeGivesWayToAnotherLockOrder(t *testing.T) {
+// The groups pause during the migration, but not while a dump is in its way. Then a transaction holds one table, and
+// asks for the others when the migration waits for it.
+func TestUpgradeBesideTransactions(t *testing.T) {
 	t.Parallel()
+	ctx := t.Context()
 	url := testservers.Postgres(t).Database(t)
 	runMigrations(t, url, 1, 23)
+	runSQL(t, url, `INSERT INTO rheo_streams (name, partitions, created_at) VALUES ('orders', 1, now());
+		INSERT INTO rheo_groups (stream_id, name, created_at, seen_at, config) SELECT id, g.name, now(), now(), g.config::jsonb
+		FROM rheo_streams, (VALUES ('a', '{}'), ('b', '{"paused": "audit", "paused_until": 9223372036854775807}')) AS g(name, config)`)
 	pool := newPool(t, url, nil)
+	checkPauses := func(want string) {
+		t.Helper()
+		if got := queryValue[string](t, pool, "SELECT string_agg(config ->> 'paused', ', ' ORDER BY name) FROM rheo_groups"); got != want {
+			t.Errorf("the pauses are %q, want %q", got, want)
+		}
+	}
+	parts := strings.Split(maps.Collect(pgstore.Migrations(nil))["0024_rows"], "-- Commit here.")
+	dump := begin(t, pool)
+	defer func() { _ = dump.Rollback(ctx) }()
+	failOn(t, errorOf(dump.Exec(ctx, "TABLE rheo_ledgers")))
+	checkContains(t, "the error", fmt.Sprint(errorOf(pool.Exec(ctx, parts[0]))), "a long transaction")
+	commit(t, dump)
+	checkPauses("audit")
+	for _, part := range parts[:len(parts)-1] {
+		failOn(t, errorOf(pool.Exec(ctx, part+part))) // each is idempotent
+	}
+	checkPauses("the schema is being migrated, audit")
+
 	writer := begin(t, pool)
-	defer func() { _ = writer.Rollback(t.Context()) }()
-	failOn(t, errorOf(writer.Exec(t.Context(), "SET LOCAL deadlock_timeout = '1h'; LOCK rheo_kept IN ROW EXCLUSIVE MODE")))
-	s := newStore(t, pool, pgstore.Options{Logger: new(sharedLog).logger()})
+	defer func() { _ = writer.Rollback(ctx) }()
+	failOn(t, errorOf(writer.Exec(ctx, "LOCK rheo_kept IN ROW EXCLUSIVE MODE")))
 	result := make(chan error, 1)
-	go func() { result <- s.EnsureSchema(t.Context()) }()
-	waitUntil(t, "the upgrade has freed its locks for another round", func() bool {
-		return queryValue[bool](t, pool, "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep')")
+	go func() {
+		_, err := pool.Exec(ctx, parts[len(parts)-1])
+		for strings.Contains(fmt.Sprint(err), "SQLSTATE 55P03") {
+			_, err = pool.Exec(ctx, parts[len(parts)-1])
+		}
+		result <- err
+	}()
+	waitUntil(t, "the upgrade waits", func() bool {
+		return queryValue[bool](t, pool, "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation')")
 	})
 	failOn(t, errorOf(writer.Exec(t.Context(), "LOCK rheo_events, rheo_ledgers, rheo_groups IN ROW EXCLUSIVE MODE")))
 	commit(t, writer)
 	failOn(t, <-result)
+	checkPauses("audit")
 }
 
 // This vacuum would take longer than the patience of the test.

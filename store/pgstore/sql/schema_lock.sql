@@ -1,10 +1,10 @@
--- Takes all locks of the following statements, or none. No other statement waits for that longer than lock_timeout.
+-- Takes all locks of the following statements, or none. No statement on a table waits for that longer than lock_timeout.
 DO $lock$
 DECLARE
     setting        CONSTANT text := current_setting('lock_timeout');
     deadlock_check CONSTANT interval := current_setting('deadlock_timeout');
     patience       interval := coalesce(nullif(setting::interval, '0'), '800ms');
-    commands       text[] := ARRAY[COMMANDS];
+    commands       text[] := ARRAY[COMMANDS]::text[];
     command        text;
     relation       regclass;
     fraction       float;
@@ -24,13 +24,18 @@ BEGIN
     END LOOP;
 
     -- Others may lock in another order. A round ends before the server looks for a deadlock, and frees its locks. The
-    -- next round waits longer, and begins with the lock that was missing.
+    -- next round waits longer, and moves the lock that was missing to the front of the views, or of the tables.
     IF cardinality(commands) > 1 THEN
         patience := least(patience, 0.8 * deadlock_check);
     END IF;
     FOREACH fraction IN ARRAY ARRAY[0.125, 0.25, 0.5, 1] LOOP
-        deadline := clock_timestamp() + fraction * patience;
         BEGIN
+            command := commands[1];
+            IF command ^@ 'ALTER VIEW' THEN -- its queries can be slow, and this wait delays only them
+                PERFORM set_config('lock_timeout', '3s', true);
+                EXECUTE command;
+            END IF;
+            deadline := clock_timestamp() + fraction * patience;
             FOREACH command IN ARRAY commands LOOP
                 PERFORM set_config('lock_timeout', greatest(ceil(1000 * extract(epoch FROM deadline - clock_timestamp())), 1)::text, true);
                 EXECUTE command;
@@ -41,7 +46,7 @@ BEGIN
                 RAISE;
             END IF;
         END;
-        commands := command || array_remove(commands, command);
+        commands := ARRAY(SELECT c FROM unnest(commands) WITH ORDINALITY AS t(c, n) ORDER BY c ^@ 'LOCK', c <> command, n);
         PERFORM pg_sleep_for(fraction * patience); -- the others catch up
     END LOOP;
     PERFORM set_config('lock_timeout', setting, true);
