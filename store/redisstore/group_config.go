@@ -20,8 +20,14 @@ import (
 //
 //	create   add the record, create the hash in each partition, mark the record as ready (openGroup does the last two)
 //	change   write the settings to each partition, then replace the record with a compare-and-swap; on a conflict, begin again
+//
+// So a change reaches the partitions even if another one has overtaken it. It must not bring back the filter or the
+// ordering that it has read, or a fetch could skip events before the change begins again.
 
 var configureScript = loadScript("configure_group")
+
+// changedFields says what a call has changed in any of its tries. It leaves the others as the partitions have them.
+type changedFields struct{ filter, order bool }
 
 // EnsureGroup implements [rheo.Store].
 func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, wanted rheo.GroupConfig, after []int64) error {
@@ -34,6 +40,7 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 	}
 	writes := 0 // after one, an error is ambiguous
 	hadConflict := false
+	var changed changedFields
 	for {
 		var isNew bool
 		record, encoded, err := rs.readGroup(ctx, s, name)
@@ -65,7 +72,7 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 		if config.Document() == g.record.Config.Document() && !hadConflict {
 			return nil
 		}
-		swapped, err := rs.replaceConfig(ctx, g, config, encoded)
+		swapped, err := rs.replaceConfig(ctx, g, config, encoded, &changed)
 		if err != nil || swapped {
 			return err
 		}
@@ -96,11 +103,11 @@ func (rs *redisStore) createGroup(
 
 // SetOrdering implements [rheo.Reorderer].
 func (rs *redisStore) SetOrdering(ctx context.Context, stream, name string, ordering rheo.Ordering) error {
-	return rs.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering))
+	return rs.editGroup(ctx, stream, name, settings.SetOrdering(ctx, ordering), changedFields{order: true})
 }
 
 // editGroup changes the document of a group. It always writes the partitions, because an earlier call may have been cut off.
-func (rs *redisStore) editGroup(ctx context.Context, stream, name string, edit settings.GroupEdit) error {
+func (rs *redisStore) editGroup(ctx context.Context, stream, name string, edit settings.GroupEdit, changed changedFields) error {
 	s, err := rs.loadStream(ctx, stream, "")
 	if err != nil {
 		return err
@@ -118,7 +125,7 @@ func (rs *redisStore) editGroup(ctx context.Context, stream, name string, edit s
 		if err != nil {
 			return err
 		}
-		swapped, err := rs.replaceConfig(ctx, g, config, encoded)
+		swapped, err := rs.replaceConfig(ctx, g, config, encoded, &changed)
 		if err != nil || swapped {
 			return err
 		}
@@ -126,13 +133,15 @@ func (rs *redisStore) editGroup(ctx context.Context, stream, name string, edit s
 }
 
 // replaceConfig writes a configuration to the partitions and then to the record. It returns false if the record is no longer encoded.
-func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config settings.Group, encoded string) (bool, error) {
+func (rs *redisStore) replaceConfig(ctx context.Context, g *group, config settings.Group, encoded string, changed *changedFields) (bool, error) {
 	c := &config.GroupConfig
+	changed.filter = changed.filter || digestFilter(&c.Filter) != g.filter
+	changed.order = changed.order || formatOrder(c) != formatOrder(&g.record.Config.GroupConfig)
 	calls := make([]*call, len(g.keys))
 	for p := range calls {
 		k := &g.keys[p]
 		calls[p] = newCall(configureScript, []string{k.state, k.log, k.keys},
-			formatAttempts(c), formatOrder(c), digestFilter(&c.Filter), g.name, formatLimits(&config))
+			formatAttempts(c), formatOrder(c), digestFilter(&c.Filter), g.name, formatLimits(&config), changed.filter, changed.order)
 	}
 	succeeded, err := rs.runCalls(ctx, mayChange, calls...)
 	if err != nil {

@@ -1,7 +1,8 @@
 -- Changes the configuration of a group in one partition. group_state.lua lists the fields of the group's hash.
 -- Names that are not defined here come from prelude.lua and from the files in the line "Includes", which are joined with this script.
 -- KEYS: the group's hash, log, and last_leased: a hash from the digest of an event key to its events that may be unfinished (fetch_keys.lua)
--- ARGV: maximum of attempts, order, digest of the filter, group, store.Limits as JSON.
+-- ARGV: maximum of attempts, order, digest of the filter, group, store.Limits as JSON, 1 if the caller changes the filter,
+--       and 1 if it changes the order.
 --       The order is 0 (none), 1 (whole partition), 'key' (the events of each key) or 'max <n>' (none, but at most n events of a key are in flight)
 --
 -- A new order must also apply to the events that are pending (begun and not finished), so most of the script is about them. For example, if event 5 is
@@ -14,10 +15,18 @@
 -- Includes: group_state.lua, pending_rows.lua, key_digest.lua
 
 local state, log, last_leased = unpack(KEYS)
-local attempts, order, filter_digest, group, limits = unpack(ARGV)
-local position, old_order, lapses = unpack(call('HMGET', state, 'position', 'ordered', 'lapses'))
+local attempts, order, filter_digest, group, limits, changes_filter, changes_order = unpack(ARGV)
+local position, old_order, lapses, old_attempts, old_digest = unpack(
+  call('HMGET', state, 'position', 'ordered', 'lapses', 'attempts', 'filter'))
 if not position then -- the group exists in the partition only if this field does
   return missing_key('LOSTGROUP', state)
+end
+local is_digest_current = old_digest and string.sub(old_attempts, 1, 1) == '+'
+if changes_filter ~= '1' and is_digest_current then
+  filter_digest = old_digest
+end
+if changes_order ~= '1' then
+  order = old_order
 end
 
 -- request_parking flags the group as having parked events. Fetches then park those that wait, page by page, and read their keys.
