@@ -69,6 +69,7 @@ func (p pair) String() string { return p.fixture.name + "/" + p.first.name + "/"
 // alwaysTried has the pairs that are part of each sample. Each needs a check of its own in the code.
 var alwaysTried = []string{
 	"ordered/trim/seek back",
+	"ordered/trim one step/erase",
 	"ordered/seek to a time/trim",
 	"ordered/fetch/widen the filter",
 	"ordered/fetch/widen and seek",

@@ -33,6 +33,7 @@ var acts = []act{
 	{name: "settle", run: (*actor).settle},
 	{name: "settle in a transaction", run: (*actor).settleInTx, needs: hasTransactions},
 	{name: "trim", run: (*actor).trim},
+	{name: "trim one step", run: (*actor).trimOneStep},
 	{name: "erase", run: (*actor).erase},
 	{name: "replay", run: (*actor).replay},
 	{name: "redrive", run: (*actor).redrive},
@@ -113,6 +114,16 @@ func (a *actor) trim(ctx context.Context) error {
 	return err
 }
 
+// trimOneStep is a step in the middle of a long trim. No check of the copies follows, which could hide a fault.
+func (a *actor) trimOneStep(ctx context.Context) error {
+	const through = oldEvents / 2
+	_, err := a.store.Trim(ctx, store.TrimRequest{
+		Stream: a.trial.name, Through: []int64{through, through}, Limit: partitions * (through - trimmedEvents),
+		Retention: store.Retention{MaxEvents: maxEvents},
+	})
+	return err
+}
+
 func (a *actor) catchUpAndTrim(ctx context.Context) error {
 	return errors.Join(a.settle(ctx), a.retryNow(ctx), a.fetch(ctx), a.acknowledgeFetched(ctx), a.trim(ctx))
 }
@@ -139,6 +150,9 @@ func (a *actor) erase(ctx context.Context) error {
 }
 
 func (a *actor) checkUnreadable(ctx context.Context, ids []string) error {
+	if _, err := a.readFirsts(ctx); err != nil { // a store may look for copies only before the first event that it knows
+		return err
+	}
 	for partition := range partitions {
 		events, err := a.store.Read(ctx, store.ReadRequest{Stream: a.trial.name, Partition: partition, Limit: 1000})
 		if err != nil {

@@ -59,6 +59,7 @@ const (
 
 const (
 	trimmedEvents = 10
+	maxEvents     = 2
 	oldEvents     = 100
 	leaseDuration = time.Minute
 	newGroupName  = "search"
@@ -132,7 +133,7 @@ func (t *trial) isSelected(e *rheo.Event) bool {
 // fill lets the first process do the work, so that it has the most in its caches.
 func (t *trial) fill(ctx context.Context) error {
 	a := t.first
-	if err := a.store.EnsureStream(ctx, t.name, rheo.StreamConfig{Partitions: partitions, MaxEvents: 2}); err != nil {
+	if err := a.store.EnsureStream(ctx, t.name, rheo.StreamConfig{Partitions: partitions, MaxEvents: maxEvents}); err != nil {
 		return err
 	}
 	if err := a.store.EnsureGroup(ctx, t.name, groupName, t.fixture.config, make([]int64, partitions)); err != nil {

@@ -108,12 +108,8 @@ func (m *mongoStore) finishErasures(ctx context.Context, s *stream, notes []stri
 // eraseRanges first removes the content of the events, and then tells all processes to forget what they have in memory. In the other order, they
 // could read it again.
 func (m *mongoStore) eraseRanges(ctx context.Context, s *stream, ranges map[int][]store.Range) error {
-	commits, err := m.findToErase(ctx, s, ranges)
-	if err != nil {
-		return err
-	}
-	for _, c := range commits {
-		if err := m.editCommit(ctx, c, func(c *commit) bool { return c.eraseEvents(ranges[c.Partition]) }); err != nil {
+	for range 2 { // a trim may copy an event during the first pass; see deleteErasedCopies
+		if err := m.eraseContent(ctx, s, ranges); err != nil {
 			return err
 		}
 	}
@@ -128,6 +124,19 @@ func (m *mongoStore) eraseRanges(ctx context.Context, s *stream, ranges map[int]
 		return m.writeError(ctx, err)
 	}
 	return m.finishErased(ctx, s, ranges, at)
+}
+
+func (m *mongoStore) eraseContent(ctx context.Context, s *stream, ranges map[int][]store.Range) error {
+	commits, err := m.findToErase(ctx, s, ranges)
+	if err != nil {
+		return err
+	}
+	for _, c := range commits {
+		if err := m.editCommit(ctx, c, func(c *commit) bool { return c.eraseEvents(ranges[c.Partition]) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // findToErase returns the commits that have the events, and the copies that Trim has kept.
