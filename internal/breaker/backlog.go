@@ -29,6 +29,7 @@ const (
 // Progress has the result of a poll of the group.
 type Progress struct {
 	Waiting  int64 // events that have failed or were deferred, and wait in the store
+	Behind   int64 // events that wait for their key or for a consumer
 	InFlight int64
 	Open     int64 // events that were fetched and have not succeeded: waiting, in flight or dead letters
 }
@@ -59,6 +60,26 @@ func (l *backlog) timePerPass() time.Duration {
 	return max(time.Duration(l.count())*(time.Second/maxReturnRate), roundTime)
 }
 
+func (l *backlog) isPassDue(now time.Time) bool { return now.Sub(l.passBegan) >= l.timePerPass() }
+
+// beginPass notes that some process has woken events.
+func (l *backlog) beginPass(now time.Time) {
+	l.passBegan = now
+	l.deferredAgain = 0
+}
+
+// areManyWaiting reports whether the failures hold up enough events to try them sooner than their backoff says. The
+// caller holds the lock.
+func (b *Breaker) areManyWaiting() bool {
+	const many = holds.Threshold * 3 / 4 // the rest is a margin for events that are in flight
+	l := &b.backlog
+	leased := int64(len(b.bulkhead.queue))
+	if b.circuits.LastSuccess.IsZero() { // so there is no reason to think that the events in flight are healthy
+		leased = max(leased, l.polled.InFlight)
+	}
+	return l.count()+l.polled.Behind+leased >= many
+}
+
 // chooseDelay returns for how long to defer an event, and counts it. The caller holds the lock.
 func (b *Breaker) chooseDelay(p probe, now time.Time) time.Duration {
 	l := &b.backlog
@@ -82,8 +103,9 @@ func (b *Breaker) chooseDelay(p probe, now time.Time) time.Duration {
 	delay := minDelay + time.Duration(l.fraction*float64(spread))
 
 	c := p.cause
-	if !now.Before(c.ProbeDueAt) || c.DeferredAt.Before(l.passBegan) {
+	if !now.Before(c.ProbeDueAt) || c.ProbePlannedAt.Before(l.passBegan) {
 		delay = min(delay, probeSpread)
+		c.ProbePlannedAt = now
 		c.ProbeDueAt = now.Add(delay)
 	}
 	c.DeferredAt = now

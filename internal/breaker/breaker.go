@@ -74,6 +74,7 @@ type Breaker struct {
 	bulkhead      bulkhead
 	backlog       backlog
 	waker         waker
+	distant       []distantRetry
 	incidentBegan time.Time
 	lastTrouble   time.Time // when a call was last slow, or an event was last queued or deferred
 	lastOpen      time.Time // when an event with an open circuit has last failed

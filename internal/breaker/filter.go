@@ -1,6 +1,7 @@
 package breaker
 
 import (
+	"context"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/holds"
@@ -13,11 +14,14 @@ import (
 
 // Filter takes the batches of a fetch, and returns those for the handlers, with up to wanted events. The events of a
 // batch must be handled in order, so the first one decides for all.
-func (b *Breaker) Filter(batches [][]*lease.Lease, wanted int) [][]*lease.Lease {
+func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted int) [][]*lease.Lease {
 	if b == nil {
 		return batches
 	}
 	healthy, unwanted := b.queueProbes(batches)
+	if b.HasIncident() { // a process that has just started must know of an outage before a deferred event fails
+		b.pollIfDue(ctx)
+	}
 	b.queuedInFetch = len(batches) - len(healthy)
 	passed := healthy[:0]
 	for _, batch := range healthy {
@@ -47,8 +51,8 @@ func (b *Breaker) queueProbes(batches [][]*lease.Lease) (healthy [][]*lease.Leas
 	var returned [][]*lease.Lease
 	for _, batch := range batches {
 		first := batch[0]
-		if first.Token.WasWoken && now.After(b.waker.nextPassAt) && !b.waker.wantsAll {
-			b.beginPass(now)
+		if first.Token.WasWoken && b.backlog.isPassDue(now) && !b.waker.wantsAll {
+			b.backlog.beginPass(now)
 		}
 		state, _ := b.findCircuit(first, now)
 		switch {

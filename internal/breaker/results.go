@@ -12,11 +12,12 @@ import (
 
 // This file tells the circuits how calls go, and decides what becomes of an event that has failed:
 //
-//	the failed event                                      comes again
-//	has a delay that the handler has asked for            after that delay
-//	has an open circuit                                   deferred, with a delay from backlog.go
-//	was slow, or has a long backoff during an outage      deferred, with its backoff
-//	otherwise                                             after its backoff
+//	the failed event                                                 comes again
+//	has a delay that the handler has asked for                       after that delay
+//	has an open circuit, and many events wait or everything fails    deferred, with a delay from backlog.go
+//	was deferred and has a long backoff, and many events wait        the same
+//	has an open circuit, was slow, or may belong to an outage        after its backoff, or when it is woken
+//	otherwise                                                        after its backoff
 
 const (
 	// longBackoff is the delay from which a retry could come long after the end of an outage.
@@ -92,9 +93,8 @@ func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 // noteFailure takes each event that has failed. A batch counts once, because one event may be the reason.
 func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) {
 	l := s.Lease
-	d := &s.Decision
 	group := b.config.Owner.DescribeGroup()
-	call := holds.Call{Event: describeEvent(l), Took: l.TimeSinceBegin(), Reason: d.Reason}
+	call := holds.Call{Event: describeEvent(l), Took: l.TimeSinceBegin(), Reason: s.Decision.Reason}
 	call.IsSlow = !b.ignoresTime && b.speed.IsSlowFailure(call.Took)
 	if isFirst {
 		if call.IsSlow {
@@ -105,7 +105,13 @@ func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) 
 	if l.IsProbe() {
 		b.bulkhead.noteResult(&call, true, now)
 	}
+	b.planRetry(s, &call, &group, now)
+}
 
+// planRetry follows the table at the top of this file, and decides whether the attempt counts.
+func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.Group, now time.Time) {
+	l := s.Lease
+	d := &s.Decision
 	state, cause := b.circuits.Find(&call.Event, now)
 	isOpen := state == holds.Open
 	failingSince := b.incidentBegan
@@ -113,13 +119,24 @@ func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) 
 		b.noteTrouble(now)
 		b.lastOpen = now
 		failingSince = cause.Since
+		cause.DeferredAt = now
 		d.IsQuiet = true // the log names the hold instead
 	}
 	if d.IsBackoff {
-		mayBeOutage := call.WasDeferred || now.Sub(b.lastOpen) < holds.QuietTime || b.circuits.SharesOutage(&call.Event, &group)
-		d.IsDeferred = isOpen || call.IsSlow || mayBeOutage && d.Delay > longBackoff
-		if isOpen {
+		isDistant := d.Delay > longBackoff
+		mayBeOutage := now.Sub(b.lastOpen) < holds.QuietTime || b.circuits.SharesOutage(&call.Event, group)
+		switch {
+		case isOpen && (b.areManyWaiting() || b.circuits.Everything.State == holds.Open):
+			d.IsDeferred = true
 			d.Delay = b.chooseDelay(probe{Lease: l, state: state, cause: cause}, now) + min(call.Took, maxRest)
+		case call.WasDeferred && isDistant && b.areManyWaiting(): // its circuit may be open in other processes
+			d.IsDeferred = true
+			d.Delay = b.chooseDelay(probe{Lease: l, cause: b.circuits.Everything}, now) + longBackoff
+		case isOpen, call.IsSlow, isDistant && mayBeOutage:
+			d.IsDeferred = true
+			b.backlog.usedAt = now
+		case isDistant:
+			b.noteDistantRetry(l, now.Add(d.Delay))
 		}
 		if call.WasDeferred && !group.CountsAttempt(&call.Event, failingSince, d.Delay, now) {
 			d.Outcome = store.Release // unlike Retry, it uses up no attempt

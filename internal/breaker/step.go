@@ -65,6 +65,7 @@ func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 		return Plan{}
 	}
 	b.pollIfDue(ctx)
+	b.hurryRetry(ctx)
 	b.logOutage(ctx)
 	nextSave := b.saveIfDue(ctx)
 	plan, unwanted, deferred := b.planStep(ctx, status)

@@ -31,9 +31,8 @@ const (
 // waker has what is to be woken. A call may take seconds, so it has a goroutine of its own. At most one runs.
 type waker struct {
 	wantsAll   bool
-	skipsWait  bool // for nextPassAt
+	skipsWait  bool // for the next pass
 	keys       []string
-	nextPassAt time.Time
 	nextCallAt time.Time
 	isCalling  bool
 
@@ -71,13 +70,6 @@ func (b *Breaker) noteRecovery(c *holds.Circuit, now time.Time) {
 	}
 }
 
-// beginPass notes that some process has woken events. The caller holds the lock.
-func (b *Breaker) beginPass(now time.Time) {
-	b.waker.nextPassAt = now.Add(b.backlog.timePerPass())
-	b.backlog.passBegan = now
-	b.backlog.deferredAgain = 0
-}
-
 // wakeIfDue starts a call that makes deferred events due. The caller holds the lock.
 func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
 	w := &b.waker
@@ -86,10 +78,10 @@ func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
 	}
 	request := store.RepairRequest{Action: store.Wake}
 	switch {
-	case w.skipsWait || !now.Before(w.nextPassAt):
+	case w.skipsWait || b.backlog.isPassDue(now):
 		w.wantsAll = false
 		w.skipsWait = false
-		b.beginPass(now)
+		b.backlog.beginPass(now)
 	case len(w.keys) > 0:
 		slices.Sort(w.keys)
 		request.Keys = slices.Compact(w.keys)

@@ -73,7 +73,7 @@ func (o breakerOwner) ReadProgress(ctx context.Context) (breaker.Progress, error
 	info, err := o.run.describeGroup(ctx)
 	failedOrDeferred := info.Retrying - info.Behind // Retrying includes Behind: events that only wait for their key or for a consumer
 	fetchedNotAcked := info.Retrying + info.InFlight + info.DeadLetters
-	return breaker.Progress{Waiting: failedOrDeferred, InFlight: info.InFlight, Open: fetchedNotAcked}, err
+	return breaker.Progress{Waiting: failedOrDeferred, Behind: info.Behind, InFlight: info.InFlight, Open: fetchedNotAcked}, err
 }
 
 func (o breakerOwner) Repair(ctx context.Context, request store.RepairRequest) (int64, error) {

@@ -14,15 +14,15 @@ import (
 
 // A drain is a run of a consumer that ends by itself. It owes one attempt to each event that was due at its start: its backlog (drain.go).
 // But after 20 failures in a row, the circuit breaker defers events without an attempt: it gives them back to the store with a delay.
-// When a deferred event comes again and succeeds, the breaker wakes its neighbours in the log, that is, makes them due.
+// When one of them succeeds, the breaker wakes the others, that is, makes them due.
 //
-// That can miss healthy events, for example if bad ones among them open the circuit again. A consumer that keeps running gets
-// these when their delay is over. A drain would have ended by then, so it wakes them itself.
+// If bad events among them open the circuit again, the breaker's next wake-up may be minutes away. A drain would have
+// ended by then, so it wakes the events that it owes itself.
 //
 // Each wake-up needs a new success of a deferred event or a probe (a trial call while the circuit is open). So wake-ups stop during an outage,
 // and the drain still ends (TestDrainGetsPastManyFailures, TestDrainEndsWhileEverythingFails).
 
-// drainWakeDelay is how long after such a success the drain leaves the waking to the breaker, which wakes fewer bad events. It must be shorter than
+// drainWakeDelay is how long after such a success the drain leaves the waking to the breaker. It must be shorter than
 // drainProbeTime (how long a drain waits for an open circuit), or the drain ends first.
 const drainWakeDelay = 3 * time.Second
 

@@ -114,7 +114,7 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 	l.hasFoundEvents = !isEmpty
 	// If other processes keep up with the stream, a run with busy handlers fetches less often.
 	l.schedule.setCooldown(report.OthersKeepUp)
-	if passed := l.breaker.Filter(batches, wanted); len(passed) > 0 { // the breaker takes care of the others
+	if passed := l.breaker.Filter(ctx, batches, wanted); len(passed) > 0 { // the breaker takes care of the others
 		l.schedule.rate.recordFetch(began, passed)
 		l.limits.Admit(passed)
 	}

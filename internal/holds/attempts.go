@@ -38,8 +38,8 @@ func (g *Group) CountsAttempt(e *Event, since time.Time, delay time.Duration, no
 // Waiting is the number of events that wait in the group. If they are few, they may just be bad.
 func (all *Circuits) IsOutage(e *Event, waiting int64, now time.Time) bool {
 	for c := range all.circuitsOf(e) {
-		isWide := c == all.Everything && c.State == Open || waiting >= Threshold
-		hasOnlyFailed := all.LastSuccess.IsZero() || c.State == Open && !all.LastSuccess.After(c.streak.began)
+		isWide := c == all.Everything && c.State == Open || c.Scope == untried || waiting >= Threshold
+		hasOnlyFailed := all.LastSuccess.Before(e.Time) || c.State == Open && !all.LastSuccess.After(c.streak.began)
 		if isWide && hasOnlyFailed && c.streak.failures > 0 {
 			return now.Sub(c.streak.began) < longestOutage
 		}

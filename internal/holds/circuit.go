@@ -46,8 +46,8 @@ type Circuit struct {
 
 	// Package breaker notes here what it has done with the events of the scope.
 	TriedAt, DeferredAt, DeferredAgainAt, WokenAt time.Time
-	// ProbeDueAt is when a deferred event comes back to be tried.
-	ProbeDueAt time.Time
+	// One event was deferred at ProbePlannedAt so that it comes back soon, at ProbeDueAt.
+	ProbePlannedAt, ProbeDueAt time.Time
 
 	streak    streak
 	slowCalls int // in a row

@@ -192,7 +192,7 @@ func (all *Circuits) ForgetUnused(now time.Time) {
 // Describe returns a circuit as a hold.
 func (c *Circuit) Describe() Hold {
 	if c.State == Slow {
-		return Hold{Scope: c.Scope, Since: c.Since, IsSlow: true, Reason: "calls take much longer than usual"}
+		return Hold{Scope: c.Scope, Since: c.Since, IsSlow: true, Reason: SlowReason}
 	}
 	return Hold{Scope: c.Scope, Since: c.Since, Reason: c.streak.reason}
 }

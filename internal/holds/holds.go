@@ -46,6 +46,9 @@ type Hold struct {
 	Since  time.Time
 }
 
+// SlowReason is the reason of each slow hold. A stored hold is known as slow by it, so it must not change.
+const SlowReason = "calls take much longer than usual"
+
 // Event has what the rules need to know of a leased event.
 type Event struct {
 	Key, Type   string

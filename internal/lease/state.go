@@ -93,7 +93,7 @@ func (l *Lease) IsDecided() bool {
 	return s != queued && s != working
 }
 
-// IsDeferring reports whether the circuit breaker has deferred the event, and the store does not know that yet. The breaker waits for
+// IsDeferring reports whether the circuit breaker has deferred the event, and the store does not know that yet. A drain waits for
 // that before it makes deferred events due again.
 func (l *Lease) IsDeferring() bool { return l.state.load() == deferring }
 

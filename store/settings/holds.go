@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	circuits "github.com/rheo-go/rheo/internal/holds"
 )
 
 // Each process says in the document of a group what its consumer holds back, so that all others can show it. Some stores read the document with
@@ -81,6 +82,7 @@ func (p *ProcessHolds) addTo(info *rheo.GroupInfo, now time.Time) {
 	for _, h := range p.Holds {
 		info.Holds = append(info.Holds, rheo.Hold{
 			Stream: info.Stream, Group: info.Name, Consumer: p.Consumer, Kind: h.Kind, Key: h.Key, Type: h.Type, Reason: h.Reason, Since: h.Since,
+			Slow: h.Reason == circuits.SlowReason,
 		})
 	}
 	info.Holds[len(info.Holds)-1].More = p.More

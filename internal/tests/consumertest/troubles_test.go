@@ -17,7 +17,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// These tests put real consumers into the troubles that package holds has rules for. Its own tests try many more, without goroutines.
+// These tests put consumers into chosen troubles. Package simulation generates many more.
 
 // trouble has a backlog of events that fail until its end, and a new event every five seconds.
 type trouble struct {
