@@ -77,7 +77,6 @@ type Breaker struct {
 	distant       []distantRetry
 	incidentBegan time.Time
 	lastTrouble   time.Time // when a call was last slow, or an event was last queued or deferred
-	lastOpen      time.Time // when an event with an open circuit has last failed
 
 	// Only the fetch loop uses these.
 	queuedInFetch int  // how many events of the last fetch were slow or failing

@@ -92,6 +92,12 @@ func (h *bulkhead) noteResult(call *holds.Call, hasFailed bool, now time.Time) {
 	}
 }
 
+// hasBudget reports whether a failing event may be tried. A lane that has been idle may borrow one call, so that a
+// single healthy event need not wait.
+func (h *bulkhead) hasBudget(l lane, now time.Time) bool {
+	return h.budget > 0 || h.budget > -1 && now.Sub(h.turns[l]) > 2*probeInterval
+}
+
 func (h *bulkhead) isRecovering(now time.Time) bool {
 	return h.quickSuccesses >= recoveryCalls && now.Sub(h.lastResult) < time.Second
 }
@@ -153,7 +159,7 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 	for len(taken) < min(room, most) {
 		best := -1
 		for i, p := range h.queue {
-			mayBegin := p.state == holds.Slow || roomForFailing > 0 && h.budget > 0
+			mayBegin := p.state == holds.Slow || roomForFailing > 0 && h.hasBudget(p.lane(), now)
 			if mayBegin && (best < 0 || h.compare(p, h.queue[best]) < 0) {
 				best = i
 			}
@@ -210,12 +216,16 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 	return deferred
 }
 
+// chooseQueueTime returns how long an event may stay in the queue.
 func (p *probe) chooseQueueTime() time.Duration {
+	untilTurn := min(p.cause.Took, maxRest) // the probes before it may hang
 	switch {
-	case p.Token.WasHeld:
-		return queueTime
-	case p.state == holds.Slow: // another process may be idle
+	case !p.Token.WasHeld && p.state == holds.Slow: // another process may be idle
 		return time.Second
+	case p.state == holds.Slow:
+		return queueTime
+	case p.Token.WasHeld && !p.Token.WasWoken: // more like it will come
+		return 2*probeInterval + untilTurn
 	}
-	return queueTime + min(p.cause.Took, maxRest) // it may be healthy, and the probes before it may hang
+	return queueTime + untilTurn
 }

@@ -94,6 +94,7 @@ func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) {
 	l := s.Lease
 	group := b.config.Owner.DescribeGroup()
+	group.HasBacklog = b.HasIncident() && b.areManyWaiting()
 	call := holds.Call{Event: describeEvent(l), Took: l.TimeSinceBegin(), Reason: s.Decision.Reason}
 	call.IsSlow = !b.ignoresTime && b.speed.IsSlowFailure(call.Took)
 	if isFirst {
@@ -117,19 +118,18 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.
 	failingSince := b.incidentBegan
 	if isOpen {
 		b.noteTrouble(now)
-		b.lastOpen = now
 		failingSince = cause.Since
 		cause.DeferredAt = now
 		d.IsQuiet = true // the log names the hold instead
 	}
 	if d.IsBackoff {
 		isDistant := d.Delay > longBackoff
-		mayBeOutage := now.Sub(b.lastOpen) < holds.QuietTime || b.circuits.SharesOutage(&call.Event, group)
+		mayBeOutage := group.HasBacklog || b.circuits.SharesOutage(&call.Event, group)
 		switch {
-		case isOpen && (b.areManyWaiting() || b.circuits.Everything.State == holds.Open):
+		case isOpen && (group.HasBacklog || b.circuits.Everything.State == holds.Open):
 			d.IsDeferred = true
 			d.Delay = b.chooseDelay(probe{Lease: l, state: state, cause: cause}, now) + min(call.Took, maxRest)
-		case call.WasDeferred && isDistant && b.areManyWaiting(): // its circuit may be open in other processes
+		case call.WasDeferred && isDistant && group.HasBacklog: // its circuit may be open in other processes
 			d.IsDeferred = true
 			d.Delay = b.chooseDelay(probe{Lease: l, cause: b.circuits.Everything}, now) + longBackoff
 		case isOpen, call.IsSlow, isDistant && mayBeOutage:

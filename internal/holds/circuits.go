@@ -126,10 +126,7 @@ func (all *Circuits) NoteSlow(call *Call, now time.Time) {
 
 // NoteFailure counts a failed call.
 func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
-	const (
-		callsPerPartition = 5
-		severalEvents     = 3 // if so many of one key have failed, their retries count, too
-	)
+	const callsPerPartition = 5
 	all.noteSpeed(call)
 	isNew := call.Attempt == 1 && !call.WasDeferred
 	for _, c := range all.listBlamed(call, Open, now) {
@@ -137,7 +134,7 @@ func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 		counts := isNew // a few bad events fail in a row all night, which says nothing about new ones
 		switch {
 		case c.Field == Key, c.Field == Earlier:
-			counts = isNew || call.WasDeferred || call.IsSlow || c.streak.failures >= severalEvents
+			counts = isNew || call.WasDeferred || call.IsSlow || group.HasBacklog
 		case c.Field == Everything && group.OrderedPartitions > 0: // only the first event of each partition can fail
 			counts = true
 			threshold = min(callsPerPartition*group.OrderedPartitions, Threshold)

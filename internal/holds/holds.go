@@ -84,4 +84,6 @@ type Group struct {
 	OrderedPartitions int
 	// Failed is about how many events of the group wait for a retry, in all processes together.
 	Failed int64
+	// HasBacklog is true if events are deferred, and many wait.
+	HasBacklog bool
 }

@@ -75,18 +75,18 @@ func (s *troubledService) appendEach(b *testbed, prefix string, n int, event fun
 // expectInTime checks that each event was handled within a minute of its append, or two minutes after the trouble if it could not be before.
 func (s *troubledService) expectInTime(t *testing.T) {
 	t.Helper()
-	late := 0
+	var late []string
 	for id, appended := range s.appended {
 		limit := appended + time.Minute
 		if !s.firstFails && (s.newFail || strings.HasPrefix(id, "old")) {
 			limit = troubleTime + 2*time.Minute
 		}
 		if finished, ok := s.finished[id]; !ok || finished > limit {
-			late++
+			late = append(late, id)
 		}
 	}
-	if late > 0 {
-		t.Errorf("%d of %d events were not handled in time", late, len(s.appended))
+	if len(late) > 0 {
+		t.Errorf("%d of %d events were not handled in time, such as %s", len(late), len(s.appended), late[0])
 	}
 }
 
