@@ -22,7 +22,8 @@ type ForwardConfig struct {
 
 // Forward returns a handler that passes events to any publisher of Watermill. So Rheo can be the outbox before Kafka or NATS:
 //
-//	rheo.NewConsumer(group, rheowatermill.Forward(publisher, "orders", nil), nil).Run(ctx)
+//	options := &rheo.ConsumerOptions{HandlerTimeout: 30 * time.Second}
+//	rheo.NewConsumer(group, rheowatermill.Forward(publisher, "orders", nil), options).Run(ctx)
 //
 // The UUID of a message is the ID of its event. Its metadata has that of the event, the key and the type. An event is finished when Publish
 // has returned nil, so use a publisher that waits for its broker. After an error or a crash, a message can be published twice.

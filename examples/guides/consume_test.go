@@ -99,6 +99,8 @@ func TestBatches(t *testing.T) {
 				}
 				valid = append(valid, order)
 			}
+			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+			defer cancel()
 			if err := indexOrders(ctx, valid); err != nil {
 				return err // the whole batch
 			}

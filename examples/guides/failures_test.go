@@ -21,6 +21,8 @@ func TestOutcomes(t *testing.T) {
 	} {
 		chargeCard := func(context.Context, Order) error { return answer }
 		handler := rheo.HandleJSON(func(ctx context.Context, _ *rheo.Delivery, order Order) error {
+			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+			defer cancel()
 			err := chargeCard(ctx, order)
 			switch {
 			case errors.Is(err, errNoCustomer):

@@ -40,6 +40,8 @@ func newReminderWorker(send func(ctx context.Context, to string) error) rheo.Han
 		if args.To == "" {
 			return rheo.Reject(errors.New("no address")) // was river.JobCancel
 		}
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
 		return send(ctx, args.To)
 	})
 }

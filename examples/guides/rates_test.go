@@ -31,6 +31,8 @@ func callCRM(context.Context, string) error {
 }
 
 func syncCustomer(ctx context.Context, d *rheo.Delivery) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
 	err := callCRM(ctx, d.Key)
 	var busy *tooManyRequests
 	if errors.As(err, &busy) {

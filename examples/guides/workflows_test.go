@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -66,6 +67,8 @@ var (
 
 func takePayment(orders *rheo.Stream, charge func(ctx context.Context, idempotencyKey string, cents int) error) rheo.Handler {
 	return rheo.Route(StockReserved.Handle(func(ctx context.Context, d *rheo.Delivery, order Order) error {
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
 		outcome := PaymentTaken.New(d.Key, order)
 		err := charge(ctx, d.ID, order.Total)
 		if errors.Is(err, errDeclined) {

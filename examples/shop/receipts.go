@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"log"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -22,7 +23,12 @@ func (s *shop) addMailer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.addConsumer(mailer, rheo.Route(ReceiptDue.Handle(s.sendReceipt)), 10)
+	send := func(ctx context.Context, d *rheo.Delivery, order OrderName) error {
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		return s.sendReceipt(ctx, d, order)
+	}
+	s.addConsumer(mailer, rheo.Route(ReceiptDue.Handle(send)), 10)
 	return nil
 }
 

@@ -56,7 +56,7 @@ func run(ctx context.Context, url string) error {
 		return err
 	}
 	handler := rheo.Route(Placed.Handle(billOrder), Cancelled.Handle(refundOrder))
-	consumer := rheo.NewConsumer(billing, handler, &rheo.ConsumerOptions{Concurrency: 20})
+	consumer := rheo.NewConsumer(billing, handler, &rheo.ConsumerOptions{Concurrency: 20, HandlerTimeout: 15 * time.Second})
 
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", serveReadiness(consumer))

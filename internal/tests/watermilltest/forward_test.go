@@ -24,7 +24,8 @@ func relay(ctx context.Context, orders *rheo.Stream, publisher message.Publisher
 	if err != nil {
 		return err
 	}
-	return rheo.NewConsumer(group, rheowatermill.Forward(publisher, "orders", nil), nil).Run(ctx)
+	options := &rheo.ConsumerOptions{HandlerTimeout: 30 * time.Second}
+	return rheo.NewConsumer(group, rheowatermill.Forward(publisher, "orders", nil), options).Run(ctx)
 }
 
 // flakyPublisher fails for some messages before the broker has them, and for others afterwards.
