@@ -124,3 +124,11 @@ func TestHistory(t *testing.T) {
 		t.Errorf("the history keeps %d groups, although only one was read lately", len(h.readings))
 	}
 }
+
+func TestDeadLetterThatComesBetweenTwoReads(t *testing.T) {
+	t.Parallel()
+	s := State{Now: now, Group: rheo.GroupInfo{HasConsumers: true, DeadLetters: 12}, DeadLetters: make([]rheo.DeadLetter, 13)}
+	if got := Diagnose(&s).Findings[0].Summary; !strings.HasPrefix(got, "has 13 dead letters, 13 of them") {
+		t.Errorf("the group %s", got)
+	}
+}

@@ -3,11 +3,13 @@ package heartbeat
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/activity"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -89,4 +91,46 @@ func TestCallsOfOthersAreToldApart(t *testing.T) {
 		_ = w.SaveBefore(t.Context(), keepAlive)
 		check("a call after the stop", stops, own.Add(-Interval), true)
 	})
+}
+
+func TestFullRecordKeepsTheActivityOfGroupsInTrouble(t *testing.T) {
+	running := make(map[store.GroupName]Work)
+	reports := make(map[store.GroupName]*activity.Report)
+	var names []store.GroupName
+	for i := range 2000 {
+		name := store.GroupName{Stream: fmt.Sprint("tenant-", i), Group: "mail"}
+		names = append(names, name)
+		running[name] = Work{Concurrency: 10}
+		reports[name] = &activity.Report{Span: 3 * time.Minute, Succeeded: 1000, HandlerTime: time.Second, LastProgress: time.Now()}
+	}
+	failing := activity.Report{Failed: 7, OldestCall: time.Minute, OldestSequence: 4711}
+	reports[names[1999]] = &failing
+	var keeper lastRecord
+	w := NewWriter(&keeper, "pod", func() map[store.GroupName]Work { return running })
+	w.ReportActivity = func() map[store.GroupName]*activity.Report { return reports }
+	if err := w.Save(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	groups := keeper.describe(names...)
+	known := 0
+	for _, g := range groups {
+		if g.Processes[0].Activity != nil {
+			known++
+		}
+	}
+	if got := groups[1999].Processes[0].Activity; known < 400 || known == 2000 || got == nil || *got != failing {
+		t.Errorf("the activity of %d groups is known, and that of the failing one is %+v", known, got)
+	}
+}
+
+func TestBuild(t *testing.T) {
+	for want, info := range map[string]debug.BuildInfo{
+		"":                   {Main: debug.Module{Version: "(devel)"}},
+		"v1.2.3":             {Main: debug.Module{Version: "v1.2.3"}},
+		"0123456789ab+dirty": {Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"}}},
+	} {
+		if got := describeBuild(&info); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }
