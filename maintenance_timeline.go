@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -50,14 +51,16 @@ func needsSample(r *consumer.Run, last *timeline.Timeline) bool {
 }
 
 // recordDrain stores a drain that has ended. Even one without events counts, because it shows that the job runs.
-func (c *Client) recordDrain(r *consumer.Run) {
+func (c *Client) recordDrain(r *consumer.Run) (hasReachedStore bool) {
 	const longestWait = 3 * time.Second
 	ctx, cancel := context.WithTimeout(context.Background(), longestWait) //nolint:forbidigo // the context of the drain has ended
 	defer cancel()
 	isDue := func(t *timeline.Timeline, now time.Time) bool { return !t.HasDrainNear(describeDrain(r, now, 0)) }
-	if _, err := c.saveSamples(ctx, []*consumer.Run{r}, isDue); err != nil {
+	stored, err := c.saveSamples(ctx, []*consumer.Run{r}, isDue)
+	if err != nil && !c.consumers.HasOutage() && !errors.Is(err, ErrNotFound) {
 		groupOf(r).newLogger().WarnContext(ctx, timelineFailure, "error", err)
 	}
+	return stored != nil
 }
 
 // saveSamples adds a sample for each group that is due and has news. It returns the timelines of all the runs.

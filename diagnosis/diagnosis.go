@@ -52,7 +52,8 @@ type State struct {
 	// FormatTime formats the times in the texts. Default: as in 2026-05-17 09:30:00Z.
 	FormatTime func(time.Time) string
 
-	seen []rheo.Sample // what a History has noted
+	seen         []rheo.Sample       // what a History has noted
+	laterPending []rheo.PendingEvent // a sample of those that follow Pending
 }
 
 // Report is the diagnosis of a group.

@@ -54,8 +54,6 @@ func (d *diagnosis) isOutage() bool {
 		return false
 	case hasHold(rheo.HoldEverything):
 		return true
-	case hasHold(rheo.HoldEarlier) && !hasHold(rheo.HoldType): // new events have worked since
-		return false
 	case d.hasFruitlessDrain():
 		return d.lastDrain().Failed > 0 && d.countLeftByDrain() > fewEvents
 	case d.verdict == Critical:
@@ -76,6 +74,7 @@ func (d *diagnosis) checkOutage() {
 	if last := d.lastDrain(); d.hasFruitlessDrain() {
 		f.Detail += fmt.Sprintf(" In its last run of Drain, %s failed or met the deadline.", wording.Count(last.Failed, "call"))
 	}
+	f.Detail = joinSentences(f.Detail, d.describeLoneFailure())
 	var intro string
 	intro, f.Error = d.describeFailing(d.listFailed())
 	if holds := reasons.MergeHolds(d.listHolds()); len(holds.List) > 0 && holds.List[0].Kind == rheo.HoldEverything {
@@ -89,7 +88,7 @@ func (d *diagnosis) checkOutage() {
 
 func (d *diagnosis) checkHolds() {
 	holds := reasons.MergeHolds(d.listHolds())
-	if len(holds.List) == 0 || holds.List[0].Kind == rheo.HoldEverything && d.has(AllFailing) {
+	if len(holds.List) == 0 || holds.List[0].Key+holds.List[0].Type == "" && d.has(AllFailing) {
 		return
 	}
 	first := &holds.List[0]
@@ -158,6 +157,7 @@ func (d *diagnosis) checkRetries() {
 		f.Summary = "is stuck behind " + wording.Count(count, "event")
 		f.Detail = joinSentences(behind, f.Detail)
 	}
+	f.Detail = joinSentences(d.describeLoneFailure(), f.Detail)
 	d.addFor(d.work.counts[afterFailure], f)
 }
 

@@ -49,7 +49,7 @@ func (d *diagnosis) doLowPointsRise() bool {
 		return d.doDrainsFallBehind()
 	}
 	points := d.listLowPoints()
-	if len(points) == 0 {
+	if len(points) == 0 || d.work.age < stuckAge {
 		return false
 	}
 	// What the group finishes within a minute may have been gone between two samples.

@@ -84,6 +84,15 @@ func (d *diagnosis) checkProcesses() {
 	d.add(f)
 }
 
+// describeLoneFailure is for a group with so little work that one process gets it all, and the others prove nothing.
+func (d *diagnosis) describeLoneFailure() string {
+	failing := d.selectProcesses(func(p rheo.ProcessInfo) bool { return p.Activity != nil && !p.Activity.LastFailure.IsZero() })
+	if len(failing) != 1 || len(d.g.Processes) == 1 || d.calls.FailedInRow <= fewEvents || len(d.badProcesses) > 0 {
+		return ""
+	}
+	return "All recent failures were in " + d.nameProcesses(failing...) + "."
+}
+
 func (d *diagnosis) checkOldProcesses() {
 	old := d.selectProcesses(func(p rheo.ProcessInfo) bool { return p.StartedAt.IsZero() })
 	if d.g.Config.MaxConcurrent <= 0 || len(old) == 0 {

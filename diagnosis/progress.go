@@ -80,7 +80,7 @@ func (d *diagnosis) hasProgressingCall() bool {
 	case d.g.InFlight == 0, d.hasFruitlessDrain() && d.countLeftByDrain() > fewEvents:
 		return false
 	case !d.hasEvidence:
-		return busy < d.callLimit && countFailed(d.g) <= fewEvents
+		return busy < d.callLimit && d.work.counts[afterFailure] <= fewEvents
 	case busy >= 2*d.callLimit && d.calls.OldestCall < busy/2 && d.calls.Running > 0: // restarts keep the calls young
 		return false
 	case d.calls.Running > 0:

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storehook"
 )
 
 const (
@@ -157,6 +159,9 @@ func (r Reader) readEvents(ctx context.Context, s *State, left *budget) (err err
 		err = s.readPending(ctx, group, sampledEvents)
 	}
 	needsAge := mayWaitOnPurpose && s.Pending != nil
+	if err == nil && needsAge && s.MorePending {
+		err = s.readLaterPending(ctx, group)
+	}
 	needsCall := !r.SkipNames && d.calls.OldestCall >= stuckAge
 	if err == nil && (needsAge || (needsKeys || needsCall) && take(&left.logs)) {
 		err = s.readNotReached(ctx, group.Stream(), needsKeys)
@@ -188,21 +193,45 @@ func (b *budget) allowsLetters(s *State) bool {
 	return g.DeadLetters > exactLetters && take(&b.oldLetters) // an earlier event may have failed again
 }
 
-func (s *State) readPending(ctx context.Context, group *rheo.Group, limit int) error {
+func (s *State) readPending(ctx context.Context, group *rheo.Group, limit int) (err error) {
+	s.Pending, err = collectPending(group.Pending(ctx), limit)
+	s.MorePending = len(s.Pending) == limit
+	return err
+}
+
+// collectPending returns up to limit events, without their payloads and metadata.
+func collectPending(events iter.Seq2[rheo.PendingEvent, error], limit int) ([]rheo.PendingEvent, error) {
 	pending := []rheo.PendingEvent{}
-	for event, err := range group.Pending(ctx) {
+	for event, err := range events {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		event.Payload = nil
 		event.Metadata = nil
 		pending = append(pending, event)
 		if len(pending) == limit {
-			s.MorePending = true
 			break
 		}
 	}
-	s.Pending = pending
+	return pending, nil
+}
+
+var pendingAfter = storehook.PendingAfter.(func(*rheo.Group, context.Context, int, int64) iter.Seq2[rheo.PendingEvent, error])
+
+// readLaterPending goes on near the end of the partition in which the first events have ended, and in the next one.
+// Otherwise the old events of a paused key would hide all others.
+func (s *State) readLaterPending(ctx context.Context, group *rheo.Group) error {
+	last := s.Pending[len(s.Pending)-1]
+	p := &s.Group.Partitions[min(last.Partition, len(s.Group.Partitions)-1)]
+	for _, distance := range []int64{maxPending, sampledEvents, 0} {
+		after := max(last.Sequence, p.Last-p.NotReached-distance)
+		events, err := collectPending(pendingAfter(group, ctx, p.Partition, after), sampledEvents)
+		s.laterPending = append(s.laterPending, events...)
+		if len(events) < sampledEvents || events[len(events)-1].Partition != p.Partition {
+			return err
+		}
+		last = events[len(events)-1]
+	}
 	return nil
 }
 

@@ -41,7 +41,7 @@ type Outlook struct {
 // NeedsTrend reports whether the findings depend on a trend that the state lacks. If so, read the group again after a few seconds.
 func (s *State) NeedsTrend() bool {
 	d := newDiagnosis(s)
-	return s.Trend.Span == 0 && d.hasConsumer() && s.Group.Paused == "" && d.hasBacklog()
+	return s.Trend.Span == 0 && d.hasConsumer() && s.Group.Paused == "" && (d.hasBacklog() || d.isOverdue() && d.isUnobserved())
 }
 
 // countQueued returns the events that faster handlers, or a higher limit, would finish sooner.
@@ -167,7 +167,7 @@ func (d *diagnosis) describeHandlerTime() string {
 
 // findBusiestKey returns the key that has at least a third of the backlog, and twice as much as any other.
 func (d *diagnosis) findBusiestKey() (busiest string, share float64) {
-	if d.work.counts[onPurpose] > d.countQueued() || len(d.NotReached)+len(d.Pending) < 2*fewEvents {
+	if 2*d.work.counts[onPurpose] > d.g.Unfinished || len(d.NotReached)+len(d.Pending) < 2*fewEvents {
 		return "", 0
 	}
 	shares := make(map[string]float64)

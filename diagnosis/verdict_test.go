@@ -264,6 +264,17 @@ func TestVerdictOnFailures(t *testing.T) {
 			s.expect(12*time.Minute, diagnosis.Critical)
 		})
 	}
+	simulate(t, "a large paused key beside one failing event, and then a slow key", rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(s *service) {
+		s.must(s.group.PauseKey(s.Context(), "unpaid", "has not paid", time.Time{}))
+		s.add(1, "acme")
+		for range 16 {
+			s.add(1000, "unpaid")
+		}
+		s.start(forAcme(fail, take(15*time.Second, nil)), nil)
+		s.expect(6*time.Minute, diagnosis.Warning, "keeps failing at 1 event")
+		s.feed("slow")
+		s.expect(25*time.Minute, diagnosis.Warning, `"falling_behind","severity":"warning"`)
+	})
 	simulate(t, "an older process", rheo.GroupConfig{MaxConcurrent: 5}, func(s *service) {
 		s.store.isOld = true
 		s.feed("")

@@ -75,7 +75,7 @@ func (d *diagnosis) measureWork() (w work) {
 	if w.due < g.Unfinished && d.Pending != nil { // the oldest event may be one that is not due
 		w.waited = max(sorted.ages[forHandler], sorted.ages[afterFailure], sorted.ages[deferredAgain], d.measureNotReachedAge())
 		if d.MorePending && w.due > fewEvents {
-			w.waited = max(w.waited, d.calls.OldestCall, min(d.age, d.calls.LastFailure.Sub(d.lastProgress)))
+			w.waited = max(w.waited, d.calls.OldestCall, min(d.age, d.calls.LastCall().Sub(d.lastProgress)))
 		}
 		w.age = max(w.waited, sorted.ages[lingering])
 	}
@@ -132,8 +132,9 @@ func (d *diagnosis) sortPending() sortedEvents {
 		limits[l.Key] = l.Kind
 	}
 	ordering := d.g.Config.Ordering
-	for i := range d.Pending {
-		e := &d.Pending[i]
+	pending := slices.Concat(d.Pending, d.laterPending)
+	for i := range pending {
+		e := &pending[i]
 		l := lane{partition: e.Partition}
 		if ordering == rheo.OrderingKey {
 			l.key = e.Key
@@ -141,6 +142,9 @@ func (d *diagnosis) sortPending() sortedEvents {
 		kind, isBehind := sorted.lanes[l]
 		if !isBehind {
 			kind = d.classifyEvent(e, limits[e.Key])
+		}
+		if !isBehind && i >= len(d.Pending) && kind == forHandler && e.Consumer == "" { // the first of its lane may not have been read
+			kind = d.guessBehind()
 		}
 		if ordering == rheo.OrderingPartition || l.key != "" {
 			sorted.lanes[l] = kind
@@ -219,9 +223,12 @@ func (d *diagnosis) guessKeyWait() waitKind {
 	return forHandler
 }
 
-// guessBehind is for the events that wait for their turn, if none was read.
+// guessBehind is for the events that wait for their turn, if it is not known behind which event.
 func (d *diagnosis) guessBehind() waitKind {
-	kind := d.guessKeyWait()
+	kind := forHandler
+	if d.Pending == nil {
+		kind = d.guessKeyWait()
+	}
 	isOrdered := d.g.Config.Ordering == rheo.OrderingKey || d.g.Config.Ordering == rheo.OrderingPartition
 	switch {
 	case kind != forHandler || !isOrdered:
@@ -248,13 +255,16 @@ func (d *diagnosis) splitRetrying(sorted *sortedEvents) (counts [waitKinds]int64
 		counts[afterFailure] = max(0, min(countFailed(g), g.WaitingForTime-g.PutOff))
 		rest -= counts[afterFailure]
 	}
-	total := sorted.total
+	left := rest
 	for kind, n := range sorted.counts {
-		part := scale(rest, n, total)
-		counts[kind] += part
-		rest -= part
-		total -= n
+		if n > fewEvents { // one failing event among 50,000 paused ones must not become 50
+			n = scale(rest, n, sorted.total)
+		}
+		counts[kind] += n
+		left -= n
 	}
+	most := slices.Index(sorted.counts[:], slices.Max(sorted.counts[:]))
+	counts[most] = max(0, counts[most]+left)
 	return counts
 }
 

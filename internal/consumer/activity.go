@@ -21,3 +21,6 @@ func (r *Run) CallInterval() time.Duration {
 	}
 	return time.Duration(float64(time.Second) / r.rateLimit)
 }
+
+// HasWorked reports whether a fetch has succeeded.
+func (r *Run) HasWorked() bool { return r.hasWorked.Load() }

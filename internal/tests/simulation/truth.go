@@ -91,7 +91,10 @@ func (in *Incident) findTruth(moments []moment, interval time.Duration) Truth {
 	}
 	truth := Truth{GetsWorkDone: in.StopAt == 0}
 	for _, m := range moments {
-		goesOn := func(later moment) bool { return !later.isOverdue || later.hasLongCall || later.progress > m.progress }
+		lastRun := during(max(0, m.at-in.DrainInterval-interval), 0)[0] // without drains, that is m
+		goesOn := func(later moment) bool {
+			return !later.isOverdue || later.hasLongCall || later.progress > lastRun.progress
+		}
 		hasTime := m.at+5*time.Minute <= in.Duration
 		if truth.Standstill == 0 && hasTime && !goesOn(m) && !slices.ContainsFunc(during(m.at, 5*time.Minute), goesOn) {
 			truth.Standstill = m.at
