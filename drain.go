@@ -41,7 +41,7 @@ type DrainResult struct {
 // throttle up to DrainWait. It may handle some events that are appended meanwhile, but they do not keep it running.
 //
 // If ctx is cancelled or its deadline passes, Drain shuts down gracefully like Run, and sets Interrupted. That is no error. The shutdown
-// takes up to StopTimeout plus 14 seconds, so set the deadline that much before your platform ends the process.
+// takes up to StopTimeout plus 17 seconds, so set the deadline that much before your platform ends the process.
 //
 // A handler that works from the start of the drain until StopTimeout after its deadline has failed. Later drains handle
 // that event after all others, and it becomes a dead letter after MaxAttempts.

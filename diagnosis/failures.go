@@ -132,7 +132,7 @@ func (d *diagnosis) isHeld(e *rheo.PendingEvent) bool {
 // checkRetries finds the failing events that no other finding has named.
 func (d *diagnosis) checkRetries() {
 	failing := d.listFailing()
-	if len(failing) == 0 && (d.verdict == Critical || d.keepsFailing()) {
+	if len(failing) == 0 && !d.has(NoConsumer) && (d.verdict == Critical || d.keepsFailing()) {
 		failing = d.listFailed()
 	}
 	if d.has(SomeFailing) {
