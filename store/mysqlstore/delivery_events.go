@@ -42,7 +42,7 @@ type eventSource struct {
 // Read implements [delivery.Reader]. MySQL has no cheap running total. So of an event that exceeds its share of MaxBytes,
 // the server sends only the size, and a second read gets those that fit.
 func (s eventSource) Read(ctx context.Context, r delivery.ReadRequest) error {
-	statements := []string{"read-events", "read-kept"}
+	statements := []string{"read-small-events", "read-small-kept"}
 	if r.KeysOnly {
 		statements = []string{"read-keys"}
 	}

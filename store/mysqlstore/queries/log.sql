@@ -81,11 +81,17 @@ UNION ALL
  WHERE stream_id = $1 AND part = $2 AND seq > $3 ORDER BY seq LIMIT $4);
 
 -- name: read-events
+SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+
+-- name: read-kept
+SELECT part, seq, ts, id, event_key, type, metadata, payload FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+
+-- name: read-small-events
 SELECT part, seq, ts, id, event_key, type, IF(LENGTH(payload) + COALESCE(LENGTH(metadata), 0) > $3, NULL, metadata),
        IF(LENGTH(payload) + COALESCE(LENGTH(metadata), 0) > $3, NULL, payload), COALESCE(LENGTH(payload) + COALESCE(LENGTH(metadata), 0), 0)
 FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
--- name: read-kept
+-- name: read-small-kept
 SELECT part, seq, ts, id, event_key, type, IF(LENGTH(payload) + COALESCE(LENGTH(metadata), 0) > $3, NULL, metadata),
        IF(LENGTH(payload) + COALESCE(LENGTH(metadata), 0) > $3, NULL, payload), COALESCE(LENGTH(payload) + COALESCE(LENGTH(metadata), 0), 0)
 FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
