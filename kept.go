@@ -117,7 +117,7 @@ func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filte
 	return ranges, nil
 }
 
-// findKeptToReplay returns the places of the selected copies that are open in the group, and of those that may be its
+// findKeptToReplay returns the places of the selected copies that are open in the group, and of copies that may be its
 // dead letters and meet its filter, which is own.
 func (g *Group) findKeptToReplay(
 	ctx context.Context, group *GroupInfo, filter Filter, own []store.Predicate,

@@ -14,7 +14,7 @@ import (
 )
 
 // A filter that an operator has set is meant for all processes. One that a program has set is meant only for that
-// version of the program. So the document records the role of whoever has set the filter.
+// version of the program. So the document records the role of the client that has set the filter.
 //
 // A process that does not know this record keeps it when it replaces the filter. So the record has a digest of its
 // filter, and does not count for another one.

@@ -11,7 +11,7 @@ func TestCommandsFindKeptEvents(t *testing.T) {
 		contains(t, s.ok("group", "info", "orders", "billing", "--json"), `"operator"`)
 		s.stdin = `{"key":"acme","total":1}` + "\n" + `{"key":"acme","total":2}` + "\n" + `{"key":"other"}`
 		s.ok("append", "orders", "--key", "key")
-		s.run("consume", "orders", "billing", "--until-empty", "--", "false")
+		s.ok("consume", "orders", "billing", "--until-empty", "--exec", "exit 1")
 		s.ok("stream", "set", "orders", "--max-events", "1")
 		s.ok("trim", "orders")
 
