@@ -124,7 +124,7 @@ func TestImportErasesKeptEvent(t *testing.T) {
 	to.trimThrough(ctx, 1)
 	must(from.stream.EraseKeys(ctx, "kept"))
 	transfer()
-	left := must(rheo.Collect(to.stream.KeptEvents(ctx, rheo.Filter{})))
+	left := to.listLetters(ctx, "g")
 	if len(left) > 0 {
 		t.Errorf("the target still has %+v", left)
 	}
