@@ -165,7 +165,8 @@ type FetchRequest struct {
 	// the fetch from returning one event. 0 means no limit.
 	MaxBytes int `json:",omitzero"`
 	// OpenFirst gives new events only the places that other due events leave, even while many events wait. Package rheocopy needs it to get the
-	// events that it has replayed. Consumers leave it false, so that waiting events cannot starve new ones.
+	// events that it has replayed. Consumers set it only at the start of a drain, so that
+	// waiting events cannot starve new ones.
 	OpenFirst bool `json:",omitzero"`
 	// Turns makes keys take turns. Consumers set it while the group has limits, and only if the store is a [LimitKeeper].
 	Turns *Turns `json:",omitzero"`

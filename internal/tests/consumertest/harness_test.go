@@ -83,7 +83,7 @@ func newTestbed(t *testing.T, kind storeKind, partitions int, config rheo.GroupC
 	t.Helper()
 	inner := faultstore.New(memstore.New(nil))
 	if kind == likePostgres {
-		inner = faultstore.New(faultstore.LikePostgres())
+		inner = faultstore.New(faultstore.LikePostgres(memstore.New(nil)))
 	}
 	b := &testbed{t: t, kind: kind, store: faultstore.New(inner), inner: inner, logs: &logRecords{}, ids: make(map[[2]int64]string)}
 	stream, err := inOwnProcess(rheo.New(b.connect(inner), nil)).EnsureStream(t.Context(), "stream", &rheo.StreamConfig{Partitions: partitions})

@@ -7,7 +7,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/memstore"
 )
 
 // A consumer works differently on a database than on the memory store. It does not poll by itself, but waits for the
@@ -17,18 +16,28 @@ import (
 // backlogEvents is how many events a fetch must leave to report a backlog, as in package pgstore.
 const backlogEvents = 200
 
-// LikePostgres returns a memory store that is a [store.DueFinder], and reports on each fetch as PostgreSQL does. It
-// never reports OthersKeepUp. To add faults, use New(LikePostgres()).WithOptional().
-func LikePostgres() rheo.Store { return postgres{memstore.New(nil)} }
+// MemoryStore has the methods of a memory store that a [Store] passes on.
+type MemoryStore interface {
+	rheo.Store
+	rheo.Reorderer
+	rheo.HoldKeeper
+	store.HeartbeatKeeper
+	store.LimitKeeper
+	store.Notifier
+}
 
-type postgres struct{ *memstore.Store }
+// LikePostgres makes a memory store a [store.DueFinder] that reports on each fetch as PostgreSQL does. It
+// never reports OthersKeepUp. To add faults, use New(LikePostgres(memory)).WithOptional().
+func LikePostgres(memory MemoryStore) rheo.Store { return postgres{memory} }
+
+type postgres struct{ MemoryStore }
 
 // Unwrap returns the memory store.
-func (p postgres) Unwrap() rheo.Store { return p.Store }
+func (p postgres) Unwrap() rheo.Store { return p.MemoryStore }
 
 // Fetch implements [rheo.Store].
 func (p postgres) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
-	deliveries, report, err := p.Store.Fetch(ctx, r)
+	deliveries, report, err := p.MemoryStore.Fetch(ctx, r)
 	report.IsShared = false
 	report.IsNearEnd = false
 	if err != nil || len(deliveries) == 0 {
