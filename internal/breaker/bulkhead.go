@@ -141,8 +141,8 @@ func (b *Breaker) countRoom(now time.Time) (all, failing int) {
 		all = min(free, min(mostSlow, handlers-needed)-slow)
 		failing = min(all, (free+hanging)/2-hanging)
 	}
-	// Probes must not starve, so they can always have a tenth of the handlers.
-	least := min(max(handlers/10, 1), mostSlow) - len(h.running)
+	// Probes must not starve, so they can have a tenth of the handlers, unless slow calls have their whole share.
+	least := min(max(handlers/10, 1)-len(h.running), mostSlow-slow)
 	if now.Before(h.restUntil) {
 		least = 0
 	}

@@ -358,10 +358,13 @@ func (d *Drain) hasWaitedEnough(isActive bool, next *waitFor) bool {
 
 func (r *Run) groupConfig() *GroupConfig      { return r.config.Load() }
 func (r *Run) fetchOnlyFrom(partitions []int) { r.partitions = partitions }
-func (r *Run) isDisturbed() bool              { return r.isolation.isBusy() || r.Health.Status(nil).Err != nil }
 func (r *Run) hasOwnRate() bool               { return r.rateLimit > 0 }
 func (r *Run) isLimited() bool                { return r.limits.IsLimited() }
 func (r *Run) hasOpenCircuit() bool           { return r.breaker.HasIncident() }
+
+func (r *Run) isDisturbed() bool {
+	return r.isolation.isBusy() || r.Health.Status(nil).Err != nil || r.places.IsStarting()
+}
 
 func (r *Run) readPartitions(ctx context.Context) []PartitionInfo {
 	info, err := r.describeGroup(ctx)

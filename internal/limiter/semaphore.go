@@ -48,6 +48,7 @@ type Semaphore struct {
 	share     places.Share
 	stored    int       // the places in the store; more than those of the share while it gives some up
 	validTill time.Time // when the share ends, unless it is renewed
+	hasAnswer bool      // the store has said what the share is
 	running   int
 	waiters   []chan bool // the calls of Acquire that wait, the oldest first
 
@@ -139,6 +140,13 @@ func (s *Semaphore) Pin() (isFree bool) {
 	defer s.mu.Unlock()
 	s.pinnedAt = time.Now()
 	return s.hasFreePlace()
+}
+
+// IsStarting reports whether the run has yet to learn if a place is free.
+func (s *Semaphore) IsStarting() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.limit > 0 && !s.hasAnswer
 }
 
 // Share returns the places that the run may use. It returns false if the group has no limit.

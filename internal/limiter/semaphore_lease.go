@@ -231,12 +231,13 @@ func (l *leaser) adoptShare(share places.Share, stored, limit int, validTill tim
 	if stored > l.stored {
 		l.shortAt = time.Time{}
 	}
-	if share.Places > l.countPlaces() || share.ForSlow > l.share.ForSlow {
+	if !l.hasAnswer || share.Places > l.countPlaces() || share.ForSlow > l.share.ForSlow {
 		l.wakeFetchLoop()
 	}
 	if stored > max(share.Places, l.running) { // a handler has returned during the write
 		timing.TrySend(l.wake)
 	}
+	l.hasAnswer = true
 	l.share = share
 	l.stored = stored
 	l.validTill = validTill

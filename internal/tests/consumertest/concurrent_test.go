@@ -258,6 +258,35 @@ func TestHangingKeyLeavesOnePlace(t *testing.T) {
 	}
 }
 
+// A call that has only turned out to hang counts, too.
+func TestProbeLeavesLastPlace(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2}, func(b *testbed) {
+		var handled keyCalls
+		lengths := map[string]time.Duration{"slow": 10 * time.Second, "hangs": time.Hour}
+		defer b.startProcesses(1, handled.of(func(ctx context.Context, d *rheo.Delivery) error {
+			return workFor(ctx, lengths[d.Key])
+		}), nil)()
+		for _, key := range []string{"works", "slow", "hangs", "slow"} {
+			b.appendFor(1, key)
+			b.pass(20 * time.Second)
+		}
+		handled.expect(b, "slow", 1, 1)
+	})
+}
+
+func TestShortDrainWaitStillGetsFreePlaces(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2}, func(b *testbed) {
+		b.store.Inject(faultstore.Delay(50 * time.Millisecond))
+		b.appendFor(10, "ann")
+		options := &rheo.ConsumerOptions{DrainWait: 10 * time.Millisecond}
+		_, err := rheo.NewConsumer(b.group, callOf(usualCall), options).Drain(b.t.Context())
+		b.must(err)
+		b.expectLag(0)
+	})
+}
+
 // An event that crashes its process is handled alone, and needs a place for that.
 func TestPoisonMessageUnderMaxConcurrent(t *testing.T) {
 	t.Parallel()
