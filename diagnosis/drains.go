@@ -62,7 +62,11 @@ func (d *diagnosis) countLeftByDrain() int64 {
 func (d *diagnosis) hasFruitlessDrain() bool {
 	last := d.lastDrain()
 	hasTried := last.Failed > last.Done || last.Done == 0 && (countFailed(d.g) > 0 || d.waitsAgain())
-	return d.isRunByDrains() && hasTried && d.countLeftByDrain() > nextToNone*last.Done
+	left := d.countLeftByDrain()
+	if runs := d.Timeline.Drains; last.Done > 0 && len(runs) > 1 { // the events of one failing key pile up over many runs
+		left = min(left, last.Left-runs[len(runs)-2].Left)
+	}
+	return d.isRunByDrains() && hasTried && left > nextToNone*last.Done
 }
 
 // doDrainsFallBehind reports whether each run of a quarter of an hour, and at least each of two, has left more than the

@@ -289,8 +289,8 @@ func TestVerdictOnFailures(t *testing.T) {
 func TestVerdictWithoutConsumers(t *testing.T) {
 	t.Parallel()
 	simulate(t, "a nightly job", plain, func(s *service) {
-		for _, handler := range []rheo.Handler{succeed, succeed} {
-			s.drain(handler)
+		for range 2 {
+			s.drain(succeed)
 			s.add(50, "")
 			s.expect(24*time.Hour, "", `"keeps_up":true`)
 		}

@@ -47,6 +47,7 @@ type service struct {
 	failedCalls int
 	progress    int           // successes and steps
 	waitEnds    time.Duration // of the first wait that a trouble has asked for
+	rateEnds    time.Duration // when the rate allows a call after the last good one
 }
 
 // Play plays the incident in simulated time, until each event is finished.
@@ -184,6 +185,9 @@ func (s *service) beginCall(e *Event, process int) (callTime time.Duration, outc
 	defer s.mu.Unlock()
 	callTime, outcome = s.chooseOutcome(e, process)
 	e.Calls++
+	if rate := s.incident.Config.Rate; rate.Events > 0 && outcome == nil {
+		s.rateEnds = s.now() + rate.Per/time.Duration(rate.Events)
+	}
 	const callLimit = 10 * time.Minute
 	if outcome == nil || callTime > callLimit {
 		e.progressUntil = s.now() + callLimit

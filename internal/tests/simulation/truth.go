@@ -76,7 +76,7 @@ func (s *service) describeMoment() moment {
 		}
 		m.isLate = m.isLate || !e.IsDone && m.at-e.Appended >= 2*time.Minute
 	}
-	m.isOverdue = m.owed > 10 && waited >= 5*time.Minute+2*in.DrainInterval
+	m.isOverdue = m.owed > 10 && waited >= 5*time.Minute+2*in.DrainInterval && m.at >= s.rateEnds
 	if in.StopAt > 0 && m.at >= in.StopAt.Truncate(in.DrainInterval)+in.DrainInterval {
 		m.isOverdue = m.owed > 0
 	}
