@@ -97,7 +97,7 @@ func (c *Client) saveSamples(
 	return stored, changed.Write(ctx, c.store, now)
 }
 
-// describeNamedGroups may also describe other groups of their streams. It leaves out those that do not exist.
+// describeNamedGroups may also describe other groups of their streams. It leaves out deleted groups.
 func (c *Client) describeNamedGroups(ctx context.Context, names []store.GroupName) (infos []GroupInfo, err error) {
 	var streams, groups []string
 	for _, name := range names {

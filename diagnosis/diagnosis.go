@@ -172,7 +172,7 @@ func (r *Report) Current() []Finding {
 func Diagnose(s *State) Report {
 	d := newDiagnosis(s)
 	var report Report
-	d.verdict, report.VerdictText = d.judge()
+	d.verdict, report.VerdictText = d.judgeWork()
 
 	// The likelier obstacles come first.
 	d.checkPosition()
@@ -271,7 +271,7 @@ func (d *diagnosis) addFor(events int64, f Finding) {
 	}
 }
 
-func (d *diagnosis) has(cause Cause) bool {
+func (d *diagnosis) hasFinding(cause Cause) bool {
 	return slices.ContainsFunc(d.findings, func(f Finding) bool { return f.Cause == cause })
 }
 

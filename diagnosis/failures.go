@@ -32,7 +32,7 @@ func (d *diagnosis) doOthersGoOn() bool {
 }
 
 func (d *diagnosis) mayGiveUp() bool {
-	if d.has(AllFailing) || d.has(ProcessFailing) {
+	if d.hasFinding(AllFailing) || d.hasFinding(ProcessFailing) {
 		return false
 	}
 	return d.doOthersGoOn() || len(d.g.Holds) == 0 && countFailed(d.g) <= fewEvents && d.verdict != Critical
@@ -88,7 +88,7 @@ func (d *diagnosis) checkOutage() {
 
 func (d *diagnosis) checkHolds() {
 	holds := reasons.MergeHolds(d.listHolds())
-	if len(holds.List) == 0 || holds.List[0].Key+holds.List[0].Type == "" && d.has(AllFailing) {
+	if len(holds.List) == 0 || holds.List[0].Key+holds.List[0].Type == "" && d.hasFinding(AllFailing) {
 		return
 	}
 	first := &holds.List[0]
@@ -132,17 +132,17 @@ func (d *diagnosis) isHeld(e *rheo.PendingEvent) bool {
 // checkRetries finds the failing events that no other finding has named.
 func (d *diagnosis) checkRetries() {
 	failing := d.listFailing()
-	if len(failing) == 0 && !d.has(NoConsumer) && (d.verdict == Critical || d.keepsFailing()) {
+	if len(failing) == 0 && !d.hasFinding(NoConsumer) && (d.verdict == Critical || d.keepsFailing()) {
 		failing = d.listFailed()
 	}
-	if d.has(SomeFailing) {
+	if d.hasFinding(SomeFailing) {
 		failing = slices.DeleteFunc(failing, d.isHeld)
 	}
 	count := int64(len(failing))
-	if !d.has(SomeFailing) && (d.MorePending && count > 0 || d.countsShowRetries()) {
+	if !d.hasFinding(SomeFailing) && (d.MorePending && count > 0 || d.countsShowRetries()) {
 		count = max(count, countFailed(d.g))
 	}
-	if count <= 0 || d.has(AllFailing) {
+	if count <= 0 || d.hasFinding(AllFailing) {
 		return
 	}
 	f := Finding{
@@ -153,7 +153,7 @@ func (d *diagnosis) checkRetries() {
 		f.Severity = Warning
 	}
 	f.Detail, f.Error = d.describeFailing(failing)
-	if behind := d.describeBehindRetries(); behind != "" && !d.has(SomeFailing) {
+	if behind := d.describeBehindRetries(); behind != "" && !d.hasFinding(SomeFailing) {
 		f.Summary = "is stuck behind " + wording.Count(count, "event")
 		f.Detail = joinSentences(behind, f.Detail)
 	}

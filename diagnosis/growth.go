@@ -28,7 +28,7 @@ func (d *diagnosis) countBacklog(s *rheo.Sample) int64 {
 		return 0
 	}
 	notReached := s.Unfinished - s.InFlight - s.Retrying
-	return scale(notReached, d.work.backlogNotReached, d.g.NotReached) + scale(s.Retrying, d.work.backlogRetrying, d.g.Retrying)
+	return takeShare(notReached, d.work.backlogNotReached, d.g.NotReached) + takeShare(s.Retrying, d.work.backlogRetrying, d.g.Retrying)
 }
 
 // listLowPoints returns the latest first. The present is none, because the backlog may still fall.

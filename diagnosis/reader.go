@@ -18,7 +18,7 @@ const (
 	detailedGroups = 12
 	// maxPending is how many pending events of a group it reads.
 	maxPending = 1000
-	// sampledEvents is how many it reads if none has failed, and how many of those that are not reached. The latter come
+	// sampledEvents is how many it reads if none has failed, and how many of the unreached events. The latter come
 	// from sampledPlaces places of the log.
 	sampledEvents = 100
 	sampledPlaces = 10

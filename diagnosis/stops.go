@@ -86,7 +86,7 @@ func (d *diagnosis) checkConsumers() {
 func (d *diagnosis) checkFetches() {
 	isIdle := d.g.InFlight == 0 && d.Now.Sub(d.calls.LastCall()) >= stuckAge && !d.hasProgressWithin(stuckAge)
 	hasWork := d.g.Claimable > 0 && d.work.counts[forHandler] > 0 && d.work.waited >= stuckAge
-	if !d.hasConsumer() || !isIdle || !hasWork || d.isUnobserved() || d.waitsForRate() || d.has(NoConsumer) {
+	if !d.hasConsumer() || !isIdle || !hasWork || d.isUnobserved() || d.waitsForRate() || d.hasFinding(NoConsumer) {
 		return
 	}
 	d.addObstacle(Finding{
@@ -234,7 +234,7 @@ func (d *diagnosis) checkReleases() {
 		repeated = d.work.due
 	}
 	isNoticeable := d.waitsAgain() || repeated > fewEvents && d.Timeline.LongestWait > 0 && d.g.PutOff > 0
-	if repeated == 0 || !isNoticeable || d.has(Throttled) && d.g.PutOff == 0 {
+	if repeated == 0 || !isNoticeable || d.hasFinding(Throttled) && d.g.PutOff == 0 {
 		return
 	}
 	f := Finding{

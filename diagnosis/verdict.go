@@ -16,12 +16,12 @@ const (
 	quietTime = 3 * time.Minute
 	// fewEvents is the number of events up to which trouble concerns single ones, and below which a trend is chance.
 	fewEvents = 10
-	// nextToNone is how many events must be left behind for each one that is done.
+	// nextToNone is how many events must be left behind for each success.
 	nextToNone = 20
 )
 
-// judge returns the verdict, and a sentence that says what it means.
-func (d *diagnosis) judge() (Severity, string) {
+// judgeWork returns the verdict, and a sentence that says what it means.
+func (d *diagnosis) judgeWork() (Severity, string) {
 	isStalled := d.isOverdue() && !d.getsWorkDone()
 	switch {
 	case isStalled && !d.hasFewFailing():

@@ -28,7 +28,7 @@ const (
 
 // work describes the unfinished events of a group.
 type work struct {
-	counts [waitKinds]int64 // of those that are not in flight
+	counts [waitKinds]int64 // without the events in flight
 	due    int64            // all but those on purpose and the lingering ones
 	// These are the parts of NotReached and Retrying that do not wait on purpose.
 	backlogNotReached, backlogRetrying int64
@@ -39,8 +39,8 @@ type work struct {
 	late      time.Duration // how long a scheduled event has been due
 }
 
-// scale returns the share part/whole of n, or n if there is no whole.
-func scale(n, part, whole int64) int64 {
+// takeShare returns the share part/whole of n, or n if there is no whole.
+func takeShare(n, part, whole int64) int64 {
 	if whole <= 0 {
 		return n
 	}
@@ -72,7 +72,7 @@ func (d *diagnosis) measureWork() (w work) {
 
 	w.age = d.age
 	w.waited = d.age
-	if w.due < g.Unfinished && d.Pending != nil { // the oldest event may be one that is not due
+	if w.due < g.Unfinished && d.Pending != nil { // the oldest event may not be due
 		w.waited = max(sorted.ages[forHandler], sorted.ages[afterFailure], sorted.ages[deferredAgain], d.measureNotReachedAge())
 		if d.MorePending && w.due > fewEvents {
 			w.waited = max(w.waited, d.calls.OldestCall, min(d.age, d.calls.LastCall().Sub(d.lastProgress)))
@@ -258,7 +258,7 @@ func (d *diagnosis) splitRetrying(sorted *sortedEvents) (counts [waitKinds]int64
 	left := rest
 	for kind, n := range sorted.counts {
 		if n > fewEvents { // one failing event among 50,000 paused ones must not become 50
-			n = scale(rest, n, sorted.total)
+			n = takeShare(rest, n, sorted.total)
 		}
 		counts[kind] += n
 		left -= n

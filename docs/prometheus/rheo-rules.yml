@@ -32,7 +32,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} keeps failing ({{ $labels.rheo_cause }})"
-          description: "More than 10 events fail or wait behind one that does, and next to none gets done. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
+          description: "More than 10 events fail or wait behind a failing event, and next to none gets done. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoNoProgress
         expr: max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"released|throttled|schedule_late|no_progress", rheo_severity="critical"})
         for: 1m

@@ -10,14 +10,14 @@ import (
 
 // The meter counts each result of a handler, and judges the calls that still run. A running call is progress, because
 // a job may take minutes. But if each call times out after 30 seconds, some young call is always running. So once
-// calls keep failing, only one that has clearly outlasted the failures counts.
+// calls keep failing, only a call that has clearly outlasted the failures counts.
 
 const (
 	// DefaultCallLimit is how long a call may run before it counts as hanging, unless HandlerTimeout is set and longer.
 	DefaultCallLimit = 10 * time.Minute
 	// SeveralFailures is how many failures in a row are more than chance.
 	SeveralFailures = 3
-	// minutes is how many minutes a report covers, including the one that has begun.
+	// minutes is how many minutes a report covers, including the current minute.
 	minutes = 3
 )
 

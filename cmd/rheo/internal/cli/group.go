@@ -204,7 +204,7 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 				a.printFindings(sortFindings(*diagnosed)),
 				a.printProcesses(info),
 				a.printLimits(ctx, c, info),
-				a.printHolds(info),
+				a.printHolds(info, diagnosed.Diagnosis.MayGiveUp),
 				a.printWaiting(info, waiting, args),
 			)
 		})

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -143,6 +144,8 @@ func (o onCall) checkTexts(incident *incidents.Incident) {
 		}
 		words := strings.Join(strings.Fields(output), " ")
 		switch {
+		case slices.Contains(args, "info") && strings.Contains(words, " give-up ") != (incident.Cause == "some_failing"):
+			o.t.Errorf("rheo %q must offer to give up exactly if one key fails", args)
 		case incident.Cause == "" && strings.Contains(words, "orders/billing"):
 			o.t.Errorf("rheo %q reports something about a healthy group", args)
 		case args[0] == "wait" && strings.Contains(words, "has caught up"): // before its first report
