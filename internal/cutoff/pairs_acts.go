@@ -31,7 +31,7 @@ var acts = []act{
 	{name: "fetch", run: (*actor).fetch},
 	{name: "fetch expired", run: (*actor).fetchExpired},
 	{name: "settle", run: (*actor).settle},
-	{name: "settle in a transaction", run: (*actor).settleInTx, needs: hasTransactions},
+	{name: "settle in a transaction", run: (*actor).settleInTx, prepare: (*actor).chooseTxEvent, needs: hasTransactions},
 	{name: "trim", run: (*actor).trim},
 	{name: "trim one step", run: (*actor).trimOneStep},
 	{name: "erase", run: (*actor).erase},
@@ -86,27 +86,13 @@ func (a *actor) settle(ctx context.Context) error {
 	return a.settleEvents(ctx, groupName, a.trial.leased, settleByState)
 }
 
+func (a *actor) chooseTxEvent(context.Context) error {
+	a.trial.txEvent = a.trial.leased[0].ID
+	return nil
+}
+
 func (a *actor) settleInTx(ctx context.Context) error {
-	d := a.trial.leased[0]
-	request := store.SettleRequest{Stream: a.trial.name, Group: groupName, Settlements: []store.Settlement{acknowledge(d)}}
-	handledAt := nextTick()
-	hasSettled := false
-	err := a.peer.InTx(ctx, func(tx rheo.Tx) error {
-		bound, err := tx.Bind(a.store)
-		if err != nil {
-			return err
-		}
-		results, err := bound.Settle(ctx, request)
-		hasSettled = err == nil
-		return errors.Join(append(results, err)...)
-	})
-	if err == nil {
-		a.noteAcknowledged(groupName, d, handledAt)
-	}
-	if hasSettled { // the result or the commit may say that the lease is lost
-		return nil
-	}
-	return err
+	return a.acknowledgeInTx(ctx, a.trial.leased[0])
 }
 
 func (a *actor) trim(ctx context.Context) error {

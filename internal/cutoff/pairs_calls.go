@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -89,6 +90,13 @@ func acknowledge(d *rheo.Delivery) store.Settlement { return newSettlement(d, st
 func (a *actor) settleEvents(
 	ctx context.Context, group string, deliveries []*rheo.Delivery, handle func(*rheo.Delivery) store.Settlement,
 ) error {
+	inTx := slices.IndexFunc(deliveries, func(d *rheo.Delivery) bool { return d.ID == a.trial.txEvent })
+	if inTx >= 0 && group == groupName { // it is the first of its key
+		if err := a.acknowledgeInTx(ctx, deliveries[inTx]); err != nil {
+			return err
+		}
+		deliveries = slices.Concat(deliveries[:inTx], deliveries[inTx+1:])
+	}
 	if len(deliveries) == 0 {
 		return nil
 	}
@@ -109,6 +117,33 @@ func (a *actor) settleEvents(
 		if result == nil && request.Settlements[i].Outcome == store.Acknowledge {
 			a.noteAcknowledged(group, deliveries[i], handledAt[i])
 		}
+	}
+	return nil
+}
+
+// acknowledgeInTx does what a consumer does for a handler that calls AckTx. The lease may be stale.
+func (a *actor) acknowledgeInTx(ctx context.Context, d *rheo.Delivery) error {
+	request := store.SettleRequest{Stream: a.trial.name, Group: groupName, Settlements: []store.Settlement{acknowledge(d)}}
+	handledAt := nextTick()
+	hasSettled := false
+	err := a.peer.InTx(ctx, func(tx rheo.Tx) error {
+		bound, err := tx.Bind(a.store)
+		if err != nil {
+			return err
+		}
+		results, err := bound.Settle(ctx, request)
+		hasSettled = err == nil
+		return errors.Join(append(results, err)...)
+	})
+	if err == nil {
+		a.noteAcknowledged(groupName, d, handledAt)
+	}
+	isStale := hasSettled || errors.Is(err, rheo.ErrStaleLease) // the commit reports that with an error of the driver
+	if err != nil && !isStale {
+		return err
+	}
+	if finisher, ok := a.store.(store.TxFinisher); ok {
+		return finisher.FinishTx(ctx, a.trial.name, groupName, []store.Lease{d.Lease})
 	}
 	return nil
 }

@@ -88,6 +88,7 @@ type trial struct {
 	first, second *actor
 	histories     map[string]*history // by group
 	leased        []*rheo.Delivery    // before the acts
+	txEvent       string              // the ID of the event whose handler uses a transaction, if any
 	expireLeases  func()
 }
 
