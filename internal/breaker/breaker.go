@@ -79,12 +79,12 @@ type Breaker struct {
 	lastTrouble   time.Time // when a call was last slow, or an event was last queued or deferred
 
 	// Only the fetch loop uses these.
-	queuedInFetch int  // how many events of the last fetch were slow or failing
-	othersWait    bool // the store has had as many healthy events as the handlers wanted
-	scannedAt     time.Time
-	cleanedAt     time.Time
-	logged        loggedHolds
-	saved         savedHolds
+	extraFetch int  // see ChooseFetchSize
+	othersWait bool // the store has had as many healthy events as the handlers wanted
+	scannedAt  time.Time
+	cleanedAt  time.Time
+	logged     loggedHolds
+	saved      savedHolds
 }
 
 // New returns a breaker whose circuits are all closed.

@@ -22,7 +22,8 @@ func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted i
 	if b.HasIncident() { // a process that has just started must know of an outage before a deferred event fails
 		b.pollIfDue(ctx)
 	}
-	b.queuedInFetch = len(batches) - len(healthy)
+	queued := len(batches) - len(healthy)
+	b.extraFetch = 2 * max(queued-len(healthy), 0)
 	passed := healthy[:0]
 	for _, batch := range healthy {
 		n := min(len(batch), wanted)
@@ -32,7 +33,7 @@ func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted i
 		}
 		unwanted = append(unwanted, batch[n:]...)
 	}
-	if wanted == 0 || b.queuedInFetch == 0 { // otherwise healthy events may wait behind the queued ones
+	if wanted == 0 || queued == 0 { // otherwise healthy events may wait behind the queued ones
 		b.othersWait = wanted == 0
 	}
 	if len(unwanted) > 0 {
@@ -86,14 +87,14 @@ func (b *Breaker) MustWait(l *lease.Lease) bool {
 }
 
 // ChooseFetchSize returns how many events to fetch if the handlers want so many. It asks for more if it expects to defer
-// some. If it defers all, the size doubles with each fetch, so the consumer soon gets past a failing backlog.
+// most. If it defers all, the size doubles with each fetch, so the consumer soon gets past a failing backlog.
 func (b *Breaker) ChooseFetchSize(wanted int, pace Pace) int {
 	switch {
 	case pace == OneInRound:
 		return 1
-	case b == nil || b.queuedInFetch == 0:
+	case b == nil || b.extraFetch == 0:
 		return wanted
 	}
-	enlarged := min(wanted+2*b.queuedInFetch, b.config.Leases.CountFree(), store.MaxBatch)
+	enlarged := min(wanted+b.extraFetch, b.config.Leases.CountFree(), store.MaxBatch)
 	return max(wanted, enlarged)
 }

@@ -24,6 +24,10 @@ func TestHealthyEventsGoOn(t *testing.T) {
 		if float64(incident.Handlers()) <= incident.HandlersForTrouble() || len(incident.ListHealthy()) == 0 {
 			continue
 		}
+		if seed%5 == 0 { // as many calls at once, but by a limit of the group
+			incident.Config.MaxConcurrent = incident.Handlers()
+			incident.Concurrency *= 2
+		}
 		on := simulation.Play(t, incident, simulation.Options{})
 		off := simulation.Play(t, incident, simulation.Options{IgnoreOutages: true})
 		with = append(with, on)
