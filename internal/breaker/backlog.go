@@ -17,8 +17,9 @@ const (
 	// The delays are spread over up to maxSpread, unless events would then come back faster than maxReturnRate a second.
 	maxSpread     = 30 * time.Minute
 	maxReturnRate = 300
-	// probeSpread is the spread for one event of each circuit, so that a small key is not lost in a large backlog.
-	probeSpread = time.Minute
+	// One event of each circuit comes back within probeDelay, so that it is not lost in a large backlog. Keys are many.
+	probeDelay    = 10 * time.Second
+	keyProbeDelay = time.Minute
 	// In a large backlog, sameDelayFor events in a row get the same delay, so that a store can keep them in one row.
 	sameDelayFor = 16
 
@@ -104,7 +105,10 @@ func (b *Breaker) chooseDelay(p probe, now time.Time) time.Duration {
 
 	c := p.cause
 	if !now.Before(c.ProbeDueAt) || c.ProbePlannedAt.Before(l.passBegan) {
-		delay = min(delay, probeSpread)
+		delay = min(delay, keyProbeDelay)
+		if c.Field != holds.Key {
+			delay = min(delay, probeDelay)
+		}
 		c.ProbePlannedAt = now
 		c.ProbeDueAt = now.Add(delay)
 	}

@@ -25,6 +25,8 @@ const (
 
 	// queueTime is how long an event waits in the queue before another process may try it.
 	queueTime = 10 * time.Second
+	// If no probe has ended for movingTime, a handler will probably not be free soon.
+	movingTime = 4 * time.Second
 	// maxRest limits the waits that grow with the time of a failed call.
 	maxRest = 30 * time.Second
 	// After recoveryCalls quick successes in a row, the queue is worked off and not deferred.
@@ -62,19 +64,31 @@ type lane struct {
 
 func (p *probe) lane() lane { return lane{p.state, p.cause.Field, p.Token.WasHeld} }
 
+// compare orders lanes that have had their turn at the same time: new events go first.
+func (l lane) compare(other lane) int {
+	switch {
+	case l.wasDeferred == other.wasDeferred:
+		return cmp.Or(cmp.Compare(l.state, other.state), cmp.Compare(l.field, other.field))
+	case l.wasDeferred:
+		return 1
+	}
+	return -1
+}
+
 // compare lets lanes take turns, and the circuits within a lane. Then it prefers the event that is likeliest to work.
 func (h *bulkhead) compare(x, y probe) int {
 	if x.lane() != y.lane() {
-		if order := h.turns[x.lane()].Compare(h.turns[y.lane()]); order != 0 {
-			return order
-		}
+		return cmp.Or(h.turns[x.lane()].Compare(h.turns[y.lane()]), x.lane().compare(y.lane()))
+	}
+	byAge := cmp.Or(y.Event.Timestamp.Compare(x.Event.Timestamp), cmp.Compare(y.Event.Sequence, x.Event.Sequence))
+	if x.state == holds.Slow && !x.Token.WasHeld { // new events that are only slow keep their order
+		byAge = -byAge
 	}
 	return cmp.Or(
 		x.cause.TriedAt.Compare(y.cause.TriedAt),
 		cmp.Compare(x.keyFailures, y.keyFailures),
 		cmp.Compare(x.Event.Attempt, y.Event.Attempt),
-		y.Event.Timestamp.Compare(x.Event.Timestamp),
-		cmp.Compare(y.Event.Sequence, x.Event.Sequence),
+		byAge,
 	)
 }
 
@@ -202,9 +216,10 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 	if len(h.queue) > min(laneSize, most) {
 		slices.SortFunc(h.queue, h.compare)
 	}
+	isMoving := now.Sub(h.lastResult) < movingTime
 	kept := make(map[lane]int)
 	for _, p := range h.queue {
-		if most > 0 && kept[p.lane()] < laneSize && p.TimeSinceFetch() < p.chooseQueueTime() {
+		if most > 0 && kept[p.lane()] < laneSize && p.TimeSinceFetch() < p.chooseQueueTime(isMoving) {
 			most--
 			kept[p.lane()]++
 		} else if p.GiveBack() {
@@ -217,10 +232,10 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 }
 
 // chooseQueueTime returns how long an event may stay in the queue.
-func (p *probe) chooseQueueTime() time.Duration {
+func (p *probe) chooseQueueTime(isMoving bool) time.Duration {
 	untilTurn := min(p.cause.Took, maxRest) // the probes before it may hang
 	switch {
-	case !p.Token.WasHeld && p.state == holds.Slow: // another process may be idle
+	case !p.Token.WasHeld && p.state == holds.Slow && !isMoving: // another process may be idle
 		return time.Second
 	case p.state == holds.Slow:
 		return queueTime

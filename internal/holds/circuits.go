@@ -126,7 +126,10 @@ func (all *Circuits) NoteSlow(call *Call, now time.Time) {
 
 // NoteFailure counts a failed call.
 func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
-	const callsPerPartition = 5
+	const (
+		callsPerPartition = 5
+		severalEvents     = 3 // quick retries count for a key only beside a backlog, and if so many of its events have failed
+	)
 	all.noteSpeed(call)
 	isNew := call.Attempt == 1 && !call.WasDeferred
 	for _, c := range all.listBlamed(call, Open, now) {
@@ -134,7 +137,7 @@ func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 		counts := isNew // a few bad events fail in a row all night, which says nothing about new ones
 		switch {
 		case c.Field == Key, c.Field == Earlier:
-			counts = isNew || call.WasDeferred || call.IsSlow || group.HasBacklog
+			counts = isNew || call.WasDeferred || call.IsSlow || group.HasBacklog && c.streak.failures >= severalEvents
 		case c.Field == Everything && group.OrderedPartitions > 0: // only the first event of each partition can fail
 			counts = true
 			threshold = min(callsPerPartition*group.OrderedPartitions, Threshold)
