@@ -78,7 +78,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	if len(retries) > 0 {
 		page.Actions = append(page.Actions, v.offer(retryNow, selection{groupID: id}, retries...))
 		reasons, more := limitReasons(groupReasons(retries))
-		page.Retries = v.showRetries(reasons)
+		page.Retries = v.showRetries(reasons, report.MayGiveUp)
 		page.MoreReasons = more
 		if page.Event, err = v.selectFailure(ctx, page.Retries, id); err != nil {
 			return nil, err
@@ -204,7 +204,7 @@ func (d *Dashboard) listConsumers(id groupID, pending []pendingEvent) []consumer
 }
 
 // showRetries returns why events wait for a retry.
-func (v *view) showRetries(reasons []*reason) []reasonView {
+func (v *view) showRetries(reasons []*reason, mayGiveUp bool) []reasonView {
 	views := make([]reasonView, len(reasons))
 	for i, r := range reasons {
 		views[i] = newReasonView(r, func(f *failure) string {
@@ -212,7 +212,7 @@ func (v *view) showRetries(reasons []*reason) []reasonView {
 			q.Set("event", f.place.String())
 			return "group?" + q.Encode() + "#event"
 		})
-		if len(r.Failures) > 1 {
+		if len(r.Failures) > 1 && mayGiveUp {
 			views[i].Actions = []offer{v.offer(giveUp, selection{groupID: r.groupID, Reason: r.Text, HasReason: true}, r.Failures...)}
 		}
 	}
