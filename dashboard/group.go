@@ -12,21 +12,21 @@ import (
 )
 
 // The page of a group answers "is it keeping up, and if not, why?". This file collects its parts: the problems
-// (problems.go), the pictures of the partitions (ledger.go), the consumers, the retries by reason, and the charts.
+// (problems.go), the pictures of the partitions (ledger.go), the keys, the retries by reason, and the processes. The
+// verdict, its first cause and the charts must fit on the first screen.
 
 // groupPage says what a group has done, what not, and why.
 type groupPage struct {
 	rheo.GroupInfo
 	Title, Text string
+	Report      diagnosis.Report
 	Problems    []problem
 	Strips      []strip // the partitions that are worth a large picture
 	All         []strip // all partitions as small pictures; empty if Strips has them all
 	Hidden      int     // partitions without a picture
-	Failing     []failingRow
-	Limits      []limitRow
-	BusyKeys    []*pendingEvent
-	HandlerTime time.Duration // in this process; 0 if it has no consumer of the group
-	Consumers   []consumerRow
+	Keys        keyRows
+	HandlerTime time.Duration // 0 if no process has reported one
+	Consumers   []processRow
 	Work        []workRow
 	Retries     []reasonView
 	MoreReasons int64
@@ -35,14 +35,6 @@ type groupPage struct {
 	Settings    string
 	Changed     string // the last change of the settings
 	Actions     []offer
-}
-
-type consumerRow struct {
-	Letter, Name string
-	InFlight     int
-	Highest      int           // the highest attempt
-	Longest      time.Duration // for which one of its events has been seen in flight
-	LeaseEnds    time.Time     // the first one
 }
 
 // loadGroup returns the page of one group.
@@ -57,24 +49,23 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	state := &states[0]
-	page := &groupPage{GroupInfo: *g, Charts: newCharts(v.history.pointsOf(id)), Settings: describeSettings(g)}
+	page := &groupPage{GroupInfo: *g, Charts: newCharts(v.history.pointsOf(id, state.Timeline.Samples)), Settings: describeSettings(g)}
 	page.Changed = describeLastChange(g.Config.Revision, g.LastChange)
 	pending, err := v.pendingEvents(ctx, g)
 	if err != nil {
 		return nil, err
 	}
 	report := diagnosis.Diagnose(state)
+	page.Report = report
 	page.Problems = listProblems(state, &report)
 	v.illustrate(page.Problems)
 	page.Title, page.Text = describeGroup(g, page.Problems, report.KeepsUp)
 	page.Strips, page.All, page.Hidden = chooseStrips(v.drawPartitions(g, pending))
-	page.Consumers = v.listConsumers(id, pending)
+	page.Consumers = v.listProcesses(g, pending)
 	page.Work = v.listWork(id, pending)
 	retries := retriesOf(id, pending)
-	page.BusyKeys = findBusyKeys(pending)
-	page.Failing = v.listFailing(g, pending)
-	page.Limits = v.listLimits(g, state.Limits)
-	page.HandlerTime = v.readHandlerTimes()[id]
+	page.Keys = mergeKeys(v.listLimits(g, state.Limits), v.listFailing(g, pending, report.MayGiveUp), findBusyKeys(pending))
+	page.HandlerTime = cmp.Or(g.Sample(state.Now).HandlerTime, v.readHandlerTimes()[id])
 	if len(retries) > 0 {
 		page.Actions = append(page.Actions, v.offer(retryNow, selection{groupID: id}, retries...))
 		reasons, more := limitReasons(groupReasons(retries))
@@ -175,32 +166,6 @@ func chooseStrips(strips []strip) (large, small []strip, hidden int) {
 	}
 	placeRuns(small)
 	return large[:min(len(large), few)], small, hidden
-}
-
-// listConsumers returns who works on events now.
-func (d *Dashboard) listConsumers(id groupID, pending []pendingEvent) []consumerRow {
-	var rows []consumerRow
-	for i := range pending {
-		e := &pending[i]
-		if e.Consumer == "" {
-			continue
-		}
-		at := slices.IndexFunc(rows, func(r consumerRow) bool { return r.Name == e.Consumer })
-		if at < 0 {
-			at = len(rows)
-			rows = append(rows, consumerRow{Letter: d.letters.letterOf(id, e.Consumer), Name: e.Consumer, LeaseEnds: e.Until})
-		}
-		rows[at].InFlight++
-		rows[at].Highest = max(rows[at].Highest, e.Attempts+1)
-		rows[at].Longest = max(rows[at].Longest, time.Since(e.Seen))
-		if e.Until.Before(rows[at].LeaseEnds) {
-			rows[at].LeaseEnds = e.Until
-		}
-	}
-	slices.SortFunc(rows, func(a, b consumerRow) int {
-		return cmp.Or(cmp.Compare(len(a.Letter), len(b.Letter)), cmp.Compare(a.Letter, b.Letter))
-	})
-	return rows
 }
 
 // showRetries returns why events wait for a retry.

@@ -88,7 +88,7 @@ func TestKeyBehindRetry(t *testing.T) {
 		b.pass(time.Minute)
 		b.see("", "is stuck behind 1 event", "3 later events wait for their key")
 		b.see(billingPage, "1</b> waiting for a retry", "3</b> waiting for their key", "0</b> not reached",
-			"2 done, 3 events wait for an earlier one", `alice</a></td><td class="right">3<`, "<code>card expired</code>")
+			"2 done, 3 events wait for an earlier one", "alice</a></td>", "; 3 behind it", "<code>card expired</code>")
 	})
 }
 
@@ -183,6 +183,21 @@ func TestLargePages(t *testing.T) {
 			if size := files + len(b.see(path, want)); size > 200_000 {
 				b.Errorf("%q has %d bytes", path, size)
 			}
+		}
+	})
+}
+
+func TestChartsOutlastADeploy(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		b.dashboard.Close()
+		b.createBilling(1, nil, make([]string, 1000)...)
+		b.startSlowConsumer(rheo.New(b.store.Store, nil).Stream("orders").Group("billing"), 20*time.Second)
+		b.pass(10 * time.Minute)
+		b.dashboard = New(rheo.New(b.store.Store, nil), nil)
+		defer b.dashboard.Close()
+		page := b.see(billingPage, "Events a second: handled", "Handler time: average 20")
+		if strings.Index(page, `id="charts"`) > strings.Index(page, `id="ledger"`) {
+			b.Error("the charts come after the details")
 		}
 	})
 }

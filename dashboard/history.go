@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -9,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// A store knows only how far a group is now. For rates and charts, the dashboard keeps samples of the last hour in
-// memory. If a group had finished 1,200 events a minute ago and 1,800 now, it handles 10 a second.
+// For rates and charts, the dashboard keeps samples of the last hour in memory. If a group had finished 1,200 events a
+// minute ago and 1,800 now, it handles 10 a second. For the time before its start, it has the group's stored timeline.
 
 const (
 	sampleInterval = time.Minute
@@ -28,29 +29,29 @@ type history struct {
 }
 
 type sample struct {
-	at           time.Time
-	groups       map[groupID]counts
-	handlerTimes map[groupID]time.Duration
+	at     time.Time
+	groups map[groupID]rheo.Sample
 }
 
 type groupID struct{ Stream, Group string }
-
-type counts struct{ appended, finished, unfinished int64 }
 
 // point is the state of a group at one time. The numbers of events a second are since the point before.
 type point struct {
 	At                time.Time
 	Appended, Handled float64
 	Unfinished        float64
-	HandlerTime       time.Duration // 0 if this process has no consumer of the group
+	HandlerTime       time.Duration // 0 if it is not known
 }
 
 // add keeps one sample a minute, and the latest one. In the first minutes it keeps more, so that the charts appear soon.
 func (h *history) add(p *progress, handlerTimes map[groupID]time.Duration) {
-	now := sample{at: p.At, groups: make(map[groupID]counts), handlerTimes: handlerTimes}
+	now := sample{at: p.At, groups: make(map[groupID]rheo.Sample)}
 	for i := range p.Streams {
 		for _, g := range p.Streams[i].Groups {
-			now.groups[groupID{g.Stream, g.Name}] = countEvents(&g)
+			id := groupID{g.Stream, g.Name}
+			s := g.Sample(p.At)
+			s.HandlerTime = cmp.Or(s.HandlerTime, handlerTimes[id])
+			now.groups[id] = s
 			h.lastMinute.Add(&g, p.At)
 		}
 	}
@@ -69,39 +70,40 @@ func (h *history) add(p *progress, handlerTimes map[groupID]time.Duration) {
 	}
 }
 
-func countEvents(g *rheo.GroupInfo) counts {
-	c := counts{unfinished: g.Unfinished}
-	for _, p := range g.Partitions {
-		c.appended += p.Last
-	}
-	c.finished = c.appended - c.unfinished
-	return c
-}
-
-// pointsOf returns what is known about the last hour of a group, the oldest point first.
-func (h *history) pointsOf(id groupID) []point {
+// samplesOf returns the samples of a group, at least minSpan apart.
+func (h *history) samplesOf(id groupID) (own []rheo.Sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	samples := h.samples
 	for len(samples) > 0 && h.latest.at.Sub(samples[len(samples)-1].at) < minSpan {
 		samples = samples[:len(samples)-1]
 	}
-	var points []point
-	var before sample
 	for _, s := range append(slices.Clip(samples), h.latest) {
-		now, exists := s.groups[id]
-		if !exists {
-			continue
+		if found, ok := s.groups[id]; ok {
+			own = append(own, found)
 		}
-		if then, ok := before.groups[id]; ok {
-			seconds := s.at.Sub(before.at).Seconds()
-			points = append(points, point{
-				At: s.at, Unfinished: float64(now.unfinished), HandlerTime: s.handlerTimes[id],
-				Appended: max(0, float64(now.appended-then.appended)) / seconds,
-				Handled:  max(0, float64(now.finished-then.finished)) / seconds, // a replay makes it negative
-			})
-		}
-		before = s
+	}
+	return own
+}
+
+// pointsOf returns what is known about the last hour of a group, the oldest point first. Stored is from its timeline.
+func (h *history) pointsOf(id groupID, stored []rheo.Sample) (points []point) {
+	own := h.samplesOf(id)
+	samples := slices.DeleteFunc(slices.Clone(stored), func(s rheo.Sample) bool {
+		return time.Since(s.At) > time.Hour+sampleInterval || len(own) > 0 && own[0].At.Sub(s.At) < minSpan
+	})
+	samples = append(samples, own...)
+	for i := 1; i < len(samples); i++ {
+		before := &samples[i-1]
+		s := &samples[i]
+		seconds := max(s.At.Sub(before.At), time.Second).Seconds()
+		appended := s.Appended - before.Appended
+		finished := appended - (s.Unfinished - before.Unfinished) // a replay makes it negative
+		points = append(points, point{
+			At: s.At, Unfinished: float64(s.Unfinished), HandlerTime: s.HandlerTime,
+			Appended: float64(max(0, appended)) / seconds,
+			Handled:  float64(max(0, finished)) / seconds,
+		})
 	}
 	return points
 }

@@ -46,7 +46,7 @@ func TestRatesAreShown(t *testing.T) {
 		defer b.startConsumer(group, func(context.Context, *rheo.Delivery) error { return nil })()
 		b.pass(70 * time.Second)
 		b.see("", "billing</a> waits for its rate of 2/m, and delays the keys")
-		b.see(billingPage, "What gets no events now", "the whole group", "rate 1/h", "action=pause-key",
+		b.see(billingPage, "Why events wait", "the whole group", "rate 1/h", "action=pause-key",
 			"All processes together get at most 2/m. Each key gets at most 1/h.")
 	})
 }

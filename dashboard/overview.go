@@ -163,7 +163,7 @@ func (d *Dashboard) newGroupTable(s *streamProgress, streams int) groupTable {
 	for _, g := range s.Groups {
 		row := groupRow{GroupInfo: g, Age: ageOf(g.OldestUnfinished)}
 		row.X = ageX(row.Age)
-		if points := d.history.pointsOf(groupID{g.Stream, g.Name}); len(points) > 0 {
+		if points := d.history.pointsOf(groupID{g.Stream, g.Name}, nil); len(points) > 0 {
 			last := points[len(points)-1]
 			row.Handled = last.Handled
 			row.HasRate = true

@@ -25,7 +25,7 @@ func TestSearchAndEventShowTheTrace(t *testing.T) {
 		b.pass(time.Minute)
 		for _, path := range []string{"find?q=o-4711", "find?q=p-1", "find?q=" + url.QueryEscape("<ann>"), "stream?stream=orders&event=0-1"} {
 			b.see(path, "key &lt;ann&gt;", "charged</a>", "dead letter since",
-				"before the group&#39;s start", "excluded by today&#39;s filter", "handled or discarded")
+				"before the group&#39;s start", "excluded by its filter", "handled or discarded")
 		}
 		b.see("find?q=%00", "No stream, group or event")
 	})
