@@ -169,8 +169,8 @@ func (a *app) newGroupListCommand() *cobra.Command {
 	})
 }
 
-const groupInfoHelp = `Describes a group: its settings, what is wrong with it and what to do, the worst
-first, and what its events wait for. Each unfinished event is one of these:
+const groupInfoHelp = `Describes a group: whether its work gets done, what is wrong and what to do, its
+settings, and what its events wait for. Each unfinished event is one of these:
 
   not reached            no fetch has come to it yet
   ready                  it waits only for a consumer, as a retry that is due
@@ -200,8 +200,9 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 				return err
 			}
 			return errors.Join(
-				a.describeGroup(info, waiting),
+				a.printVerdict(diagnosed),
 				a.printFindings(sortFindings(*diagnosed)),
+				a.describeGroup(info),
 				a.printProcesses(info),
 				a.printLimits(ctx, c, info),
 				a.printHolds(info, diagnosed.Diagnosis.MayGiveUp),
@@ -220,18 +221,18 @@ func describeAttempts(most int) string {
 	return countOf(most, "attempt") + ", then a dead letter"
 }
 
-func (a *app) describeGroup(g *rheo.GroupInfo, waiting *waitingEvents) error {
-	if err := a.printText("group %s of stream %s, created %s\n%s; retries after %s to %s; ordering %s\n%s; %s",
-		g.Name, g.Stream, formatTime(g.CreatedAt),
-		describeAttempts(g.Config.MaxAttempts), formatDuration(g.Config.MinRetryDelay), formatDuration(g.Config.MaxRetryDelay),
-		g.Config.Ordering, describeUnfinished(g), countOf(g.DeadLetters, "dead letter"),
+// printVerdict says whether the work of a group gets done, and how much is left.
+func (a *app) printVerdict(g *diagnosedGroup) error {
+	return a.printText("group %s of stream %s, created %s\n%s\n%s; %s", g.Name, g.Stream, formatTime(g.CreatedAt),
+		g.Diagnosis.VerdictText, describeUnfinished(&g.GroupInfo), countOf(g.DeadLetters, "dead letter"))
+}
+
+// describeGroup prints the settings and the partitions.
+func (a *app) describeGroup(g *rheo.GroupInfo) error {
+	if err := a.printText("\n%s; retries after %s to %s; ordering %s", describeAttempts(g.Config.MaxAttempts),
+		formatDuration(g.Config.MinRetryDelay), formatDuration(g.Config.MaxRetryDelay), g.Config.Ordering,
 	); err != nil {
 		return err
-	}
-	if g.Behind+g.PutOff > 0 {
-		if err := a.printText("of those that are ready or wait: %s", describeWaits(g, waiting)); err != nil {
-			return err
-		}
 	}
 	if err := a.printRates(&g.Config); err != nil {
 		return err
@@ -244,10 +245,10 @@ func (a *app) describeGroup(g *rheo.GroupInfo, waiting *waitingEvents) error {
 	if err := a.printLastChange(g.Config.Revision, g.LastChange); err != nil {
 		return err
 	}
-	t := newTable(">PARTITION", ">UNFINISHED", ">IN FLIGHT", ">WAITING", ">LAG", ">FRONTIER", ">LAST", ">OLDEST")
+	t := newTable(">PARTITION", ">UNFINISHED", ">LAG", ">FRONTIER", ">LAST", ">OLDEST")
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
-		t.add(strconv.Itoa(p.Partition), formatNumber(p.Unfinished), formatNumber(p.InFlight), formatNumber(p.WaitingForTime+p.WaitingForKey),
+		t.add(strconv.Itoa(p.Partition), formatNumber(p.Unfinished),
 			formatNumber(p.Lag), formatNumber(p.Frontier), formatNumber(p.Last), formatAge(p.OldestUnfinished))
 	}
 	return a.printTable(t)

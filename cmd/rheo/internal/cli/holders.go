@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -45,6 +46,9 @@ func (h leaseHolders) print(a *app, isPartial bool) error {
 	return a.printTable(t)
 }
 
+// pseudoVersion finds the commit in a version that is too wide for a table.
+var pseudoVersion = regexp.MustCompile(`^v.*\d{14}-([0-9a-f]{8}).*`)
+
 // printProcesses lists the processes that run the group, also idle ones.
 func (a *app) printProcesses(info *rheo.GroupInfo) error {
 	if len(info.Processes) == 0 {
@@ -53,20 +57,58 @@ func (a *app) printProcesses(info *rheo.GroupInfo) error {
 		}
 		return a.printText("\nconsumers: none")
 	}
-	t := newTable("PROCESS", "VERSION", ">CONCURRENCY", ">LAST SEEN")
+	t := newTable("PROCESS", "BUILD", "RHEO", ">AGE", ">CONCURRENCY", ">SEEN")
 	for _, p := range info.Processes {
 		lastSeen := p.Idle.Round(time.Second).String() + " ago"
+		build := formatText(cmp.Or(p.Build, "-"))
+		version := pseudoVersion.ReplaceAllString(p.Version, "$1")
+		age := formatAge(p.StartedAt)
 		switch {
 		case p.IsEarlierRelease:
-			t.add("(one or more)", "an earlier release", "-", lastSeen)
+			t.add("(one or more)", "-", "earlier", "-", "-", lastSeen)
 		case p.Concurrency == 0:
-			t.add(p.Name, p.Version, "receiver", lastSeen)
+			t.add(p.Name, build, version, age, "receiver", lastSeen)
 		default:
-			t.add(p.Name, p.Version, formatNumber(p.Concurrency), lastSeen)
+			t.add(p.Name, build, version, age, formatNumber(p.Concurrency), lastSeen)
 		}
 	}
 	if err := a.printText("\nconsumers:"); err != nil {
 		return err
 	}
+	if err := a.printTable(t); err != nil {
+		return err
+	}
+	return a.printActivity(info.Processes)
+}
+
+// printActivity shows what the handlers of each process have lately done, as far as the processes report it.
+func (a *app) printActivity(processes []rheo.ProcessInfo) error {
+	atWork := slices.DeleteFunc(slices.Clone(processes), func(p rheo.ProcessInfo) bool {
+		return p.Activity == nil || *p.Activity == rheo.Activity{}
+	})
+	if len(atWork) == 0 {
+		return nil
+	}
+	t := newTable("PROCESS", ">SUCCEEDED", ">FAILED", ">HANDLER TIME", ">OLDEST CALL")
+	for _, p := range atWork {
+		calls := p.Activity
+		t.add(p.Name, formatNumber(calls.Succeeded), formatNumber(calls.Failed),
+			formatCallTime(calls.HandlerTime), formatCallTime(calls.OldestCall))
+	}
+	if err := a.printText("\ntheir calls of the last two to three minutes:"); err != nil {
+		return err
+	}
 	return a.printTable(t)
+}
+
+func formatCallTime(d time.Duration) string {
+	switch {
+	case d == 0:
+		return "-"
+	case d < time.Millisecond:
+		return "<1ms"
+	case d < time.Minute:
+		return d.Round(time.Millisecond).String()
+	}
+	return formatDuration(d)
 }

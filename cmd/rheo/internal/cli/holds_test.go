@@ -42,7 +42,7 @@ func TestEventsThatWereGivenBackAreBehindNobody(t *testing.T) {
 	t.Parallel()
 	s := newSQLite(t)
 	s.settleAll(t, []string{"a", "b", "c", "c"}, func(string) store.Settlement { return store.Settlement{Outcome: store.Release} })
-	contains(t, s.ok("group", "info", "n", "g"), "0 failed, 1 behind their key, 3 waiting for their turn, 0 deferred")
+	contains(t, s.ok("group", "info", "n", "g"), "4 events unfinished", "      1  c ", "waits for a consumer")
 	if list := s.ok("pending", "n", "g"); strings.Count(list, "behind its key") != 1 {
 		t.Errorf("only one event waits behind its key:\n%s", list)
 	}
@@ -61,7 +61,7 @@ func TestHoldsAreShown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	contains(t, s.ok("group", "info", "n", "g"), `has an open circuit breaker for the key "down"`, "kept failing since", "2  no route", "Fix the cause", "5 deferred")
+	contains(t, s.ok("group", "info", "n", "g"), `has an open circuit breaker for the key "down"`, "kept failing since", "2  no route", "Fix the cause", "5 waiting for a time")
 	contains(t, s.ok("group", "info", "n", "g", "--json"), `"consumer":"web-2"`, `"kind":"key"`)
 	contains(t, s.ok("lag"), `has an open circuit breaker for the key "down"`)
 	contains(t, strings.Join(strings.Fields(s.run("doctor").stdout), " "), `n/g has an open circuit breaker for the key "down"`, "no route", "retry-now n g")

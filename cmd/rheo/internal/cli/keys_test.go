@@ -93,9 +93,9 @@ func TestWaitsAreToldApart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	contains(t, s.ok("group", "info", "n", "ordered"), "1 failed, 7 behind their key, 1 deferred", "  6  down ", "is deferred", "1          6  down  no route")
+	contains(t, s.ok("group", "info", "n", "ordered"), "2 waiting for a time", "7 waiting for their key", "  6  down ", "is deferred", "1          6  down  no route")
 	contains(t, s.ok("pending", "n", "ordered"), "no route", "waits behind its key", "deferred without a failure")
-	contains(t, s.ok("group", "info", "n", "unordered"), "5 failed, 1 waiting for their turn, 3 deferred", `
+	contains(t, s.ok("group", "info", "n", "unordered"), "1 ready", "8 waiting for a time", `
 keys whose events fail:
 FAILED  NOT TRIED  KEY   REASON
      5          2  down  no route

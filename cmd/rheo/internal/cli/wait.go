@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -158,7 +159,7 @@ func (a *app) reportUnfinished(ctx context.Context, group *rheo.Group) {
 	)
 	timer := time.NewTimer(firstDelay)
 	defer timer.Stop()
-	advised := make(map[string]bool)
+	var findings []diagnosis.Finding
 	for {
 		select {
 		case <-timer.C:
@@ -172,27 +173,25 @@ func (a *app) reportUnfinished(ctx context.Context, group *rheo.Group) {
 		case err != nil:
 			a.printError(err)
 		default:
-			a.printProgress(&diagnosedGroup{states[0].Group, diagnosis.Diagnose(&states[0])}, advised)
+			findings = a.printProgress(&diagnosedGroup{states[0].Group, diagnosis.Diagnose(&states[0])}, findings)
 		}
 		timer.Reset(interval)
 	}
 }
 
-// printProgress prints the counts and the findings. It gives each advice only once, and adds it to advised.
-func (a *app) printProgress(g *diagnosedGroup, advised map[string]bool) {
+// printProgress prints the counts, and the findings that were not among the last ones. It returns all findings.
+func (a *app) printProgress(g *diagnosedGroup, last []diagnosis.Finding) []diagnosis.Finding {
 	a.printNote("%s", describeUnfinished(&g.GroupInfo))
-	findings := sortFindings(*g)
-	for i := range findings {
-		f := &findings[i]
-		if f.IsPast() {
-			continue
+	hasPrinted := false
+	for _, f := range sortFindings(*g) {
+		isKnown := slices.ContainsFunc(last, func(l diagnosis.Finding) bool { return l.Cause == f.Cause && l.Severity == f.Severity })
+		if !isKnown && !f.IsPast() {
+			a.printNote("%s", a.formatGroupFinding(&f))
+			hasPrinted = true
 		}
-		if advised[f.Advice] {
-			f.Advice = ""
-			f.Command = nil
-		} else {
-			advised[f.Advice] = true
-		}
-		a.printNote("%s", a.formatGroupFinding(f))
 	}
+	if !hasPrinted && g.Diagnosis.Outlook != nil {
+		a.printNote("%s", g.Diagnosis.Outlook.Text)
+	}
+	return g.Diagnosis.Findings
 }
