@@ -3,6 +3,7 @@ package rheo_test
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"regexp"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store/memstore"
 )
 
 func TestDefaultIDsAreUUIDv7InOrder(t *testing.T) {
@@ -154,5 +156,21 @@ func TestInheritedMetadataFollowsThroughAllSteps(t *testing.T) {
 	}
 	if !maps.Equal(third.Metadata, want) || len(stored.Metadata) != 3 {
 		t.Errorf("the third event has %v, and the original %v", third.Metadata, stored.Metadata)
+	}
+}
+
+func TestCauseWithoutIDWarnsOnce(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	client := rheo.New(memstore.New(nil), &rheo.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	orders, err := client.EnsureStream(t.Context(), "orders", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, id := range []string{"placed", "", ""} {
+		_, err := orders.Append(t.Context(), rheo.Event{}.CausedBy(rheo.Event{ID: id}))
+		if err != nil || strings.Count(log.String(), "CausedBy") != min(i, 1) {
+			t.Errorf("append %d: %v, and the log is %q", i, err, &log)
+		}
 	}
 }

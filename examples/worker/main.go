@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/rheohttp"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
@@ -59,21 +60,11 @@ func run(ctx context.Context, url string) error {
 	consumer := rheo.NewConsumer(billing, handler, &rheo.ConsumerOptions{Concurrency: 20, HandlerTimeout: 15 * time.Second})
 
 	mux := http.NewServeMux()
-	mux.Handle("GET /readyz", serveReadiness(consumer))
+	mux.Handle("GET /readyz", rheohttp.NewReadinessHandler(client))
 	server := &http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), ":8080"), Handler: mux, ReadHeaderTimeout: time.Second}
 	defer server.Close()
 	go func() { log.Print(server.ListenAndServe()) }()
 	return consumer.Run(ctx)
-}
-
-// serveReadiness answers the probe of Kubernetes.
-func serveReadiness(consumer *rheo.Consumer) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		if health := consumer.Health(); health.Err != nil {
-			message := fmt.Sprintf("not connected since %s: %v", health.Since.Format(time.TimeOnly), health.Err)
-			http.Error(w, message, http.StatusServiceUnavailable)
-		}
-	}
 }
 
 func billOrder(_ context.Context, d *rheo.Delivery, order Order) error {

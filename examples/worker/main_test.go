@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"log"
-	"net/http"
-	"net/http/httptest"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -13,7 +11,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/examples/internal/demotest"
 	"github.com/rheo-go/rheo/internal/testservers"
-	"github.com/rheo-go/rheo/store/memstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
@@ -53,14 +50,5 @@ func TestWorker(t *testing.T) {
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)
-	}
-}
-
-func TestReadinessOfConsumerThatDoesNotRun(t *testing.T) {
-	group := rheo.New(memstore.New(nil), nil).Stream("orders").Group("billing")
-	response := httptest.NewRecorder()
-	serveReadiness(rheo.NewConsumer(group, nil, nil)).ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/readyz", http.NoBody))
-	if response.Code != http.StatusServiceUnavailable {
-		t.Errorf("status %d", response.Code)
 	}
 }

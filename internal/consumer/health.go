@@ -114,6 +114,9 @@ func (h *Health) Status(r *Run) (s Status) {
 	return s
 }
 
+// HasFoundGroup reports whether the run has ever read the settings of its group.
+func (r *Run) HasFoundGroup() bool { return r.config.Load() != nil }
+
 // recordPoll notes whether the store has answered a poll for events. A fetch with events counts as such an answer.
 func (r *Run) recordPoll(ctx context.Context, err error) {
 	switch {
