@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/lease"
@@ -101,7 +102,8 @@ func (r *Consumer) decideOutcome(ctx context.Context, err error, l *lease.Lease)
 	if isProgramStopping || isOtherEventGivenUp {
 		return lease.Decision{Outcome: store.Release}
 	}
-	if d.Outcome == store.Retry && errors.Is(cause, r.timeout) { // HandlerTimeout is over, but err may only say that a context was cancelled
+	hasTimedOut := d.Outcome == store.Retry && errors.Is(cause, r.timeout)
+	if hasTimedOut && !strings.Contains(d.Reason, cause.Error()) { // err may only say that a context was cancelled
 		d.Reason = StoredReason(cause.Error() + ": " + d.Reason)
 	}
 	return d

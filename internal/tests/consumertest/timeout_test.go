@@ -26,6 +26,10 @@ func TestHandlerTimeout(t *testing.T) {
 			func(ctx context.Context) error { return fmt.Errorf("bill: %w", ctx.Err()) },
 			"retry e", "the handler has worked longer than its HandlerTimeout of 15m0s: bill: context canceled",
 		},
+		"cause of the context, as from net/http": {
+			func(ctx context.Context) error { return fmt.Errorf("post: %w", context.Cause(ctx)) },
+			"retry e", "post: the handler has worked longer than its HandlerTimeout of 15m0s",
+		},
 		"own error": {
 			func(context.Context) error { return errHandler },
 			"retry e", "the handler has worked longer than its HandlerTimeout of 15m0s: error of the handler",
