@@ -127,6 +127,9 @@ func TestNoCallWaitsForTheCopyOfASwitch(t *testing.T) {
 		if err != nil || info.Unfinished != switchedEvents || info.Paused != "" {
 			t.Errorf("%d events are unfinished, want all with the replayed one; the pause is %q, %v", info.Unfinished, info.Paused, err)
 		}
+		if due, err := s.fetch(ctx, "orders", "g", 10, time.Minute); err != nil || len(due) != 2 {
+			t.Errorf("%d events are due, %v; want the replayed and the released one", len(due), err)
+		}
 	})
 }
 
