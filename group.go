@@ -21,7 +21,7 @@ import (
 type Group struct {
 	stream    *Stream
 	name      string
-	ownFilter []store.Predicate // of the call of EnsureGroup that has returned the group
+	ownFilter *[]store.Predicate // of the call of EnsureGroup that has returned it; a pointer keeps Group comparable
 }
 
 // GroupConfig is the configuration of a group. It is kept in the store and applies to all processes. The settings of one process

@@ -33,19 +33,22 @@ func (f *ownFilters) forgetStream(stream string) {
 
 // rememberFilter takes the checked filter of a call of EnsureGroup. An empty one changes nothing, as in the store.
 func (g *Group) rememberFilter(filter *Filter) {
-	g.ownFilter, _ = filter.parse()
-	if len(g.ownFilter) > 0 {
-		g.stream.client.ownFilters.byGroup.Store(g.storeName(), g.ownFilter)
+	where, _ := filter.parse()
+	if len(where) > 0 {
+		g.ownFilter = &where
+		g.stream.client.ownFilters.byGroup.Store(g.storeName(), where)
 	}
 }
 
 // listOwnFilters returns the filter with which the program has got g, and the last one that it has asked for. So a
 // program can widen the filter of a consumer that runs. The list is empty if it has named none.
 func (g *Group) listOwnFilters() (filters [][]store.Predicate) {
-	for _, where := range [][]store.Predicate{g.ownFilter, g.stream.client.ownFilters.find(g.storeName())} {
-		if len(where) > 0 {
-			filters = append(filters, where)
-		}
+	if g.ownFilter != nil {
+		filters = append(filters, *g.ownFilter)
+	}
+	last := g.stream.client.ownFilters.find(g.storeName())
+	if len(last) > 0 {
+		filters = append(filters, last)
 	}
 	return filters
 }
