@@ -32,8 +32,8 @@ type Reader struct {
 	Client *rheo.Client
 	// History notes the groups for later calls, and gives them the trend since. Default: the trend of the timeline.
 	History *History
-	// Schedules has the result of [rheo.Client.ScheduleInfos], if you have it anyway. Default: Read gets it.
-	Schedules map[string]rheo.ScheduleInfo
+	// SkipSchedules saves the call of [rheo.Client.ScheduleInfos], if you set [State].Schedule yourself.
+	SkipSchedules bool
 	// SkipNames saves the reads that only name the key that fills a backlog, and the event of a call that hangs.
 	SkipNames bool
 	// Keys is how many waiting keys of a group to read. Default: 20.
@@ -106,15 +106,15 @@ func (r Reader) readTimelines(ctx context.Context, states []State) error {
 	return err
 }
 
-func (r Reader) readSchedules(ctx context.Context, states []State) (err error) {
-	schedules := r.Schedules
-	if schedules == nil {
-		streams := make([]string, len(states))
-		for i := range states {
-			streams[i] = states[i].Group.Stream
-		}
-		schedules, err = r.Client.ScheduleInfos(ctx, streams...)
+func (r Reader) readSchedules(ctx context.Context, states []State) error {
+	if r.SkipSchedules {
+		return nil
 	}
+	streams := make([]string, len(states))
+	for i := range states {
+		streams[i] = states[i].Group.Stream
+	}
+	schedules, err := r.Client.ScheduleInfos(ctx, streams...)
 	for i := range states {
 		states[i].Schedule = schedules[states[i].Group.Stream]
 	}

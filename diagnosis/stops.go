@@ -86,7 +86,8 @@ func (d *diagnosis) checkConsumers() {
 func (d *diagnosis) checkFetches() {
 	isIdle := d.g.InFlight == 0 && d.Now.Sub(d.calls.LastCall()) >= stuckAge && !d.hasProgressWithin(stuckAge)
 	hasWork := d.g.Claimable > 0 && d.work.counts[forHandler] > 0 && d.work.waited >= stuckAge
-	if !d.hasConsumer() || !isIdle || !hasWork || d.isUnobserved() || d.waitsForRate() || d.hasFinding(NoConsumer) {
+	isLimited := d.waitsForRate() || len(d.selectLimits(rheo.LimitRate)) > 0
+	if !d.hasConsumer() || !isIdle || !hasWork || d.isUnobserved() || isLimited || d.hasFinding(NoConsumer) {
 		return
 	}
 	d.addObstacle(Finding{

@@ -28,6 +28,14 @@ type watchedStore struct {
 	isOld  bool
 	writes atomic.Int64
 	hasKey atomic.Bool
+	isCut  atomic.Bool // the next fetch fails
+}
+
+func (w *watchedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	if w.isCut.Swap(false) {
+		return nil, store.FetchReport{}, rheo.ErrUnavailable
+	}
+	return w.Store.Fetch(ctx, r)
 }
 
 func (w *watchedStore) SwapLimits(ctx context.Context, g store.LimitGroup, swaps []store.LimitSwap) ([]bool, error) {
@@ -338,6 +346,14 @@ func TestFloodingKey(t *testing.T) {
 
 func TestTimeline(t *testing.T) {
 	t.Parallel()
+	simulate(t, "a drain is stored after a dead connection", plain, func(s *service) {
+		s.add(3, "")
+		s.store.isCut.Store(true)
+		s.drain(succeed)
+		if drains := s.read(nil).Timeline.Drains; len(drains) != 1 || drains[0].Done != 3 {
+			s.Errorf("the drains are %+v", drains)
+		}
+	})
 	simulate(t, "one write a minute, none while idle, and an hour is kept", plain, func(s *service) {
 		var stops []func()
 		for range 3 {

@@ -137,8 +137,8 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 				to.ObserveInt64(g.deleted, 1, o.newLabelOptions(labels{stream: name.Stream, group: name.Group}).observe...)
 			}
 			reader := diagnosis.Reader{Client: selected.client, History: &histories[i]}
-			reader.Schedules = o.observeScheduled(ctx, to, &g, selected.client, selected.listStreams(groups))
-			o.observeDiagnosis(ctx, to, &g, reader, groups, with.NameLimits)
+			schedules := o.observeScheduled(ctx, to, &g, selected.client, selected.listStreams(groups))
+			o.observeDiagnosis(to, &g, readStates(ctx, reader, groups, schedules), with.NameLimits)
 		}
 		return nil // after an error, a periodic reader would export none of the metrics of the process
 	}, g.listInstruments()...)
@@ -148,14 +148,11 @@ func (o *Observer) RegisterGauges(client *rheo.Client, options *GaugeOptions) (m
 	return registration, nil
 }
 
-// observeScheduled returns what it has read, which is never nil.
+// observeScheduled returns what it has read.
 func (o *Observer) observeScheduled(
 	ctx context.Context, to metric.Observer, g *gauges, client *rheo.Client, streams []string,
 ) map[string]rheo.ScheduleInfo {
 	infos, err := client.ScheduleInfos(ctx, streams...)
-	if infos == nil {
-		infos = make(map[string]rheo.ScheduleInfo)
-	}
 	if err != nil {
 		if !errors.Is(err, rheo.ErrUnsupported) {
 			otel.Handle(err)

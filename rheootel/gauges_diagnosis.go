@@ -13,15 +13,24 @@ import (
 // maxLimitedKeys is how many waiting keys of a group a collection reads.
 const maxLimitedKeys = 1000
 
-// observeDiagnosis reports the findings of the groups, and what depends on their limits.
-func (o *Observer) observeDiagnosis(ctx context.Context, to metric.Observer, g *gauges, r diagnosis.Reader, groups []rheo.GroupInfo, hasNames bool) {
+// readStates leaves out what only the texts of findings need.
+func readStates(ctx context.Context, r diagnosis.Reader, groups []rheo.GroupInfo, schedules map[string]rheo.ScheduleInfo) []diagnosis.State {
 	r.Keys = maxLimitedKeys
 	r.SkipDeadLetters = true
 	r.SkipNames = true
+	r.SkipSchedules = true
 	states, err := r.Read(ctx, groups...)
 	if err != nil {
 		otel.Handle(err)
 	}
+	for i := range states {
+		states[i].Schedule = schedules[states[i].Group.Stream]
+	}
+	return states
+}
+
+// observeDiagnosis reports the findings of the groups, and what depends on their limits.
+func (o *Observer) observeDiagnosis(to metric.Observer, g *gauges, states []diagnosis.State, hasNames bool) {
 	for i := range states {
 		s := &states[i]
 		group := labels{stream: s.Group.Stream, group: s.Group.Name}
