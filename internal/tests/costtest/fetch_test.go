@@ -7,10 +7,12 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/testservers"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -100,6 +102,45 @@ func TestFailedFetchIsReleased(t *testing.T) {
 			}
 			results, err := d.store.Settle(ctx, store.SettleRequest{Stream: r.Stream, Group: r.Group, Settlements: acks})
 			check(t, errors.Join(append(results, err)...))
+		}
+	})
+}
+
+// firstReplyLoser loses the reply to its first fetch.
+type firstReplyLoser struct {
+	rheo.Store
+	proxy   *testservers.Proxy
+	fetches atomic.Int64
+}
+
+func (s *firstReplyLoser) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	if s.fetches.Add(1) == 1 {
+		s.proxy.Swallow(true)
+		defer s.proxy.Swallow(false)
+	}
+	return s.Store.Fetch(ctx, r)
+}
+
+func TestDrainAfterFailedFetch(t *testing.T) {
+	const events = 5
+	onServers(t, []string{"redis"}, func(t *testing.T, d database, stream *rheo.Stream) {
+		t.Helper()
+		ctx := t.Context()
+		check(t, errorOf(stream.EnsureGroup(ctx, "index", nil)))
+		_, _, err := d.store.Fetch(ctx, newFetchRequest("index")) // loads the script
+		check(t, err)
+		for partition := range 2 {
+			check(t, errorOf(stream.AppendTo(ctx, partition, make([]rheo.Event, events)...)))
+		}
+		client := rheo.New(&firstReplyLoser{Store: d.store, proxy: d.proxy}, &rheo.Options{Logger: slog.New(slog.DiscardHandler)})
+		var handled atomic.Int64
+		consumer := rheo.NewConsumer(client.Stream(stream.Name()).Group("index"), func(context.Context, *rheo.Delivery) error {
+			handled.Add(1)
+			return nil
+		}, nil)
+		check(t, errorOf(consumer.Drain(ctx)))
+		if handled.Load() != 2*events {
+			t.Errorf("the drain has handled %d of %d events", handled.Load(), 2*events)
 		}
 	})
 }
