@@ -22,7 +22,7 @@ const (
 	wakeInterval = time.Second
 	// A circuit that keeps opening and closing skips the wait only once in so many passes.
 	passesPerRecovery = 10
-	// maxWakeTime limits one call. If it takes longer, it is repeated, and finds less to do.
+	// maxWakeTime limits one call, on top of the time for a pass. A repeated call would wake the same events again.
 	maxWakeTime = time.Minute
 	// warnAtFailure says which failure in a row is logged, so that a store that is briefly away causes no warning.
 	warnAtFailure = 5
@@ -93,7 +93,7 @@ func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
 		return
 	}
 	w.isCalling = true
-	ctx, cancel := context.WithTimeout(ctx, maxWakeTime)
+	ctx, cancel := context.WithTimeout(ctx, maxWakeTime+b.backlog.timePerPass())
 	w.cancel = cancel
 	w.running.Go(func() {
 		defer cancel()
