@@ -91,7 +91,7 @@ type Breaker struct {
 func New(c *Config) *Breaker {
 	return &Breaker{
 		config: *c, circuits: holds.NewCircuits(), slowCalls: make(map[*lease.Lease]bool),
-		bulkhead: bulkhead{turns: make(map[lane]time.Time)},
+		bulkhead: bulkhead{turns: make(map[lane]time.Time), eventsByKey: make(map[string]int)},
 	}
 }
 

@@ -3,6 +3,7 @@ package breaker
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/holds"
@@ -31,11 +32,16 @@ const (
 	maxRest = 30 * time.Second
 	// After recoveryCalls quick successes in a row, the queue is worked off and not deferred.
 	recoveryCalls = 3
+
+	// A key is rare with up to rareEvents. The events of at most maxCountedKeys are counted.
+	rareEvents     = 5
+	maxCountedKeys = 20_000
 )
 
 type bulkhead struct {
 	queue, running []probe
 	turns          map[lane]time.Time // when each has last begun a call
+	eventsByKey    map[string]int     // how many new events were queued in this incident
 	tries          int
 
 	budget     float64
@@ -49,9 +55,9 @@ type bulkhead struct {
 // probe is a slow or failing event.
 type probe struct {
 	*lease.Lease
-	state       holds.State
-	cause       *holds.Circuit
-	keyFailures int
+	state   holds.State
+	cause   *holds.Circuit
+	keyRank int // 0 for a rare key that has not failed: it may be a healthy customer inside a failing backlog
 }
 
 // A lane has the probes that wait for the same kind of reason. Lanes take turns, and each has its own room in the queue.
@@ -86,10 +92,19 @@ func (h *bulkhead) compare(x, y probe) int {
 	}
 	return cmp.Or(
 		x.cause.TriedAt.Compare(y.cause.TriedAt),
-		cmp.Compare(x.keyFailures, y.keyFailures),
+		cmp.Compare(x.keyRank, y.keyRank),
 		cmp.Compare(x.Event.Attempt, y.Event.Attempt),
 		byAge,
 	)
+}
+
+// add queues an event.
+func (h *bulkhead) add(l *lease.Lease) {
+	l.SetProbe(true)
+	h.queue = append(h.queue, probe{Lease: l})
+	if !l.Token.WasHeld && len(h.eventsByKey) < maxCountedKeys {
+		h.eventsByKey[strings.Clone(l.Key)]++ // it may be part of a large reply of the store
+	}
 }
 
 // noteResult notes how the call of a probe has ended.
@@ -122,7 +137,10 @@ func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 	for i := range h.queue {
 		p := &h.queue[i]
 		p.state, p.cause = b.findCircuit(p.Lease, now)
-		p.keyFailures = b.circuits.CountFailures(p.Key)
+		p.keyRank = b.circuits.CountFailures(p.Key)
+		if p.state == holds.Open && h.eventsByKey[p.Key] > rareEvents {
+			p.keyRank++
+		}
 		if p.state == holds.Closed && p.IsQueued() {
 			p.SetProbe(false)
 			healthy = append(healthy, p.Lease)

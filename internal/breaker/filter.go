@@ -59,8 +59,7 @@ func (b *Breaker) queueProbes(batches [][]*lease.Lease) (healthy [][]*lease.Leas
 		switch {
 		case state != holds.Closed:
 			b.noteTrouble(now)
-			first.SetProbe(true)
-			b.bulkhead.queue = append(b.bulkhead.queue, probe{Lease: first})
+			b.bulkhead.add(first)
 			behind = append(behind, batch[1:]...)
 		case first.Token.WasHeld:
 			b.noteTrouble(now)

@@ -99,6 +99,7 @@ func (b *Breaker) planStep(ctx context.Context, status Status) (plan Plan, unwan
 		plan.Next = timing.After(stepInterval)
 	} else if now.Sub(b.lastTrouble) > holds.QuietTime {
 		b.hasIncident.Store(false)
+		clear(b.bulkhead.eventsByKey)
 	}
 	return plan, healthy[n:], deferred
 }
