@@ -75,12 +75,21 @@ func PartitionInfo(partition int, l *ledger.Ledger, first, last int64, maxRuns i
 // Of the waiting rows, the ledger knows only when the first one is due. If that time has just come, it may concern one event of a million.
 // If it is long past, consumers do not get to the rows, so all of them count as ready.
 func splitWaiting(info *rheo.PartitionInfo, l *ledger.Ledger, now time.Time) {
-	const overdue = 10 * time.Second
+	const (
+		overdue = 10 * time.Second
+		// See position.go in package waiting.
+		microsecondsPerPosition = 16
+		lastPosition            = 1 << 48
+	)
 	rows := l.Rows()
+	dueSince := rows.Due
+	if dueSince <= lastPosition {
+		dueSince *= microsecondsPerPosition
+	}
 	delayedRows := rows.Failed + rows.PutOff
 	var dueRows int64
 	switch {
-	case rows.Due <= now.Add(-overdue).UnixMicro():
+	case dueSince <= now.Add(-overdue).UnixMicro():
 		dueRows = rows.Count
 	case rows.Due <= now.UnixMicro():
 		dueRows = 1

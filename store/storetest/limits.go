@@ -31,6 +31,7 @@ func limitCases() []testCase {
 		{name: "a fetch for no event of a key leases nothing", run: fetchOnlyQueues},
 		{name: "keys take turns among the events of a filter", run: turnsFollowFilter},
 		{name: "keys take turns after the clock was set back", run: turnsIgnoreClock},
+		{name: "a key that has its turn does not make retries count as ready", run: servedKeyKeepsCounts},
 		{name: "due retries and the backlog of their key share its turns", run: retriesPassBacklogInTurn},
 		{name: "many closed keys can be opened", run: manyKeysAreOpened},
 		{name: "the events of one key can be retried and given up", run: keyIsRepaired},

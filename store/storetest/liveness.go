@@ -182,3 +182,15 @@ func suspectTakesNoPlace(s *subject) {
 	s.expireLeases()
 	s.fetchNext("g", 2)
 }
+
+func servedKeyKeepsCounts(s *subject) {
+	s.createStream(1, "g")
+	s.appendCycle(100, "a")
+	s.retry("failed", time.Hour, s.fetchInTurn(100, 100, nil)...)
+	s.appendCycle(2, "b")
+	s.ack(s.fetchInTurn(1, 1, nil)...)
+	info := s.groupInfo("g")
+	if info.WaitingForTime < 99 { // an estimate may take one of them for the event that is due
+		s.Errorf("%d of 100 retries count as waiting for their time", info.WaitingForTime)
+	}
+}

@@ -90,7 +90,8 @@ sums AS (
            -- It is not leased, and has neither a due time nor an attempt.
            SUM(IF(to_read = 'head,' AND head & 17 = 16 AND head < IF(has_strikes, 64, 32), run_length, 0)) AS untried,
            SUM(IF(to_read LIKE 'row_count,%', decoded, 0)) AS in_rows, SUM(IF(to_read LIKE 'rows_delayed,%', decoded, 0)) AS delayed_rows,
-           MAX(to_read LIKE 'rows_due,%' AND decoded <= now_at) AS is_due, MAX(to_read LIKE 'rows_due,%' AND decoded <= now_at - 10000000) AS is_overdue
+           MAX(to_read LIKE 'rows_due,%' AND decoded <= now_at) AS is_due,
+           MAX(to_read LIKE 'rows_due,%' AND decoded * IF(decoded <= 1 << 48, 16, 1) <= now_at - 10000000) AS is_overdue
     FROM numbers CROSS JOIN clock GROUP BY group_id, part
 ),
 -- No waiting row is read. If the first has just become due, one event counts as due, and if it has been due for ten seconds, all do.

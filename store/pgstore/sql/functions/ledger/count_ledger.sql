@@ -19,7 +19,9 @@ BEGIN
         END LOOP;
         parked := header[5];
         delayed := header[6] + header[7];
-        due := CASE WHEN header[9] <= now - 10000000 THEN parked WHEN header[9] <= now THEN 1 ELSE 0 END;
+        -- A due time up to 2^48 is a position; see store/waiting/position.go.
+        due := CASE WHEN header[9] * CASE WHEN header[9] <= 1::bigint << 48 THEN 16 ELSE 1 END <= now - 10000000 THEN parked
+                    WHEN header[9] <= now THEN 1 ELSE 0 END;
     END IF;
     SELECT coalesce(sum(r.events) FILTER (WHERE r.state = 'leased' AND r.at_micros > now), 0),
            coalesce(sum(r.events) FILTER (WHERE r.state = 'available' OR r.at_micros <= now), 0) + parked,
