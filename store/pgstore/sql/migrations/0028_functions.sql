@@ -410,6 +410,41 @@ END $$;
 
 CALL {set_search_path}($n${count_for_view}$n$);
 
+CREATE OR REPLACE FUNCTION {count_ledger}(
+    ledger bytea, now bigint, OUT in_flight bigint, OUT retrying bigint, OUT behind bigint, OUT waiting_for_time bigint,
+    OUT waiting_for_key bigint, OUT estimated boolean)
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    pos     integer := 1;
+    v       bigint;
+    header  bigint[];
+    parked  bigint := 0;
+    delayed bigint := 0;
+    due     bigint := 0;
+BEGIN
+    IF get_byte(nullif(ledger, ''), 0) = 4 THEN
+        FOR i IN 1 .. 9 LOOP -- cursor, missed, set, stamp, count, failed, put off, floor, due time
+            SELECT u.pos, u.value INTO pos, v FROM {uvarint}(ledger, pos) u;
+            header := header || v;
+        END LOOP;
+        parked := header[5];
+        delayed := header[6] + header[7];
+        -- A due time up to 2^48 is a position; see store/waiting/position.go.
+        due := CASE WHEN header[9] * CASE WHEN header[9] <= 1::bigint << 48 THEN 16 ELSE 1 END <= now - 10000000 THEN parked
+                    WHEN header[9] <= now THEN 1 ELSE 0 END;
+    END IF;
+    SELECT coalesce(sum(r.events) FILTER (WHERE r.state = 'leased' AND r.at_micros > now), 0),
+           coalesce(sum(r.events) FILTER (WHERE r.state = 'available' OR r.at_micros <= now), 0) + parked,
+           coalesce(sum(r.events) FILTER (WHERE r.attempt = 0 AND r.at_micros = 0), 0) + parked - delayed,
+           coalesce(sum(r.events) FILTER (WHERE r.state = 'available' AND r.at_micros > now), 0) + greatest(delayed - due, 0)
+    INTO in_flight, retrying, behind, waiting_for_time
+    FROM (SELECT d.*, d.to_sequence - d.from_sequence + 1 AS events FROM {ledger_runs}(({split_ledger}(ledger)).runs) d) r;
+    waiting_for_key := parked - greatest(delayed, due);
+    estimated := behind > 0 OR due > 0;
+END $$;
+
+CALL {set_search_path}($n${count_ledger}$n$);
+
 CREATE OR REPLACE FUNCTION {fetch_events}(
     of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint, channel text, notification text,
     OUT now bigint, OUT config text, OUT new_hash bigint, OUT has_staged boolean, OUT skipped bigint, OUT missed bigint, OUT deleted bigint,
