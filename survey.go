@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/storehook"
 )
 
 // A service with a stream for each tenant has thousands of streams. If the dashboard asked for each of them, a database with 10 ms of latency
@@ -78,6 +80,27 @@ func (c *Client) describeSchedules(ctx context.Context, names []string) (map[str
 	infos := make(map[string]ScheduleInfo, len(next))
 	for name, first := range next {
 		infos[name] = ScheduleInfo{Waiting: counts[name], Next: first, Late: max(0, now.Sub(first))}
+	}
+	return infos, nil
+}
+
+func init() {
+	storehook.NextScheduled = (*Client).findNextScheduled
+}
+
+// findNextScheduled leaves Waiting zero, because a count reads all scheduled events.
+func (c *Client) findNextScheduled(ctx context.Context, streams []string) (map[string]ScheduleInfo, error) {
+	streams, err := c.checkStreamNames(ctx, streams)
+	if err != nil || len(streams) == 0 || !c.store.canSchedule() {
+		return nil, err
+	}
+	next, now, err := c.store.NextScheduled(ctx, streams)
+	if err != nil {
+		return nil, fmt.Errorf("rheo: describe scheduled events: %w", err)
+	}
+	infos := make(map[string]ScheduleInfo, len(next))
+	for name, first := range next {
+		infos[name] = ScheduleInfo{Next: first, Late: max(0, now.Sub(first))}
 	}
 	return infos, nil
 }

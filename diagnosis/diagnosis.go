@@ -34,6 +34,7 @@ type State struct {
 	Now   time.Time
 	Trend Trend
 	// Timeline is the result of [rheo.Client.Timelines], and Schedule describes the scheduled events of the stream.
+	// A Reader does not count them.
 	Timeline rheo.Timeline
 	Schedule rheo.ScheduleInfo
 	// Limits is the result of [rheo.Group.Limits], or nil if it was not read. MoreLimits is true if other keys may wait.

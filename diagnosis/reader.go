@@ -32,7 +32,7 @@ type Reader struct {
 	Client *rheo.Client
 	// History notes the groups for later calls, and gives them the trend since. Default: the trend of the timeline.
 	History *History
-	// SkipSchedules saves the call of [rheo.Client.ScheduleInfos], if you set [State].Schedule yourself.
+	// SkipSchedules saves a round trip, if you set [State].Schedule yourself.
 	SkipSchedules bool
 	// SkipNames saves the reads that only name the key that fills a backlog, and the event of a call that hangs.
 	SkipNames bool
@@ -106,6 +106,8 @@ func (r Reader) readTimelines(ctx context.Context, states []State) error {
 	return err
 }
 
+var nextScheduled = storehook.NextScheduled.(func(*rheo.Client, context.Context, []string) (map[string]rheo.ScheduleInfo, error))
+
 func (r Reader) readSchedules(ctx context.Context, states []State) error {
 	if r.SkipSchedules {
 		return nil
@@ -114,7 +116,7 @@ func (r Reader) readSchedules(ctx context.Context, states []State) error {
 	for i := range states {
 		streams[i] = states[i].Group.Stream
 	}
-	schedules, err := r.Client.ScheduleInfos(ctx, streams...)
+	schedules, err := nextScheduled(r.Client, ctx, streams)
 	for i := range states {
 		states[i].Schedule = schedules[states[i].Group.Stream]
 	}

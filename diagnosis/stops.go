@@ -75,7 +75,7 @@ func (d *diagnosis) checkConsumers() {
 		f.Advice = "Start its job. If that runs, look for the error of Drain in its log."
 	case d.g.Idle >= normalAge:
 		f.Detail = "It has had none for " + wording.Duration(d.g.Idle) + ". " + f.Detail
-		if d.g.Idle >= forgottenAfter && d.g.Unfinished == 0 && d.Schedule.Waiting == 0 {
+		if d.g.Idle >= forgottenAfter && d.g.Unfinished == 0 && d.Schedule.Next.IsZero() {
 			f.Severity = Warning
 			f.Advice += " If nobody needs the group, delete it."
 		}
@@ -252,7 +252,7 @@ func (d *diagnosis) checkReleases() {
 func (d *diagnosis) checkRates() {
 	isAtRate := d.isAtRate()
 	rates := slices.DeleteFunc(d.selectLimits(rheo.LimitRate), func(l rheo.Limit) bool {
-		return l.Key == "" || !d.isNoticeable(l) || d.g.WaitingForKey == 0 && !isAtRate
+		return l.Key == "" || !d.isNoticeable(l) || d.countKeyWaits() == 0 && !isAtRate
 	})
 	f := Finding{
 		Cause: RateLimited, Severity: Info, Detail: d.describeWaiting(),
@@ -266,13 +266,27 @@ func (d *diagnosis) checkRates() {
 		rates = slices.Insert(rates, 0, rheo.Limit{Kind: rheo.LimitRate})
 		f.Command = d.command("group set", "--rate", "RATE")
 	case len(rates) > 0:
-		limited = min(limited, d.g.WaitingForKey)
+		limited = min(limited, d.countKeyWaits())
 		f.Command = d.command("group set", "--rate-per-key", "RATE")
 	default:
 		return
 	}
 	f.Summary = reasons.DescribeLimits(rates, &d.g.Config)
 	d.addLimit(limited, f)
+}
+
+// countKeyWaits returns the events that wait for their key. A store may count a key's whole queue as ready when it has
+// its turn. But if the handlers are idle half of the time, no event waits for them.
+func (d *diagnosis) countKeyWaits() int64 {
+	var available time.Duration
+	for i := range d.g.Processes {
+		available += time.Duration(d.g.Processes[i].Concurrency) * d.calls.Span
+	}
+	worked := time.Duration(d.calls.CountResults()) * d.calls.HandlerTime
+	if d.hasEvidence && worked < available/2 && d.calls.OldestCall < stuckAge {
+		return d.g.WaitingForKey + d.g.Ready
+	}
+	return d.g.WaitingForKey
 }
 
 // addLimit adds a cause that makes a group slow, but cannot stop it.

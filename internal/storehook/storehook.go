@@ -15,3 +15,6 @@ var HandlerOf func(delivery any) dbpool.Handler
 
 // PendingAfter is a function like rheo.Group.Pending that begins after a partition and a sequence, for package diagnosis.
 var PendingAfter any
+
+// NextScheduled is a function like rheo.Client.ScheduleInfos that does not count the events, for package diagnosis.
+var NextScheduled any
