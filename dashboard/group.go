@@ -75,6 +75,9 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 			return nil, err
 		}
 		page.Event.MaxAttempts = max(0, g.Config.MaxAttempts)
+		if report.Verdict == diagnosis.Critical && v.Query.Get("event") == "" {
+			page.Event.Actions = nil // it is only an example of an outage, and must not be given up
+		}
 	}
 	page.Actions = append(page.Actions, v.offerPause(g), v.offerPauseOfKey(id), offer{
 		Label: "Replay…", URL: "replay?" + id.query().Encode(), Why: "To deliver events again, for example those of the last hour",
