@@ -17,7 +17,7 @@ type Traffic struct {
 	LargeShare float64
 }
 
-// Event is what the simulation knows of an event.
+// Event describes an event and its calls.
 type Event struct {
 	Key, Type int
 	Appended  time.Duration

@@ -116,7 +116,8 @@ func checkJSON(s *shellOf) {
 		"partitions.last partitions.not_reached partitions.partition partitions.ready partitions.retrying partitions.unfinished " +
 		"partitions.waiting_for_key partitions.waiting_for_time ready retrying stream unfinished waiting_for_key waiting_for_time"
 	diagnosedFields := strings.Replace(groupFields, " history ", " diagnosis diagnosis.findings diagnosis.findings.advice diagnosis.findings.cause "+
-		"diagnosis.findings.detail diagnosis.findings.severity diagnosis.findings.summary diagnosis.keeps_up history ", 1)
+		"diagnosis.findings.detail diagnosis.findings.severity diagnosis.findings.summary diagnosis.keeps_up "+
+		"diagnosis.may_give_up diagnosis.verdict_text history ", 1)
 	for _, test := range []struct {
 		args []string
 		want string
