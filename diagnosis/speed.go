@@ -123,9 +123,17 @@ func (d *diagnosis) checkSpeed() {
 		f.Advice = "First follow the advice of the other findings."
 	case key != "" && d.canLimitKeys():
 		f.Advice += " To let other keys go ahead of it:"
-		f.Command = d.command("group set", "--max-per-key", strconv.FormatInt(max(1, d.calls.Running/2), 10))
+		f.Command = d.command("group set", "--max-per-key", strconv.FormatInt(max(1, d.countHandlers()/2, d.calls.Running/2), 10))
 	}
 	d.add(f)
+}
+
+// countHandlers returns the Concurrency of all processes together. A receiver has none.
+func (d *diagnosis) countHandlers() (handlers int64) {
+	for i := range d.g.Processes {
+		handlers += int64(d.g.Processes[i].Concurrency)
+	}
+	return handlers
 }
 
 // limitCauses themselves say that a group falls behind, if they are a warning.

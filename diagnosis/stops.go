@@ -278,10 +278,7 @@ func (d *diagnosis) checkRates() {
 // countKeyWaits returns the events that wait for their key. A store may count a key's whole queue as ready when it has
 // its turn. But if the handlers are idle half of the time, no event waits for them.
 func (d *diagnosis) countKeyWaits() int64 {
-	var available time.Duration
-	for i := range d.g.Processes {
-		available += time.Duration(d.g.Processes[i].Concurrency) * d.calls.Span
-	}
+	available := time.Duration(d.countHandlers()) * d.calls.Span
 	worked := time.Duration(d.calls.CountResults()) * d.calls.HandlerTime
 	if d.hasEvidence && worked < available/2 && d.calls.OldestCall < stuckAge {
 		return d.g.WaitingForKey + d.g.Ready
