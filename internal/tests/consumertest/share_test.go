@@ -56,7 +56,8 @@ func TestSlowEventsAfterFastOnes(t *testing.T) {
 	withEachStore(t, func(b *testbed) {
 		b.append(numbered("fast", 10_000)...)
 		b.append(numbered("slow", 200)...)
-		slow := make([]atomic.Int64, 2) // the slow events that each process has begun
+		b.append(numbered("fast again", 1000)...) // near the end of the log, PostgreSQL asks for a short prefetch
+		slow := make([]atomic.Int64, 2)           // the slow events that each process has begun
 		handlerOf := func(process int) rheo.Handler {
 			return func(_ context.Context, d *rheo.Delivery) error {
 				if strings.HasPrefix(d.ID, "fast") {
@@ -73,7 +74,7 @@ func TestSlowEventsAfterFastOnes(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		synctest.Wait()
-		if n := run.inFlight(); n <= 10 || b.kind == plain && n != 200 {
+		if n := run.inFlight(); n < 200 {
 			b.t.Errorf("the first process holds %d events, so it has too few to give back", n)
 		}
 		another := b.startAnother(handlerOf(1), nil)
