@@ -101,8 +101,13 @@ func (g *Group) readBacklog(ctx context.Context, calls *consumer.DrainCalls) (ba
 		return g.stream.client.store.KeepAlive(ctx, []store.GroupName{g.storeName()}) // or retention may take it for abandoned
 	})
 	backlog.Ends = make([]int64, len(info.Partitions))
+	backlog.Leftovers = make(map[int]int64)
 	for i := range info.Partitions {
-		backlog.Ends[info.Partitions[i].Partition] = info.Partitions[i].Last
+		p := &info.Partitions[i]
+		backlog.Ends[p.Partition] = p.Last
+		if p.Retrying > 0 {
+			backlog.Leftovers[p.Partition] = p.Last - (p.Unfinished - p.InFlight - p.Retrying)
+		}
 	}
 	for _, l := range limits {
 		if l.Kind == LimitThrottle {

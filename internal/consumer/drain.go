@@ -77,12 +77,13 @@ type Drain struct {
 	counts    DrainCounts
 
 	// Only the fetch loop uses the other fields.
-	open       map[int]bool // the partitions from which it still fetches
-	fetchedAt  time.Time    // when the last fetch began
-	polledAt   time.Time    // when the drain last checked which partitions are done
-	mayUnblock bool         // when the last fetch began, the run owned events behind which others may wait
-	isEmpty    bool         // the last fetch has found nothing
-	mustPoll   bool         // the last fetch has brought no event that the drain owes an attempt, so takeStep checks which partitions are done
+	open       map[int]bool  // the partitions from which it still fetches
+	leftovers  map[int]int64 // the part of Backlog.Leftovers that still goes first
+	fetchedAt  time.Time     // when the last fetch began
+	polledAt   time.Time     // when the drain last checked which partitions are done
+	mayUnblock bool          // when the last fetch began, the run owned events behind which others may wait
+	isEmpty    bool          // the last fetch has found nothing
+	mustPoll   bool          // the last fetch has brought no event that the drain owes an attempt, so takeStep checks which partitions are done
 }
 
 // MakeDrain makes the consumer end by itself. Call it before ConsumeEvents, with the context that New has returned.

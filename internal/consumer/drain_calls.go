@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -70,8 +71,9 @@ func markUnavailable(err error) error {
 
 // Backlog is what a drain finds at its start.
 type Backlog struct {
-	Ends      []int64     // the last sequence of each partition
-	Throttles []time.Time // when the stored throttles end
+	Ends      []int64       // the last sequence of each partition
+	Leftovers map[int]int64 // the last fetched sequence of each partition in which fetched events wait
+	Throttles []time.Time   // when the stored throttles end
 }
 
 // BacklogReader prepares the store for a drain.
@@ -92,6 +94,10 @@ func (r *Run) beginDrain(ctx context.Context) error {
 		if len(r.partitions) == 0 || slices.Contains(r.partitions, p) {
 			d.open[p] = true
 		}
+	}
+	if !d.deadline.at.IsZero() {
+		d.leftovers = backlog.Leftovers
+		maps.DeleteFunc(d.leftovers, func(p int, _ int64) bool { return !d.open[p] })
 	}
 	for _, end := range backlog.Throttles {
 		if time.Until(end) <= d.wait {

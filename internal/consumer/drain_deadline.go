@@ -54,16 +54,6 @@ func isOverrun(l *lease.Lease) bool {
 	return l.AttemptOfStep() > 1 && strings.HasPrefix(l.StoredText, reasonOverrun)
 }
 
-// wantsOpenFirst reports whether a fetch should prefer the events that earlier runs have left.
-func (d *Drain) wantsOpenFirst() bool {
-	if d == nil {
-		return false
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return !d.deadline.at.IsZero() && !d.deadline.hasWork
-}
-
 // decideInterrupted returns how to settle an event whose handler has outlasted StopTimeout.
 func (r *Consumer) decideInterrupted(l *lease.Lease, minDelay time.Duration) lease.Decision {
 	if !r.drain.hasOutlasted(l, r.stopTimeout) {

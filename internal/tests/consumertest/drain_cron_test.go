@@ -65,6 +65,37 @@ func TestDrainGetsPastHungEvents(t *testing.T) {
 	}
 }
 
+// An interrupted job must get a whole run, whichever partition the store would serve first.
+func TestDrainBeginsWithLeftoversOfAnyPartition(t *testing.T) {
+	t.Parallel()
+	for _, key := range numbered("key", 8) {
+		withConfig(t, 4, rheo.GroupConfig{MinRetryDelay: time.Hour, MaxRetryDelay: time.Hour}, func(b *testbed) {
+			options := &rheo.ConsumerOptions{Concurrency: 1, StopTimeout: 1}
+			handler := func(ctx context.Context, d *rheo.Delivery) error {
+				switch d.ID {
+				case "bad":
+					return errHandler
+				case "hung":
+					<-ctx.Done()
+				default:
+					passTime(time.Second)
+				}
+				return ctx.Err()
+			}
+			b.appendWithKey("other", "bad") // its partition has a leftover that is not due
+			run := b.start(handler, options)
+			b.pass(time.Second)
+			b.appendWithKey(key, "hung")
+			b.pass(time.Minute)
+			run.stop()
+			b.appendEach("new", 20, withKeys("new", 20))
+			if got, err := b.runJob(rheo.NewConsumer(b.group, handler, options)); err != nil || got.Failed != 1 {
+				b.t.Errorf("%s: %+v, %v", key, got, err)
+			}
+		})
+	}
+}
+
 func TestDrainFindsTheHungEventOfABatch(t *testing.T) {
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 3}, func(b *testbed) {

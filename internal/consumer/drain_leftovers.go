@@ -1,0 +1,64 @@
+package consumer
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/store"
+)
+
+// A drain with a deadline begins with the leftovers: the events that earlier runs have fetched and not finished
+// (drain_deadline.go). A store prefers them only within a partition, so the new events of another one could take the
+// handlers in each run. Therefore the drain first fetches only from the partitions with leftovers, until each has
+// brought a new event. Only the fetch loop calls these methods.
+
+// preferLeftovers changes a request while a leftover can still get a whole run.
+func (d *Drain) preferLeftovers(request *store.FetchRequest) {
+	if d == nil || request.Alone {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.deadline.hasWork && time.Since(d.deadline.workBegan) > firstCallTime {
+		clear(d.leftovers)
+	}
+	if len(d.leftovers) > 0 {
+		request.OpenFirst = true
+		request.Partitions = slices.Sorted(maps.Keys(d.leftovers))
+	}
+}
+
+// releaseNew follows each fetch, also an empty one. It gives back new events if another partition may still have
+// leftovers, and returns the rest.
+func (d *Drain) releaseNew(batches [][]*lease.Lease, kind fetchKind, report *store.FetchReport) (kept [][]*lease.Lease) {
+	if d == nil || kind == suspectFetch || len(d.leftovers) == 0 {
+		return batches
+	}
+	if len(d.leftovers) < len(d.ends) { // the fetch says nothing about the other partitions
+		d.isEmpty = false
+		report.Skipped++
+	}
+	if len(batches) == 0 {
+		clear(d.leftovers)
+	}
+	var fresh []*lease.Lease
+	for _, batch := range batches {
+		first := batch[0].Place()
+		if first.Sequence <= d.leftovers[first.Partition] {
+			kept = append(kept, batch)
+		} else {
+			fresh = append(fresh, batch...)
+		}
+	}
+	for _, l := range fresh {
+		delete(d.leftovers, l.Event.Partition)
+	}
+	if len(d.leftovers) == 0 {
+		return batches
+	}
+	d.leases.ReleaseUnstarted(fresh)
+	report.Skipped += int64(len(fresh)) // so the fetch does not look empty
+	return kept
+}
