@@ -191,9 +191,8 @@ func TestMissingLedgers(t *testing.T) {
 		}
 		return pass
 	})
-	if err := s.EnsureGroup(t.Context(), "s", "g", rheo.GroupConfig{}, []int64{1, 1}); err != nil {
-		t.Fatal(err)
-	}
+	err := s.EnsureGroup(t.Context(), "s", "g", rheo.GroupConfig{}, []int64{1, 1})
+	expectError(t, err, rheo.ErrAmbiguous, "repeat it") // it has not fenced the trims
 	s.proxy.setFate(nil)
 	if n, err := s.collection("ledgers").CountDocuments(t.Context(), bson.D{}); err != nil || n > 0 {
 		t.Fatalf("there are %d ledgers, %v", n, err)
