@@ -38,6 +38,7 @@ type Progress struct {
 // backlog has what the breaker knows of the deferred events of all processes.
 type backlog struct {
 	usedAt         time.Time // when this process has last deferred or fetched one
+	workedAt       time.Time // when one has last succeeded here
 	polled         Progress
 	polledAt       time.Time
 	othersWorkedAt time.Time // when a poll has last shown that only other processes finish events

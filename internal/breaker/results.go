@@ -17,6 +17,7 @@ import (
 //	has an open circuit, and many events wait or everything fails    deferred, with a delay from backlog.go
 //	was deferred and has a long backoff, and many events wait        the same
 //	has an open circuit, was slow, or may belong to an outage        after its backoff, or when it is woken
+//	was deferred like many others, of which none has succeeded       the same
 //	otherwise                                                        after its backoff
 
 const (
@@ -80,6 +81,9 @@ func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 	if call.IsSlow {
 		b.noteSlow(l, &call, now)
 	}
+	if call.WasDeferred {
+		b.backlog.workedAt = now
+	}
 	if l.IsProbe() {
 		b.bulkhead.noteResult(&call, false, now)
 	}
@@ -132,7 +136,7 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.
 		case call.WasDeferred && isDistant && group.HasBacklog: // its circuit may be open in other processes
 			d.IsDeferred = true
 			d.Delay = b.chooseDelay(probe{Lease: l, cause: b.circuits.Everything}, now) + longBackoff
-		case isOpen, call.IsSlow, isDistant && mayBeOutage:
+		case isOpen, call.IsSlow, isDistant && mayBeOutage, b.staysDeferred(call, group):
 			d.IsDeferred = true
 			b.backlog.usedAt = now
 		case isDistant:
@@ -149,6 +153,13 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.
 		d.Outcome = store.Release
 		d.IsDeferred = d.IsBackoff
 	}
+}
+
+// staysDeferred reports whether a failed event keeps its mark although its circuits are closed, as after a restart.
+// Without it, its retries would count for no circuit, and escape the budget.
+func (b *Breaker) staysDeferred(call *holds.Call, group *holds.Group) bool {
+	countsForKey := b.circuits.CountFailures(call.Key) >= holds.SeveralEvents
+	return call.WasDeferred && group.HasBacklog && !countsForKey && b.backlog.workedAt.Before(b.incidentBegan)
 }
 
 // noteSlow counts a slow call, unless it was counted while it ran.

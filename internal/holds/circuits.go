@@ -17,6 +17,8 @@ const (
 	maxCircuits = 20_000
 	// keepTime is how long an unused circuit is kept. It is more than the longest default backoff.
 	keepTime = 2 * time.Hour
+	// SeveralEvents of a key must have failed before its quick retries count, and they count only beside a backlog.
+	SeveralEvents = 3
 	// QuietTime is how long a hold is shown without events. Other processes have finished them then.
 	QuietTime = 3 * time.Minute
 )
@@ -126,10 +128,7 @@ func (all *Circuits) NoteSlow(call *Call, now time.Time) {
 
 // NoteFailure counts a failed call.
 func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
-	const (
-		callsPerPartition = 5
-		severalEvents     = 3 // quick retries count for a key only beside a backlog, and if so many of its events have failed
-	)
+	const callsPerPartition = 5
 	all.noteSpeed(call)
 	isNew := call.Attempt == 1 && !call.WasDeferred
 	for _, c := range all.listBlamed(call, Open, now) {
@@ -137,7 +136,7 @@ func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 		counts := isNew // a few bad events fail in a row all night, which says nothing about new ones
 		switch {
 		case c.Field == Key, c.Field == Earlier:
-			counts = isNew || call.WasDeferred || call.IsSlow || group.HasBacklog && c.streak.failures >= severalEvents
+			counts = isNew || call.WasDeferred || call.IsSlow || group.HasBacklog && c.streak.failures >= SeveralEvents
 		case c.Field == Everything && group.OrderedPartitions > 0: // only the first event of each partition can fail
 			counts = true
 			threshold = min(callsPerPartition*group.OrderedPartitions, Threshold)
