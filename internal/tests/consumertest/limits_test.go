@@ -133,6 +133,7 @@ func (b *testbed) runFleet(count int, withKills bool, handler rheo.Handler) {
 			}
 		}, &rheo.ConsumerOptions{LeaseDuration: time.Second})
 	}
+	began := time.Now()
 	processes := make([]*process, count)
 	for i := range processes {
 		processes[i] = b.newProcess(main)
@@ -140,7 +141,7 @@ func (b *testbed) runFleet(count int, withKills bool, handler rheo.Handler) {
 	}
 	var stopping sync.WaitGroup
 	for round := range 6 {
-		b.pass(10 * time.Second)
+		b.pass(time.Duration(round+1)*10*time.Second - time.Since(began))
 		i := random.IntN(count)
 		if withKills && round%2 == 0 {
 			processes[i].crash()
