@@ -128,7 +128,6 @@ var (
 )
 
 func TestHandlerGetsOnlyWhatItsProgramAsksFor(t *testing.T) {
-	t.Parallel()
 	random := newRandom(t)
 	for _, way := range []string{"consumer", "batches", "receiver", "drain"} {
 		for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition} {

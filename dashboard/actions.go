@@ -130,7 +130,7 @@ func (d *Dashboard) findLettersAt(ctx context.Context, id groupID, places []plac
 		if slices.Contains(places[:i], at) {
 			continue
 		}
-		for letter, err := range d.group(id).DeadLetters(ctx, at.filter("=")) {
+		for letter, err := range d.group(id).DeadLetters(ctx, at.filter()) {
 			if err != nil {
 				return nil, err
 			}

@@ -89,7 +89,8 @@ func (r *Run) findUnwanted(ctx context.Context, foreign []*lease.Lease) (unwante
 // refreshFilter keeps the rest of the configuration, because the fetch has divided its events by that ordering.
 func (r *Run) refreshFilter(ctx context.Context) error {
 	info, err := r.describeGroup(ctx)
-	if err = errors.Join(err, info.Config.Filter.Err); err != nil {
+	err = errors.Join(err, info.Config.Filter.Err)
+	if err != nil {
 		return err
 	}
 	config := *r.config.Load()

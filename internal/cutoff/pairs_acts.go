@@ -240,8 +240,6 @@ func (a *actor) seek(ctx context.Context, to rheo.Position, isOwed, isSkipped fu
 	return a.reopen(ctx, func() error { return a.group.Seek(ctx, to) }, isOwed)
 }
 
-func allEvents(*rheo.Event) bool { return true }
-
 func noEvent(*rheo.Event) bool { return false }
 
 func (a *actor) seekBack(ctx context.Context) error {

@@ -116,7 +116,7 @@ func (g *rowsGroup) noteUnreturned(plan *storekit.Fetch) {
 	g.unreturned.Add(func(ctx context.Context) (leases []store.Lease, _ error) {
 		var partition int
 		var sequence int64
-		addLease := func() error {
+		addLease := func() error { //nolint:unparam // pgx.ForEachRow needs this signature
 			d := plan.Deliveries(nil, partition, []ledger.Span{{From: sequence, To: sequence}}, func(int64, *rheo.Event) {})
 			leases = append(leases, d[0].Lease)
 			return nil

@@ -108,7 +108,7 @@ func (f *placesFleet) call(ctx context.Context, p *process, batch ...*rheo.Deliv
 	switch {
 	case f.oneIn(100):
 		length = 2 * f.lease
-	case f.oneIn(100):
+	case f.oneIn(100): //nolint:gocritic // each call draws anew
 		return rheo.Throttle(time.Second)
 	case f.oneIn(50):
 		return errors.New("a single failure")

@@ -168,7 +168,7 @@ func TestNewMaxConcurrentReachesBusyProcesses(t *testing.T) {
 			for range 2 {
 				group := groupOf(inOwnProcess(rheo.New(s, &rheo.Options{Logger: slog.New(b.logs)})))
 				handler := handled.of(callOf(time.Hour))
-				defer b.run(rheo.NewConsumer(group, handler, &rheo.ConsumerOptions{IgnoreOutages: true})).stop()
+				defer b.run(rheo.NewConsumer(group, handler, &rheo.ConsumerOptions{IgnoreOutages: true})).stop() //nolint:gocritic // all run until the test ends
 			}
 			for _, step := range []struct{ limit, want int }{{2, 2}, {15, 15}, {-1, 20}} {
 				b.change(rheo.GroupConfig{MaxConcurrent: step.limit})
@@ -205,7 +205,7 @@ func TestConsumersOfOwnPartitionsSharePlaces(t *testing.T) {
 		handled := []*calls{newCalls(), newCalls(), newCalls()}
 		for partition, c := range handled {
 			b.appendTo(partition, numbered(fmt.Sprint(partition, "-"), 600)...)
-			defer b.startProcesses(1, c.of(callOf(usualCall)), &rheo.ConsumerOptions{Partitions: []int{partition}})()
+			defer b.startProcesses(1, c.of(callOf(usualCall)), &rheo.ConsumerOptions{Partitions: []int{partition}})() //nolint:gocritic // all run until the test ends
 		}
 		b.pass(time.Minute)
 		for partition, c := range handled {

@@ -218,7 +218,6 @@ func TestDrainWaitsForRates(t *testing.T) {
 }
 
 func TestDrainWaitsForThrottles(t *testing.T) {
-	t.Parallel()
 	for _, tt := range []struct {
 		wait, delay time.Duration
 		every       int64 // which calls are throttled

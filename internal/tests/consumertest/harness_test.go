@@ -75,7 +75,8 @@ func withPlainStore(t *testing.T, test func(b *testbed)) {
 func withEachStore(t *testing.T, test func(b *testbed)) {
 	t.Helper()
 	for _, kind := range []storeKind{likePostgres, plain} {
-		t.Run(string(kind), func(t *testing.T) { withStore(t, kind, 1, rheo.GroupConfig{}, test) })
+		t.Log("with the store", kind)
+		withStore(t, kind, 1, rheo.GroupConfig{}, test)
 	}
 }
 

@@ -38,7 +38,6 @@ func troubledSettles() []faultstore.Fault {
 }
 
 func TestNextEventBeginsAfterTheDeadLetterIsStored(t *testing.T) {
-	t.Parallel()
 	for way, die := range waysToDie {
 		for _, batches := range []bool{false, true} {
 			for i, fault := range troubledSettles() {

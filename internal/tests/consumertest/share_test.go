@@ -109,7 +109,7 @@ func TestSlowJobsReachIdleProcesses(t *testing.T) {
 			b.store.Inject(faultstore.Delay(5*time.Millisecond), faultstore.Fetch)
 			var begun atomic.Int64
 			for range processes {
-				defer b.startAnother(func(_ context.Context, d *rheo.Delivery) error {
+				defer b.startAnother(func(_ context.Context, d *rheo.Delivery) error { //nolint:gocritic // all run until the test ends
 					if strings.HasPrefix(d.ID, "slow") {
 						begun.Add(1)
 						time.Sleep(10 * time.Second)

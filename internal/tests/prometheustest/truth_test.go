@@ -34,7 +34,6 @@ const namesCause = "the first finding names a true cause"
 
 // TestAlertsTellTheTruth compares the alerts of generated services with what has really happened in them.
 func TestAlertsTellTheTruth(t *testing.T) {
-	t.Parallel()
 	s := make(score)
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkSeed(t, seed, s) })

@@ -137,7 +137,7 @@ var mishaps = []func(*Incident, *rand.Rand, time.Duration){
 		in.addTrouble(Trouble{Scope: Everything, From: from, CallTime: forever}, "handlers_stuck", "old_event", "all_failing")
 	},
 	func(in *Incident, random *rand.Rand, from time.Duration) { // handlers wait for something that never comes
-		wait := drawOne(random, rheo.Release, rheo.Release, rheo.Throttle, rheo.ThrottleGroup)
+		wait := drawOne(random, rheo.Release, rheo.Release, rheo.Throttle, rheo.ThrottleGroup) //nolint:gocritic // a repeat is a weight
 		delay := drawDuration(random, 30*time.Second, 10*time.Minute)
 		in.addTrouble(Trouble{Scope: Everything, From: from, Wait: delay, Outcome: wait(delay)}, "released", "throttled")
 	},
