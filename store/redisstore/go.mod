@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20261229113550-d0f13b283773
+	github.com/rheo-go/rheo v0.0.0-20261229234728-6ab310323896
 	go.uber.org/goleak v1.3.0
 )
 
