@@ -75,7 +75,8 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 			return nil, err
 		}
 		page.Event.MaxAttempts = max(0, g.Config.MaxAttempts)
-		if report.Verdict == diagnosis.Critical && v.Query.Get("event") == "" {
+		isOutage := slices.ContainsFunc(page.Problems, func(p problem) bool { return p.Cause == diagnosis.AllFailing })
+		if isOutage && v.Query.Get("event") == "" {
 			page.Event.Actions = nil // it is only an example of an outage, and must not be given up
 		}
 	}
