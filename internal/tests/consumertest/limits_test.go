@@ -141,7 +141,7 @@ func (b *testbed) runFleet(count int, withKills bool, handler rheo.Handler) {
 	}
 	var stopping sync.WaitGroup
 	for round := range 6 {
-		b.pass(time.Duration(round+1)*10*time.Second - time.Since(began))
+		b.pass(min(10*time.Second, time.Minute-time.Since(began)))
 		i := random.IntN(count)
 		if withKills && round%2 == 0 {
 			processes[i].crash()
