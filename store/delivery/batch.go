@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file is the second half of a fetch. The first half (claim.go) has made a claim in each partition: it has leased spans of sequences
-// in the ledger, the group's stored state there, without the events themselves. This half reads the leased events, and decides what
+// This file is the second half of a fetch. The first half (claim.go) has made a claim in each partition: it has leased
+// spans of sequences in the ledger, without the events themselves. This half reads the leased events, and decides what
 // becomes of each.
 //
 //	the event                               becomes

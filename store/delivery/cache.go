@@ -8,10 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file caches ledgers. A ledger is a group's state in one partition, and is stored in a row with a random version. Most of the time,
-// the same process changes a ledger twice in a row. So it keeps the ledger, and its next call needs only one round trip, a
-// compare-and-swap ("swap"): "write this, if the row still has version 4711". If another process was faster, the write is refused, and
-// the call reads the ledger. A call uses the cache in this order:
+// This file caches ledgers. Most of the time, the same process changes a ledger twice in a row. So it keeps the ledger,
+// and its next call needs only one round trip, a swap: "write this, if the row still has version 4711". If another
+// process was faster, the write is refused, and the call reads the ledger. A call uses the cache in this order:
 //
 //  1. lockPartitions, so that the calls of this process do not fail each other's swaps.
 //  2. takeCached or mergeCached. They remove the ledger from the cache, because the call changes it in place.

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file is the middle of a fetch: it decides which events to lease. A ledger has the group's cursor and unfinished events in one
-// partition, and a claim is the part of the fetch that leases events in it. Each strategy of fetch.go gets some ledgers, and then runs a step:
+// This file is the middle of a fetch: it decides which events to lease. Each strategy of fetch.go gets some ledgers,
+// and then runs a step:
 //
 //  1. claimEvents changes the ledgers in memory, one claim after the other, until the fetch has enough.
 //  2. The store writes them, or only some: another process may have changed partition 3 meanwhile, but not 2.

@@ -6,9 +6,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file finds out whether other processes compete for a group's ledgers. A ledger is the group's cursor and unfinished events in one
-// partition. A process that is alone writes it fastest from its cache, with a compare-and-swap ("swap"). Among twenty processes, the cache is
-// always stale, and they make each other's swaps fail. There are two levels:
+// This file finds out whether other processes compete for a group's ledgers. A process that is alone writes a ledger
+// fastest from its cache, with a swap. Among twenty processes, the cache is always stale, and they make each other's
+// swaps fail. There are two levels:
 //
 //	level      sign                                           effect
 //	shared     others have moved the cursor, or have leases   the consumer makes fewer and larger calls (FetchReport.IsShared)

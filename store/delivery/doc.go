@@ -10,11 +10,22 @@
 //	the store   writes the ledger, unless another process has changed it, and reads the events 21..30
 //	the engine  checks these events, and returns them
 //
+// # Terms
+//
+//   - A ledger is a group's state in one partition: a cursor, after which events are new, and the open (unfinished)
+//     events with their leases. A [Row] is a stored ledger with its random version.
+//   - A step is one try to read, change and write ledgers.
+//   - A swap is a compare-and-swap on the version of a row.
+//   - A poll reads, without locks, which partitions have work.
+//   - A claim is the part of a fetch that leases events in one partition.
+//   - A note is an acknowledgement that a user's transaction has stored, and that is not yet in the ledger.
+//   - Waiting rows have the events that were moved out of a ledger while they wait. The rows of one key are a lane.
+//
 // # What a store provides
 //
-// A store embeds an [Engine], and gives it a [Storage] for each group. The storage reads and writes, and decides nothing. A
-// step is one round of reading, changing and writing ledgers. The engine asks for all ledgers of a step in one call, and
-// passes all its changes in one call, so that the store can send each in one round trip.
+// A store embeds an [Engine], and gives it a [Storage] for each group. The storage reads and writes, and decides
+// nothing. The engine asks for all ledgers of a step in one call, and passes all its changes in one call, so that the
+// store can send each in one round trip.
 //
 // A storage writes in one of two ways, or in both. A [Locker] locks ledgers while the engine changes them. A [Swapper] writes a ledger
 // only if it still has the version that was read. For a Swapper the engine caches ledgers, and tries the cheapest way first:

@@ -11,10 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This package implements fetching, settling and repairs once, for all stores that keep a ledger (a group's cursor and unfinished events)
-// for each partition. This file has what all calls share: the Engine that a store embeds, and for each consumer group a Group. A Group
-// has the store's Storage, which reads and writes the ledgers, and the process's caches (memory). Each call looks up the group with
-// withGroup, and then works as fetch.go, settle.go or repair.go describes.
+// This file has what all calls share: the Engine that a store embeds, and for each consumer group a Group. A Group has
+// the store's Storage, which reads and writes the ledgers, and the process's caches (memory). Each call looks up the
+// group with withGroup, and then works as fetch.go, settle.go or repair.go describes.
 //
 // Stores of other modules use the exported names, so add to them and change none. Other processes change the same ledgers, so
 // correctness must not depend on a new field of memory: it may be stale or lost.

@@ -12,9 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A fetch gets ledgers, leases (claims) events in them (claim.go), and then reads these events (batch.go). A ledger is a group's cursor and
-// unfinished events in one partition, and all processes compete to change it. A fetch can lock it, or write it with a compare-and-swap
-// on its version ("swap"). Before that, it can poll: read without locks which partitions have work.
+// A fetch gets ledgers, leases events in them (claim.go), and then reads these events (batch.go). All processes compete
+// for the ledgers. A fetch can lock them or swap them, and it can poll before that.
 //
 // This file chooses between these ways. Only chooseStrategy decides, and runPass says which function carries out each strategy.
 //

@@ -7,10 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the cheapest way to fetch, with one round trip; fetch.go decides when to try it. A ledger is a group's cursor and unfinished
-// events in one partition. The fetch takes ledgers from the process's cache, leases (claims) events in them, and writes them with a
-// compare-and-swap on their version. If another process has changed a ledger, the swap fails, and a poll follows: a read of the store that
-// finds the partitions with work.
+// This file is the cheapest way to fetch, with one round trip; fetch.go decides when to try it. The fetch takes ledgers
+// from the process's cache, leases events in them, and writes them with a compare-and-swap on their version. If another
+// process has changed a ledger, the swap fails, and a poll follows.
 //
 // A change must keep two rules:
 //

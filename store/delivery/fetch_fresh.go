@@ -2,9 +2,9 @@ package delivery
 
 import "context"
 
-// This file is the way to fetch that always works; the faster ones fall back on it. A ledger is a group's cursor and unfinished events in one
-// partition. Each step reads ledgers as the store has them now, leases (claims) events in them, and writes them. It locks them if the store has
-// locks. Otherwise it writes with compare-and-swap, and tries again after a conflict with another process.
+// This file is the way to fetch that always works; the faster ones fall back on it. Each step reads ledgers as the
+// store has them now, leases events in them, and writes them. It locks them if the store has locks. Otherwise it writes
+// with compare-and-swap, and tries again after a conflict with another process.
 //
 // An event whose lease has expired takes two steps. Its handler may have acknowledged it in a transaction, with a note that is not yet in the
 // ledger (notes.go). To look for notes costs time, so the first step only reports the partition, and the second reads its notes and takes the event.

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// This file is the usual way to fetch; fetch.go decides when to use it. A ledger is a group's cursor and unfinished events in one partition,
-// and a Row is its stored form. A poll reads, without locks, the rows that have work. Then steps lease (claim) events in a few of
-// these rows at a time, until one makes progress: it leases or skips an event. A step is one read-modify-write, in one of two ways:
+// This file is the usual way to fetch; fetch.go decides when to use it. A poll reads the rows that have work. Then
+// steps lease events in a few of these rows at a time, until one makes progress: it leases or skips an event. A step
+// runs in one of two ways:
 //
 //	swapRows    changes the polled ledgers, and writes them with a compare-and-swap on their version; it locks only within this process
 //	claimFresh  reads the ledgers again, under locks in the database (fetch_fresh.go)

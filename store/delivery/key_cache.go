@@ -10,8 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file caches the keys of a group's unfinished events in one partition. With OrderingKey or MaxPerKey, each fetch needs them all. But the
-// ledger, the group's stored state there, has only sequences, and to read 5,000 keys from the log each time would be slow. keys.go fills the cache.
+// This file caches the keys of a group's unfinished events in one partition. With OrderingKey or MaxPerKey, each fetch
+// needs them all. But the ledger has only sequences, and to read 5,000 keys from the log each time would be slow.
+// keys.go fills the cache.
 //
 // A cached key can be wrong: after a failover, sequence 900 may belong to another event. That breaks the order of events, so the cache keeps two
 // proofs that it is right, and a change must keep both up to date:

@@ -11,8 +11,8 @@ import (
 // This file gets the event keys that a fetch needs if the group orders the events of each key (OrderingKey) or caps those in flight (MaxPerKey).
 // A key is busy if that rule allows no further lease, and otherwise free.
 //
-// A claim (the part of a fetch that leases events in one partition) must know the key of each unfinished event. The ledger, the group's stored state in
-// that partition, has no keys. So the process caches them (key_cache.go), and reads those that it lacks from the log. For new events there are two ways:
+// A claim must know the key of each unfinished event. The ledger has no keys. So the process caches them
+// (key_cache.go), and reads those that it lacks from the log. For new events there are two ways:
 //
 //	keys first    read their keys, lease those whose key is free, read the events
 //	lease first   lease them, read the events, release those whose key turns out to be busy (Options.LateKeys)

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file handles a rare case: a fetch has leased events, and its read has not returned all of them (batch.go). The leases are in ledgers;
-// a ledger has a group's cursor and unfinished events in one partition. The fetch reads the missing events a second time:
+// This file handles a rare case: a fetch has leased events, and its read has not returned all of them (batch.go). The
+// fetch reads the missing events a second time:
 //
 //	the event                        because                                becomes
 //	is returned now                  a replica lagged, or a reply was cut   a delivery
@@ -21,12 +21,12 @@ import (
 //	lies within the log              somebody has deleted it                finished, missed and deleted
 //	lies beyond the log's end        the database has lost commits          new again: the cursor goes back
 //
-// A finished event is acknowledged without a delivery. "Missed" (the group has lost it) and "deleted" are counters in the fetch's report.
-// A batch has the events that the fetch has leased, and a claim is the part of a batch in one partition.
+// A finished event is acknowledged without a delivery. "Missed" (the group has lost it) and "deleted" are counters in
+// the fetch's report. A batch has the events that the fetch has leased.
 //
-// Only the second read is a proof. It cannot lag, because it is part of a step (one read-modify-write) that first reads the ledger with the new
-// leases, and then writes that ledger. A change must finish no event without that proof. The group "missing" of package storetest checks it on
-// each store.
+// Only the second read is a proof. It cannot lag, because it is part of a step that first reads the ledger with the new
+// leases, and then writes that ledger. A change must finish no event without that proof. The group "missing" of package
+// storetest checks it on each store.
 
 // loss says what has become of the leased events of a partition that the log does not have.
 type loss struct {

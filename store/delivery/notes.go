@@ -7,11 +7,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file moves the acknowledgements of users' transactions into ledgers. A ledger has the cursor and the unfinished events of a group in one
-// partition. A transaction that locked it would block all other handlers until its commit. So it only inserts a note: a row that says
-// "event 7 is acknowledged, with lease 5".
+// This file moves the acknowledgements of users' transactions into ledgers. A transaction that locked a ledger would
+// block all other handlers until its commit. So it only inserts a note: a row that says "event 7 is acknowledged, with
+// lease 5".
 //
-// Each step (one read-modify-write of ledgers) that has asked for notes applies them to its ledgers, and the store deletes them with the write; see
+// Each step that has asked for notes applies them to its ledgers, and the store deletes them with the write; see
 // NewChange. So the calls here only ask for notes, and make no edit of their own.
 //
 // These calls only tidy up, and may fail or come late. That is safe as long as each step that takes leases away from their consumers,

@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has helpers for lists of partitions, and for lists of ranges that span partitions, such as "partition 0: 5..9, partition 2: 1..100".
-// A range names events by their sequences, both ends included. A [Row] is the stored ledger (a group's progress) of one partition. Only readAll
-// calls the store.
+// This file has helpers for lists of partitions, and for lists of ranges that span partitions, such as "partition 0:
+// 5..9, partition 2: 1..100". A range names events by their sequences, both ends included. Only readAll calls the
+// store.
 //
 // Lists of ranges are always sorted by partition and sequence, and the binary searches rely on that. Call sortRanges on a list that you have built in
 // another order.

@@ -13,9 +13,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file applies an operator's repair to one partition, for repair.go. It works on a ledger (a group's unfinished events there) and on its
-// waiting rows: events that were moved out of the ledger while they wait. The rows of one key are a lane. For example, to end the circuit
-// breaker's delay for the key "alice", wakeKeys changes only the rows of her lane.
+// This file applies an operator's repair to one partition, for repair.go. It works on a ledger and on its waiting rows.
+// For example, to end the circuit breaker's delay for the key "alice", wakeKeys changes only the rows of her lane.
 //
 // A new action needs a case in repairLedger or in [storekit.Repair]. It must do a bounded part, and return the ranges that remain in Repaired.Rest;
 // repair.go calls it again until none remain. It may leave the ledger half changed after an error, because it gets a copy.

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file moves a group to another position. A ledger has the group's cursor and open (unfinished) events in one partition, and a seek replaces
-// it with a new one, which has no leases and no retries.
+// This file moves a group to another position. A seek replaces each ledger with a new one, which has no leases and no
+// retries.
 //
 // One case needs care. Retention has trimmed the log to begin at 100, but has kept event 40, which is still open for this group. After a seek to 30,
 // the new cursor is 99, because the events up to there cannot come again as new ones. So event 40 must be open in the new ledger, too.

@@ -9,10 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has the calls that end or extend leases. The leases are in ledgers; a ledger has the cursor and the unfinished events of a group in
-// one partition. Each call parses its request into a plan of package storekit, and passes changeLeases (swap_leases.go) a function that applies the
-// plan to the ledgers of a step, which is one try to read, edit and write them. After a conflict with another process, the function runs again on
-// the newer ledger, and the plan overwrites its results.
+// This file has the calls that end or extend leases. Each call parses its request into a plan of package storekit, and
+// passes changeLeases (swap_leases.go) a function that applies the plan to the ledgers of a step. After a conflict with
+// another process, the function runs again on the newer ledger, and the plan overwrites its results.
 //
 // What an outcome does to an event is decided in package ledger. This file decides only what a step reads, and whether its write
 // must reach the disk.

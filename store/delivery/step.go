@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file runs one step: it gets some ledgers, lets the caller edit them in memory, and writes them. A ledger is a group's cursor and
-// unfinished events in one partition, and many processes change it. A store makes a step safe in one of two ways:
+// This file runs one step: it gets some ledgers, lets the caller edit them in memory, and writes them. Many processes
+// change the same ledger. A store makes a step safe in one of two ways:
 //
 //	Locker   locks the ledgers first, and writes all of them or none
 //	Swapper  writes each ledger only if it still has the version that was read (compare-and-swap); the others are conflicts

@@ -13,9 +13,9 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file is the contract between the [Engine], which decides what to deliver, and a store. The store keeps a ledger for each group and partition:
-// a cursor, after which events are new, and the open (unfinished) events with their leases. The engine changes ledgers in steps. In each, it sends a
-// Query, the store answers with a Snapshot of ledgers, and the engine returns a Write with the changed ones. For an acknowledgement in partition 2:
+// This file is the contract between the [Engine], which decides what to deliver, and a store. In each step, the engine
+// sends a Query, the store answers with a Snapshot of ledgers, and the engine returns a Write with the changed ones.
+// For an acknowledgement in partition 2:
 //
 //	Query     Partitions: 2
 //	Snapshot  partition 2, version 4711, cursor 30, events 21..30 leased

@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file writes settlements (such as acknowledgements) and renewals of leases into ledgers, for settle.go. A ledger is a group's state in one
-// partition. A lock on it lasts for a round trip, and all other processes wait for it. So these calls take two ways in turn:
+// This file writes settlements (such as acknowledgements) and renewals of leases into ledgers, for settle.go. A lock on
+// a ledger lasts for a round trip, and all other processes wait for it. So these calls take two ways in turn:
 //
 //  1. swapLeases edits the cached ledgers, and writes each if the stored one still has the same version (compare-and-swap).
 //  2. updateEach reads the ledgers that were not written so, under a lock if the store has one, and edits them again.

@@ -10,8 +10,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file is the retry loop for calls that must change each of their ledgers: settlements, renewals and repairs. A ledger is a group's
-// state in one partition, and a step is one try to read, edit and write ledgers (step.go).
+// This file is the retry loop for calls that must change each of their ledgers: settlements, renewals and repairs.
 //
 // On a store without locks, a step can succeed in part. If a step on the partitions 0, 1 and 2 loses partition 1 to another process,
 // updateLedgers runs another step for partition 1 alone.

@@ -10,10 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// A ledger (a group's state in one partition) is stored as one value, so it must stay small. If many events wait for a retry or behind an earlier
-// event of their key, package waiting parks them: it moves them out of the ledger into "waiting rows" of the store. A later fetch loads them back.
+// A ledger is stored as one value, so it must stay small. If many events wait for a retry or behind an earlier event of
+// their key, package waiting parks them: it moves them out of the ledger into "waiting rows" of the store. A later
+// fetch loads them back.
 //
-// This file connects a fetch with that package. A claim is the part of a fetch that leases events in one partition (claim.go).
+// This file connects a fetch with that package.
 //
 // Package waiting reads from the store, so it can fail with the ledger half changed. Always give it a copy, because the cache may
 // share the original. TestWaitingRowsAgreeWithAModel runs this file with reads that fail.

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file reads the commits for a fetch (delivery_events.go). A commit is a document of the log, with consecutive events of one partition. Small fetches
-// need the same large commit many times, so the process caches commits.
+// This file reads the commits for a fetch (delivery_events.go). Small fetches need the same large commit many times, so
+// the process caches commits.
 //
 // The cache may have commits from before a restore or an Erase. So walkCommits always asks the server, and names the revisions that it has. The server
 // leaves out the events of those commits that are still the same. A change must keep that: no commit is passed on from the cache alone.

@@ -14,9 +14,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// The rules of fetching and settling are in package delivery, which all stores share. It works on ledgers: a ledger has a group's cursor and
-// unfinished events in one partition, and is one document here (ledgers.go). This file connects the store with that package, and loads ledgers for it.
-// delivery_due.go loads them for a fetch, delivery_swap.go writes them, and delivery_events.go reads the events.
+// The rules of fetching and settling are in package delivery, which all stores share. This file connects the store with
+// that package, and loads ledgers for it. delivery_due.go loads them for a fetch, delivery_swap.go writes them, and
+// delivery_events.go reads the events.
 //
 // MongoDB cannot check the group's document in the write of a ledger. So each ledger has a hash of the group's configuration, and whoever changes the
 // configuration resets that hash. A change here must keep the check in currentConfig, or processes go on with an old filter or ordering.

@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file answers the poll of a fetch: which of a group's ledgers have something to fetch? A ledger has the cursor and the unfinished events of
-// one partition. It has work if a retry is due, or if the partition ends beyond its cursor.
+// This file answers the poll of a fetch: which of a group's ledgers have something to fetch? A ledger has work if a
+// retry is due, or if the partition ends beyond its cursor.
 //
 // The ledger does not say where the partition ends. The process remembers that (stream.first and stream.last), and to ask again costs a command.
 // So chooseDue asks only if what it remembers is not enough, and has a case for each reason.

@@ -16,9 +16,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file reads events for a fetch. The log stores them in commits: documents that each have consecutive events of one partition. To save a round
-// trip, the fetch reads ahead: the command that finds out whether there are new events also returns them, together with the events that are due for a
-// retry. When the fetch has leased events, they are usually in memory already.
+// This file reads events for a fetch. To save a round trip, the fetch reads ahead: the command that finds out whether
+// there are new events also returns them, together with the events that are due for a retry. When the fetch has leased
+// events, they are usually in memory already.
 //
 // What is read ahead is only a guess, so a change to it costs or saves only commands (TestCommands). But Read must pass on each event that the store
 // has, because package delivery finishes a leased event that it cannot find.

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file stores what package delivery has changed in ledgers. A ledger is a group's state in one partition, and is one document together with its
-// dead letters. Each change becomes a ledgerUpdate, which ledger_write.go writes with compare-and-swap.
+// This file stores what package delivery has changed in ledgers. Each change becomes a ledgerUpdate, which
+// ledger_write.go writes with compare-and-swap.
 //
 // Any change may be left out without an error. Package delivery treats that as a conflict, reads the ledger again, and repeats its work. So if a change
 // is doubtful, leave it out. But set Written only for a change that is stored.

@@ -15,8 +15,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file writes ledgers. A ledger is a group's state in one partition, and is one document (ledgers.go). MongoDB has no locks that a client can
-// keep, so each change is a compare-and-swap:
+// This file writes ledgers. MongoDB has no locks that a client can keep, so each change is a compare-and-swap:
 //
 //	read the ledger       it has version 71
 //	change it in memory   it gets the random version 508

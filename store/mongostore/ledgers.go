@@ -18,8 +18,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file defines the document of a ledger, and reads it; ledger_write.go writes it. A ledger has a group's cursor and unfinished events in one
-// partition. The document also has copies of all that a fetch must know of its stream and group, so that a fetch reads only one collection.
+// This file defines the document of a ledger, and reads it; ledger_write.go writes it. Beside the ledger, the document
+// has copies of all that a fetch must know of its stream and group, so that a fetch reads only one collection.
 //
 // A missing ledger is created by the first read, at the position where its group began.
 //

@@ -18,6 +18,15 @@
 // a second document in the same place.
 //
 // The guide docs/guides/mongo.md explains the collections, sharding, and what to watch.
+//
+// # Terms in the source
+//
+//   - A commit is a document of the log, with consecutive events of one partition.
+//   - A ledger has a group's cursor and open (unfinished) events in one partition. It is one document, together with
+//     its newest dead letters. Package delivery changes it.
+//   - Waiting rows are documents for the events that wait for long, so that the ledger stays small (package waiting).
+//     The rows of one ledger are a set, the rows of one key are a lane, and the first row of a lane is its head.
+//   - A note is a small document with which your transaction acknowledges an event. The ledger learns of it later.
 package mongostore
 
 import (

@@ -15,8 +15,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file reads and deletes notes. A note is a small document by which your transaction acknowledges an event (tx_acked.go). The group's ledger,
-// its state in a partition, learns of that later. What happens to a committed note depends on its event:
+// This file reads and deletes notes, which tx_acked.go inserts. What happens to a committed note depends on its event:
 //
 //	the event is                 the note
 //	leased                       finishes the event with the next write of the ledger, and is then deleted (usableNotes)

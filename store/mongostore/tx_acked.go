@@ -19,8 +19,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file acknowledges events in your transaction. It must not change the ledger, the group's state in a partition, because each renewal and each other
-// transaction would conflict with it. So it inserts a note for each event, and the ledger gets these after the commit (notes.go).
+// This file acknowledges events in your transaction. It must not change the ledger, because each renewal and each other
+// transaction would conflict with it. So it inserts a note for each event, and the ledger gets these after the commit
+// (notes.go).
 //
 // The order of its steps matters:
 //

@@ -11,8 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// A ledger is the document with a group's unfinished events in one partition. It stays small by moving events that wait for long into rows of their
-// own; see package waiting. All rows of a ledger have the same number, their set. This file writes the rows, and waiting_read.go reads them.
+// This file writes waiting rows, and waiting_read.go reads them.
 //
 // Rows change together with their ledger, although there is no transaction:
 //

@@ -12,8 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file has the queries that package waiting asks for. That package moves events that wait for long out of a ledger, a group's state in one
-// partition, into rows. The rows of one ledger are a set, the rows of one key are a lane, and the first row of a lane is its head. waiting.go writes them.
+// This file has the queries that package waiting asks for. waiting.go writes the rows.
 //
 // A set can have millions of rows. So each query must have a limit, and filter and sort by the fields of one index (schema.go).
 

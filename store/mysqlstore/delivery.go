@@ -13,9 +13,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Package delivery decides what fetches, renewals and settlements do. It works on ledgers: a ledger has a group's cursor and unfinished events in one
-// partition, and is one row here. This file connects the store with that package, and reads ledgers without locks. delivery_lock.go locks them,
-// delivery_write.go writes them, and delivery_events.go reads the events.
+// Package delivery decides what fetches, renewals and settlements do. This file connects the store with that package,
+// and reads ledgers without locks. delivery_lock.go locks them, delivery_write.go writes them, and delivery_events.go
+// reads the events.
 //
 // One statement, due-ledgers, returns the ledgers together with the time, the configuration and the bounds of the log. Idle consumers run it all the time,
 // so add to that statement rather than sending a second one. TestRoundTrips and TestRowsRead count its cost.

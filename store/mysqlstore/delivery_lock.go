@@ -10,15 +10,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file locks ledgers for package delivery, lets it plan a change, and writes that. A ledger is the row with a group's state in one partition.
-// There are three ways to the lock:
+// This file locks ledgers for package delivery, lets it plan a change, and writes that. There are three ways to the
+// lock:
 //
 //	Lock            fetches, renewals and settlements; it begins and commits its own transaction
 //	changeLocked    repairs and Erase, in a transaction that has locked the stream
 //	txStorage.Lock  acknowledgements in your transaction (tx.go)
 //
-// All other processes wait from the lock to the commit. So if the server takes scripts (several statements in one message; see script.go), the first
-// message begins the transaction, locks and reads, and the last one writes and commits. A change must add no round trip in between:
+// All other processes wait from the lock to the commit. So if the server takes scripts, the first message begins the
+// transaction, locks and reads, and the last one writes and commits. A change must add no round trip in between:
 // TestLedgerIsLockedForAtMostOneTrip.
 
 // Lock implements [delivery.Locker]. If events become open again, it locks the stream, so that Trim does not remove them.

@@ -11,9 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file writes the ledgers that package delivery has changed. A ledger is the row with a group's state in one partition. A swap is an UPDATE with
-// "WHERE version = 4711" (ledger_update.go). If that changes no row, another process was faster. Other processes wait for the row until the commit, so
-// each write takes the way with the fewest round trips. A script is several statements in one message, which not every server takes (script.go).
+// This file writes the ledgers that package delivery has changed. A swap is an UPDATE with "WHERE version = 4711"
+// (ledger_update.go). If that changes no row, another process was faster. Other processes wait for the row until the
+// commit, so each write takes the way with the fewest round trips.
 //
 //	the write has                                 it is sent as                          after a conflict, it has written
 //	one ledger                                    one UPDATE                             nothing

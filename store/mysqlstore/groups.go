@@ -18,8 +18,7 @@ import (
 )
 
 // This file creates, changes and describes groups. The settings of a group are one JSON document in its row, which
-// package settings edits while the stream is locked. A group's progress is in its ledgers, one row for each partition,
-// from which Groups computes the figures.
+// package settings edits while the stream is locked. Groups computes the figures from the ledgers.
 
 // group has what the calls of this process share of a group.
 type group struct {

@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file builds and runs the UPDATE that writes ledgers, for delivery_write.go. A ledger is the row with a group's state in one partition. One
-// statement writes several, with a CASE on the partition for each column. Beside the encoded ledger, it writes the few numbers that polls compare.
+// This file builds and runs the UPDATE that writes ledgers, for delivery_write.go. One statement writes several, with a
+// CASE on the partition for each column. Beside the encoded ledger, it writes the few numbers that polls compare.
 //
 // The statement leaves out each ledger that has another version by now. A writer without locks may have relied on its cache, so its statement also checks
 // what it has assumed (addChecks). A change must keep these conditions: TestFetchAfterLostEvents. The order of the arguments is that of the statement

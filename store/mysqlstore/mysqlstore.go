@@ -15,6 +15,12 @@
 //	err = orders.AppendTx(ctx, mysqlstore.SQLTx(tx), placed)
 //
 // The guide docs/guides/mysql.md is about the settings of your pool and server, and about what to watch in the database.
+//
+// # Terms in the source
+//
+//   - A ledger is the row with a group's cursor and open (unfinished) events in one partition. Package delivery
+//     changes it. If many events wait, they overflow into waiting rows (package waiting).
+//   - A script is several statements in one message. Not every server or pool takes scripts.
 package mysqlstore
 
 import (

@@ -11,12 +11,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file computes the statistics of a partition, such as its lag, for pgStore.Groups (groups.go). It serves consumer groups that keep their
-// progress in ledgers: one encoded row for each partition.
+// This file computes the statistics of a partition, such as its lag, for pgStore.Groups (groups.go). It serves groups
+// in ledgers.
 //
-// If an application acknowledges an event in its own transaction, that only inserts a row, called a note. The ledger is updated later
-// (ledger_notes.go), but the event must already count as finished.
-// So the notes are applied to a private copy of the ledger, and nothing is written: watching a group must not slow it
+// A note reaches the ledger later (ledger_notes.go), but its event must already count as finished. So the notes are
+// applied to a private copy of the ledger, and nothing is written: watching a group must not slow it
 // (TestWatchingWritesNothing). That can move the frontier, the sequence up to which all events are finished.
 
 // describeLedger counts the events with a note as finished. HasMoved is true if that has moved the frontier.

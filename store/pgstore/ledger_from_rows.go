@@ -12,11 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file converts the progress of a group from rows (one for each open event) back to ledgers (one encoded value for each partition), inside
-// the transaction of ledger_convert.go. Each open event (reached, and not finished) becomes available in the ledger of its partition,
-// with its attempts and its due time.
+// This file converts the progress of a group from rows back to ledgers, inside the transaction of ledger_convert.go.
+// Each open event becomes available in the ledger of its partition, with its attempts and its due time.
 //
-// Two other things are called rows here: a delivery.Row is one stored ledger, and waiting rows are the overflow of a ledger (package waiting).
+// A delivery.Row is one stored ledger, and has nothing to do with the layout Rows.
 //
 // An operator does this with Store.Switch before a rollback, because earlier releases of Rheo know only ledgers. So the result must be what package
 // delivery would have written. The rows are deleted last, when the ledgers have all their events; TestSwitchKeepsWaitingEvents checks that none is lost.

@@ -10,14 +10,14 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file changes ledgers, the encoded progress of a group in each partition, under a row lock; see ledger_storage.go. The first round trip
-// locks and reads them, package delivery decides in Go, and the second one writes and commits.
+// This file changes ledgers under a row lock; see ledger_storage.go. The first round trip locks and reads them, package
+// delivery decides in Go, and the second one writes and commits.
 //
 // Other processes wait for the lock across both round trips. So a change must not add one in between; TestRoundTrips counts them. Only what package
 // delivery reads through the snapshot's Reader comes in between.
 //
-// A handler's own transaction acknowledges an event with a note: a row in the table acked. A query that takes leases away (q.TakesLeases) ends them
-// without their handlers, as a seek does. Their transactions must then fail, unless they have committed; ledger_notes.go has the protocol.
+// If a query takes leases away (q.TakesLeases), the transactions of their handlers must fail, unless they have
+// committed; ledger_notes.go has the protocol.
 
 // Lock implements [delivery.Locker].
 func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {

@@ -10,16 +10,16 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file reads and removes notes, for groups that keep their progress in ledgers: one encoded row for each partition, with the cursor and
-// the leases (ledger_storage.go). A note is a row in the table acked, with which a handler's transaction acknowledges an event (ledger_tx.go).
-// It does not change the ledger, so transactions need not wait for each other.
-// Notes are unique by event and lease, so a second transaction with the same lease waits for the first, and gets ErrStaleLease.
+// This file reads and removes notes, for groups in ledgers. ledger_tx.go inserts them into the table acked. A note does
+// not change the ledger, so transactions need not wait for each other. Notes are unique by event and lease, so a second
+// transaction with the same lease waits for the first, and gets ErrStaleLease.
 //
 // After the commit, FinishTx moves the note into the ledger. If the process ends before, whoever takes the lease away does it.
 //
-// To take leases away is to end them without their handler: a fetch of expired leases, a replay, a seek, an erasure, a deletion, or the settlement
-// of a failure. A transaction with such a lease must then fail, unless it has committed already. Package delivery marks such a call with
-// TakesLeases, and it takes these steps in order. An erasure, which finishes its events anyway, has a shorter form in erase.go.
+// These calls take leases away: a fetch of expired leases, a replay, a seek, an erasure, a deletion, or the settlement
+// of a failure. A transaction with such a lease must then fail, unless it has committed already. Package delivery marks
+// such a call with TakesLeases, and it takes these steps in order. An erasure, which finishes its events anyway, has a
+// shorter form in erase.go.
 //
 //  1. Lock the ledger.
 //  2. queueTake: wait for the transactions that are just committing, block further commits, and increment the ledger's column taken, which counts such calls.

@@ -11,12 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements the storage of package delivery on PostgreSQL, for groups that keep their progress in ledgers (see rows.go). Package delivery
-// decides what fetches, renewals and settlements do; a change of these rules does not belong here. This file reads ledgers without a lock,
-// ledger_lock.go locks them, and ledger_write.go writes them.
+// This file implements the storage of package delivery on PostgreSQL, for groups in ledgers. Package delivery decides
+// what fetches, renewals and settlements do; a change of these rules does not belong here. This file reads ledgers
+// without a lock, ledger_lock.go locks them, and ledger_write.go writes them.
 //
-// A ledger is one row for each group and partition. Besides the encoded progress, the row has its version, its cursor and its next due time. So
-// SQL can find the partitions that have work, without decoding anything. Earlier releases read and write the same rows.
+// Besides the encoded progress, the row of a ledger has its version, its cursor and its next due time. So SQL can find
+// the partitions that have work, without decoding anything. Earlier releases read and write the same rows.
 
 // groupStorage is the [delivery.Locker] and [delivery.Swapper] of one group. Its method Lock takes two round trips, and the other methods one.
 // A write also reads the events that it leases.

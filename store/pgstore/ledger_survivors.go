@@ -10,9 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file lets a handler's transaction find out that its lease was taken away, at the stricter isolation levels. It adds to the protocol of
-// ledger_notes.go, for groups that keep their progress in ledgers: one encoded row for each partition, with its leases. To take a lease away is to
-// end it without its handler, as a seek or the fetch of an expired lease does. TestCommitsFollowTheirLeases guards the protocol.
+// This file lets a handler's transaction find out that its lease was taken away, at the stricter isolation levels. It
+// adds to the protocol of ledger_notes.go, for groups in ledgers. TestCommitsFollowTheirLeases guards the protocol.
 //
 // At REPEATABLE READ or SERIALIZABLE, your transaction (the handler's) reads each ledger as it was at the beginning. So it cannot read that
 // its lease was taken away. It cannot lock the ledger either, because PostgreSQL refuses that after any change, also after a renewal.

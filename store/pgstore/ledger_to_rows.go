@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file converts the progress of a group from the layout [Ledgers] to [Rows] for [Store.Switch], inside the transaction of ledger_convert.go.
-// Before, each partition has a ledger: one value with the group's state. Afterwards, each unfinished event is a row in the table queued, with its
-// attempts and its due time.
+// This file converts the progress of a group from the layout [Ledgers] to [Rows] for [Store.Switch], inside the
+// transaction of ledger_convert.go. Afterwards, each unfinished event is a row in the table queued, with its attempts
+// and its due time.
 //
 // A ledger describes its unfinished events as runs: ranges in the same state. If they are many, some overflow into waiting rows, which belong to the old
 // layout, too. Both must be copied, or the group would count them as finished; TestSwitchKeepsWaitingEvents checks that.

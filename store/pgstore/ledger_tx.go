@@ -15,11 +15,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file acknowledges events inside your transaction, for a group that keeps its progress in ledgers: one encoded value for each partition.
+// This file acknowledges events inside your transaction, for a group in ledgers.
 //
-// It must not change or lock a ledger, which would stop the whole partition until your commit. So AckTx inserts a note for each event: a row in
-// the table acked, which the ledger takes in later. Then it reads the ledger without a lock, and checks in Go that the lease is still there.
-// That check only gives an early error, and commitWithNote skips it. What fences is a trigger that checks at the commit; ledger_notes.go has the protocol.
+// It must not change or lock a ledger, which would stop the whole partition until your commit. So AckTx inserts a note
+// for each event, which the ledger takes in later. Then it reads the ledger without a lock, and checks in Go that the
+// lease is still there. That check only gives an early error, and commitWithNote skips it. What fences is a trigger
+// that checks at the commit; ledger_notes.go has the protocol.
 
 // txAck is the parameter of tx_ack.sql.
 type txAck struct {

@@ -9,8 +9,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file stores waiting rows. A ledger, the encoded progress of a group in a partition, must stay small. So if many events wait for a retry or
-// for their key, package waiting moves them to rows beside it. That package has the rules, and this file only runs its statements. The rows of one
+// This file stores waiting rows. Package waiting has the rules, and this file only runs its statements. The rows of one
 // ledger are a set with a random number, and one table has all sets.
 //
 // A row is a range of events. The rows of one key are a queue, called a lane, and are sorted by Rank. The first row of a lane is its head, and has

@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
-// This file writes the ledgers that package delivery has changed; see ledger_storage.go. A ledger is a group's progress in one partition, encoded
-// in one row. Each write is a compare-and-swap on the version of the row, and sets Change.Written if it has won.
+// This file writes the ledgers that package delivery has changed; see ledger_storage.go. Each write is a
+// compare-and-swap on the version of the row, and sets Change.Written if it has won.
 //
 // All statements of a write go in one round trip, before it is known whether the swap wins. So each statement for another table must either check
 // the ledger's new version itself, or be used only while the ledger is locked.

@@ -14,6 +14,17 @@
 //	err = orders.AppendTx(ctx, pgstore.PgxTx(tx), placed)
 //
 // The guide docs/guides/postgres.md is about poolers, and about what to watch in the database.
+//
+// # Terms in the source
+//
+//   - An event is open if its group has reached it and not finished it.
+//   - A layout is the way in which a group stores its progress: in [Rows] or in [Ledgers].
+//   - A group in rows has a table row for each open event, and a cursor for each partition: the row that fetches lock.
+//   - A ledger is a group's whole progress in one partition, encoded in one row. Package delivery changes it. If many
+//     events wait, they overflow into waiting rows (package waiting), which belong to this layout, too.
+//   - A claim is the fencing token of a lease.
+//   - A note is a row with which a handler's transaction acknowledges an event.
+//   - To take a lease away is to end it without its handler, as a seek or the fetch of an expired lease does.
 package pgstore
 
 import (

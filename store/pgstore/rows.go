@@ -10,11 +10,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file routes each call for a consumer group to the code for its layout: the way in which the group stores its progress.
+// This file routes each call for a consumer group to the code for its layout.
 //
-//   - Rows: a cursor for each partition, and a row for each event that the group has reached and not finished. The functions in
-//     sql/functions/rows change them, and the files rows_*.go only pass requests to them. docs/design/postgres.md explains the design.
-//   - Ledgers: one encoded value for each partition. Groups of earlier releases have them until an operator switches them (switch.go).
+//   - Rows: the functions in sql/functions/rows change them, and the files rows_*.go only pass requests to them.
+//     docs/design/postgres.md explains the design.
+//   - Ledgers: the files ledger_*.go. Groups of earlier releases have them until an operator switches them (switch.go).
 //
 // A process caches the layout, and a switch can come at any time. So a new call that depends on the layout should go through withProgress.
 

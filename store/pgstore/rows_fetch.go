@@ -15,12 +15,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Fetch for a group that keeps its progress in rows (see rows.go). It builds the request, and turns the answer into
-// deliveries. The server chooses the events: to change which ones it leases, begin at sql/functions/rows/fetch_events.sql.
+// This file implements Fetch for a group in rows. It builds the request, and turns the answer into deliveries. The
+// server chooses the events: to change which ones it leases, begin at sql/functions/rows/fetch_events.sql.
 //
-// A fetch is one round trip with two transactions. The function fetch_events locks the group's cursor, leases events and commits. Then
-// fetched_events returns them, found by the claim: a random token that all leases of one fetch share. So a slow network, or a process that
-// has stopped, cannot keep the cursor locked.
+// A fetch is one round trip with two transactions. The function fetch_events locks the group's cursor, leases events
+// and commits. Then fetched_events returns them, found by the claim that all leases of one fetch share. So a slow
+// network, or a process that has stopped, cannot keep the cursor locked.
 
 // fetchRequest is the SQL type fetch_request, as JSON. A field that is left out is null there, which means no limit.
 type fetchRequest struct {

@@ -11,9 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has what a process remembers of a consumer group in the layout Rows, which stores a table row for each unfinished event (rows.go).
-// All of it is only a cache: the server has the progress, and tells a fetch if the settings have changed. Calls share it without a lock, so each
-// field that changes must be safe for concurrent use.
+// This file has what a process remembers of a consumer group in rows. All of it is only a cache: the server has the
+// progress, and tells a fetch if the settings have changed. Calls share it without a lock, so each field that changes
+// must be safe for concurrent use.
 
 // rowsGroup is a group that keeps its progress in rows.
 type rowsGroup struct {

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file turns the events that a fetch has leased (rows_fetch.go) into deliveries. It serves groups that keep their progress
-// in table rows (rows.go). PostgreSQL returns the events by partition and sequence.
+// This file turns the events that a fetch has leased (rows_fetch.go) into deliveries. PostgreSQL returns the events by
+// partition and sequence.
 //
 // PostgreSQL leases events before it knows their size. It sends those beyond the request's limit in bytes (the surplus)
 // without their content, and the fetch releases them.

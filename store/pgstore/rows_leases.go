@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file prepares the leases of a request for a group that keeps its progress in rows (see rows.go), and collects a result for each. Its users are
-// Settle (acknowledge, retry and the like), Renew, and AckTx (acknowledge in the caller's transaction).
+// This file prepares the leases of a request for a group in rows, and collects a result for each. Its users are Settle,
+// Renew and AckTx.
 //
 // The server must get the leases by ascending partition and sequence, and each once: all calls lock in that order, to avoid deadlocks. It returns
 // only those that it refuses. leaseList maps them back to the order of the request.

@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file reads the open events of a group that keeps its progress in rows (see rows.go): those that it has reached and not finished. It lists
-// them for Pending and for a switch to ledgers (the older layout: one encoded value for each partition), and turns their counts into a group's info.
-// It changes nothing. The types here must match the results of open_events.sql and count_open.sql, in sql/functions/rows.
+// This file reads the open events of a group in rows. It lists them for Pending and for a switch to ledgers, and turns
+// their counts into a group's info. It changes nothing. The types here must match the results of open_events.sql and
+// count_open.sql, in sql/functions/rows.
 
 // openEvent is a row of the function open_events.
 type openEvent struct {

@@ -15,16 +15,15 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has the calls with which operators change a group that keeps its progress in rows, not in ledgers (one encoded value for each
-// partition; see rows.go): repairs, such as a replay or a redrive of dead letters, and Seek. The rules are in repair_events.sql, reopen_queues.sql
-// and seek_cursor.sql, in sql/functions/rows.
+// This file has the calls with which operators change a group in rows: repairs, such as a replay or a redrive of dead
+// letters, and Seek. The rules are in repair_events.sql, reopen_queues.sql and seek_cursor.sql, in sql/functions/rows.
 //
 // A repair works in steps of 1,000 events for each partition, so that fetches go on in between. A larger one is therefore not atomic, and an error
 // after the first step must wrap ErrAmbiguous. Each step must visit the partitions in ascending order, which is the order of the locks.
 //
 // Two repairs can name keys. Wake ends the delays that a circuit breaker has set. OpenKeys ends the wait of keys that a limit has postponed.
 //
-// A group in rows has a cursor (its row of progress) in each partition. Without one, it is gone or has switched to ledgers. A call then
+// A group in rows has a cursor in each partition. Without one, it is gone or has switched to ledgers. A call then
 // returns errSwitched, so that withProgress looks the group up again.
 
 var repairActions = []store.RepairAction{

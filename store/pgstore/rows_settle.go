@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file implements Settle, which ends leases with an outcome such as an acknowledgement or a retry, and Renew, which extends them. It serves
-// groups that keep their progress in rows (see rows.go). The rules are in settle_events.sql and renew_leases.sql, in sql/functions/rows.
+// This file implements Settle and Renew for groups in rows. The rules are in settle_events.sql and renew_leases.sql, in
+// sql/functions/rows.
 //
 // Each call is one round trip, with a statement for each partition. Its arguments are arrays with one element for each lease. All calls must lock
 // by ascending partition and sequence, to avoid deadlocks; sortLeases (rows_leases.go) gives that order.
@@ -19,8 +19,8 @@ import (
 // Settle must not return before its outcomes are durable. But any outcome other than an acknowledgement locks the cursor, and fetches should not
 // wait for the disk. So settle_events then commits asynchronously. A second transaction commits synchronously, which flushes the first one, too.
 //
-// A claim is the fencing token of a lease. A cursor is the group's row for a partition, which fetches lock. If it is missing, the group is gone
-// or no longer keeps its progress in rows. The call then returns errSwitched, and withProgress looks the group up again.
+// If the cursor is missing, the group is gone or no longer keeps its progress in rows. The call then returns
+// errSwitched, and withProgress looks the group up again.
 
 func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) ([]error, error) {
 	s := g.group.stream

@@ -8,8 +8,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file acknowledges events inside your transaction, for a group that keeps its progress in rows (see rows.go). The acknowledgement
-// deletes the row of the lease, so it commits or rolls back with your writes.
+// This file acknowledges events inside your transaction, for a group in rows. The acknowledgement deletes the row of
+// the lease, so it commits or rolls back with your writes.
 //
 // The deletion must wait until the commit, or its row lock would block expiry, a replay or an erasure while your transaction is open. There are two ways:
 //

@@ -7,9 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file advises the operator to switch groups from ledgers, the layout in which earlier releases store a group's progress, to the faster
-// rows; see switch.go. Rheo does not switch by itself: an earlier release cannot consume a group in rows, and only the operator knows when
-// none is running any more.
+// This file advises the operator to switch groups from ledgers to the faster rows; see switch.go. Rheo does not switch
+// by itself: an earlier release cannot consume a group in rows, and only the operator knows when none is running any
+// more.
 
 // findDueSwitch returns one warning for all groups that have ledgers, or nothing.
 func (p *pgStore) findDueSwitch(ctx context.Context) ([]store.Defect, error) {
