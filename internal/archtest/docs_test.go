@@ -26,6 +26,7 @@ func TestDocs(t *testing.T) {
 	t.Run("words", d.checkWords)
 	t.Run("options", d.checkOptions)
 	t.Run("messages", d.checkMessages)
+	t.Run("rules", d.checkRules)
 }
 
 type docs struct {
