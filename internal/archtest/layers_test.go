@@ -46,6 +46,7 @@ var layers = map[string]layer{
 	"store/redisstore":  store,
 
 	"internal":            internal,
+	"internal/crashload":  harness,
 	"internal/cutoff":     harness,
 	"internal/storeparts": kit, // other modules may import it, because .ci/api keeps it compatible
 
