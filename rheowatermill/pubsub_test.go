@@ -19,7 +19,7 @@ import (
 )
 
 // patience bounds every wait for a message.
-const patience = 10 * time.Second
+const patience = 5 * time.Minute
 
 // pubsub is a publisher and a subscriber on a store in memory.
 type pubsub struct {

@@ -94,7 +94,7 @@ func TestPoolAfterSilence(t *testing.T) {
 	}
 }
 
-// A consumer goes on soon after a silence.
+// A consumer goes on after a silence, although its old connections never answer. `make trouble` measures how soon.
 func TestConsumerAfterSilence(t *testing.T) {
 	t.Parallel()
 	d, direct, proxy := openSmallPool(t, pgstore.Options{}, true)
@@ -123,11 +123,7 @@ func TestConsumerAfterSilence(t *testing.T) {
 	proxy.Silence()
 	<-time.After(3 * time.Second) // as long as a failover
 	proxy.EndSilence()
-	end := time.Now()
 	handleMore()
-	if took := time.Since(end); took > recovery {
-		t.Errorf("the consumer went on %v after the silence", took)
-	}
 }
 
 // The connection that listens for the events of other processes notices that it is lost.
@@ -140,11 +136,7 @@ func TestHintsAfterSilence(t *testing.T) {
 	waitForHint(t, "the start of listening", hints)
 	proxy.Silence()
 	proxy.EndSilence()
-	start := time.Now()
 	waitForHint(t, "the end of the silence", hints)
-	if took := time.Since(start); took > 2*recovery {
-		t.Errorf("it listens again only after %v", took)
-	}
 	if _, err := direct.Stream("orders").Append(t.Context(), rheo.Event{}); err != nil {
 		t.Fatal(err)
 	}

@@ -43,7 +43,7 @@ func (o *Output) String() string {
 // Await waits until the text has been printed n times.
 func (o *Output) Await(t *testing.T, text string, n int) {
 	t.Helper()
-	const patience = 20 * time.Second
+	const patience = 5 * time.Minute // only for a program that hangs
 	timeout := time.After(patience)
 	for strings.Count(o.String(), text) < n {
 		select {

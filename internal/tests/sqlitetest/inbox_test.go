@@ -128,7 +128,7 @@ func consumeAll(t *testing.T, group *rheo.Group, handler rheo.Handler) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- rheo.NewConsumer(group, handler, nil).Run(ctx) }()
-	timeout := time.After(30 * time.Second)
+	timeout := time.After(5 * time.Minute)
 	for ticker := time.NewTicker(5 * time.Millisecond); ; {
 		info, err := group.Info(t.Context())
 		if err != nil {

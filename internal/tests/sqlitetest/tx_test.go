@@ -1,10 +1,11 @@
 package sqlitetest_test
 
 import (
+	"context"
 	"database/sql"
 	"errors"
+	"strings"
 	"testing"
-	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -197,6 +198,20 @@ func TestWrongTx(t *testing.T) {
 	}
 }
 
+// countingTx counts the writes that find the database locked.
+type countingTx struct {
+	*sql.Tx
+	failures int
+}
+
+func (tx *countingTx) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	result, err := tx.Tx.ExecContext(ctx, query, args...)
+	if err != nil && strings.Contains(err.Error(), "locked") {
+		tx.failures++
+	}
+	return result, err
+}
+
 // TestAppendTxAfterRead appends in a transaction that did not begin as a writer.
 func TestAppendTxAfterRead(t *testing.T) {
 	t.Parallel()
@@ -224,11 +239,11 @@ func TestAppendTxAfterRead(t *testing.T) {
 			if _, err := r.stream.Append(t.Context(), newEvent("1")); err != nil {
 				t.Fatal(err)
 			}
-			start := time.Now()
-			err = r.stream.AppendTx(t.Context(), sqlitestore.SQLTx(tx), newEvent("2"))
+			counted := &countingTx{Tx: tx}
+			err = r.stream.AppendTx(t.Context(), sqlitestore.SQLTx(counted), newEvent("2"))
 			expectError(t, "a transaction that has read", err, rheo.ErrUnavailable, "roll back")
-			if took := time.Since(start); took > time.Second {
-				t.Errorf("the error came after %v", took)
+			if counted.failures != 1 {
+				t.Errorf("it has tried %d times for a lock that it can never get, want once", counted.failures)
 			}
 		})
 	}

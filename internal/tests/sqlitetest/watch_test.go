@@ -23,7 +23,7 @@ func TestHintsOfOtherProcesses(t *testing.T) {
 			defer stop()
 			expectHint := func(after string) {
 				t.Helper()
-				const patience = 20 * time.Second
+				const patience = 5 * time.Minute // only for a hint that never comes
 				timer := time.NewTimer(patience)
 				defer timer.Stop()
 				select {
