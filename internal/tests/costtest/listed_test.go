@@ -16,7 +16,7 @@ type listedCost struct {
 	growth growth
 }
 
-// eachPage stands in the list for all pages of the dashboard.
+// eachPage stands in the list for all pages of the dashboard. Their names end with "page".
 const eachPage = "each page"
 
 type listedCosts []listedCost
@@ -25,7 +25,7 @@ func (l listedCosts) findAllowed(call, store string, grown size) growth {
 	most := staysFlat
 	for _, row := range l {
 		hasCall := row.calls == nil || slices.Contains(row.calls, call) ||
-			strings.HasPrefix(call, "the page ") && slices.Contains(row.calls, eachPage)
+			strings.HasSuffix(call, " page") && slices.Contains(row.calls, eachPage)
 		hasStore := row.stores == nil || slices.Contains(row.stores, store)
 		if row.size == grown && hasCall && hasStore {
 			most = max(most, row.growth)

@@ -113,30 +113,30 @@ func (s *shop) loadPage(ctx context.Context, address string) error {
 
 func pages() []call {
 	page := func(name, address string) call {
-		return simple("the page "+name, func(ctx context.Context, s *shop) error {
+		return simple(name, func(ctx context.Context, s *shop) error {
 			middle := s.middle()
 			times := url.Values{"since": {middle.Since.Format(time.RFC3339)}, "before": {middle.Before.Format(time.RFC3339)}}
 			return s.loadPage(ctx, strings.Replace(address, "TIMES", times.Encode(), 1))
 		})
 	}
 	letterPage := func(name, address string) call {
-		return withFailed("the page "+name, reject, func(ctx context.Context, s *shop, e rheo.Event) error {
+		return withFailed(name, reject, func(ctx context.Context, s *shop, e rheo.Event) error {
 			return s.loadPage(ctx, fmt.Sprintf("%s&event=%d-%d", address, e.Partition, e.Sequence))
 		})
 	}
 	return []call{
-		page("overview", ""),
-		page("stream", "stream?stream=orders"),
-		page("stream with times", "stream?stream=orders&TIMES"),
-		page("event", "stream?stream=orders&event=0-7"),
-		page("group", "group?stream=orders&group=billing"),
-		page("dead letters", "dead-letters"),
-		page("dead letters of a group", "letters?stream=orders&group=billing"),
-		page("scheduled", "scheduled?stream=orders"),
-		page("replay", "replay?stream=orders&group=billing&TIMES"),
-		letterPage("confirm", "confirm?action=redrive&stream=orders&group=billing"),
-		letterPage("try", "try?stream=orders&group=billing"),
-		page("find", "find?q=order-7"),
+		page("the overview page", ""),
+		page("a stream's page", "stream?stream=orders"),
+		page("a time range on a stream's page", "stream?stream=orders&TIMES"),
+		page("an event's page", "stream?stream=orders&event=0-7"),
+		page("a group's page", "group?stream=orders&group=billing"),
+		page("the dead-letter page", "dead-letters"),
+		page("a group's dead-letter page", "letters?stream=orders&group=billing"),
+		page("the schedule page", "scheduled?stream=orders"),
+		page("the replay page", "replay?stream=orders&group=billing&TIMES"),
+		letterPage("the confirmation page", "confirm?action=redrive&stream=orders&group=billing"),
+		letterPage("the trial page", "try?stream=orders&group=billing"),
+		page("the search page", "find?q=order-7"),
 	}
 }
 
