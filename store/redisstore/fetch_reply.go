@@ -35,6 +35,9 @@ type fetchReply struct {
 	suspectDue, keyWaits     bool
 	skipped, missed, deleted int64
 
+	// parkedSoFar is how many events the script has parked, if it has left others for the next fetch to park.
+	parkedSoFar int64
+
 	// compare is set if Rheo must compare new events with the filter: the sequence after which they begin, the group's cursor, 1 if the process
 	// has the right filter, and the group's fence.
 	compare []int64
@@ -92,6 +95,8 @@ func (r *fetchReply) setPart(name, value any) bool {
 		r.keyWaits = true
 	case "skipped":
 		r.skipped = number
+	case "parked_so_far":
+		r.parkedSoFar = number
 	case "missed":
 		r.missed = number
 	case "deleted":
@@ -154,7 +159,7 @@ func (f *fetch) addToReport(partition int, r *fetchReply) {
 		f.report.Ordering = stricterOrdering(f.report.Ordering, r.ordering)
 	}
 	f.report.SuspectDue = f.report.SuspectDue || r.suspectDue
-	f.report.Skipped += r.skipped
+	f.report.Skipped += r.skipped + r.parkedSoFar // so the consumer fetches again at once
 	f.report.Missed += r.missed
 	f.report.Deleted += r.deleted
 	f.report.KeyWaits = f.report.KeyWaits || r.keyWaits

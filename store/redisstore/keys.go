@@ -76,7 +76,7 @@ type groupKeys struct {
 	dead    string // sorted set: dead letters by sequence
 	batches string // hash: token → first and last sequence of an untouched batch; settle.lua explains it
 	strikes string // hash: sequence → strikes, and the mark of a held event; strikes.lua explains them
-	keys    string // scripts call it last_leased. Hash: key → sequences of the events that were leased last with it; fetch_keys.lua explains it
+	keys    string // scripts call it last_leased. Hash: key → sequences of the events that were leased last with it; fetch_keys_stored.lua explains it
 	// These find the events that are parked; lanes.lua explains them.
 	parked, lanes, turns string
 }

@@ -1,6 +1,6 @@
 -- Changes the configuration of a group in one partition. group_state.lua lists the fields of the group's hash.
 -- Names that are not defined here come from prelude.lua and from the files in the line "Includes", which are joined with this script.
--- KEYS: the group's hash, log, and last_leased: a hash from the digest of an event key to its events that may be unfinished (fetch_keys.lua)
+-- KEYS: the group's hash, log, and last_leased: a hash from the digest of an event key to its events that may be unfinished (fetch_keys_stored.lua)
 -- ARGV: maximum of attempts, order, digest of the filter, group, store.Limits as JSON, 1 if the caller changes the filter,
 --       and 1 if it changes the order.
 --       The order is 0 (none), 1 (whole partition), 'key' (the events of each key) or 'max <n>' (none, but at most n events of a key are in flight)

@@ -5,7 +5,7 @@
 --   2. write_pending     leases them, and writes dead letters        fetch_write.lua
 --   3. report_suspects   or lease_suspect, if the fetch wants one    fetch_suspects.lua
 --   4. lease_new         fills the batch with new events             fetch_new.lua, fetch_selected.lua
---   5. tidy_up           saves which keys are leased or must wait    fetch_keys.lua, fetch_parking.lua
+--   5. tidy_up           saves which keys are leased or must wait    fetch_keys_stored.lua, fetch_parking.lua
 --   6. save_progress     writes the group's hash                     fetch_progress.lua
 --
 -- "fetch" is the request and the state that the phases pass on; fetch_state.lua has its fields, KEYS and ARGV. These terms are used here:
@@ -15,7 +15,7 @@
 --   parked     if many events wait, they are indexed in a queue for each key, called a lane (lanes.lua). fetch.lanes is then set
 --   selection  the new events that match the group's filter. Filters are Go code, so the reply "compare" asks Rheo for a selection
 --
--- Three settings choose the path. progress.is_ordered: the whole partition is handled in order. fetch.keys.has_rule: events may have to wait for others
+-- Three settings choose the path. progress.is_ordered: the whole partition is handled in order. fetch.progress.has_key_rule: events may have to wait for others
 -- of their key. fetch.round_robin: keys are served in turn, for a rate limit per key, so new events are parked, too (fetch_park_new.lua).
 --
 -- The reply is a list of names and values. The type fetchReply in fetch_reply.go explains each, and must change with it.
@@ -49,7 +49,7 @@ local function choose_pending(fetch)
   end
 
   local scan, took_all = choose_scan(fetch), true
-  if fetch.keys.has_rule then
+  if progress.has_key_rule then
     took_all = take_due_by_key(fetch, scan)
   elseif scan then
     took_all = take_due_events(fetch, scan, take_event)
@@ -69,7 +69,7 @@ local function may_lease_new(fetch, took_all)
     return false
   elseif fetch.round_robin and not progress.is_ordered then
     return false -- park_new has put them into the lanes
-  elseif not took_all and (progress.is_ordered or fetch.keys.has_rule) then
+  elseif not took_all and (progress.is_ordered or progress.has_key_rule) then
     return false -- they could overtake an event that is due
   end
   return progress.position < progress.last or progress.position < progress.cursor -- see the end of lease_new for the cursor
@@ -108,10 +108,14 @@ end
 local function tidy_up(fetch, new)
   local batch = fetch.batch
   save_batches(fetch, new)
-  if fetch.keys.has_rule then
-    save_keys(fetch)
+  save_leased(fetch, Keys.list_leased(fetch.keys))
+  local behind = Keys.list_behind(fetch.keys)
+  local next_parked
+  if fetch.lanes then
+    next_parked = finish_parking(fetch, behind, new.count > 0) -- it can add to batch.missing
+  else
+    save_behind(fetch, behind)
   end
-  local next_parked = fetch.lanes and finish_parking(fetch, new.count > 0) -- it can add to batch.missing
   if #batch.missing > 0 then -- Trim keeps pending events and Erase finishes them, so somebody else has deleted these
     finish_events(fetch, batch.missing, {})
     batch.skipped = batch.skipped + #batch.missing
@@ -152,7 +156,10 @@ local function run(fetch)
     fetch.lanes = open_lanes(progress.stored.ranks or 'none', fetch.lane_keys) -- ranks sorts a lane; it is unset if parking was only requested so far
   end
   fetch.batch = new_batch(fetch)
-  fetch.keys = new_keys(fetch)
+  fetch.keys = Keys.new(progress.orders_keys, progress.max_per_key)
+  if progress.has_key_rule then
+    fetch.first_unparked = find_first_unparked(fetch)
+  end
   if progress.is_ordered and has_valid_lease(fetch) then -- an ordered partition is leased to one fetch at a time
     return new_reply(fetch, {})
   end
@@ -184,7 +191,8 @@ local function run(fetch)
   return new_reply(fetch, {
     expires = has_leased and fetch.expires, ordering = has_leased and progress.stored.ordered,
     again = again, dead = dead, new = new.events, first = new.first, sequences = new.sequences,
-    suspect_due = suspect_due, key_waits = batch.key_waits, skipped = batch.skipped, missed = batch.missed + batch.deleted, deleted = batch.deleted,
+    suspect_due = suspect_due, key_waits = batch.key_waits, parked_so_far = batch.parked_so_far,
+    skipped = batch.skipped + batch.stale, missed = batch.missed + batch.deleted, deleted = batch.deleted,
     compare = batch.compare_after and {batch.compare_after, progress.cursor, progress.is_filter_confirmed and 1 or 0, progress.fence},
   })
 end

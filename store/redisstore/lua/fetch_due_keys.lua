@@ -9,7 +9,7 @@
 --
 -- It must visit the events in the order of the log, or a later event of a key could overtake. The group "keys" of package storetest checks that.
 -- fetch.lua includes this file, and is joined with prelude.lua and the files below, too. fetch_state.lua declares the fields of "fetch".
--- Includes: fetch_due.lua, fetch_keys.lua
+-- Includes: fetch_due.lua, fetch_keys_stored.lua
 
 -- take_by_key is take_event (fetch_due.lua) for a row whose key may be busy. It returns true if it has taken the row, or the row must wait for its key.
 -- It returns false if the batch is full, for example, or if the fetch only wants a suspect (a possible poison message) and the row has no lease.
@@ -24,30 +24,17 @@ local function take_by_key(fetch, row)
     return take_event(fetch, row) ~= nil
   end
 
-  load_keys(fetch, {key})
-  if not is_free(fetch, key, sequence) then
+  if not may_redeliver(fetch, key, sequence) then
     fetch.batch.key_waits = true -- tells the consumer to fetch again when it has finished an event
-    block_key(keys, key, sequence) -- with ordered keys, later events must wait for this one
+    Keys.note_due(keys, key, sequence, nil)
     if row[OWNER] == WAITING then -- otherwise each scan would find it due again. An expired lease stays as it is
-      put_behind(keys, key, sequence, row[FAILURES])
+      Keys.put_behind(keys, key, sequence, row[FAILURES])
     end
     return true
   end
 
-  -- The outcome is 'leased', 'finished' (a dead letter, or gone from the log), 'suspect', or nil if the row stays as it is.
-  -- keys.blockers has what keeps a key busy: its valid leases (in_flight), and its retries and expired leases (idle, the earliest last).
   local outcome = take_event(fetch, row)
-  if outcome and keys.blockers[key] then
-    keys.blockers[key].expired[sequence] = nil -- so that end_later_leases in fetch_write.lua does not end this expired lease again
-  end
-  if outcome == 'leased' then
-    take_key(keys, key, sequence)
-  elseif outcome == 'finished' then
-    remove_idle(keys, key, sequence)
-  else
-    block_key(keys, key, sequence)
-    keys.has_suspect[key] = outcome == 'suspect' -- for end_later_leases
-  end
+  Keys.note_due(keys, key, sequence, outcome)
   return outcome ~= nil
 end
 
@@ -68,15 +55,15 @@ local function list_behind(fetch, has_scan)
 
   local rows = {}
   for _, key in ipairs(waiting_keys) do
-    local blockers = keys.blockers[key]
-    local is_busy = blockers and blockers.in_flight >= keys.max_in_flight
-    -- Without a scan, an event that waits for a retry stays where it is, and so must the later events of its key. stop_at is the earliest in idle.
-    local stop_at = blockers and keys.in_order and not has_scan and blockers.idle[#blockers.idle]
-    if is_busy or stop_at then
+    local is_busy = Keys.is_full(keys, key)
+    -- Without a scan, an event that waits for a retry stays where it is, and so must the later events of its key.
+    local stop_at = has_scan and NEVER or Keys.find_first_waiting(keys, key)
+    if is_busy or stop_at < NEVER then
       fetch.batch.key_waits = true
     end
     if not is_busy then
-      for _, row in ipairs(call('XPENDING', fetch.log, fetch.group, '-', stop_at or '+', fetch.batch.events_left, BEHIND .. key)) do
+      local last = stop_at < NEVER and stop_at or '+'
+      for _, row in ipairs(call('XPENDING', fetch.log, fetch.group, '-', last, fetch.batch.events_left, BEHIND .. key)) do
         row.key = key
         row.sequence = sequence_of(row[ID])
         rows[#rows + 1] = row

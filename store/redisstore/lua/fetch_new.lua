@@ -6,13 +6,13 @@
 -- sequence that the group has had. A replay moves the position back, below the cursor. Its "batch" has what the fetch may still lease, and the counts
 -- for the reply (store.FetchReport): skipped events were passed without a delivery, and missed ones were lost before the group could read them.
 --
--- If the group keeps the order of each key or caps the events in flight per key (fetch.keys.has_rule), an event's key can be busy. take_new_key in
+-- If the group keeps the order of each key or caps the events in flight per key (fetch.progress.has_key_rule), an event's key can be busy. Keys.take_new in
 -- fetch_keys.lua then makes the event wait. For example, at position 10, if only the key of 12 is busy, a fetch of two events leases 11 and 13,
 -- leaves 12 pending without a lease, and moves the position to 13.
 --
 -- The position must move only over events that the fetch has leased or made pending, or that the log lacks: no later fetch sees them as new. The
 -- model of package storetest checks that. BenchmarkKeys measures the loop of choose_from_page, which is much of what an event costs the server.
--- Includes: fetch_keys.lua
+-- Includes: fetch_keys_stored.lua
 
 -- skip_trimmed moves the position over events that retention has removed. Those that the group has never had count as missed.
 local function skip_trimmed(fetch)
@@ -79,9 +79,7 @@ local function note_passed(search, keys, key)
   -- With so many different busy keys, another fetch probably has most keys of this partition. If the search went on, the few free keys would get far
   -- ahead, and later pause until the others catch up. BenchmarkJoinAndKill shows these pauses, and TestFetchStopsAtManyBusyKeys checks the rule.
   local MOST_BUSY_KEYS = 16
-  local blockers = keys.blockers[key]
-  local is_in_flight = blockers and blockers.in_flight > 0
-  local is_only_parked = keys.has_lane[key] and not is_in_flight -- its events wait in a queue of a large backlog (lanes.lua); no fetch has it
+  local is_only_parked = Keys.has_lane(keys, key) and not Keys.is_full(keys, key) -- so no other fetch has it
   if not search.is_busy[key] and not is_only_parked then
     search.busy_keys = search.busy_keys + 1
   end
@@ -94,7 +92,7 @@ end
 -- and whether the search of the log must end. For speed, its loop calls few functions, and keeps the IDs: Redis is slow to turn a number into text.
 local function choose_from_page(fetch, search, entries)
   local batch, progress, ids, events = fetch.batch, fetch.progress, search.ids, search.events
-  local entry_keys = fetch.keys.has_rule and load_entry_keys(fetch, entries)
+  local entry_keys = progress.has_key_rule and load_entry_keys(fetch, entries)
   local has_no_gap = #entries > 0 and sequence_of(entries[#entries][ID]) == progress.position + #entries
   local bytes, chosen = 0, #ids
   for i = 1, #entries do
@@ -103,8 +101,8 @@ local function choose_from_page(fetch, search, entries)
       local sequence = progress.position + 1
       local event = fields[1] == 'e' and fields[2] or '' -- as in event_of
       local key = entry_keys and entry_keys[i]
-      local is_chosen = not key or take_new_key(fetch, key, sequence)
-      progress.position = sequence -- only now, because take_new_key must see the event as new
+      local is_chosen = not key or Keys.take_new(fetch.keys, key, sequence)
+      progress.position = sequence
       bytes = bytes + #event
       if is_chosen then
         chosen = chosen + 1
@@ -130,7 +128,7 @@ local function search_log(fetch)
   local search = {ids = {}, events = {}, passed = 0, busy_keys = 0, is_busy = {}}
   local fitting = batch.bytes_left < NEVER and SAMPLE_PAGE or PAGE -- how many more events probably fit
   while batch.events_left > 0 and progress.position < progress.last and search.passed < MOST_PASSED do
-    local wanted = fetch.keys.has_rule and max(batch.events_left, KEYED_PAGE) or batch.events_left
+    local wanted = progress.has_key_rule and max(batch.events_left, KEYED_PAGE) or batch.events_left
     local count = min(wanted, fitting, PAGE)
     local entries = read_next(fetch, count)
     local bytes, is_over = choose_from_page(fetch, search, entries)
@@ -141,6 +139,7 @@ local function search_log(fetch)
     end
     fitting = max(2, floor(batch.bytes_left * #entries / (bytes + 1)) + 1) -- the bytes left, divided by the average size
   end
+  batch.key_waits = batch.key_waits or search.passed > 0
   return search.ids, search.events
 end
 

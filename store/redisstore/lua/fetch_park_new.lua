@@ -60,13 +60,9 @@ local function park_new(fetch)
   end
   park_events(fetch, events)
 
-  -- The count becomes store.FetchReport.Skipped. If that is not 0, the consumer takes it that more events may follow, and fetches again
-  -- (internal/consumer/plan.go, internal/limiter/fetch.go). So parked events count as skipped, too, unless the position has reached the end of the log.
-  -- For example, with 100 events passed and 90 of them parked, the count is 100, or 10 at the end of the log.
-  local skipped = progress.position - before
-  if progress.position >= progress.last then
-    skipped = skipped - #events
+  fetch.batch.skipped = fetch.batch.skipped + progress.position - before - #events
+  if progress.position < progress.last then
+    fetch.batch.parked_so_far = #events
   end
-  fetch.batch.skipped = fetch.batch.skipped + skipped
   return true
 end

@@ -15,7 +15,7 @@
 --
 --   position, last  the events after position, up to last, are new to the group
 --   has_behind      some rows may have an owner BEHIND .. key
---   is_ordered      the whole partition is handled in order. In contrast, fetch.keys.in_order keeps only the order of each key
+--   is_ordered      the whole partition is handled in order. In contrast, fetch.progress.orders_keys keeps only the order of each key
 --
 -- Parking must change only where an event waits, never when it is due. TestLanesAgainstModel checks that, and TestWaitingIsFree the cost.
 -- Includes: fetch_state.lua, lanes.lua
@@ -164,7 +164,7 @@ end
 -- are the two sorted sets.
 local function prepare_lanes(fetch)
   local stored, lane_keys = fetch.progress.stored, fetch.lane_keys
-  local ranks = fetch.keys.in_order and 'sequence' or 'due'
+  local ranks = fetch.progress.orders_keys and 'sequence' or 'due'
   local lanes = open_lanes(ranks, lane_keys)
   if not fetch.lanes then -- parking begins, and keys that are left from earlier are stale
     call('UNLINK', unpack(lane_keys))
@@ -196,7 +196,7 @@ local function begin_parking(fetch)
   if not batch.must_park_more then
     batch.must_park_more = park_waiting(fetch)
   end
-  if batch.must_park_more and fetch.keys.in_order then
+  if batch.must_park_more and fetch.progress.orders_keys then
     batch.events_left = 0 -- until the lanes have all events, nobody knows which one comes first for its key
   elseif batch.must_park_more then
     -- Parking must be faster than leasing: Redis 8 walks past all unparked events for each one that it parks (TestParkingKeepsUp).
@@ -204,10 +204,10 @@ local function begin_parking(fetch)
   end
 end
 
--- finish_parking returns when the next fetch may find a waiting event that is due.
-local function finish_parking(fetch, has_leased_new)
+-- finish_parking parks the result of Keys.list_behind. It returns when the next fetch may find a due event that waits.
+local function finish_parking(fetch, behind, has_leased_new)
   local batch, progress, events = fetch.batch, fetch.progress, {}
-  for key, list in pairs(fetch.keys.behind) do
+  for key, list in pairs(behind) do
     for i, sequence in ipairs(list.sequences) do
       events[#events + 1] = {lane = key, sequence = sequence, failures = list.attempts[i], due = AT_ONCE}
     end
@@ -219,7 +219,7 @@ local function finish_parking(fetch, has_leased_new)
     change_field(fetch, 'odd', 1) -- the lanes get the extra event of the next odd-sized batch; see reserve_for_new in fetch_turns.lua
   end
   if batch.must_park_more then
-    batch.skipped = batch.skipped + PAGE -- Rheo fetches again at once if events were skipped
+    batch.parked_so_far = PAGE
   end
 
   -- batch.returned has the events whose expired lease this fetch has ended without delivering them. Their owner is now WAITING.

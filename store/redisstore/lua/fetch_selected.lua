@@ -53,7 +53,6 @@ local function pass_selection(fetch, through)
 end
 
 -- choose_selected returns the selected events that the fetch leases, and the new position.
--- If the group orders or caps the events of each key (has_rule), take_new_key may make an event wait for others of its key (fetch_keys.lua).
 local function choose_selected(fetch)
   local chosen, position = {}, fetch.progress.position
   for _, sequence in ipairs(fetch.selection.sequences) do
@@ -62,12 +61,14 @@ local function choose_selected(fetch)
         return chosen, position
       end
       position = sequence
-      local key = fetch.keys.has_rule and key_at(fetch, sequence)
+      local key = fetch.progress.has_key_rule and key_at(fetch, sequence)
       if key then
         load_keys(fetch, {key})
       end
-      if not key or take_new_key(fetch, key, sequence) then
+      if not key or Keys.take_new(fetch.keys, key, sequence) then
         chosen[#chosen + 1] = sequence
+      else
+        fetch.batch.key_waits = true
       end
     end
   end

@@ -1,15 +1,12 @@
 -- The state of the fetch script, which leases events of one partition (fetch.lua), and the reads that all its phases need.
 --
--- The script is one text, joined from prelude.lua (call, NEVER) and the files of the "Includes" lines. They share functions and constants, and pass
--- all state in the table "fetch". The fields that read_request fills never change. fetch.lua adds four parts that do:
+-- The phases get the table "fetch". The fields that read_request fills never change. fetch.lua adds these:
 --
---   fetch.progress  the group's hash in this partition; see read_progress. save_progress in fetch_progress.lua writes it back
---   fetch.batch     what the fetch has chosen so far; see new_batch
---   fetch.keys      which event keys are blocked by other events; see fetch_keys.lua
---   fetch.lanes     the index of a large backlog of waiting events, which are then "parked". nil while none are; see lanes.lua
---
--- An event gets a strike when its lease expires, and with two it is a suspect: a possible poison message. A row is an entry of the Redis pending
--- list, which has all events that the group has begun and not finished (pending.lua).
+--   progress        the group's hash in this partition; see read_progress. fetch_progress.lua writes it back
+--   batch           what the fetch has chosen so far; see new_batch
+--   keys            which keys are busy. Only the functions of fetch_keys.lua look into it
+--   lanes           the index of the parked events, or nil while there are none; see lanes.lua
+--   first_unparked  with a key rule: when the fetch began, all earlier events were finished or parked
 --
 -- Declare new state here, with a comment. If you change KEYS or ARGV, change leaseEvents in fetch.go, too.
 -- Includes: group_state.lua, pending_rows.lua, key_digest.lua
@@ -94,6 +91,8 @@ local function read_progress(fetch)
   -- Older versions change a group without updating "filter". They write "attempts" without the +, which shows that the digest may be stale.
   local is_digest_current = string.sub(stored.attempts, 1, 1) == '+' and stored.filter ~= false
   local is_same_filter = stored.filter == fetch.filter_digest
+  local orders_keys = stored.ordered == 'key'
+  local max_per_key = orders_keys and 1 or tonumber(string.match(stored.ordered, '^max (%d+)$'))
   return {
     -- These stay as they are.
     stored = stored,                    -- the fields as text, or false
@@ -102,6 +101,10 @@ local function read_progress(fetch)
     old_position = tonumber(stored.position),
     cursor = tonumber(stored.cursor),   -- the highest sequence that the group has had; above the position after a replay
     is_ordered = stored.ordered == '1', -- the whole partition is handled in order
+    orders_keys = orders_keys,          -- the events of each key are handled in order
+    max_per_key = max_per_key or NEVER, -- the cap on the leases of a key
+    -- Without a key rule, the fetch does not read keys. After a cap was removed, events may still wait for theirs.
+    has_key_rule = max_per_key ~= nil or stored.behind == '1',
     had_parked = had_parked,            -- events were parked when the fetch began
     fence = tonumber(stored.fence or 0),
     is_filter_confirmed = is_digest_current and is_same_filter,
@@ -142,6 +145,8 @@ local function new_batch(fetch)
     must_park_more = false,       -- the backlog is so large that later fetches must go on parking it
     -- For the reply; store.FetchReport explains them. Here missed does not include deleted.
     skipped = 0, missed = 0, deleted = 0, key_waits = false,
+    stale = 0,           -- members of lanes whose event was no longer parked
+    parked_so_far = 0,   -- the events that this fetch has parked, if it leaves others for the next fetch to park
     compare_after = nil, -- the position after which Rheo must compare events with the filter
     -- The cache of event_at.
     cached_sequence = nil, cached_event = nil,

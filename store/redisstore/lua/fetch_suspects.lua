@@ -9,16 +9,16 @@
 --
 -- A suspect must keep the group's ordering like any other event. Package ledger has the same rules, and the model of package storetest compares them.
 -- fetch.lua includes this file. Names that it does not define come from prelude.lua, and from the files below and their includes.
--- Includes: fetch_keys.lua, fetch_write.lua
+-- Includes: fetch_keys_stored.lua, fetch_write.lua
 
 -- has_earlier_waiting returns whether an event with the same key waits before this one: for its key (owner BEHIND .. key), or for a retry or
--- after a replay (owner WAITING). is_free can miss such an event, because it looks up only the key's latest leases. So this scans the pending list.
+-- after a replay (owner WAITING). may_redeliver can miss such an event, because it looks up only the key's latest leases. So this scans the pending list.
 local function has_earlier_waiting(fetch, key, sequence)
   if #call('XPENDING', fetch.log, fetch.group, '-', sequence - 1, 1, BEHIND .. key) > 0 then
     return true
   end
   -- A replayed event is due at once, so there is none unless a retry may be due.
-  -- With fetch.lanes, a large backlog is indexed in a queue (lane) for each key, and is_free has checked that queue.
+  -- With fetch.lanes, a large backlog is indexed in a queue (lane) for each key, and may_redeliver has checked that queue.
   if fetch.progress.next_retry > fetch.now or fetch.lanes then
     return false
   end
@@ -37,20 +37,19 @@ local function has_earlier_waiting(fetch, key, sequence)
   end
 end
 
--- may_lease_suspect applies the ordering of the group. With keys.has_rule, the group orders each key (keys.in_order) or caps its events in flight.
+-- may_lease_suspect applies the ordering of the group.
 -- With is_ordered, it orders the whole partition, so the suspect must be the next event after the frontier (the committed offset).
 local function may_lease_suspect(fetch, sequence)
-  if not fetch.keys.has_rule then
+  if not fetch.progress.has_key_rule then
     return not fetch.progress.is_ordered or find_frontier(fetch.log, fetch.group, fetch.progress.position) == sequence - 1
   end
   local key = key_at(fetch, sequence)
   if not key then
     return true
   end
-  load_keys(fetch, {key})
-  local may_lease = is_free(fetch, key, sequence)
-  if may_lease and fetch.keys.in_order then
-    may_lease = not fetch.keys.leased[key] and not has_earlier_waiting(fetch, key, sequence)
+  local may_lease = may_redeliver(fetch, key, sequence)
+  if may_lease and fetch.progress.orders_keys then
+    may_lease = not Keys.has_leased(fetch.keys, key) and not has_earlier_waiting(fetch, key, sequence)
   end
   fetch.batch.key_waits = fetch.batch.key_waits or not may_lease
   return may_lease
@@ -58,7 +57,7 @@ end
 
 -- find_suspect returns the row of the next suspect that may be leased, or nil. If there are no suspects at all, it notes that.
 local function find_suspect(fetch)
-  local count = fetch.keys.has_rule and PAGE or 1 -- without a rule for keys, only the first one can be next
+  local count = fetch.progress.has_key_rule and PAGE or 1 -- without a rule for keys, only the first one can be next
   local from = '-'
   while true do
     local rows = call('XPENDING', fetch.log, fetch.group, from, '+', count, SUSPECT)
@@ -92,9 +91,9 @@ end
 local function lease_alone(fetch, row)
   local sequence = sequence_of(row[ID])
   redeliver(fetch, sequence, row[FAILURES] + 1)
-  local key = fetch.keys.has_rule and key_at(fetch, sequence)
+  local key = fetch.progress.has_key_rule and key_at(fetch, sequence)
   if key then
-    take_key(fetch.keys, key, sequence)
+    Keys.note_leased(fetch.keys, key, sequence)
   end
   local again = write_redeliveries(fetch)
   if #again > 0 then -- ALONE marks the count of expired leases (strikes). If this lease expires, too, it adds 4 and not 1. At 10 the event is dead.
@@ -114,7 +113,7 @@ local function lease_suspect(fetch)
   if progress.next_suspect_report == NEVER then
     return {}
   end
-  local is_order_unknown = fetch.keys.in_order and fetch.batch.must_park_more -- the lanes are incomplete, and may lack an earlier event of its key
+  local is_order_unknown = progress.orders_keys and fetch.batch.must_park_more -- the lanes are incomplete, and may lack an earlier event of its key
   local row = not is_order_unknown and find_suspect(fetch)
   if not row and progress.next_suspect_report ~= NEVER then -- the process stops asking, so the next free suspect needs a new report
     progress.next_suspect_report = AT_ONCE

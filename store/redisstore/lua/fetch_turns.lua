@@ -13,7 +13,7 @@
 --
 -- A change may give the lanes other shares, which TestEverybodyGetsATurn checks. It must take the events of an ordered lane from its head only, and leave each
 -- lane that has events in lanes.turns; TestLanesAgainstModel checks that.
--- Includes: fetch_due.lua, fetch_keys.lua, lanes.lua
+-- Includes: fetch_due.lua, fetch_keys_stored.lua, lanes.lua
 
 -- queue_due_lanes puts lanes into the queue in the order in which they have become due, and returns whether there were any.
 local function queue_due_lanes(fetch, count)
@@ -29,7 +29,7 @@ end
 
 -- key_of_lane returns the key of a lane if the group orders or caps each key (fetch_keys.lua), and otherwise false.
 local function key_of_lane(fetch, lane)
-  return fetch.keys.has_rule and lane ~= NO_KEY and lane
+  return fetch.progress.has_key_rule and lane ~= NO_KEY and lane
 end
 
 -- find_open_time returns from when no rate limit or pause blocks the key of a lane.
@@ -62,7 +62,7 @@ local function visit_lane(fetch, lane)
     return 'removed'
   end
   local key = key_of_lane(fetch, lane)
-  if key and not is_unblocked(fetch.keys, key, sequence) then
+  if key and not Keys.may_lease(fetch.keys, key, sequence) then
     fetch.batch.key_waits = true -- tells the consumer to fetch again when an event is finished
     return 'busy'
   end
@@ -79,7 +79,7 @@ local function find_free_lanes(fetch, count)
   repeat
     local queued = call('ZRANGEBYSCORE', fetch.lanes.turns, '-inf', '(0', 'LIMIT', offset, page)
     for _, lane in ipairs(queued) do
-      if fetch.keys.has_rule then
+      if fetch.progress.has_key_rule then
         load_keys(fetch, {key_of_lane(fetch, lane)})
       end
       local found = visit_lane(fetch, lane)
@@ -103,12 +103,12 @@ end
 local function take_parked(fetch, key, sequence)
   local row = call('XPENDING', fetch.log, fetch.group, sequence, sequence, 1, PARKED)[1]
   if not row then -- the index was stale: the event is no longer parked
-    fetch.batch.skipped = fetch.batch.skipped + 1
+    fetch.batch.stale = fetch.batch.stale + 1
     return false
   end
   local outcome = redeliver(fetch, sequence, row[FAILURES] + 1)
   if key and outcome == 'leased' then
-    take_key(fetch.keys, key, sequence)
+    Keys.note_leased(fetch.keys, key, sequence)
   end
   return row[FAILURES] > 0
 end
@@ -146,7 +146,7 @@ local function take_from_lane(fetch, lane, count, has_room)
   local next_due -- of the first event that stays, if any
   for i, member in ipairs(members) do
     local sequence, due = parse_member(lanes, member)
-    local may_take = i <= count and due <= fetch.now and has_room() and (not key or is_unblocked(fetch.keys, key, sequence))
+    local may_take = i <= count and due <= fetch.now and has_room() and (not key or Keys.may_lease(fetch.keys, key, sequence))
     if not may_take then
       next_due = due
       break
@@ -166,7 +166,7 @@ local function take_from_lane(fetch, lane, count, has_room)
   call('HDEL', lanes.parked, unpack(taken))
 
   if not next_due then
-    fetch.keys.has_lane[lane] = nil
+    Keys.set_lane(fetch.keys, lane, false)
     call('ZREM', lanes.turns, lane)
     return false
   elseif next_due > fetch.now then
@@ -194,10 +194,9 @@ local function take_from_lanes(fetch)
   local batch = fetch.batch
   local reserved_events = reserve_for_new(fetch)
   local reserved_bytes = reserved_events > 0 and batch.bytes_left / 2 or 0
-  local left_before, skipped_before = batch.events_left, batch.skipped
-  local function has_room()
-    local stale = batch.skipped - skipped_before -- stale members of the index do not fill the batch, but are work, too
-    return batch.events_left > reserved_events and batch.bytes_left > reserved_bytes and stale < PAGE
+  local left_before = batch.events_left
+  local function has_room() -- stale members of the index do not fill the batch, but are work, too
+    return batch.events_left > reserved_events and batch.bytes_left > reserved_bytes and batch.stale < PAGE
   end
 
   local round = has_room() and find_free_lanes(fetch, batch.events_left - reserved_events) or {}

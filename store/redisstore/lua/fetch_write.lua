@@ -86,19 +86,14 @@ end
 -- end_later_leases keeps the order of a key. If this fetch has leased an event, or found that it is a suspect, it ends the expired leases of the later
 -- events with that key. Otherwise their old owner could still renew or finish them, ahead of the earlier event. It can add to all lists of fetch.batch.
 local function end_later_leases(fetch)
-  local batch, keys = fetch.batch, fetch.keys
+  local batch = fetch.batch
   local may_have_expired = fetch.progress.next_expiry <= fetch.now
-  if not keys.in_order or not may_have_expired then
+  if not fetch.progress.orders_keys or not may_have_expired then
     return
   end
   local suspects_before = #batch.suspected.sequences
-  for key, blockers in pairs(keys.blockers) do -- the pending events that keep each key busy; see fetch_keys.lua
-    if keys.leased[key] or keys.has_suspect[key] then
-      for _, row in pairs(blockers.expired) do
-        take_expired(fetch, row, true) -- adds a strike, and notes the event in batch.dead, suspected or returned; true: never redeliver it
-      end
-      blockers.expired = {} -- a fetch for a suspect comes here twice
-    end
+  for _, row in ipairs(Keys.take_later_expired(fetch.keys)) do
+    take_expired(fetch, row, true) -- adds a strike, and notes the event in batch.dead, suspected or returned
   end
   hide_suspects(fetch, suspects_before + 1)
   set_waiting(fetch.log, fetch.group, WAITING, batch.returned, AT_ONCE) -- the others whose lease has ended become retries that are due

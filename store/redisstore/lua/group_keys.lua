@@ -19,7 +19,7 @@ local function new_group(name, log, first_key)
     dead = dead,                          -- sorted set of dead letters, by sequence (strikes.lua)
     batches = batches,                    -- hash of leased ranges that settle.lua may acknowledge without reading the pending list
     strikes = strikes,                    -- hash with how often the lease of an event has expired (strikes.lua)
-    last_leased = last_leased,            -- hash with the events of each event key that may be unfinished (fetch_keys.lua)
+    last_leased = last_leased,            -- hash with the events of each event key that may be unfinished (fetch_keys_stored.lua)
     lane_keys = {parked, members, turns}, -- the index of a large backlog of waiting events (lanes.lua)
   }
 end
