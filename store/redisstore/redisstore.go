@@ -18,6 +18,21 @@
 //   - Nobody can read an erased event, but its bytes stay in the memory and the files of Redis until the events next to it are removed.
 //
 // The guide docs/guides/redis.md has the settings, the memory that events need, clusters, and the permissions for an ACL.
+//
+// # Terms in the source
+//
+// Each change is a script in the directory lua. A script is joined from prelude.lua, which has call, PAGE, AT_ONCE and
+// NEVER, and from the files that the lines "Includes" name. These files share functions and constants.
+//
+//   - The position of a group is the sequence after which events are new. The cursor is its highest position so far,
+//     and so lies above the position during a replay.
+//   - An event is pending if its group has begun and not finished it. It then has a row in the Redis pending list. The
+//     owner of the row is the process with the lease, or says why the event waits (pending.lua).
+//   - A key rule keeps the order of each event key, or caps its leases. Fetches know a key by its digest: after a
+//     collision, two keys only wait for each other.
+//   - If many events wait, they are parked: indexed in a queue for each key, its lane (lanes.lua).
+//   - An event gets a strike when its lease expires. With two it is a suspect: a possible poison message.
+//   - A selection has the new events that match a group's filter. Go code makes it.
 package redisstore
 
 import (

@@ -21,8 +21,6 @@
 --
 -- The function run, at the end, has the phases. Each gets the state "batch"; see new_batch. The fields of an entry are stored (entries.lua), so they must
 -- not change. Redis does not undo a script that fails, so make all checks before the first write.
---
--- Names that are not defined here come from prelude.lua and the files under Includes, with their own includes. All are joined into one script.
 -- Includes: find_ids.lua, key_index.lua
 
 local meta, log, late, erased, erased_ids, by_key = KEYS[1], KEYS[2], KEYS[5], KEYS[6], KEYS[7], KEYS[8]

@@ -5,8 +5,8 @@
 -- ARGV: number of events; for each, its field in the hash and its version; and the arguments of append.lua
 -- Returns what append.lua returns. If some events are gone or have another version, it changes nothing, and returns GONE and their indexes in the batch.
 --
--- loadScript (Go) joins this file with prelude.lua and the files below. scheduled.lua has find_scheduled, member_of and remove_scheduled. The () makes
--- the whole script append.lua the function append. If its reply changes, is_in_log must, too.
+-- scheduled.lua has find_scheduled, member_of and remove_scheduled. The () makes the whole script append.lua the
+-- function append. If its reply changes, is_in_log must, too.
 -- Includes: scheduled.lua, append.lua()
 
 local GONE = -1

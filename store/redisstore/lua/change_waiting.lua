@@ -10,11 +10,9 @@
 -- Returns how many events it has changed, the sequence at which to continue, and NEVER (no upper limit). One call looks at about MAX_SCANNED
 -- events, so that it does not block the server. repair.go clips its ranges to those two bounds, and calls again until no range is left.
 --
--- A row is an entry of the Redis pending list, which has the events that the group has begun and not finished (pending.lua). Each event that leaves
--- that list must also leave the lanes (the index of waiting events, lanes.lua), and the hashes of reasons (last errors) and strikes (expired leases).
--- The delivery count of a leased row is token * ATTEMPTS + attempt. The token is the fencing token that an acknowledgement must show.
---
--- Names that are not defined here come from prelude.lua and the files under Includes, with their own includes. All are joined into one script.
+-- Each event that leaves the pending list must also leave the lanes, and the hashes of reasons (last errors) and
+-- strikes. The delivery count of a leased row is token * ATTEMPTS + attempt. The token is the fencing token that an
+-- acknowledgement must show.
 -- Includes: given_up.lua, end_waits.lua
 
 local group, meta = read_group(ARGV[1])

@@ -1,14 +1,14 @@
 -- Changes the configuration of a group in one partition. group_state.lua lists the fields of the group's hash.
--- Names that are not defined here come from prelude.lua and from the files in the line "Includes", which are joined with this script.
 -- KEYS: the group's hash, log, and last_leased: a hash from the digest of an event key to its events that may be unfinished (fetch_keys_stored.lua)
 -- ARGV: maximum of attempts, order, digest of the filter, group, store.Limits as JSON, 1 if the caller changes the filter,
 --       and 1 if it changes the order.
 --       The order is 0 (none), 1 (whole partition), 'key' (the events of each key) or 'max <n>' (none, but at most n events of a key are in flight)
 --
--- A new order must also apply to the events that are pending (begun and not finished), so most of the script is about them. For example, if event 5 is
--- leased when the order becomes 'key', event 6 with the same key must wait. Fetches learn that from last_leased, so the script rebuilds it.
--- TestOrderingChangesBeforeParking and the tests after it check that. The order 1 needs no such hash: a fetch leases nothing while the partition has a
--- valid lease, and then takes the pending events by sequence (take_in_order in fetch_due.lua).
+-- A new order must also apply to the events that are pending, so most of the script is about them. For example, if
+-- event 5 is leased when the order becomes 'key', event 6 with the same key must wait. Fetches learn that from
+-- last_leased, so the script rebuilds it. TestOrderingChangesBeforeParking and the tests after it check that. The order
+-- 1 needs no such hash: a fetch leases nothing while the partition has a valid lease, and then takes the pending events
+-- by sequence (take_in_order in fetch_due.lua).
 --
 -- The owner of a row of the Redis pending list gives the state of its event (pending.lua): a process (leased), WAITING (for a retry), BEHIND .. key (for
 -- other events of its key) or PARKED (in the index for large backlogs, which fetches rebuild themselves; see lanes.lua).

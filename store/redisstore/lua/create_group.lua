@@ -8,7 +8,6 @@
 -- a leftover, and is replaced. If the log was trimmed past the position, start_of moves the position to just before its first event.
 --
 -- group_state.lua lists all fields of the hash. If you add one, check seek_group.lua, which can create a group, too.
--- The file is joined with prelude.lua (call, missing_key, NEVER, AT_ONCE), group_start.lua (start_of) and pending.lua (set_position).
 -- Includes: group_start.lua, pending.lua
 
 local meta, log, state = unpack(KEYS)

@@ -1,6 +1,6 @@
--- Creates the metadata hash of a partition. If the hash exists, only its field id changes. If the hash was lost, for example by eviction,
--- but the log (a Redis stream) was not, it rebuilds the hash from the log, so that no sequence is used twice.
--- The script is joined with prelude.lua and entries.lua, which define call (redis.call) and the other helpers.
+-- Creates the metadata hash of a partition. If the hash exists, only its field id changes. If the hash was lost, for
+-- example by eviction, but the log (a Redis stream) was not, it rebuilds the hash from the log, so that no sequence is
+-- used twice.
 -- KEYS: metadata, log, index by key
 -- ARGV: the time of a test's clock or ''; 1 if the stream has IndexKeys, so that queries can find events by key; the ID of the stream
 -- Returns 1, or 0 if the hash exists.

@@ -3,15 +3,14 @@
 -- ARGV: group, time in tests
 -- Returns the list in the last statement. parseDescription in describe.go reads it in that order, so change both together.
 --
--- The events that the group has begun and not finished are in the Redis pending list, where the owner of each entry (row) says whether it is leased or
--- why it waits (pending.lua). The script's work must not grow with that backlog. If many events wait, they are parked: indexed in a queue (lane) for
--- each key. The script then estimates from the counters in the hash "parked" and the lanes' due times in the sorted set "turns" (lanes.lua).
+-- The script's work must not grow with the pending events. If events are parked, it estimates from the counters in the
+-- hash "parked" and the lanes' due times in the sorted set "turns" (lanes.lua).
 --
 -- If the log ends at 12, the group has had 1 to 9, and only 7 is unfinished, then high is 12, position and cursor are 9, and the frontier is 6.
 -- A replay can move position below cursor.
 --
--- It must work on a replica. Its only write, which may fail, sets "seen" (when consumers last ran) if an older version has created the group without it.
--- Names that are not defined here come from prelude.lua, the files below, and pending.lua and pending_rows.lua, which those include.
+-- It must work on a replica. Its only write, which may fail, sets "seen" (when consumers last ran) if an older version
+-- has created the group without it.
 -- Includes: group_state.lua, entries.lua, expired.lua, lanes.lua
 
 local meta, log, state, dead, parked, turns = unpack(KEYS)

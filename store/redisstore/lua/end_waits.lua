@@ -1,5 +1,5 @@
--- Makes waiting events due now, for the repairs RetryNow and Wake (store.RepairAction). change_waiting.lua and wake_keys.lua include this file, list the
--- events and say which to choose. Names that are not defined here come from prelude.lua and the files under Includes, with their own includes.
+-- Makes waiting events due now, for the repairs RetryNow and Wake (store.RepairAction). change_waiting.lua and
+-- wake_keys.lua include this file, list the events and say which to choose.
 --
 -- The due time of an event is kept in one of two places. Usually it is in the event's entry (row) of the Redis pending list (pending.lua). If many
 -- events wait, they are parked, and the due time is in an index with a queue (lane) for each key (lanes.lua). A change must handle both. The group

@@ -9,7 +9,6 @@
 -- they were trimmed, and only kept for a group.
 --
 -- If you store anything new about an event, remove it here, too.
--- Names that are not defined here come from prelude.lua and the files under Includes, with their own includes. All are joined into one script.
 -- Includes: entries.lua, key_index.lua, all_groups.lua, lanes.lua
 
 local meta, log, erased, erased_ids, by_key = unpack(KEYS, 1, 5)

@@ -1,5 +1,6 @@
--- The fetch script leases events of one partition to a consumer, in one atomic step. It first takes pending events (begun, but not finished) whose
--- retry is due or whose lease has expired, and then new events from the log. The function run, at the end, calls the phases in their order:
+-- The fetch script leases events of one partition to a consumer, in one atomic step. It first takes pending events
+-- whose retry is due or whose lease has expired, and then new events from the log. The function run, at the end, calls
+-- the phases in their order:
 --
 --   1. choose_pending    decides which pending events to redeliver   fetch_due.lua, fetch_due_keys.lua, fetch_parking.lua, fetch_turns.lua
 --   2. write_pending     leases them, and writes dead letters        fetch_write.lua
@@ -8,23 +9,19 @@
 --   5. tidy_up           saves which keys are leased or must wait    fetch_keys_stored.lua, fetch_parking.lua
 --   6. save_progress     writes the group's hash                     fetch_progress.lua
 --
--- "fetch" is the request and the state that the phases pass on; fetch_state.lua has its fields, KEYS and ARGV. These terms are used here:
+-- "fetch" is the request and the state that the phases pass on; fetch_state.lua has its fields, KEYS and ARGV. A fetch
+-- with wants_suspect leases one suspect and nothing else. In a group with a filter, the reply "compare" asks Rheo for a
+-- selection.
 --
---   position   the sequence after which events are new. The cursor is the highest that the group has had: after a replay, it is above the position
---   suspect    a possible poison message: its lease has expired twice. A fetch with wants_suspect leases one suspect and nothing else
---   parked     if many events wait, they are indexed in a queue for each key, called a lane (lanes.lua). fetch.lanes is then set
---   selection  the new events that match the group's filter. Filters are Go code, so the reply "compare" asks Rheo for a selection
---
--- Three settings choose the path. progress.is_ordered: the whole partition is handled in order. fetch.progress.has_key_rule: events may have to wait for others
--- of their key. fetch.round_robin: keys are served in turn, for a rate limit per key, so new events are parked, too (fetch_park_new.lua).
+-- Three settings choose the path. progress.is_ordered: the whole partition is handled in order. progress.has_key_rule:
+-- events may have to wait for others of their key. fetch.round_robin: keys are served in turn, for a rate limit per
+-- key, so new events are parked, too (fetch_park_new.lua).
 --
 -- The reply is a list of names and values. The type fetchReply in fetch_reply.go explains each, and must change with it.
 -- Its lists are flat, because a table for each event would cost the server more than everything else that it does for it.
 --
 -- Keep the order of the phases: a new event must not overtake a due one, and save_progress writes what all others have noted. The rules of delivery
 -- are those of package ledger, and TestConformance compares the two.
---
--- Names that are not defined here come from prelude.lua and the files under Includes, with their own includes. All are joined into one script.
 -- Includes: fetch_due_keys.lua, fetch_park_new.lua, fetch_turns.lua, fetch_suspects.lua, fetch_progress.lua
 
 -- choose_pending returns what it has scanned of the pending list ('all', only 'retries', or nil), and whether it has dealt with all due events.

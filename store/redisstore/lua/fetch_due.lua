@@ -1,6 +1,6 @@
--- The part of the fetch script (fetch.lua) that chooses the events to redeliver: retries that are due, and events whose lease has expired. It finds
--- them in the Redis pending list, whose entries are called rows (pending.lua). fetch_due_keys.lua adds the rules for keys. If a large backlog is
--- indexed (fetch.lanes), its events are "parked", and fetch_turns.lua finds the due retries.
+-- The part of the fetch script (fetch.lua) that chooses the events to redeliver: retries that are due, and events whose
+-- lease has expired. It finds them in the pending list. fetch_due_keys.lua adds the rules for keys. If events are
+-- parked, fetch_turns.lua finds the due retries.
 --
 -- An expired lease costs no attempt, but gives its event a strike, because the event may have crashed its process. An event that was handled
 -- alone gets four. Package ledger has the same rules:
@@ -10,8 +10,8 @@
 --   2 to 9              is a suspect: a possible poison message, which only a fetch with wants_suspect leases, and alone
 --   10 or more          becomes a dead letter
 --
--- This file only notes its decisions in fetch.batch (fetch_state.lua). Keep it free of writes: fetch_write.lua makes them, in an order that matters.
--- fetch_write.lua and others include this file. Names that it does not define come from prelude.lua, and from the files below and their includes.
+-- This file only notes its decisions in fetch.batch (fetch_state.lua). Keep it free of writes: fetch_write.lua makes
+-- them, in an order that matters.
 -- Includes: fetch_state.lua, strikes.lua
 
 -- The functions that decide about an event return nil if it stays as it is, and otherwise an outcome:

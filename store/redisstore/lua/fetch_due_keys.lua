@@ -1,18 +1,19 @@
--- The part of the fetch script (fetch.lua) that redelivers events for groups that keep the order of each key, or cap its events in flight. It merges two
--- lists by sequence, and takes each event whose key is free (fetch_keys.lua):
+-- The part of the fetch script (fetch.lua) that redelivers events for groups with a key rule. It merges two lists by
+-- sequence, and takes each event whose key is free (fetch_keys.lua):
 --
 --   - the due retries and expired leases, which fetch_due.lua finds. In the Redis pending list, a retry has the owner WAITING
 --   - the events that only wait for others with their key. These have the owner BEHIND .. key and are never due
 --
--- For example, if the retry of event 5 is due and 6 waits behind it, one fetch takes both, in that order. A row is an entry of the pending list
--- (pending.lua). Like fetch_due.lua, this file only notes its decisions, in fetch.batch and fetch.keys.
+-- For example, if the retry of event 5 is due and 6 waits behind it, one fetch takes both, in that order. Like
+-- fetch_due.lua, this file only notes its decisions, in fetch.batch and fetch.keys.
 --
--- It must visit the events in the order of the log, or a later event of a key could overtake. The group "keys" of package storetest checks that.
--- fetch.lua includes this file, and is joined with prelude.lua and the files below, too. fetch_state.lua declares the fields of "fetch".
+-- It must visit the events in the order of the log, or a later event of a key could overtake. The group "keys" of
+-- package storetest checks that.
 -- Includes: fetch_due.lua, fetch_keys_stored.lua
 
--- take_by_key is take_event (fetch_due.lua) for a row whose key may be busy. It returns true if it has taken the row, or the row must wait for its key.
--- It returns false if the batch is full, for example, or if the fetch only wants a suspect (a possible poison message) and the row has no lease.
+-- take_by_key is take_event (fetch_due.lua) for a row whose key may be busy. It returns true if it has taken the row,
+-- or the row must wait for its key. It returns false if the batch is full, for example, or if the fetch only wants a
+-- suspect and the row has no lease.
 local function take_by_key(fetch, row)
   local keys = fetch.keys
   if fetch.batch.events_left == 0 or (fetch.wants_suspect and is_waiting(row[OWNER])) then

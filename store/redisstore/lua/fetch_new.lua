@@ -1,14 +1,11 @@
--- The part of the fetch script (fetch.lua) that leases new events from the log, for a group without a filter. Events after the group's position are
--- new. fetch_selected.lua and fetch_park_new.lua use the helpers at the beginning, too. Names that are not defined here come from
--- prelude.lua and the files that the line "Includes" brings in, which are joined with this one.
+-- The part of the fetch script (fetch.lua) that leases new events from the log, for a group without a filter.
+-- fetch_selected.lua and fetch_park_new.lua use the helpers at the beginning, too.
 --
--- fetch_state.lua builds the argument "fetch". Its "progress" has the position, the first and last sequence of the log, and the cursor: the highest
--- sequence that the group has had. A replay moves the position back, below the cursor. Its "batch" has what the fetch may still lease, and the counts
--- for the reply (store.FetchReport): skipped events were passed without a delivery, and missed ones were lost before the group could read them.
+-- It changes the position in fetch.progress, and the room and the counts in fetch.batch (fetch_state.lua).
 --
--- If the group keeps the order of each key or caps the events in flight per key (fetch.progress.has_key_rule), an event's key can be busy. Keys.take_new in
--- fetch_keys.lua then makes the event wait. For example, at position 10, if only the key of 12 is busy, a fetch of two events leases 11 and 13,
--- leaves 12 pending without a lease, and moves the position to 13.
+-- With a key rule, an event's key can be busy. Keys.take_new in fetch_keys.lua then makes the event wait. For example,
+-- at position 10, if only the key of 12 is busy, a fetch of two events leases 11 and 13, leaves 12 pending without a
+-- lease, and moves the position to 13.
 --
 -- The position must move only over events that the fetch has leased or made pending, or that the log lacks: no later fetch sees them as new. The
 -- model of package storetest checks that. BenchmarkKeys measures the loop of choose_from_page, which is much of what an event costs the server.

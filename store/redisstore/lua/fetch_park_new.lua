@@ -1,13 +1,13 @@
--- The part of the fetch script (fetch.lua) that takes new events if keys are served round-robin (fetch.round_robin). In the order of the log, a key
--- with many events would starve the others. So the fetch leases no new event directly. It parks them: it adds each to the queue of its key, called a
--- lane (lanes.lua), and moves the group's position (the sequence after which events are new) over them. fetch_turns.lua then leases a share of each lane.
+-- The part of the fetch script (fetch.lua) that takes new events if keys are served round-robin (fetch.round_robin). In
+-- the order of the log, a key with many events would starve the others. So the fetch leases no new event directly. It
+-- parks them, and moves the group's position over them. fetch_turns.lua then leases a share of each lane.
 --
 -- With a filter, it parks only the matching events. Rheo's Go code finds them, and passes them in fetch.selection (fetch_selected.lua).
 --
 -- No later fetch sees an event before the position as new. So each event that the position passes must be parked, unless the filter rejects it or
 -- the log lacks it. TestEverybodyGetsATurn checks the shares, and the model of package storetest that nothing is lost.
 --
--- It is joined with prelude.lua and the files below, with their includes. fetch_new.lua has the functions that pass gaps in the log and trimmed events.
+-- fetch_new.lua has the functions that pass gaps in the log and trimmed events.
 -- Includes: fetch_parking.lua, fetch_selected.lua
 
 local function new_parked(sequence, event)

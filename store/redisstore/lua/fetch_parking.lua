@@ -1,6 +1,6 @@
--- The part of the fetch script (fetch.lua) that parks waiting events. Redis can only scan a pending list, so each fetch would step over all events
--- that wait. To park an event is to give its entry (row) the owner PARKED, and to index it in a lane: the queue of its key, in sorted sets (lanes.lua).
--- Before that, its owner is WAITING (for a retry) or BEHIND .. key (for other events of its key); see pending.lua.
+-- The part of the fetch script (fetch.lua) that parks waiting events. Redis can only scan a pending list, so each fetch
+-- would step over all events that wait. A parked event has the owner PARKED. Before that, its owner is WAITING (for a
+-- retry) or BEHIND .. key (for other events of its key); see pending.lua.
 --
 -- A fetch calls these functions, in this order:
 --
@@ -9,13 +9,6 @@
 --                   (then fetch_turns.lua takes due events out of the lanes)
 --   finish_parking  parks the events whose key this fetch has found busy
 --   close_lanes     ends parking if the lanes are empty
---
--- fetch_park_new.lua includes this file. Names that are not defined here come from prelude.lua and the files under Includes, which are joined with it.
--- fetch_state.lua explains the table "fetch". Its part "batch" is what the fetch has chosen so far, and "progress" is the group's state:
---
---   position, last  the events after position, up to last, are new to the group
---   has_behind      some rows may have an owner BEHIND .. key
---   is_ordered      the whole partition is handled in order. In contrast, fetch.progress.orders_keys keeps only the order of each key
 --
 -- Parking must change only where an event waits, never when it is due. TestLanesAgainstModel checks that, and TestWaitingIsFree the cost.
 -- Includes: fetch_state.lua, lanes.lua

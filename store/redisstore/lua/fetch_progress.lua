@@ -1,10 +1,10 @@
 -- The last part of the fetch script (fetch.lua): it writes fetch.progress back to the group's hash, whose fields group_state.lua explains. Most
 -- fetches find nothing, so it writes only the fields that have changed, in one command.
 --
--- Two fields are lower bounds that save later fetches a scan of the Redis pending list: no retry is due before next_retry (stored as "waits"), and no
--- lease expires before next_expiry ("lapses"). Too early a time costs one scan, but too late a time leaves events waiting. So only a fetch that has
--- dealt with all due events may call postpone_scans. The model of package storetest finds an event that is left waiting.
--- Other names come from prelude.lua (call, NEVER) and the file below with its includes. fetch.lua joins them into one script.
+-- Two fields are lower bounds that save later fetches a scan of the Redis pending list: no retry is due before
+-- next_retry (stored as "waits"), and no lease expires before next_expiry ("lapses"). Too early a time costs one scan,
+-- but too late a time leaves events waiting. So only a fetch that has dealt with all due events may call
+-- postpone_scans. The model of package storetest finds an event that is left waiting.
 -- Includes: fetch_due.lua
 
 -- postpone_scans raises the bounds to a time before which nothing becomes due (find_quiet_time). scan says what this fetch has looked for:
@@ -37,8 +37,7 @@ local function remove_gone_consumers(fetch)
   end
 end
 
--- save_progress writes the hash. Events after the position are new. The cursor is the highest position so far: after a replay from 100 back to 40,
--- the position is 40 and the cursor stays 100.
+-- save_progress writes the hash. After a replay from 100 back to 40, the position is 40 and the cursor stays 100.
 local function save_progress(fetch, has_leased, has_scanned)
   local CLEANUP_INTERVAL = 3600 * 1000 -- ms between searches for Redis consumers that are gone
   local batch, progress, stored = fetch.batch, fetch.progress, fetch.progress.stored

@@ -7,14 +7,9 @@
 --   last, beginning  the sequence of the last event that it has read, or 0, and the first bytes of that event
 --   fence            the group's field "fence" at the first call
 --
--- In fetch.progress, events above "position" are new to the group, and "last" is the end of the log. "cursor" is the highest sequence that the
--- group has had. It is above the position only during a replay.
---
 -- The script leases the matching events and moves the position over the others, which the group never sees again. Other processes can change the
 -- group between the two calls, so is_selection_valid must come first. select.go makes the selection, and must change with this file. The group
 -- "filters" of package storetest checks both.
---
--- fetch_park_new.lua includes this file. Functions not defined here come from prelude.lua and, directly or not, from the Includes line.
 -- Includes: fetch_new.lua
 
 local function needs_selection(fetch)

@@ -1,14 +1,14 @@
--- The part of the fetch script (fetch.lua) for suspects. A suspect is a possible poison message: its lease has expired twice, so it may crash its
--- process. To find out, a process must handle it alone. That takes two fetches:
+-- The part of the fetch script (fetch.lua) for suspects. A suspect may crash its process. To find out, a process must
+-- handle it alone. That takes two fetches:
 --
 --   1. An ordinary fetch calls report_suspects, which tells one process that there are suspects. The process then drains its handlers.
 --   2. It sends a fetch with wants_suspect, which calls lease_suspect and leases nothing else.
 --
--- Meanwhile the suspect's entry (row) in the Redis pending list has the owner SUSPECT, and other fetches skip it (pending.lua). The stored time
+-- Meanwhile the suspect's row has the owner SUSPECT, and other fetches skip it (pending.lua). The stored time
 -- progress.next_suspect_report says when step 1 is next due. It is NEVER only if there are no suspects.
 --
--- A suspect must keep the group's ordering like any other event. Package ledger has the same rules, and the model of package storetest compares them.
--- fetch.lua includes this file. Names that it does not define come from prelude.lua, and from the files below and their includes.
+-- A suspect must keep the group's ordering like any other event. Package ledger has the same rules, and the model of
+-- package storetest compares them.
 -- Includes: fetch_keys_stored.lua, fetch_write.lua
 
 -- has_earlier_waiting returns whether an event with the same key waits before this one: for its key (owner BEHIND .. key), or for a retry or
@@ -17,8 +17,8 @@ local function has_earlier_waiting(fetch, key, sequence)
   if #call('XPENDING', fetch.log, fetch.group, '-', sequence - 1, 1, BEHIND .. key) > 0 then
     return true
   end
-  -- A replayed event is due at once, so there is none unless a retry may be due.
-  -- With fetch.lanes, a large backlog is indexed in a queue (lane) for each key, and may_redeliver has checked that queue.
+  -- A replayed event is due at once, so there is none unless a retry may be due. If events are parked, may_redeliver
+  -- has checked the lane.
   if fetch.progress.next_retry > fetch.now or fetch.lanes then
     return false
   end

@@ -2,14 +2,14 @@
 -- For example, if 1,000 events of the key "a" and 2 of "b" are due, and nothing is new, a fetch of 10 takes 8 of "a" and both of "b".
 -- If there are new events, it usually leaves up to half of the batch to them; see reserve_for_new.
 --
--- It works on parked events: those that are indexed in a lane, the queue of one key (lanes.lua). The sorted set lanes.members has the events, and
--- lanes.turns has the lanes. A score of 0 or more in lanes.turns is the time at which the lane is due. Due lanes form "the queue": their scores
--- are negative, the lowest is served first, and a lane that was served goes to the end.
+-- It works on parked events (lanes.lua). The sorted set lanes.members has the events, and lanes.turns has the lanes. A
+-- score of 0 or more in lanes.turns is the time at which the lane is due. Due lanes form "the queue": their scores are
+-- negative, the lowest is served first, and a lane that was served goes to the end.
 --
--- take_from_lanes, at the end, is the entry point. It removes the events from the index, and notes them in fetch.batch (fetch_state.lua) for
--- fetch_write.lua to lease. The optional fetch.round_robin caps the events per key, and lists the keys that a rate limit or a pause has closed.
--- With it, new events are parked, too (fetch_park_new.lua), so the lanes may fill the whole batch.
--- Names that are not defined here come from prelude.lua and the files under Includes, with their own includes. NO_KEY is the lane of keyless events.
+-- take_from_lanes, at the end, is the entry point. It removes the events from the index, and notes them in fetch.batch
+-- (fetch_state.lua) for fetch_write.lua to lease. The optional fetch.round_robin caps the events per key, and lists the
+-- keys that a rate limit or a pause has closed. With it, new events are parked, too (fetch_park_new.lua), so the lanes
+-- may fill the whole batch. NO_KEY is the lane of keyless events.
 --
 -- A change may give the lanes other shares, which TestEverybodyGetsATurn checks. It must take the events of an ordered lane from its head only, and leave each
 -- lane that has events in lanes.turns; TestLanesAgainstModel checks that.

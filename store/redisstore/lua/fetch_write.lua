@@ -1,12 +1,12 @@
--- The part of the fetch script (fetch.lua) that stores what it has decided about pending events, which are those that the group has begun and not
--- finished. fetch_due.lua and fetch_turns.lua have noted the decisions in fetch.batch (fetch_state.lua): new leases for retries and expired events,
--- dead letters, and strikes. An event gets a strike when its lease expires, and with two it is a suspect: a possible poison message (strikes.lua).
+-- The part of the fetch script (fetch.lua) that stores what it has decided about pending events. fetch_due.lua and
+-- fetch_turns.lua have noted the decisions in fetch.batch (fetch_state.lua): new leases for retries and expired events,
+-- dead letters, and strikes.
 --
 -- write_pending, at the end, is the entry point. It returns two parts of the reply, which fetch_reply.go reads by position.
 --
--- Redis does not undo a script that fails. A server that is out of memory refuses HSET or ZADD, unless the script has already written. It accepts
--- changes of the pending list (pending.lua), so make those first. TestOutOfMemory checks that.
--- fetch_suspects.lua includes this file. Names that it does not define come from prelude.lua, and from the file below and its includes.
+-- Redis does not undo a script that fails. A server that is out of memory refuses HSET or ZADD, unless the script has
+-- already written. It accepts changes of the pending list (pending.lua), so make those first. TestOutOfMemory checks
+-- that.
 -- Includes: fetch_due.lua
 
 -- finish_events removes events from the pending list, with their last errors and strikes. The stored field "floor" caches the committed offset.

@@ -3,9 +3,9 @@
 -- ARGV: time in tests; and for each partition of each group, the name and the ID of the group
 -- Returns for each partition of each group 1 if it may have events, and otherwise 0.
 --
--- One call serves all idle groups of a process (due.go). A wrong 1 costs one fetch, but a wrong 0 leaves events waiting. So if fetch.lua gets a new
--- reason to deliver an event, add it here and in may_fetch.lua. group_state.lua lists the fields of the group's hash.
--- The script is joined with prelude.lua (call, current_time, NEVER) and the files of its Includes line.
+-- One call serves all idle groups of a process (due.go). A wrong 1 costs one fetch, but a wrong 0 leaves events
+-- waiting. So if fetch.lua gets a new reason to deliver an event, add it here and in may_fetch.lua. group_state.lua
+-- lists the fields of the group's hash.
 -- Includes: group_state.lua, pending.lua
 
 local now, server_now = current_time(ARGV[1]) -- in ms; they differ only in tests

@@ -1,5 +1,5 @@
--- Finds an event by its ID, so that append.lua can recognize a duplicate without an index entry for each ID. It only reads.
--- append.lua includes it. It is joined with prelude.lua (call, floor) and entries.lua (ids_of).
+-- Finds an event by its ID, so that append.lua can recognize a duplicate without an index entry for each ID. It only
+-- reads. append.lua includes it.
 --
 -- UUIDv7s sort by time, so most IDs are higher than all before them. Each entry of the log (a Redis stream) also tells the highest UUIDv7 up to it.
 -- That value never decreases, so a binary search finds each ID that was the highest when it was appended. For example, with the IDs 3, 8, 5, 9, the

@@ -1,6 +1,6 @@
--- Names the Redis keys of a consumer group in one partition, and has helpers that reopen or forget its events. It serves the administrative scripts,
--- such as replay.lua and seek_group.lua, which get all these keys in KEYS. The order in new_group must match groupKeys.own in keys.go.
--- Names that are not defined here come from prelude.lua and pending.lua, which are joined with this file into one script.
+-- Names the Redis keys of a consumer group in one partition, and has helpers that reopen or forget its events. It
+-- serves the administrative scripts, such as replay.lua and seek_group.lua, which get all these keys in KEYS. The order
+-- in new_group must match groupKeys.own in keys.go.
 --
 -- Apart from the Redis pending list (pending.lua), a group knows about an unfinished event in several Redis keys. If you add such a key, add it to
 -- groupKeys.own in keys.go, and to new_group and forget_all_pending here.

@@ -1,6 +1,6 @@
--- The reference for the hash that a group has in each partition, which scripts call "state", and helpers for the fields that are no plain numbers.
--- Times are in ms unless noted. Processes of the last release use the same hash, so names and formats must not change.
--- The file is joined with prelude.lua, which defines NEVER, floor() and format_integer, into scripts such as fetch.lua and renew.lua.
+-- The reference for the hash that a group has in each partition, which scripts call "state", and helpers for the fields
+-- that are no plain numbers. Times are in ms unless noted. Processes of the last release use the same hash, so names
+-- and formats must not change.
 --
 -- Progress. If the group has had the events 1 to 9, and only 7 is unfinished, position is 9 and the frontier 6. A replay can move position back:
 --   position      sequence after which events are new to the group. The group exists in the partition if this field does
@@ -26,7 +26,7 @@
 --   paused        the reason of a pause
 --   paused_until  the end of the pause, in µs
 --
--- While events are parked, which means that a large backlog of waiting events is indexed in a queue (lane) for each key (lanes.lua):
+-- While events are parked (lanes.lua):
 --   ranks         what sorts a lane: 'sequence' or 'due'
 --   sorted        while the lanes are built again, the sequence up to which they have the parked events
 --   odd           1 if parked events get the extra one when the next fetch splits an odd number between them and new events

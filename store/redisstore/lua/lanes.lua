@@ -18,8 +18,7 @@
 -- together, which TestLanesAgainstModel checks. The pending list is the source of truth: older versions remove events from it without updating
 -- the index, so a fetch checks each event.
 --
--- Scripts that read or change waiting events include this file, such as the two above, replay.lua and erase.lua. It is joined with prelude.lua (call, max,
--- load_fields, format_integer, PAGE, AT_ONCE) and, through the line below, with pending.lua (MOST_WAITING, PARKED, WAITING, IDLE).
+-- Scripts that read or change waiting events include this file, such as the two above, replay.lua and erase.lua.
 -- Includes: pending_rows.lua
 
 local NO_KEY = '----------------'

@@ -1,6 +1,6 @@
--- A small key-value store with compare-and-swap, for store.LimitKeeper. Its records say how much of a group's rate limits and throttles is used, so that
--- they apply to all processes together. Go code does the arithmetic (limits.go is the caller), and this script never looks into a value.
--- The script is joined with prelude.lua, which defines call (redis.call) and the other helpers.
+-- A small key-value store with compare-and-swap, for store.LimitKeeper. Its records say how much of a group's rate
+-- limits and throttles is used, so that they apply to all processes together. Go code does the arithmetic (limits.go is
+-- the caller), and this script never looks into a value.
 --
 -- KEYS: records   a hash from the ID of a record to its text, "<version> <expiry> <value>"
 --       expiries  a sorted set of the IDs, by their expiry in µs

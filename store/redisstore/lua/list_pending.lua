@@ -7,7 +7,7 @@
 -- A row is an entry of the pending list, and its owner gives the state of the event: a real consumer has a lease, and a special name such as WAITING
 -- says why the event waits (pending.lua). A new kind of owner needs a case in describe_row.
 --
--- Names not defined here come from prelude.lua and, directly or not, from the Includes line. group_state.lua explains the fields of the group's hash.
+-- group_state.lua explains the fields of the group's hash.
 -- Includes: strikes.lua, lanes.lua
 
 local meta, log, state, reasons, parked, strikes = unpack(KEYS)

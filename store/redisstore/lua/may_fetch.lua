@@ -4,8 +4,8 @@
 -- ARGV: the time of a test's clock or '', 1 if the fetch asks for a suspect (a possible poison message, which is fetched alone)
 -- Returns MAY_FETCH, or else the position of the group: the sequence after which events are new.
 --
--- A wrong yes costs one fetch, but a wrong no leaves events waiting. So if fetch.lua gets a new reason to deliver an event, add it here and in find_due.lua.
--- The script is joined with prelude.lua (call, NEVER, current_time, missing_key) and the file below (is_paused, parse_lapses).
+-- A wrong yes costs one fetch, but a wrong no leaves events waiting. So if fetch.lua gets a new reason to deliver an
+-- event, add it here and in find_due.lua.
 -- Includes: group_state.lua
 
 local MAY_FETCH = -1

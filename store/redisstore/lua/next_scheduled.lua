@@ -2,7 +2,6 @@
 -- KEYS: for each partition, the sorted set of its scheduled events. A member begins with the due time, and the first is the earliest (scheduled.lua)
 -- ARGV: the clock of a test, or ''
 -- Returns for each partition a list: the present time in ms, and the due time in µs if there is an event.
--- The script is joined with prelude.lua (call, floor, current_time) and the file below (TIME_DIGITS).
 -- Includes: scheduled.lua
 
 local now = current_time(ARGV[1])

@@ -1,11 +1,9 @@
 -- Lets fetches serve keys again before their rate limit or pause was to end (store.OpenKeys), in one partition. wake.go calls it.
 --
--- Waiting events can be indexed in lanes: a queue for each event key, named by the key's digest (lanes.lua). The sorted set lanes.turns says when each
--- lane is served next. If a rate limit or pause blocks a key, a fetch closes its lane: it moves that time to the end of the block, and marks it with
--- the fraction .5 (is_closed). This script sets it back to the due time of the lane's first event (head). It changes no event, and opening too much
--- is harmless: the next fetch closes a blocked lane again.
---
--- Names that are not defined here come from prelude.lua and the files of the line "Includes", which are joined with this one.
+-- The sorted set lanes.turns says when each lane is served next. If a rate limit or pause blocks a key, a fetch closes
+-- its lane: it moves that time to the end of the block, and marks it with the fraction .5 (is_closed). This script sets
+-- it back to the due time of the lane's first event (head). It changes no event, and opening too much is harmless: the
+-- next fetch closes a blocked lane again.
 --
 -- KEYS: metadata, log, and the keys of the group (group_keys.lua)
 -- ARGV: the time of a test's clock or '', an offset into the lanes that are not due, and the digests of the keys. Without digests, it opens all

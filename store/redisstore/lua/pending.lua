@@ -14,8 +14,8 @@
 -- Redis has no due time, only an idle time. So Rheo backdates each entry: it has been idle for TEN_YEARS when it is due, and XPENDING with IDLE
 -- lists the due entries. Processes of the last release read the same list, so nothing in this table, and no constant but MOST_WAITING, may change.
 --
--- This file is joined with prelude.lua (call, PAGE, the times AT_ONCE = 0 and NEVER = 2^53 - 1) into each script that includes it, such as fetch.lua.
--- Here "log" is the key of a partition's Redis stream, and "group" the name of the Redis consumer group. An event's ID is "<sequence>-0".
+-- Here "log" is the key of a partition's Redis stream, and "group" the name of the Redis consumer group. An event's ID
+-- is "<sequence>-0".
 
 local TEN_YEARS = 315360000000 -- ms
 local ATTEMPTS = 1048576       -- 2^20, which fits a Lua number together with a token of 33 bits

@@ -1,8 +1,5 @@
--- Finds out the state of pending events: those that a group has begun and not finished. A row is one of them as XPENDING lists it. Its owner (a Redis
--- consumer) is the process that has leased it, or a reserved name that says why it waits. Redis has no due time, so Rheo backdates each entry: it is
--- due once it has been idle for TEN_YEARS. pending.lua has the table of owners, and this file must follow it.
---
--- This file is joined with prelude.lua and pending.lua, which define the other names, into scripts such as fetch.lua and configure_group.lua.
+-- Finds out the state of pending events from their rows. Redis has no due time, so Rheo backdates each entry: it is due
+-- once it has been idle for TEN_YEARS. pending.lua has the table of owners, and this file must follow it.
 --
 -- The functions only read. They are apart from pending.lua because Lua creates all functions of a script on each call, and settle.lua, which
 -- runs for each acknowledgement, needs none of them.

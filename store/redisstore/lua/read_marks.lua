@@ -4,8 +4,8 @@
 -- ARGV: the first and the last sequence of each block
 -- Returns a text for each block: its mark. Without a mark, it is an upper bound for the block's timestamps (find_latest), or '' if none is known.
 --
--- The marks are a sorted set. A member is "first last oldest newest", and its score is the last sequence. The format is stored, and decodeMark in
--- search.go reads it. The script is joined with prelude.lua (call) and the file below (timestamps_of).
+-- The marks are a sorted set. A member is "first last oldest newest", and its score is the last sequence. The format is
+-- stored, and decodeMark in search.go reads it.
 -- Includes: entries.lua
 
 local meta, log, marks = KEYS[1], KEYS[2], KEYS[3]

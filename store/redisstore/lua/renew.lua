@@ -10,8 +10,6 @@
 -- is_given_up checks both, because the next token alone could be that of another fetch.
 --
 -- The group's field "lapses" is a time before which no lease expires. Fetches rely on it, so the script lowers it if the new expiry is earlier.
---
--- Names that are not defined here come from prelude.lua and the files under Includes, which are joined with this one.
 -- Includes: group_state.lua, given_up.lua
 
 local log, state, strikes = unpack(KEYS)

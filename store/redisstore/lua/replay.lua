@@ -10,8 +10,6 @@
 --
 -- No event after the position may be pending: it would also come as a new event, and be delivered twice. And both ways must clear what the group knows
 -- about the events: dead letters, last errors, strikes (expired leases) and lanes (the index of waiting events, lanes.lua).
---
--- Names that are not defined here come from prelude.lua and the files under Includes, with their own includes. All are joined into one script.
 -- Includes: group_keys.lua, lanes.lua
 
 local MAX_CHANGED = 2000 -- pending events that one call adds or removes, because other clients wait meanwhile; see TestLargeReplay

@@ -6,9 +6,8 @@
 -- ARGV: group
 -- Returns 1 and the sequence after which the group starts, or 0 and 0 if the Redis consumer group exists.
 --
--- Several processes can notice the loss at once, so the script must do nothing if the Redis consumer group exists. loss.go calls it, and loss_test.go
--- has its tests. group_state.lua lists the fields of the group's hash (group.state).
--- The script is joined with prelude.lua (call, min, missing_key, PAGE, AT_ONCE and NEVER), the file below, and thereby pending.lua (ID, set_position).
+-- Several processes can notice the loss at once, so the script must do nothing if the Redis consumer group exists.
+-- loss.go calls it, and loss_test.go has its tests. group_state.lua lists the fields of the group's hash (group.state).
 -- Includes: group_keys.lua
 
 local group, meta = read_group(ARGV[1])

@@ -8,9 +8,9 @@
 -- If the log was trimmed past the wanted position, the group continues with its first event. The pending events between the two stay pending:
 -- trim.lua has kept their entries, and they could not come again as new events.
 --
--- The process can die between two calls, so each must leave a group that skips no event after the wanted position; see TestInterruptedSeek.
--- Keep the fields that move_wholly writes in line with create_group.lua. group_state.lua explains them.
--- The script is joined with prelude.lua (call, PAGE, NEVER, AT_ONCE), the files below, and those that they include.
+-- The process can die between two calls, so each must leave a group that skips no event after the wanted position; see
+-- TestInterruptedSeek. Keep the fields that move_wholly writes in line with create_group.lua. group_state.lua explains
+-- them.
 -- Includes: group_start.lua, group_keys.lua, lanes.lua, destroy.lua
 
 local name, wanted, new_attempts, new_order, test_time, may_create, new_limits = unpack(ARGV)

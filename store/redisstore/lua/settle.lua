@@ -23,8 +23,6 @@
 -- An untouched batch is a range of new events from one fetch, whose leases have not changed since. A hash maps the fetch's token to the first and
 -- last sequence. To acknowledge the beginning of such a batch, the script need not read the pending list (BenchmarkKeys). Every other change
 -- of such a lease, in any script, must remove the batch from the hash; untouched_batches_test.go checks that.
---
--- Names that are not defined here come from prelude.lua and the files under Includes, with their own includes. All are joined into one script.
 -- Includes: given_up.lua
 
 local log, state, reasons, dead, batches, strikes = unpack(KEYS)

@@ -1,5 +1,5 @@
--- The stored formats for events that go wrong: strikes and dead letters. Package ledger has the same rules for the other stores.
--- Scripts that name this file in their Includes line, such as fetch_due.lua, are joined with it and with prelude.lua (call, for_each_page, format_integer).
+-- The stored formats for events that go wrong: strikes and dead letters. Package ledger has the same rules for the
+-- other stores.
 --
 -- An event gets a strike when its lease expires, because it may have crashed its process. With SUSPECT_STRIKES it is a suspect: a possible poison
 -- message, which is only handled alone. The group's hash "strikes" has a field for each such event, named by its sequence. The same field has the

@@ -6,14 +6,13 @@
 -- Returns how many events it has removed, and the first sequence of the partition. If the caller has left out groups, it changes nothing and returns
 -- their names; see all_groups.lua.
 --
--- Redis cannot deliver an event that is not in its stream. So if an event is a dead letter, or pending (a group has begun and not finished it), its entry
--- is kept. For example, if event 7 waits for a retry, a trim through 10 sets the metadata's field "first" to 11, but keeps the entry of 7. Entries before
--- "first" no longer count as events of the partition. The field "kept" exists while there are any. Its value is a sequence: the last call of each trim
--- checks PAGE kept entries after it, and deletes those that no group needs any more.
+-- Redis cannot deliver an event that is not in its stream. So if an event is a dead letter, or pending, its entry is
+-- kept. For example, if event 7 waits for a retry, a trim through 10 sets the metadata's field "first" to 11, but keeps
+-- the entry of 7. Entries before "first" no longer count as events of the partition. The field "kept" exists while
+-- there are any. Its value is a sequence: the last call of each trim checks PAGE kept entries after it, and deletes
+-- those that no group needs any more.
 --
 -- A change must never delete an entry that a group needs: a fetch would count the event as lost. The group "retention" of package storetest checks that.
---
--- It is joined with prelude.lua (call, PAGE, AT_ONCE), the files in its Includes line, and those that they include, such as pending.lua (ID).
 -- Includes: entries.lua, key_index.lua, all_groups.lua
 
 local meta, log, erased, erased_ids, by_key = unpack(KEYS, 1, 5)

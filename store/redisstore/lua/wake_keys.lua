@@ -6,8 +6,6 @@
 -- where the members of one key form a lane (lanes.lua). One call does limited work, so wake.go repeats it. Keep the order, first the pending list and
 -- then the lanes: it also finds an event that is parked between two calls.
 --
--- The script is joined with prelude.lua and the files under Includes, with their own includes. They define the other names, such as PAGE (1,000).
---
 -- KEYS: metadata, log, and the keys of the group (group_keys.lua)
 -- ARGV: group, time in tests, a cursor, and the digests of the keys, in order
 -- Returns how many events it has changed, and the cursor for the next call. A cursor is one of:
