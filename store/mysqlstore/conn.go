@@ -124,10 +124,20 @@ func scanRows[T any](ctx context.Context, conn SQLExecutor, scan scanner[T], tex
 	for rows.Next() {
 		all = append(all, empty)
 		if err := scan(rows, &all[len(all)-1]); err != nil {
-			return nil, err
+			return nil, explainBadRow(rows, err)
 		}
 	}
 	return all, rows.Err()
+}
+
+// explainBadRow returns the error that follows a row which cannot be scanned, or else scanErr. If the server aborts a
+// statement, as Galera does after a conflict, it may still send the present row, with NULL for each subquery. Only the
+// error after it tells the caller to try again.
+func explainBadRow(rows *sql.Rows, scanErr error) error {
+	for rows.Next() || rows.NextResultSet() {
+		continue
+	}
+	return cmp.Or(rows.Err(), scanErr)
 }
 
 // sendStatement encodes a statement, calls send, and turns the error into one of package rheo.

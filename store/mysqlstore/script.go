@@ -223,7 +223,7 @@ func readAllNumbers(ctx context.Context, conn SQLExecutor, text string) (numbers
 		for rows.Next() {
 			var n int64
 			if err := rows.Scan(&n); err != nil {
-				return nil, err
+				return nil, explainBadRow(rows, err)
 			}
 			numbers = append(numbers, n)
 		}

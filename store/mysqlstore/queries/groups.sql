@@ -64,7 +64,7 @@ FROM {ledgers} l STRAIGHT_JOIN {partitions} p ON p.stream_id = $1 AND p.part = l
 WHERE l.group_id = $2 AND (l.part = 0 OR $4);
 
 -- name: sum-of-cursors
-(SELECT SUM(cursor_seq) FROM {ledgers} WHERE group_id = $1);
+COALESCE((SELECT SUM(cursor_seq) FROM {ledgers} WHERE group_id = $1), 0);
 
 -- name: lock-ledgers
 SELECT l.part, l.version, l.cursor_seq, l.ledger FROM $1;

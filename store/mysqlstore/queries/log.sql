@@ -27,7 +27,7 @@ WHERE $1
 ORDER BY s.name, p.part;
 
 -- name: count-changes
-SELECT s.name, s.changes, (SELECT SUM(p.last_seq) FROM {partitions} p WHERE p.stream_id = s.id),
+SELECT s.name, s.changes, COALESCE((SELECT SUM(p.last_seq) FROM {partitions} p WHERE p.stream_id = s.id), 0),
        EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
 FROM {streams} s WHERE s.name IN ($1);
 
