@@ -55,6 +55,9 @@ func (m *memory) mergeCached(rows []Row, readBegan tick) (merged []Row, omitted 
 		case cached != nil && cached.Version == r.Version: // the same, and decoded already
 			r.Ledger = cached.Ledger
 			r.writtenAt = cached.writtenAt
+			if r.Own == nil { // the storage may derive it from a ledger that it has omitted
+				r.Own = cached.Own
+			}
 		case cached != nil && cached.writtenAt > readBegan: // another call of this process has overtaken the read
 			r.Ledger = cached.Ledger
 			r.Version = cached.Version

@@ -86,6 +86,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 			return attempt{}, err
 		}
 	}
+	f.markClaim(s, plan)
 	a.batch = &batch{plan: plan, maxBytes: r.MaxBytes}
 	for i := 0; i < len(claims) && !plan.Done(); i++ {
 		c := &claims[i]

@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file moves the acknowledgements of users' transactions into ledgers. A transaction that locked a ledger would
@@ -16,6 +18,19 @@ import (
 //
 // These calls only tidy up, and may fail or come late. That is safe as long as each step that takes leases away from their consumers,
 // as when they expire, reads the notes first (Query.TakesLeases). Otherwise it would deliver an acknowledged event again.
+
+// claimMarker is a [Storage] in which only the leases of some fetches can get notes; see [storehook.ClaimMark].
+type claimMarker interface {
+	// MarksClaim reports whether a fetch of up to so many events from these ledgers is among them.
+	MarksClaim(ledgers []*Change, events int) bool
+}
+
+// markClaim lets the storage choose its bit of the claim. Nothing may change the claim afterwards.
+func (f *fetch) markClaim(s *step, plan *storekit.Fetch) {
+	if marker, ok := f.storage.(claimMarker); ok {
+		storehook.MarkClaim(plan, marker.MarksClaim(s.ledgers, f.request.Max))
+	}
+}
 
 // FinishTx implements [store.TxFinisher], for a store that has notes. It moves the notes of these leases into their ledgers.
 func (e *Engine) FinishTx(ctx context.Context, stream, group string, leases []store.Lease) error {
