@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/changes"
-	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -131,13 +130,6 @@ func findGroupLosses(before, after *GroupConfig) map[string]string {
 // isLowerLimit compares two limits. 0 and -1 mean that there is none.
 func isLowerLimit[T ~int | ~int64](before, after T) bool {
 	return after > 0 && (before <= 0 || after < before)
-}
-
-// covers reports whether f surely selects all events that other selects.
-func (f *Filter) covers(other *Filter) bool {
-	wide, wideErr := f.parse()
-	narrow, narrowErr := other.parse()
-	return wideErr == nil && narrowErr == nil && match.Covers(wide, narrow)
 }
 
 // revisions has the Revision that a program has passed, and the one that the store has after the call.

@@ -311,3 +311,10 @@ func parseNumber(about string, n json.Number) (any, error) {
 
 // jsonNumber returns n as a value of a [store.Predicate].
 func jsonNumber(n int) json.Number { return json.Number(strconv.Itoa(n)) }
+
+// covers reports whether f surely selects all events that other selects.
+func (f *Filter) covers(other *Filter) bool {
+	wide, wideErr := f.parse()
+	narrow, narrowErr := other.parse()
+	return wideErr == nil && narrowErr == nil && match.Covers(wide, narrow)
+}

@@ -165,29 +165,6 @@ func (s *Stream) moveBeforeKept(ctx context.Context, info *StreamInfo, after []i
 	return nil
 }
 
-// readByIDOrKept is readByID, but also looks among the copies for the IDs that the log does not have.
-func (s *Stream) readByIDOrKept(ctx context.Context, wanted []eventID) ([]Event, error) {
-	events, err := s.readByID(ctx, wanted)
-	if err != nil {
-		return nil, err
-	}
-	isFound := make(map[eventID]bool, len(events))
-	for i := range events {
-		isFound[idOf(&events[i])] = true
-	}
-	var missing Filter
-	for _, e := range wanted {
-		if !isFound[e] {
-			missing.IDs = append(missing.IDs, e.id)
-		}
-	}
-	if len(missing.IDs) == 0 {
-		return events, nil
-	}
-	kept, err := Collect(s.readKept(ctx, missing)) // after the log, because a trim moves events from there to the copies
-	return append(kept, events...), err            // if an ID was used again, the later event counts
-}
-
 // checkSomeKept lets the store check the next copies, and remove those that are finished.
 func (s *Stream) checkSomeKept(ctx context.Context, info *StreamInfo) error {
 	_, err := s.client.store.Trim(ctx, store.TrimRequest{Stream: s.name, StreamID: info.ID, Limit: trimStep, Through: make([]int64, len(info.Last))})

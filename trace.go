@@ -16,7 +16,7 @@ import (
 )
 
 // A trace answers "what happened to order 4711?". This file finds the matches: the events with this ID or key.
-// trace_links.go adds their causes and effects, trace_scheduled.go the scheduled events, and trace_state.go what each
+// trace_links.go adds their causes and effects, trace_scheduled.go the scheduled events, and trace_read.go what each
 // group has done with each event. trace_search.go has the searches that they use.
 
 // Trace has events with their causes and effects, and what each group has done with them.

@@ -1,0 +1,100 @@
+package rheo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/store"
+)
+
+// Two requests may read the same account, both see a balance of 100, and both withdraw 80. AppendExpecting lets only
+// one of them append. It takes three calls to the store:
+//
+//  1. Read where the partition of the key ends, say at sequence 500.
+//  2. Query whether the key has an event after the caller's last one, up to 500. If so, that is a conflict.
+//  3. Append, on the condition that the key has no event after 500. If the store refuses, begin again from there.
+
+// AppendExpecting adds events with the given key, but only if nobody else has added one to this key since you read it. Use it for an account or
+// an order whose state follows from its events: read them with [Stream.Query], decide, and append.
+//
+// Last is the sequence of the last event that you have read, or 0 if there is none. If the key has a later event, AppendExpecting returns
+// [ErrConflict] and stores nothing: read and decide again. Events of other keys do not matter. After any other error, append the returned events
+// again: they have IDs, so they are stored once.
+//
+// Create the stream with [StreamConfig].IndexKeys. Without the index, each call reads all events of the partition after last.
+func (s *Stream) AppendExpecting(ctx context.Context, key string, last int64, events ...Event) ([]Event, error) {
+	stored, err := s.observeAppend(ctx, observe.OperationAppend, events, func(ctx context.Context, metadata map[string]string) ([]Event, int, error) {
+		keyed := slices.Clone(events)
+		for i := range keyed {
+			if keyed[i].Key != "" && keyed[i].Key != key {
+				return nil, 0, invalidf("Event.Key", "is %q, but the events are for the key %q", keyed[i].Key, key)
+			}
+			keyed[i].Key = key
+		}
+		if key == "" {
+			return nil, 0, invalidf("key", "must not be empty")
+		}
+		return s.appendExpecting(ctx, key, last, keyed, metadata)
+	})
+	return stored, s.wrapError("append to", err)
+}
+
+// appendExpecting compares the events of the key up to the end of the partition, and appends if the key has no event after that end. So
+// the store has to look only at the few events that have arrived meanwhile.
+func (s *Stream) appendExpecting(
+	ctx context.Context, key string, last int64, events []Event, metadata map[string]string,
+) (stored []Event, duplicates int, err error) {
+	for seen, isRepeated := last, false; ; {
+		info, err := s.readInfo(ctx, s.client.store)
+		if err != nil {
+			return nil, 0, err
+		}
+		partition := partitionOf(key, info.Config.Partitions)
+		end := info.Last[partition]
+		if last < 0 || last > end {
+			return nil, 0, invalidf("last", "is %d, but the partition of the key has %d events", last, end)
+		}
+		later, err := s.readKey(ctx, partition, key, seen, end)
+		if err != nil {
+			return nil, 0, err
+		}
+		if len(later) > 0 && !isRepetition(later, events) {
+			return nil, 0, fmt.Errorf("%w: the key %q has a later event with sequence %d; read its events and decide again",
+				ErrConflict, key, later[0].Sequence)
+		}
+		r := store.AppendRequest{Stream: s.name, Partitions: info.Config.Partitions, Expected: map[int]int64{partition: end}, OnlyKey: key}
+		stored, duplicates, err = s.storeEvents(ctx, s.client.store, r, partition, events, metadata)
+		if errors.Is(err, ErrNotFound) && !isRepeated { // the store has remembered a deleted stream
+			isRepeated = true
+			events = stored
+			continue
+		}
+		if !errors.Is(err, store.ErrOtherLast) {
+			return stored, duplicates, err
+		}
+		// they have IDs now
+		seen = end
+		events = stored
+	}
+}
+
+// readKey returns the first events of a key that have a sequence after one and up to another.
+func (s *Stream) readKey(ctx context.Context, partition int, key string, after, end int64) ([]Event, error) {
+	if after >= end {
+		return nil, nil
+	}
+	return Collect(s.query(ctx, Filter{Keys: []string{key}, Where: []Condition{
+		{Field: "partition", Op: "=", Value: partition},
+		{Field: "sequence", Op: ">", Value: after},
+		{Field: "sequence", Op: "<=", Value: end},
+	}}, QueryOptions{Limit: store.MaxBatch}))
+}
+
+// isRepetition reports whether the later events of the key are the caller's own. That happens if it repeats a call
+// whose answer was lost.
+func isRepetition(later, events []Event) bool {
+	return slices.EqualFunc(later, events, func(a, b Event) bool { return a.ID == b.ID })
+}

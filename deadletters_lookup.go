@@ -1,0 +1,62 @@
+package rheo
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// Dead letters have no index by ID or key. To find one among 100,000, Rheo first asks where its event is: in the log, or among the copies that
+// retention has kept. Then it reads only the dead letter at that place.
+
+// maxLookups is the number of places up to which Rheo reads dead letters one by one.
+const maxLookups = 50
+
+// findKept returns the places of the copies that may meet the filter. If the store cannot say, or if they are many, isKnown is false.
+func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {
+	const maxValues = 1000 // a database limits the values in one statement
+	r := store.KeptRequest{Stream: s.name, IDs: filter.IDs, Limit: maxLookups + 1}
+	if len(r.IDs) == 0 {
+		r.Keys = filter.Keys
+	}
+	values := slices.Concat(r.IDs, r.Keys)
+	isUnusual := func(value string) bool { return value == "" || checkText("value", value, store.MaxKeyBytes) != nil }
+	if !s.client.store.canFindKept() || len(values) == 0 || len(values) > maxValues || slices.ContainsFunc(values, isUnusual) {
+		return nil, false, nil
+	}
+	found, err := s.client.store.FindKept(ctx, r)
+	for _, p := range found {
+		places = append(places, place{p.Partition, p.Sequence})
+	}
+	return places, len(places) <= maxLookups, err
+}
+
+// findPlacesByID returns the places of the events with the IDs of the filter, if it has a few.
+func (s *Stream) findPlacesByID(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {
+	if !s.client.store.canFindKept() || len(filter.IDs) == 0 || len(filter.IDs) > maxLookups {
+		return nil, false, nil
+	}
+	for event, err := range s.query(ctx, Filter{IDs: filter.IDs}, QueryOptions{}) { // first, because Trim moves events from the log to the copies
+		if err != nil {
+			return nil, false, err
+		}
+		places = append(places, place{event.Partition, event.Sequence})
+	}
+	kept, isKnown, err := s.findKept(ctx, filter)
+	return append(places, kept...), isKnown, err
+}
+
+// deadLettersAt returns the dead letters at the places, in the order of the log. It sorts the places.
+func (g *Group) deadLettersAt(ctx context.Context, places []place) iter.Seq2[DeadLetter, error] {
+	return func(yield func(DeadLetter, error) bool) {
+		for _, p := range sortPlaces(places) {
+			for letter, err := range g.deadLettersBetween(ctx, p, p) {
+				if !yield(letter, err) || err != nil {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package rheo
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/wording"
+)
+
+// This file has the states that a trace shows, and their texts. trace_state.go decides which one an event has.
+
+// EventState says what one group has done with an event.
+type EventState struct {
+	Group string `json:"group"`
+	State State  `json:"state"`
+	// Why says for people why the event waits or was not reached, if Rheo knows a reason.
+	Why string `json:"why,omitempty"`
+	// Attempts is the number of attempts that have failed, and Error the error of the last one. A group forgets both when the event succeeds.
+	Attempts int    `json:"attempts,omitempty"`
+	Error    string `json:"error,omitempty"`
+	// Consumer is the process that has the event in flight. GivenUp is true after [Group.GiveUpInFlight].
+	Consumer string `json:"consumer,omitempty"`
+	GivenUp  bool   `json:"given_up,omitempty"`
+	// Until is the time of the next attempt. It is zero if the event has no delay.
+	Until time.Time `json:"until,omitzero"`
+	// At is when the event became a dead letter. For [StateHandledOrDiscarded], it is the time of the group's last discard.
+	At time.Time `json:"at,omitzero"`
+}
+
+// State names what a group has done with an event.
+type State string
+
+const (
+	// StateNotReached means that no fetch has come to the event yet.
+	StateNotReached State = "not_reached"
+	// StateInFlight means that a consumer has the event.
+	StateInFlight State = "in_flight"
+	// StateWaiting means that the event has not failed, and waits: for its key, a rate, a delay or a consumer.
+	StateWaiting State = "waiting"
+	// StateFailed means that the event has failed, and will be tried again.
+	StateFailed State = "failed"
+	// StateDeadLetter means that the group has given up on the event.
+	StateDeadLetter State = "dead_letter"
+	// StateFiltered means that the present filter of the group excludes the event. An earlier filter may have selected it.
+	StateFiltered State = "filtered"
+	// StateBeforeStart means that the group has begun after the event.
+	StateBeforeStart State = "before_start"
+	// StateErased means that the event was erased. The group may have handled it before.
+	StateErased State = "erased"
+	// StateHandledOrDiscarded means that the event lies between the first and the last dead letter of its partition that somebody has discarded.
+	StateHandledOrDiscarded State = "handled_or_discarded"
+	// StateHandledOrSkipped means that the group may have passed the event without a handler: by a seek, an earlier filter, or its start.
+	StateHandledOrSkipped State = "handled_or_skipped"
+	// StateFinished means that a handler has finished the event. The group does not know of a discard or a seek by an earlier release of Rheo.
+	StateFinished State = "finished"
+)
+
+// String describes the state for people, without the name of the group.
+func (s EventState) String() string {
+	text := s.describeState()
+	if s.Why != "" {
+		text += "; " + s.Why
+	}
+	if s.Error != "" {
+		text += "; error: " + wording.Headline(s.Error)
+	}
+	return text
+}
+
+func (s EventState) describeState() string {
+	const layout = "2006-01-02 15:04:05Z"
+	failed := fmt.Sprintf("failed %d times", s.Attempts)
+	if s.Attempts == 1 {
+		failed = "failed once"
+	}
+	next := ""
+	if wait := time.Until(s.Until).Round(time.Second); wait > 0 {
+		next = ", next attempt in " + wait.String()
+	}
+	switch s.State {
+	case StateNotReached:
+		return "not reached"
+	case StateInFlight:
+		if s.GivenUp {
+			return "given up, still in flight at " + s.Consumer
+		}
+		if s.Attempts > 0 {
+			return "in flight at " + s.Consumer + ", " + failed
+		}
+		return "in flight at " + s.Consumer
+	case StateWaiting:
+		return "waiting" + next
+	case StateFailed:
+		return failed + next
+	case StateDeadLetter:
+		return "dead letter since " + s.At.UTC().Format(layout)
+	case StateFiltered:
+		return "excluded by its filter"
+	case StateBeforeStart:
+		return "before the group's start"
+	case StateHandledOrDiscarded:
+		return "handled or discarded; the last discard was at " + s.At.UTC().Format(layout)
+	case StateHandledOrSkipped:
+		return "handled or skipped by a seek, an earlier filter or its start"
+	}
+	return string(s.State)
+}

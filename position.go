@@ -1,0 +1,134 @@
+package rheo
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/excerpt"
+)
+
+// A position is a text in one of four forms: empty, "end", a time, or a sequence for each partition. ResolvePosition turns
+// each of them into the last form. "12.7" in a stream with two partitions means after event 12 of the first and after
+// event 7 of the second.
+
+// Position is a place in a stream. It is text, so that you can keep it in a file, a column or a cookie. [Stream.Tail] sets it to the
+// sequence of each partition and the ID of the stream: "12.7@3k9x0c1mz8w2p".
+// The part from the @ on is optional, and Tail does not add it to a position that has only sequences.
+//
+// A position after the end of a partition is [ErrInvalid]. One of another stream, also with the same name, is [ErrNotFound].
+type Position string
+
+const (
+	// Beginning is before the first event. An empty text, such as a missing cookie, means this, too.
+	Beginning Position = ""
+	// End is after the last event: only events that are appended from now on follow.
+	End Position = "end"
+)
+
+// PositionAt returns the position before the first event with this timestamp or a later one, in each partition. All events after
+// that one follow, even if their timestamps are earlier.
+func PositionAt(t time.Time) Position {
+	return Position(storedTime(t).Format(time.RFC3339Nano)) // events have whole microseconds, too
+}
+
+func (p Position) parseTime() (t time.Time, isTime bool) {
+	t, err := time.Parse(time.RFC3339Nano, string(p))
+	return t, err == nil
+}
+
+func (p Position) hasOnlySequences() bool {
+	return p != Beginning && strings.Trim(string(p), "0123456789.") == ""
+}
+
+// positionAfter returns the position after the given sequence of each partition.
+func positionAfter(sequences []int64, streamID string) Position {
+	text := make([]byte, 0, 8*len(sequences)+1+len(streamID))
+	for i, sequence := range sequences {
+		if i > 0 {
+			text = append(text, '.')
+		}
+		text = strconv.AppendInt(text, sequence, 10)
+	}
+	if streamID != "" {
+		text = append(append(text, '@'), streamID...)
+	}
+	return Position(text)
+}
+
+// ResolvePosition returns, for each partition, the sequence of the last event before the position, or 0. Use it to tell on which side of
+// [End] or of a time an event lies.
+func (s *Stream) ResolvePosition(ctx context.Context, p Position) ([]int64, error) {
+	if err := s.checkCall(ctx); err != nil {
+		return nil, s.wrapError("resolve a position of", err)
+	}
+	sequences, err := s.resolvePosition(ctx, p)
+	return sequences, s.wrapError("resolve a position of", err)
+}
+
+// resolvePosition returns, for each partition, the sequence after which the position lies.
+func (s *Stream) resolvePosition(ctx context.Context, p Position) ([]int64, error) {
+	info, err := s.readInfo(ctx, s.client.store)
+	if err != nil {
+		return nil, err
+	}
+	return s.resolveIn(ctx, &info, p)
+}
+
+// resolveIn is like resolvePosition, for a stream that was just described.
+func (s *Stream) resolveIn(ctx context.Context, info *StreamInfo, p Position) ([]int64, error) {
+	switch p {
+	case Beginning:
+		return make([]int64, len(info.Last)), nil
+	case End:
+		return slices.Clone(info.Last), nil
+	}
+	if t, isTime := p.parseTime(); isTime {
+		return s.resolveTime(ctx, info, t)
+	}
+	sequences, id, hasID := strings.Cut(string(p), "@")
+	var after []int64
+	for part := range strings.SplitSeq(sequences, ".") {
+		sequence, err := strconv.ParseInt(part, 10, 64)
+		if err != nil || sequence < 0 || hasID && id == "" {
+			return nil, invalidf("position", "%q is not valid; use Beginning, End, PositionAt, or a position that Tail has set", p)
+		}
+		after = append(after, sequence)
+	}
+	if hasID && info.ID != "" && id != info.ID {
+		return nil, fmt.Errorf("%w: the position %q belongs to another stream, perhaps a deleted one with this name; "+
+			"if this stream is a copy with the same sequences, leave out the part from the @ on", ErrNotFound, excerpt.Of(string(p)))
+	}
+	if len(after) != len(info.Last) {
+		return nil, invalidf("position", "%q does not belong to this stream, which has %d partitions", p, len(info.Last))
+	}
+	for partition, last := range info.Last {
+		if after[partition] > last {
+			return nil, invalidf("position", "%q is after the end: the last sequence of partition %d is %d; "+
+				"if the database has lost events, give a time before the loss", p, partition, last)
+		}
+	}
+	return after, nil
+}
+
+// resolveTime finds the first event of each partition with this timestamp or a later one. If a partition has none, the position
+// is after its last event.
+func (s *Stream) resolveTime(ctx context.Context, info *StreamInfo, t time.Time) ([]int64, error) {
+	if err := checkTimestamp(t); err != nil {
+		return nil, err
+	}
+	found, err := s.findFirst(ctx, info, info.Last, timesSince(t), false)
+	if err != nil {
+		return nil, err
+	}
+	after := slices.Clone(info.Last)
+	for partition, first := range found {
+		if first.Sequence > 0 {
+			after[partition] = first.Sequence - 1
+		}
+	}
+	return after, nil
+}

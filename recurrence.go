@@ -1,0 +1,156 @@
+package rheo
+
+import (
+	"cmp"
+	"time"
+)
+
+// This file computes the times for Stream.Repeat. All processes must arrive at exactly the same times, because the ID
+// of each event is made from its time. So Every(time.Hour) means each full hour, and not an hour after the process has
+// started.
+
+// Recurrence gives the times of a recurring event. [Every], [Daily], [Weekly] and [Monthly] return one, and the schedules of cron
+// libraries fit.
+type Recurrence interface {
+	// Next returns the first time that is later than t, or zero if there is none. Rheo passes t in UTC, so that all processes agree.
+	Next(t time.Time) time.Time
+}
+
+// Every returns the times that are a multiple of d: Every(time.Hour) is each full hour, and Every(24*time.Hour) is midnight in UTC. It
+// ignores daylight saving time. For a time of day in your time zone, use [Daily].
+func Every(d time.Duration) Recurrence { return interval(d) }
+
+type interval time.Duration
+
+// Next implements [Recurrence].
+func (i interval) Next(t time.Time) time.Time {
+	return t.Truncate(time.Duration(i)).Add(time.Duration(i))
+}
+
+// Daily returns a time of day in a time zone. Each day has it exactly once, also when daylight saving time begins or ends:
+//   - If the clock shows the time twice, the first one counts.
+//   - If the clock skips it, the time moves as far as the clock: 2:30 becomes 3:30. If that would be on the next day, the time moves back
+//     instead: 23:30 becomes 22:30.
+//
+// Get the zone from [time.LoadLocation]. With [time.Local], machines in different zones would each append their own events.
+//
+// If an argument is out of range or the zone is nil, there are no times, and [Stream.Repeat] returns [ErrInvalid].
+func Daily(hour, minute int, zone *time.Location) Recurrence {
+	return newCalendar(hour, minute, zone, func(time.Time) bool { return true })
+}
+
+// Weekly is like [Daily], on one day of the week.
+func Weekly(day time.Weekday, hour, minute int, zone *time.Location) Recurrence {
+	c := newCalendar(hour, minute, zone, func(date time.Time) bool { return date.Weekday() == day })
+	c.err = cmp.Or(checkRange("day of the week", int64(day), int64(time.Sunday), int64(time.Saturday)), c.err)
+	return c
+}
+
+// Monthly is like [Daily], on one day of the month. A shorter month has the time on its last day, so 31 is the end of each month.
+func Monthly(day, hour, minute int, zone *time.Location) Recurrence {
+	c := newCalendar(hour, minute, zone, func(date time.Time) bool {
+		lastDay := time.Date(date.Year(), date.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day()
+		return date.Day() == min(day, lastDay)
+	})
+	c.err = cmp.Or(checkRange("day of the month", int64(day), 1, 31), c.err)
+	return c
+}
+
+// calendar is a time of day on some dates. A date is written as its midnight in UTC, where all days have 24 hours.
+type calendar struct {
+	timeOfDay time.Duration
+	zone      *time.Location
+	includes  func(date time.Time) bool
+	err       error // what is wrong with the arguments
+}
+
+const oneDay = 24 * time.Hour
+
+func newCalendar(hour, minute int, zone *time.Location, includes func(date time.Time) bool) *calendar {
+	c := &calendar{timeOfDay: time.Duration(hour)*time.Hour + time.Duration(minute)*time.Minute, zone: zone, includes: includes}
+	c.err = cmp.Or(checkRange("hour", int64(hour), 0, 23), checkRange("minute", int64(minute), 0, 59))
+	if zone == nil {
+		c.err = invalidf("zone", "must not be nil; pass time.UTC, or a zone from time.LoadLocation")
+	}
+	return c
+}
+
+// Next implements [Recurrence].
+func (c *calendar) Next(t time.Time) time.Time {
+	if c.err != nil {
+		return time.Time{}
+	}
+	for date := c.dateOf(t); ; date = date.Add(oneDay) {
+		if !c.includes(date) {
+			continue
+		}
+		if at := c.timeOn(date); at.After(t) {
+			return at.In(c.zone)
+		}
+	}
+}
+
+// timeOn returns the time on this date, or zero if the zone has skipped the whole date. It does not ask [time.Date], which leaves open
+// what becomes of a time that the clock skips or repeats.
+func (c *calendar) timeOn(date time.Time) time.Time {
+	onClock := date.Add(c.timeOfDay)
+	oldOffset := c.offsetAt(onClock.Add(-oneDay))
+	newOffset := c.offsetAt(onClock.Add(oneDay))
+	byOldOffset := onClock.Add(-oldOffset)
+	byNewOffset := onClock.Add(-newOffset)
+	switch {
+	case c.offsetAt(byOldOffset) == oldOffset: // the usual case, and the first of two
+		return byOldOffset
+	case c.offsetAt(byNewOffset) == newOffset: // the clock was changed before this time
+		return byNewOffset
+	case c.dateOf(byOldOffset).Equal(date): // 2:30 is skipped, and this is 3:30
+		return byOldOffset
+	case c.dateOf(byNewOffset).Equal(date): // 23:30 is skipped, and this is 22:30
+		return byNewOffset
+	}
+	return time.Time{}
+}
+
+func (c *calendar) dateOf(t time.Time) time.Time {
+	year, month, day := t.In(c.zone).Date()
+	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
+}
+
+// offsetAt returns how far the zone is ahead of UTC.
+func (c *calendar) offsetAt(t time.Time) time.Duration {
+	_, seconds := t.In(c.zone).Zone()
+	return time.Duration(seconds) * time.Second
+}
+
+// agreeOnTimes returns times that are the same in all processes, although they ask at different moments.
+func agreeOnTimes(times Recurrence) (Recurrence, error) {
+	if times == nil {
+		return nil, invalidf("times", "must not be nil")
+	}
+	if c, ok := times.(*calendar); ok {
+		return c, c.err
+	}
+	now := time.Now().UTC().Truncate(time.Second)
+	next := times.Next(now)
+	if !next.After(now) || times.Next(next.UTC().Add(-time.Nanosecond)).Equal(next) {
+		return times, nil
+	}
+	period := next.Sub(now)
+	if times.Next(next.UTC()).Sub(next) != period {
+		return nil, invalidf("times", "depend on when Next is called, so processes would not agree on them")
+	}
+	return Every(period), nil
+}
+
+// lacksZone reports whether the times depend on the zone of the argument of Next, as those of a cron schedule without a zone do.
+func lacksZone(times Recurrence) bool {
+	other := time.FixedZone("", -7*60*60) // differs from UTC also for "every 2 hours", but not for "every hour"
+	now := time.Now()
+	for days := range 7 { // for "every hour on Mondays", not each day shows a difference
+		t := now.AddDate(0, 0, days)
+		if !times.Next(t.UTC()).Equal(times.Next(t.In(other))) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,82 @@
+package rheo
+
+import (
+	"context"
+	"iter"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// A replay or a redrive can select millions of events that lie far apart. In one request they would stop the group's consumers for long,
+// and would not fit into its ledger. So they go to the store in steps, and the store makes room before each. For example, a redrive
+// of 2,500 dead letters makes three requests. The steps follow the order of the log, so a group with an ordering gets the events in order.
+
+// repairStep is the number of events in a step. A replay counts ranges instead, because a range of any length costs it the same.
+const repairStep = 1000
+
+type progressKey struct{}
+
+// WithProgress returns a context with which [Group.Replay], [Group.Redrive], [Group.RedriveAll], [Group.Discard] and [Group.GiveUp] call
+// report after each of their steps. Report receives the number of events that the call has changed so far, and runs on the goroutine
+// of the call.
+func WithProgress(ctx context.Context, report func(changed int64)) context.Context {
+	return context.WithValue(ctx, progressKey{}, report)
+}
+
+// repairInSteps changes the events at the places, which are ascending in each partition. It returns how many it has changed, also with an error.
+func (g *Group) repairInSteps(ctx context.Context, action store.RepairAction, places iter.Seq2[place, error]) (changed int64, err error) {
+	return g.continueRepair(ctx, 0, action, places)
+}
+
+// continueRepair is repairInSteps for a call that has changed some events already.
+func (g *Group) continueRepair(ctx context.Context, changed int64, action store.RepairAction, places iter.Seq2[place, error]) (int64, error) {
+	report, _ := ctx.Value(progressKey{}).(func(int64))
+	for ranges, err := range splitIntoSteps(action, places) {
+		if err == nil {
+			err = g.noteRepair(ctx, action, ranges)
+		}
+		if err != nil {
+			return changed, markAmbiguous(err, changed > 0)
+		}
+		n, err := g.stream.client.store.Repair(ctx, store.RepairRequest{Stream: g.stream.name, Group: g.name, Action: action, Ranges: ranges})
+		if err != nil {
+			return changed, markAmbiguous(err, changed > 0)
+		}
+		changed += n
+		if report != nil {
+			report(changed)
+		}
+	}
+	return changed, nil
+}
+
+// splitIntoSteps yields the ranges of each step.
+func splitIntoSteps(action store.RepairAction, places iter.Seq2[place, error]) iter.Seq2[map[int][]store.Range, error] {
+	return func(yield func(map[int][]store.Range, error) bool) {
+		ranges := make(map[int][]store.Range)
+		size := 0
+		previous := place{partition: -1}
+		for p, err := range places {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			continuesRange := p == place{previous.partition, previous.sequence + 1}
+			if action != store.Replay || !continuesRange {
+				size++
+			}
+			if size > repairStep {
+				if !yield(ranges, nil) {
+					return
+				}
+				ranges = make(map[int][]store.Range)
+				size = 1
+			}
+			ranges[p.partition] = store.ExtendRanges(ranges[p.partition], p.sequence)
+			previous = p
+		}
+		if size > 0 {
+			yield(ranges, nil)
+		}
+	}
+}

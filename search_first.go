@@ -1,0 +1,80 @@
+package rheo
+
+import (
+	"context"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/marks"
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file finds the first or the last event of each partition in a span of time, for retention and for positions.
+
+// findFirst returns the first event of each partition that has one of the times, or the last one. It looks no further than the sequences in until.
+func (s *Stream) findFirst(ctx context.Context, info *StreamInfo, until []int64, times marks.Times, isLast bool) ([]marks.Found, error) {
+	log, err := s.client.store.OpenLog(ctx, s.name)
+	if err != nil {
+		return nil, err
+	}
+	if log == nil {
+		return s.queryFirst(ctx, info, until, times, isLast)
+	}
+	if err := checkSameStream(log, info); err != nil {
+		return nil, err
+	}
+	wanted := make([]store.Block, len(until))
+	for partition, last := range until {
+		wanted[partition] = store.Block{Partition: partition, Last: last}
+	}
+	return marks.FindFirst(ctx, marks.Log{Marks: log, First: info.First, Last: info.Last}, wanted, times, isLast)
+}
+
+// queryFirst is findFirst for a store without marks.
+func (s *Stream) queryFirst(ctx context.Context, info *StreamInfo, until []int64, times marks.Times, isLast bool) ([]marks.Found, error) {
+	found := make([]marks.Found, len(until))
+	for partition, last := range until {
+		if last < info.First[partition] {
+			continue
+		}
+		events, _, err := s.client.store.Query(ctx, store.QueryRequest{
+			Stream: s.name, Where: selectEvents(partition, last, times), Descending: isLast, Limit: 1,
+		})
+		if err != nil {
+			return nil, err
+		}
+		if len(events) > 0 {
+			found[partition] = marks.Found{Sequence: events[0].Sequence, Timestamp: events[0].Timestamp.UnixMicro()}
+		}
+	}
+	return found, nil
+}
+
+// selectEvents returns the conditions for the events of a partition up to a sequence that have one of the times.
+func selectEvents(partition int, last int64, times marks.Times) []store.Predicate {
+	where := []store.Predicate{
+		{Field: "partition", Op: "=", Values: []any{jsonNumber(partition)}},
+		{Field: "sequence", Op: "<=", Values: []any{jsonNumber(int(last))}},
+	}
+	if times.Oldest != marks.AllTimes.Oldest {
+		where = append(where, store.Predicate{Field: "timestamp", Op: ">=", Values: []any{time.UnixMicro(times.Oldest).UTC()}})
+	}
+	if times.Newest != marks.AllTimes.Newest {
+		where = append(where, store.Predicate{Field: "timestamp", Op: "<=", Values: []any{time.UnixMicro(times.Newest).UTC()}})
+	}
+	return where
+}
+
+// timesSince returns the timestamps from t on.
+func timesSince(t time.Time) marks.Times {
+	return marks.Times{Oldest: t.Add(time.Microsecond - 1).UnixMicro(), Newest: marks.AllTimes.Newest}
+}
+
+// timesBefore returns the timestamps that are earlier than t.
+func timesBefore(t time.Time) marks.Times {
+	return marks.Times{Oldest: marks.AllTimes.Oldest, Newest: timesSince(t).Oldest - 1}
+}
+
+// timesBetween returns the timestamps from first to last.
+func timesBetween(first, last time.Time) marks.Times {
+	return marks.Times{Oldest: timesSince(first).Oldest, Newest: last.UnixMicro()}
+}

@@ -1,0 +1,130 @@
+package rheo
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/rheo-go/rheo/internal/rates"
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file reads what a group has stored about some events, for Group.StateOf and for a trace. It changes nothing, and
+// passes the facts to trace_state.go, which concludes the states.
+
+// StateOf says what the group has done with an event. Like [Group.Wait], it finds an event without a sequence by its key and its ID. It
+// returns [ErrNotFound] if the stream has never had the event, or no longer knows its ID.
+func (g *Group) StateOf(ctx context.Context, event Event) (EventState, error) {
+	state, err := g.readState(ctx, &event)
+	return state, g.wrapError("trace an event of", err)
+}
+
+func (g *Group) readState(ctx context.Context, event *Event) (EventState, error) {
+	if err := cmp.Or(g.checkCall(ctx), g.checkAwaited(event)); err != nil {
+		return EventState{}, err
+	}
+	traced, err := g.stream.readTraced(ctx, event)
+	if err != nil {
+		return EventState{}, err
+	}
+	info, err := g.readInfoWithProcesses(ctx)
+	if err != nil {
+		return EventState{}, err
+	}
+	if err := g.addStates(ctx, &info, []*TracedEvent{traced}); err != nil {
+		return EventState{}, err
+	}
+	return traced.Groups[0], nil
+}
+
+// readTraced reads an event that has a sequence, or else a key and an ID. If the log no longer has it, the result has only its place.
+func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, error) {
+	info, err := s.readInfo(ctx, s.client.store)
+	if err != nil {
+		return nil, err
+	}
+	at := place{event.Partition, event.Sequence}
+	if at.sequence == 0 {
+		at, err = s.findPlace(ctx, event, len(info.Last))
+		if err != nil {
+			return nil, err
+		}
+	}
+	if at.partition >= len(info.Last) || at.sequence > info.Last[at.partition] {
+		return nil, fmt.Errorf("%w: the stream has no event %d in partition %d", ErrNotFound, at.sequence, at.partition)
+	}
+	stored, err := s.readAt(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	if stored != nil {
+		return &TracedEvent{Event: *stored}, nil
+	}
+	gone := Event{ID: event.ID, Stream: s.name, Partition: at.partition, Sequence: at.sequence}
+	return &TracedEvent{Event: gone, IsErased: at.sequence >= info.First[at.partition]}, nil
+}
+
+// addStates adds the state in this group to each of the events. Info must be newer than the events.
+func (g *Group) addStates(ctx context.Context, info *GroupInfo, events []*TracedEvent) error {
+	filter, err := info.Config.Filter.parse()
+	if err != nil {
+		return err
+	}
+	look := &groupLook{groupProgress: groupProgress{info: *info}}
+	var unsure []place // for the others, info says all
+	for _, e := range events {
+		if e.Partition >= len(info.Partitions) {
+			return errGroupReplaced
+		}
+		p := &info.Partitions[e.Partition]
+		if e.Sequence <= cursorOf(p) && (e.Sequence > p.Frontier || info.DeadLetters > 0) {
+			unsure = append(unsure, place{e.Partition, e.Sequence})
+		}
+	}
+	if len(unsure) > 0 {
+		look, err = g.readLook(ctx, info, sortPlaces(unsure))
+		if err != nil {
+			return err
+		}
+	}
+	limits, err := g.readLimitsOf(ctx, info, events)
+	if err != nil {
+		return err
+	}
+	for _, e := range events {
+		at := place{e.Partition, e.Sequence}
+		isPassed := look.finished[at] || !slices.Contains(unsure, at) && at.sequence <= info.Partitions[at.partition].Frontier
+		state := look.describeEvent(e, filter, isPassed)
+		state.Group = g.name
+		if state.State == StateNotReached || state.State == StateWaiting || state.State == StateFailed {
+			state.Why = explainWait(info, limits, &e.Event, &state)
+		}
+		e.Groups = append(e.Groups, state)
+	}
+	return nil
+}
+
+// readLimitsOf returns the limits of the whole group, and of the keys of the events.
+func (g *Group) readLimitsOf(ctx context.Context, info *GroupInfo, events []*TracedEvent) (limits []Limit, err error) {
+	if !info.HasLimits || info.Unfinished <= info.InFlight {
+		return nil, nil
+	}
+	scopes := []rates.Scope{rates.Group}
+	for _, e := range events {
+		if scope := rates.Key(e.Key); e.Key != "" && !slices.Contains(scopes, scope) {
+			scopes = append(scopes, scope)
+		}
+	}
+	read, err := g.newLimitRecords(info.ID).Read(ctx, scopes...)
+	if err != nil {
+		return nil, err
+	}
+	rule := rates.Rule{Rate: store.Rate(info.Config.Rate), PerKey: store.Rate(info.Config.RatePerKey)}
+	for _, scope := range scopes {
+		state := read.States[scope]
+		state.Key = scope.Key
+		limits = appendLimit(limits, rule, scope, state, read.Now)
+	}
+	return limits, nil
+}
