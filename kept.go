@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/search"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -90,7 +91,7 @@ type keptRange struct {
 // locateKept returns where the selected copies can be, in the order of the log. Where is the parsed filter.
 func (s *Stream) locateKept(ctx context.Context, info *StreamInfo, filter *Filter, where []store.Predicate) ([]keptRange, error) {
 	var ranges []keptRange
-	for _, b := range selectBlocks(&store.QueryRequest{Where: where}, len(info.First)) {
+	for _, b := range search.SelectBlocks(&store.QueryRequest{Where: where}, len(info.First)) {
 		r := keptRange{b.Partition, b.First - 1, min(b.Last, info.First[b.Partition]-1)}
 		if r.after < r.last {
 			ranges = append(ranges, r)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/excerpt"
+	"github.com/rheo-go/rheo/internal/search"
 	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/store"
 )
@@ -170,7 +171,7 @@ func (c *Client) newTracer(ctx context.Context, options *TraceOptions) (*tracer,
 		askedIDs:  make(map[streamAndID]bool),
 		kept:      make(map[string]*keptSample),
 	}
-	t.report, _ = ctx.Value(searchProgressKey{}).(func(searched, total int64))
+	t.report = search.ProgressOf(ctx)
 	o := &t.options
 	if options != nil {
 		*o = *options
