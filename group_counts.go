@@ -130,5 +130,3 @@ func (info *GroupInfo) countClaimable(p *PartitionInfo) int64 {
 
 // cursorOf returns the last sequence that the group has had. All later events are unfinished, and neither in flight nor waiting.
 func cursorOf(p *PartitionInfo) int64 { return p.Last - (p.Unfinished - p.InFlight - p.Retrying) }
-
-func countOpen(p *PartitionInfo) int64 { return p.InFlight + p.Retrying }

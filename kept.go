@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/retention"
 	"github.com/rheo-go/rheo/internal/search"
 	"github.com/rheo-go/rheo/store"
 )
@@ -168,27 +169,19 @@ func (s *Stream) moveBeforeKept(ctx context.Context, info *StreamInfo, after []i
 
 // checkSomeKept lets the store check the next copies, and remove those that are finished.
 func (s *Stream) checkSomeKept(ctx context.Context, info *StreamInfo) error {
-	_, err := s.client.store.Trim(ctx, store.TrimRequest{Stream: s.name, StreamID: info.ID, Limit: trimStep, Through: make([]int64, len(info.Last))})
+	_, err := s.client.store.Trim(ctx, store.TrimRequest{Stream: s.name, StreamID: info.ID, Limit: retention.Step, Through: make([]int64, len(info.Last))})
 	return err
 }
 
 // checkAllKept follows a trim, which has checked some copies.
 func (s *Stream) checkAllKept(ctx context.Context, info *StreamInfo) error {
 	n, _, err := s.countKept(ctx)
-	for range countChecks(n) {
+	for range retention.CountChecks(n) {
 		if err == nil {
 			err = s.checkSomeKept(ctx, info)
 		}
 	}
 	return err
-}
-
-// countChecks returns how many calls of checkSomeKept reach n copies, wherever the store begins.
-func countChecks(n int64) int64 {
-	if n == 0 {
-		return 0
-	}
-	return n/store.KeptPerTrim + 1
 }
 
 // keptCheck decides when the trimmer has all copies of a stream checked. Each trim checks only 1,000, and a paused customer can have
@@ -204,7 +197,7 @@ type keptCheck struct {
 func (k *keptCheck) isDue() bool {
 	interval := maxTrimRest
 	if n := k.counted + k.added; n > 0 {
-		interval = min(interval, time.Duration(countChecks(n))*time.Minute)
+		interval = min(interval, time.Duration(retention.CountChecks(n))*time.Minute)
 	}
 	return k.callsLeft > 0 || k.added >= max(k.counted, store.KeptPerTrim) || time.Since(k.countedAt) >= interval
 }
@@ -217,7 +210,7 @@ func (k *keptCheck) checkSome(ctx context.Context, s *Stream, info *StreamInfo) 
 		if err != nil {
 			return err
 		}
-		*k = keptCheck{counted: n, countedAt: began, callsLeft: countChecks(n)}
+		*k = keptCheck{counted: n, countedAt: began, callsLeft: retention.CountChecks(n)}
 	}
 	for ; k.callsLeft > 0 && time.Since(began) < maxTrimTime; k.callsLeft-- {
 		if err := s.checkSomeKept(ctx, info); err != nil {
