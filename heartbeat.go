@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/activity"
@@ -113,41 +111,6 @@ func (c *Client) reportActivity() map[store.GroupName]*activity.Report {
 		byGroup[r.Name] = report
 	}
 	return byGroup
-}
-
-// sendHeartbeats saves the heartbeat every 15 seconds, and when a consumer starts. Once a minute it also calls KeepAlive for all groups. In
-// between it names only new groups, so that the start of 2,000 consumers does not write each group many times.
-func (m *maintenance) sendHeartbeats(ctx context.Context) {
-	c := m.client
-	saves := failureLog{logger: c.logger, message: "cannot save the heartbeat, so tools may not list this process; trying again every 15s"}
-	calls := failureLog{logger: c.logger, message: "cannot tell the store that consumers run; trying again every minute"}
-	tick := time.NewTicker(heartbeat.Interval)
-	defer tick.Stop()
-	var ticks time.Duration
-	isTold := make(map[store.GroupName]bool)
-	for {
-		save := c.heartbeats.Save
-		select {
-		case <-ctx.Done():
-			return
-		case <-m.joined:
-			save = c.heartbeats.SaveChanges
-		case <-tick.C:
-			ticks += heartbeat.Interval
-			if ticks%heartbeat.KeepAliveInterval == 0 {
-				clear(isTold)
-			}
-		}
-		groups := slices.DeleteFunc(c.listRunning(), func(g store.GroupName) bool { return isTold[g] })
-		maps.Copy(isTold, setOf(groups))
-		if len(groups) > 0 {
-			keepAlive := func() {
-				_ = c.maintainStore(ctx, &calls, func(ctx context.Context) error { return c.store.KeepAlive(ctx, groups) })
-			}
-			save = func(ctx context.Context) error { return c.heartbeats.SaveBefore(ctx, keepAlive) }
-		}
-		_ = c.maintainStore(ctx, &saves, save)
-	}
 }
 
 // saveLastHeartbeat tells the store that a consumer has stopped. If that fails, the heartbeat expires.

@@ -183,39 +183,3 @@ func (s *Stream) checkAllKept(ctx context.Context, info *StreamInfo) error {
 	}
 	return err
 }
-
-// keptCheck decides when the trimmer has all copies of a stream checked. Each trim checks only 1,000, and a paused customer can have
-// a million. A check of all is due when the trimmer has doubled their number, so finished copies never fill the store. It is also due after a
-// minute for each 1,000 copies, and at least once an hour, so they also leave an idle stream.
-type keptCheck struct {
-	counted   int64 // copies at countedAt
-	countedAt time.Time
-	added     int64 // by this process since then
-	callsLeft int64 // of the check under way
-}
-
-func (k *keptCheck) isDue() bool {
-	interval := maxTrimRest
-	if n := k.counted + k.added; n > 0 {
-		interval = min(interval, time.Duration(retention.CountChecks(n))*time.Minute)
-	}
-	return k.callsLeft > 0 || k.added >= max(k.counted, store.KeptPerTrim) || time.Since(k.countedAt) >= interval
-}
-
-// checkSome begins or continues a check, for the time of one turn.
-func (k *keptCheck) checkSome(ctx context.Context, s *Stream, info *StreamInfo) error {
-	began := time.Now()
-	if k.callsLeft == 0 {
-		n, _, err := s.countKept(ctx)
-		if err != nil {
-			return err
-		}
-		*k = keptCheck{counted: n, countedAt: began, callsLeft: retention.CountChecks(n)}
-	}
-	for ; k.callsLeft > 0 && time.Since(began) < maxTrimTime; k.callsLeft-- {
-		if err := s.checkSomeKept(ctx, info); err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/maintenance"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
@@ -88,7 +89,7 @@ func (r *repetition) run(ctx context.Context) error {
 	if lacksZone(r.times) {
 		r.logger.WarnContext(ctx, "the times of a recurring event have no time zone, so they count in UTC; name a zone, as in CRON_TZ=Europe/Berlin")
 	}
-	failures := failureLog{logger: r.logger, message: "cannot schedule a recurring event; trying again"}
+	failures := maintenance.FailureLog{Logger: r.logger, Message: "cannot schedule a recurring event; trying again"}
 	hasWorked := false
 	for !r.hasEnded && ctx.Err() == nil {
 		wait, err := r.runOnce(ctx)
@@ -97,13 +98,13 @@ func (r *repetition) run(ctx context.Context) error {
 			hasWorked = true
 		case errors.Is(err, ErrConflict): // another version has just appended a time, with different content
 			err = nil
-			wait = minDueWait
+			wait = maintenance.MinDueWait
 		case errkind.IsTemporary(err), hasWorked && errors.Is(err, ErrRefused):
-			wait = idleDueWait
+			wait = maintenance.IdleDueWait
 		default:
 			return err
 		}
-		failures.note(ctx, err)
+		failures.Note(ctx, err)
 		timing.WaitUnlessEnded(wait, ctx.Done())
 	}
 	return nil
@@ -145,7 +146,7 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 	r.earliest = info.Last[r.partition] + 1
 	nextOnMachine := readAt.Add(next.Sub(due.now))
 	// A backlog of due events, or a transaction that has locked the waiting event, must not delay the next time.
-	limited, cancelLimited := context.WithTimeout(ctx, max(time.Until(nextOnMachine), idleDueWait))
+	limited, cancelLimited := context.WithTimeout(ctx, max(time.Until(nextOnMachine), maintenance.IdleDueWait))
 	defer cancelLimited()
 	err = r.keepScheduled(limited, next)
 	if errors.Is(limited.Err(), context.DeadlineExceeded) {

@@ -1,4 +1,4 @@
-package rheo
+package maintenance
 
 import (
 	"context"
@@ -28,17 +28,17 @@ import (
 //
 // Idle streams cost next to nothing. One call a minute describes them all, and a search follows only if an event can have become old.
 type trimmer struct {
-	client   *Client
+	config   *Config
 	origin   time.Time                 // of the intervals; see planLook
 	streams  map[string]*trimmedStream // by name
-	failures failureLog
+	failures FailureLog
 	// lookFailures is apart from failures, because a look that works says nothing about the next turn.
-	lookFailures failureLog
+	lookFailures FailureLog
 	// described receives the streams that the trimmer has asked about.
-	described chan<- []StreamInfo
+	described chan<- []Stream
 
 	mu      sync.Mutex
-	backlog map[string]int64 // see [Client.TrimBacklog]
+	backlog map[string]int64 // see [Tasks.TrimBacklog]
 }
 
 // trimmedStream has the trimmer's state of one stream.
@@ -90,11 +90,11 @@ type streamEnds struct {
 	empty int // partitions
 }
 
-func sumEnds(info *StreamInfo) (ends streamEnds) {
+func sumEnds(info *Stream) (ends streamEnds) {
 	for p := range info.Last {
 		ends.first += info.First[p]
 		ends.last += info.Last[p]
-		if info.countIn(p) == 0 {
+		if info.First[p] > info.Last[p] {
 			ends.empty++
 		}
 	}
@@ -125,27 +125,12 @@ const (
 // trimPaces go from the least effort to the most.
 var trimPaces = []retention.Pace{{Step: retention.Step, Rest: 4}, {Step: 2000, Rest: 1}, {Step: 5000}, {Step: store.MaxBatch}}
 
-func newTrimmer(c *Client, described chan<- []StreamInfo) *trimmer {
-	failures := failureLog{logger: c.logger, message: "cannot remove old events; trying again from time to time"}
+func newTrimmer(c *Config, described chan<- []Stream) *trimmer {
+	failures := FailureLog{Logger: c.Logger, Message: "cannot remove old events; trying again from time to time"}
 	return &trimmer{
-		client: c, origin: time.Now(), described: described, backlog: make(map[string]int64),
+		config: c, origin: time.Now(), described: described, backlog: make(map[string]int64),
 		failures: failures, lookFailures: failures,
 	}
-}
-
-// TrimBacklog returns, for each stream with a limit that this process consumes, how many old events its last turn at removing them has
-// not reached. One process at a time works on a stream, and the others report 0. If a number stays above 0 for minutes and grows, events come
-// faster than the database can remove them. It does not count events that a group still needs; see [StreamInfo].Overdue.
-func (c *Client) TrimBacklog() map[string]int64 {
-	c.mu.Lock()
-	m := c.maintenance
-	c.mu.Unlock()
-	if m == nil {
-		return nil
-	}
-	m.trimmer.mu.Lock()
-	defer m.trimmer.mu.Unlock()
-	return maps.Clone(m.trimmer.backlog)
 }
 
 func (t *trimmer) run(ctx context.Context) {
@@ -177,14 +162,14 @@ func (t *trimmer) planLook(interval time.Duration) time.Time {
 }
 
 // describeDueStreams begins a round.
-func (t *trimmer) describeDueStreams(ctx context.Context) (infos []StreamInfo) {
+func (t *trimmer) describeDueStreams(ctx context.Context) (infos []Stream) {
 	t.followConsumers()
 	names := t.listDueStreams()
 	if len(names) == 0 {
 		return nil
 	}
-	err := t.client.maintainStore(ctx, &t.lookFailures, func(ctx context.Context) (err error) {
-		infos, err = t.client.store.Streams(store.AllowPending(ctx), names...)
+	err := t.config.callStore(ctx, &t.lookFailures, func(ctx context.Context) (err error) {
+		infos, err = t.config.Client.DescribeStreams(store.AllowPending(ctx), names...)
 		return err
 	})
 	if err != nil {
@@ -210,7 +195,7 @@ func (t *trimmer) describeDueStreams(ctx context.Context) (infos []StreamInfo) {
 // followConsumers adds the streams that have got a consumer here, and forgets those that no longer have one.
 func (t *trimmer) followConsumers() {
 	running := make(map[string]*trimmedStream)
-	for _, name := range t.client.listRunningStreams() {
+	for _, name := range t.config.listRunningStreams() {
 		running[name] = t.streams[name]
 		if running[name] == nil {
 			running[name] = new(trimmedStream)
@@ -248,11 +233,11 @@ func (t *trimmer) postponeAll() {
 }
 
 // lookAtStream plans the next look at the stream, and puts it into the queue if it needs a turn.
-func (t *trimmer) lookAtStream(s *trimmedStream, info *StreamInfo) {
+func (t *trimmer) lookAtStream(s *trimmedStream, info *Stream) {
 	now := time.Now()
 	ends := sumEnds(info)
-	if s.id != info.ID || s.limits != info.Config.retention() {
-		*s = trimmedStream{id: info.ID, limits: info.Config.retention(), kept: keptCheck{countedAt: now}}
+	if s.id != info.ID || s.limits != info.Limits {
+		*s = trimmedStream{id: info.ID, limits: info.Limits, kept: keptCheck{countedAt: now}}
 		s.ends = streamEnds{first: ends.first, last: -1} // it counts as growing, even if it is still empty
 	}
 	before := s.ends
@@ -284,8 +269,8 @@ func (t *trimmer) noteOtherProcess(s *trimmedStream) {
 }
 
 // giveTurns gives a turn to each busy stream, and to as many others as fit into the time of one turn.
-func (t *trimmer) giveTurns(ctx context.Context, infos []StreamInfo) {
-	slices.SortFunc(infos, func(a, b StreamInfo) int { return t.compareQueued(a.Name, b.Name) })
+func (t *trimmer) giveTurns(ctx context.Context, infos []Stream) {
+	slices.SortFunc(infos, func(a, b Stream) int { return t.compareQueued(a.Name, b.Name) })
 	var used time.Duration // by streams that are not busy
 	for i := range infos {
 		s := t.streams[infos[i].Name]
@@ -304,19 +289,18 @@ func (t *trimmer) giveTurns(ctx context.Context, infos []StreamInfo) {
 }
 
 // takeTurn removes old events, and plans the next look.
-func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *StreamInfo) {
+func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *Stream) {
 	pace := trimPaces[s.effort]
 	pace.MaxTime = maxTrimTime
 	pace.LeavesOpen = time.Now().Before(s.listAt)
 	var done retention.Result
-	err := t.client.maintainStore(ctx, &t.failures, func(ctx context.Context) (err error) {
-		stream := t.client.Stream(info.Name)
-		done, err = stream.trimOld(ctx, info, pace)
+	err := t.config.callStore(ctx, &t.failures, func(ctx context.Context) (err error) {
+		done, err = info.Log.TrimOld(ctx, pace)
 		s.kept.added += done.Copied
 		if err != nil || !s.kept.isDue() {
 			return err
 		}
-		return s.kept.checkSome(ctx, stream, info)
+		return s.kept.checkSome(ctx, info.Log)
 	})
 	s.queuedAt = time.Time{}
 	s.restsUntil = time.Time{}
@@ -361,7 +345,7 @@ func (s *trimmedStream) noteTurn(done retention.Result) {
 	s.left = done.Left
 }
 
-func (t *trimmer) noteBacklogs(infos []StreamInfo) {
+func (t *trimmer) noteBacklogs(infos []Stream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range infos {

@@ -8,47 +8,13 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
-	"github.com/rheo-go/rheo/internal/heartbeat"
+	"github.com/rheo-go/rheo/internal/maintenance"
 	"github.com/rheo-go/rheo/internal/timeline"
 	"github.com/rheo-go/rheo/store"
 )
 
 // This file adds to the timelines of the groups that this process runs: a sample each minute, and each drain when it
 // ends. It makes the same few calls for any number of groups, and none while all of them are idle.
-
-const timelineFailure = "cannot save the timeline of a group, so tools may lack its trend and its last drain"
-
-func (m *maintenance) recordTimelines(ctx context.Context) {
-	c := m.client
-	failures := failureLog{logger: c.logger, message: timelineFailure}
-	// The first sample comes early, so that a process that keeps crashing leaves some.
-	timer := time.NewTimer(heartbeat.Interval + time.Second)
-	defer timer.Stop()
-	var last timeline.Set
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		runs := slices.DeleteFunc(c.listRuns(), func(r *consumer.Run) bool { return !needsSample(r, last[r.Name]) })
-		_ = c.maintainStore(ctx, &failures, func(ctx context.Context) (err error) {
-			last, err = c.saveSamples(ctx, runs, (*timeline.Timeline).IsDue)
-			return err
-		})
-		timer.Reset(timeline.Interval)
-	}
-}
-
-// needsSample reports whether a group may have news. Last is its timeline of a minute ago, or nil.
-func needsSample(r *consumer.Run, last *timeline.Timeline) bool {
-	if r.IsDrain() { // a short one writes only at its end
-		return time.Since(r.Activity.StartedAt) >= 2*timeline.Interval
-	}
-	report := r.ReportActivity()
-	hasBacklog := last != nil && last.LastSample().Unfinished > 0
-	return report.IsAtWork() || hasBacklog && time.Since(report.LastCall()) < time.Hour
-}
 
 // recordDrain stores a drain that has ended. Even one without events counts, because it shows that the job runs.
 func (c *Client) recordDrain(r *consumer.Run) (hasReachedStore bool) {
@@ -58,7 +24,7 @@ func (c *Client) recordDrain(r *consumer.Run) (hasReachedStore bool) {
 	isDue := func(t *timeline.Timeline, now time.Time) bool { return !t.HasDrainNear(describeDrain(r, now, 0)) }
 	stored, err := c.saveSamples(ctx, []*consumer.Run{r}, isDue)
 	if err != nil && !c.consumers.HasOutage() && !errors.Is(err, ErrNotFound) {
-		groupOf(r).newLogger().WarnContext(ctx, timelineFailure, "error", err)
+		groupOf(r).newLogger().WarnContext(ctx, maintenance.TimelineFailure, "error", err)
 	}
 	return stored != nil
 }
@@ -67,7 +33,7 @@ func (c *Client) recordDrain(r *consumer.Run) (hasReachedStore bool) {
 func (c *Client) saveSamples(
 	ctx context.Context, runs []*consumer.Run, isDue func(*timeline.Timeline, time.Time) bool,
 ) (timeline.Set, error) {
-	stored, now, err := timeline.Read(ctx, c.store, groupsOf(runs))
+	stored, now, err := timeline.Read(ctx, c.store, maintenance.GroupsOf(runs))
 	if keepsNoTimelines(err) {
 		return nil, nil
 	}

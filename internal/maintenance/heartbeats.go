@@ -1,0 +1,45 @@
+package maintenance
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/heartbeat"
+	"github.com/rheo-go/rheo/store"
+)
+
+// sendHeartbeats saves the heartbeat every 15 seconds, and when a consumer starts. Once a minute it also calls KeepAlive for all groups. In
+// between it names only new groups, so that the start of 2,000 consumers does not write each group many times.
+func sendHeartbeats(ctx context.Context, c *Config, joined <-chan struct{}) {
+	saves := FailureLog{Logger: c.Logger, Message: "cannot save the heartbeat, so tools may not list this process; trying again every 15s"}
+	calls := FailureLog{Logger: c.Logger, Message: "cannot tell the store that consumers run; trying again every minute"}
+	tick := time.NewTicker(heartbeat.Interval)
+	defer tick.Stop()
+	var ticks time.Duration
+	isTold := make(map[store.GroupName]bool)
+	for {
+		save := c.Heartbeats.Save
+		select {
+		case <-ctx.Done():
+			return
+		case <-joined:
+			save = c.Heartbeats.SaveChanges
+		case <-tick.C:
+			ticks += heartbeat.Interval
+			if ticks%heartbeat.KeepAliveInterval == 0 {
+				clear(isTold)
+			}
+		}
+		groups := slices.DeleteFunc(GroupsOf(c.Client.ListRuns()), func(g store.GroupName) bool { return isTold[g] })
+		maps.Copy(isTold, setOf(groups))
+		if len(groups) > 0 {
+			keepAlive := func() {
+				_ = c.callStore(ctx, &calls, func(ctx context.Context) error { return c.Store.KeepAlive(ctx, groups) })
+			}
+			save = func(ctx context.Context) error { return c.Heartbeats.SaveBefore(ctx, keepAlive) }
+		}
+		_ = c.callStore(ctx, &saves, save)
+	}
+}
