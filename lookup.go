@@ -54,14 +54,21 @@ func (s *Stream) readByIDOrKept(ctx context.Context, wanted []eventID) ([]Event,
 	return append(kept, events...), err            // if an ID was used again, the later event counts
 }
 
-// searchLogFor returns [ErrNotFound] unless the log has all events. If it has an ID twice, the later event counts.
-func (s *Stream) searchLogFor(ctx context.Context, events []*awaitedEvent) error {
+// keyedID names an event without its sequence. The key lets a search use an index.
+type keyedID struct {
+	eventID
+	key string
+}
+
+// searchLogFor returns the sequences of the events, or [ErrNotFound] unless the log has all. If it has an ID twice, the
+// later event counts.
+func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventID]int64, error) {
 	var filter Filter
 	missing := make(map[eventID]bool)
 	for _, e := range events {
 		filter.IDs = append(filter.IDs, e.id)
 		filter.Keys = append(filter.Keys, e.key)
-		missing[eventID{e.partition, e.id}] = true
+		missing[e.eventID] = true
 	}
 	if slices.Contains(filter.Keys, "") { // no index has the events without a key
 		filter.Keys = nil
@@ -69,7 +76,7 @@ func (s *Stream) searchLogFor(ctx context.Context, events []*awaitedEvent) error
 	sequences := make(map[eventID]int64)
 	for event, err := range s.query(ctx, filter, QueryOptions{Descending: true}) {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		id := idOf(&event)
 		if missing[id] {
@@ -81,19 +88,18 @@ func (s *Stream) searchLogFor(ctx context.Context, events []*awaitedEvent) error
 		}
 	}
 	for _, e := range events {
-		sequence, isFound := sequences[eventID{e.partition, e.id}]
-		if !isFound {
-			return fmt.Errorf("%w: the stream does not have %v with the key %q; wait only after its transaction has committed", ErrNotFound, e, e.key)
+		if missing[e.eventID] {
+			return nil, fmt.Errorf("%w: the stream does not have event %q with the key %q; wait only after its transaction has committed",
+				ErrNotFound, e.id, e.key)
 		}
-		e.sequence = sequence
-		e.isUnknown = false
 	}
-	return nil
+	return sequences, nil
 }
 
-func (g *Group) checkAwaited(e *Event) error {
+// checkFindable returns an error unless the event has a sequence or an ID.
+func (s *Stream) checkFindable(e *Event) error {
 	switch {
-	case e.Stream != "" && e.Stream != g.stream.name:
+	case e.Stream != "" && e.Stream != s.name:
 		return invalidf("event", "belongs to the stream %q", e.Stream)
 	case e.Partition < 0 || e.Sequence < 0:
 		return invalidf("event", "has partition %d and sequence %d, must not be negative", e.Partition, e.Sequence)
@@ -119,9 +125,8 @@ func (s *Stream) findPlace(ctx context.Context, event *Event, partitions int) (p
 			return place{wanted.partition, e.Sequence}, nil
 		}
 	}
-	awaited := awaitedEvent{place: place{partition: wanted.partition}, id: event.ID, key: event.Key}
-	err = s.searchLogFor(ctx, []*awaitedEvent{&awaited})
-	return awaited.place, err
+	sequences, err := s.searchLogFor(ctx, []keyedID{{wanted, event.Key}})
+	return place{wanted.partition, sequences[wanted]}, err
 }
 
 // readAt returns nil if the event was erased, or removed and no group needs it.

@@ -100,7 +100,7 @@ func (c *Client) Trace(ctx context.Context, text string, options *TraceOptions) 
 func (c *Client) TraceEvent(ctx context.Context, event Event, options *TraceOptions) (*Trace, error) {
 	return c.runTrace(ctx, event.ID, options, func(ctx context.Context, t *tracer) error {
 		stream := c.Stream(event.Stream)
-		if err := cmp.Or(stream.checkCall(ctx), stream.Group("").checkAwaited(&event)); err != nil {
+		if err := cmp.Or(stream.checkCall(ctx), stream.checkFindable(&event)); err != nil {
 			return err
 		}
 		traced, err := stream.readTraced(ctx, &event)
@@ -277,9 +277,13 @@ func (t *tracer) addStates(ctx context.Context, events []*TracedEvent) error {
 	var unrecorded []string
 	for i := range infos {
 		info := &infos[i]
-		err := t.client.Stream(info.Stream).Group(info.Name).addStates(ctx, info, byStream[info.Stream])
+		inStream := byStream[info.Stream]
+		states, err := t.client.Stream(info.Stream).Group(info.Name).readStates(ctx, info, inStream)
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return err
+		}
+		for j, state := range states {
+			inStream[j].Groups = append(inStream[j].Groups, state)
 		}
 		if !info.History.IsComplete {
 			unrecorded = append(unrecorded, info.Name)

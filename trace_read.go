@@ -21,7 +21,7 @@ func (g *Group) StateOf(ctx context.Context, event Event) (EventState, error) {
 }
 
 func (g *Group) readState(ctx context.Context, event *Event) (EventState, error) {
-	if err := cmp.Or(g.checkCall(ctx), g.checkAwaited(event)); err != nil {
+	if err := cmp.Or(g.checkCall(ctx), g.stream.checkFindable(event)); err != nil {
 		return EventState{}, err
 	}
 	traced, err := g.stream.readTraced(ctx, event)
@@ -32,10 +32,11 @@ func (g *Group) readState(ctx context.Context, event *Event) (EventState, error)
 	if err != nil {
 		return EventState{}, err
 	}
-	if err := g.addStates(ctx, &info, []*TracedEvent{traced}); err != nil {
+	states, err := g.readStates(ctx, &info, []*TracedEvent{traced})
+	if err != nil {
 		return EventState{}, err
 	}
-	return traced.Groups[0], nil
+	return states[0], nil
 }
 
 // readTraced reads an event that has a sequence, or else a key and an ID. If the log no longer has it, the result has only its place.
@@ -65,44 +66,51 @@ func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, er
 	return &TracedEvent{Event: gone, IsErased: at.sequence >= info.First[at.partition]}, nil
 }
 
-// addStates adds the state in this group to each of the events. Info must be newer than the events.
-func (g *Group) addStates(ctx context.Context, info *GroupInfo, events []*TracedEvent) error {
+// readStates returns the state of each of the events in this group. Info must be newer than the events.
+func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*TracedEvent) ([]EventState, error) {
 	filter, err := info.Config.Filter.parse()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	look := &groupLook{groupProgress: groupProgress{info: *info}}
-	var unsure []place // for the others, info says all
+	var unsure []place
 	for _, e := range events {
 		if e.Partition >= len(info.Partitions) {
-			return errGroupReplaced
+			return nil, errGroupReplaced
 		}
-		p := &info.Partitions[e.Partition]
-		if e.Sequence <= cursorOf(p) && (e.Sequence > p.Frontier || info.DeadLetters > 0) {
+		if needsLook(info, &e.Event) {
 			unsure = append(unsure, place{e.Partition, e.Sequence})
 		}
 	}
-	if len(unsure) > 0 {
-		look, err = g.readLook(ctx, info, sortPlaces(unsure))
-		if err != nil {
-			return err
-		}
+	look, err := g.readLook(ctx, info, sortPlaces(unsure))
+	if err != nil {
+		return nil, err
 	}
 	limits, err := g.readLimitsOf(ctx, info, events)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, e := range events {
+	states := make([]EventState, len(events))
+	for i, e := range events {
 		at := place{e.Partition, e.Sequence}
-		isPassed := look.finished[at] || !slices.Contains(unsure, at) && at.sequence <= info.Partitions[at.partition].Frontier
-		state := look.describeEvent(e, filter, isPassed)
-		state.Group = g.name
-		if state.State == StateNotReached || state.State == StateWaiting || state.State == StateFailed {
-			state.Why = explainWait(info, limits, &e.Event, &state)
+		facts := eventFacts{group: info, filter: filter, limits: limits, isPassed: look.finished[at]}
+		if !needsLook(info, &e.Event) {
+			facts.isPassed = at.sequence <= info.Partitions[at.partition].Frontier
 		}
-		e.Groups = append(e.Groups, state)
+		if pending, ok := look.pending[at]; ok {
+			facts.pending = &pending
+		}
+		if letter, ok := look.deadLetters[at]; ok {
+			facts.deadLetter = &letter
+		}
+		states[i] = concludeState(e, &facts)
 	}
-	return nil
+	return states, nil
+}
+
+// needsLook reports whether an event may be pending or a dead letter. For other events, info says all.
+func needsLook(info *GroupInfo, e *Event) bool {
+	p := &info.Partitions[e.Partition]
+	return e.Sequence <= cursorOf(p) && (e.Sequence > p.Frontier || info.DeadLetters > 0)
 }
 
 // readLimitsOf returns the limits of the whole group, and of the keys of the events.

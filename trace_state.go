@@ -10,31 +10,55 @@ import (
 
 // A group keeps no record of a healthy event. This file concludes what it has done with one from what it does keep: its
 // progress, its pending events, its dead letters, its filter, and the few numbers of its store.History.
+//
+// The functions here only compute. trace_read.go reads their facts, so a rule that needs a new fact also changes that
+// file. A new State needs a text in event_state.go.
 
-func (look *groupLook) describeEvent(e *TracedEvent, filter []store.Predicate, isPassed bool) EventState {
+// eventFacts is all that a group has stored about one event.
+type eventFacts struct {
+	group  *GroupInfo
+	filter []store.Predicate // of the group
+	limits []Limit           // of the whole group, and of the event's key and perhaps others
+
+	isPassed   bool                // the group is done with the event, with or without a handler
+	pending    *store.PendingEvent // nil unless the event is in flight or waits
+	deadLetter *DeadLetter         // nil unless it is one
+}
+
+// concludeState returns the state of an event, with the reason if it waits.
+func concludeState(e *TracedEvent, facts *eventFacts) EventState {
+	state := chooseState(e, facts)
+	state.Group = facts.group.Name
+	if state.State == StateNotReached || state.State == StateWaiting || state.State == StateFailed {
+		state.Why = explainWait(facts.group, facts.limits, &e.Event, &state)
+	}
+	return state
+}
+
+// chooseState takes the first case that applies: what the group has stored of the event comes before what it implies.
+func chooseState(e *TracedEvent, facts *eventFacts) EventState {
 	at := place{e.Partition, e.Sequence}
-	letter, isDead := look.deadLetters[at]
-	pending, isPending := look.pending[at]
-	history := &look.info.History
+	history := &facts.group.History
 	isRemoved := e.Payload == nil
 	switch {
 	case e.IsErased:
 		return EventState{State: StateErased}
-	case isDead:
+	case facts.deadLetter != nil:
+		letter := facts.deadLetter
 		return EventState{State: StateDeadLetter, Attempts: letter.Attempts, Error: letter.Reason, At: letter.FailedAt}
-	case isPending:
-		return describePending(&pending)
-	case isPassed && at.partition < len(history.Start) && at.sequence <= history.Start[at.partition]:
+	case facts.pending != nil:
+		return describePending(facts.pending)
+	case facts.isPassed && at.partition < len(history.Start) && at.sequence <= history.Start[at.partition]:
 		return EventState{State: StateBeforeStart}
-	case !isRemoved && !meetsAll(filter, &e.Event):
+	case !isRemoved && !meetsAll(facts.filter, &e.Event):
 		return EventState{State: StateFiltered}
-	case !isPassed:
+	case !facts.isPassed:
 		return EventState{State: StateNotReached}
 	case isInSpans(history.Discarded, at):
 		return EventState{State: StateHandledOrDiscarded, At: history.DiscardedAt}
-	case isInSpans(history.Skipped, at), mayPrecedeStart(&look.info, &e.Event):
+	case isInSpans(history.Skipped, at), mayPrecedeStart(facts.group, &e.Event):
 		return EventState{State: StateHandledOrSkipped}
-	case isRemoved && (len(filter) > 0 || look.info.Partitions[at.partition].Missed > 0):
+	case isRemoved && (len(facts.filter) > 0 || facts.group.Partitions[at.partition].Missed > 0):
 		return EventState{State: StateHandledOrSkipped, Why: "retention has removed the event"}
 	}
 	return EventState{State: StateFinished}
