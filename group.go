@@ -42,9 +42,10 @@ type GroupConfig struct {
 	// A process that cannot reach the store for nine tenths of its LeaseDuration cancels the contexts of its handlers
 	// with [ErrStaleLease], because other processes may then begin theirs.
 	MaxConcurrent int `json:"max_concurrent,omitempty"`
-	// Rate is a rate limit for the handlers of all processes together, retries included. Set it if the handler calls a service with a
-	// quota. Keys then take turns, so a small customer does not wait for the backlog of a large one. An event that waits occupies no handler and
-	// loses no attempt. Default: no limit.
+	// Rate is a rate limit for the handlers of all processes together, retries included. Set it if the handler calls a
+	// service with a quota. Keys then take turns, so a small customer does not wait for the backlog of a large one. An
+	// event that waits occupies no handler and loses no attempt. To limit only one process, set
+	// [ConsumerOptions].RateLimit instead. Default: no limit.
 	Rate Rate `json:"rate,omitzero"`
 	// RatePerKey is the same for each key. Events without a key are free. With [OrderingPartition], a key that waits stops its partition.
 	// Default: no limit.

@@ -320,7 +320,8 @@ func (e *ScheduledEvent) setTimestamp(t time.Time) {
 	}
 }
 
-// ScheduleInfo says how many events are scheduled, and whether due ones are late. It counts them, so call it at most every few seconds.
+// ScheduleInfo says how many events are scheduled, and whether due ones are late. It counts them, so call it at most
+// every few seconds. For several streams, use [Client.ScheduleInfos].
 func (s *Stream) ScheduleInfo(ctx context.Context) (ScheduleInfo, error) {
 	info, err := s.describeScheduled(ctx)
 	return info, s.wrapError("describe the scheduled events of", err)

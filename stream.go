@@ -196,7 +196,7 @@ func (s *Stream) Group(name string) *Group {
 	return &Group{stream: s, name: name}
 }
 
-// Groups describes all groups of the stream, sorted by name.
+// Groups describes all groups of the stream, sorted by name. For several streams, use [Client.Groups].
 func (s *Stream) Groups(ctx context.Context) ([]GroupInfo, error) {
 	if err := s.checkCall(ctx); err != nil {
 		return nil, s.wrapError("list the groups of", err)

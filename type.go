@@ -135,7 +135,8 @@ func Upgrade[Old, New any](old *Type[Old], convert func(Old) (New, error)) TypeO
 	return option
 }
 
-// Codec replaces package json for a type. Use it for Protobuf messages, with protojson. What encode returns must be JSON.
+// Codec replaces package json for a type. Use it for Protobuf messages, with protojson. What encode returns must be
+// JSON. Prefer it to [HandleDecoded], which is for a handler without a [Type].
 func Codec[T any](encode func(T) ([]byte, error), decode func(payload []byte) (T, error)) TypeOption[T] {
 	if encode == nil || decode == nil {
 		return TypeOption[T]{err: invalidf("Codec", "needs two functions, but one of them is nil")}
@@ -232,7 +233,8 @@ func OtherTypes(handler Handler) TypeHandler {
 	return TypeHandler{name: otherTypes, handlers: map[string]Handler{otherTypes: handler}}
 }
 
-// Route returns a handler that passes each event to the handler of its type:
+// Route returns a handler that passes each event to the handler of its type. Prefer it to [HandleTypes], which is for
+// events without a [Type].
 //
 //	handler := rheo.Route(Placed.Handle(bill), Refunded.Handle(refund))
 //
