@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A GroupInfo says how far a group is now. This file reads how it has got there, which maintenance_timeline.go writes.
+// A GroupInfo says how far a group is now. This file reads how it has got there, which timeline_save.go writes.
 
 // Timeline is the recent past of a group, as its consumers have stored it. Its times are by the clock of this process.
 type Timeline struct {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Scheduled events wait outside the log, and a store lists them only by their time. So a trace reads those that are
-// due first, and says how many it has left out.
+// Scheduled events wait outside the log, and a store lists them only by their time. So a trace reads the events that
+// are due first, and says how many it has left out.
 
 // scheduledCost is how much of MaxSearched a scheduled event uses up. The store cannot filter them, and sends each.
 const scheduledCost = 20

@@ -44,7 +44,7 @@ type backlog struct {
 	othersWorkedAt time.Time // when a poll has last shown that only other processes finish events
 
 	passBegan     time.Time // see wake.go
-	deferredAgain int64     // woken events since then and since the last poll, which does not count those that are due
+	deferredAgain int64     // woken events since then and since the last poll, which does not count due events
 
 	deferrals int
 	fraction  float64 // of the spread, for the last deferral

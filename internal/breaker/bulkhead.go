@@ -131,7 +131,7 @@ func (h *bulkhead) isRecovering(now time.Time) bool {
 	return h.quickSuccesses >= recoveryCalls && now.Sub(h.lastResult) < time.Second
 }
 
-// updateQueue looks up the circuits of the queued events. It removes and returns those that are healthy again.
+// updateQueue looks up the circuits of the queued events. It removes and returns the events that are healthy again.
 func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 	h := &b.bulkhead
 	for i := range h.queue {
@@ -227,7 +227,7 @@ func (b *Breaker) chooseLaneSize() int {
 	return max(handlers, holds.Threshold)
 }
 
-// trimQueue keeps up to most events, and defers those that have no room or have waited for too long.
+// trimQueue keeps up to most events, and defers the events that have no room or have waited for too long.
 func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlement) {
 	h := &b.bulkhead
 	laneSize := b.chooseLaneSize()

@@ -69,7 +69,7 @@ func markUnavailable(err error) error {
 	return fmt.Errorf("%w: check the database and the network: %w", errkind.ErrUnavailable, err)
 }
 
-// Backlog is what a drain finds at its start.
+// Backlog describes the work that a drain finds at its start.
 type Backlog struct {
 	Ends      []int64       // the last sequence of each partition
 	Leftovers map[int]int64 // the last fetched sequence of each partition in which fetched events wait

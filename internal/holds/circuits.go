@@ -179,7 +179,7 @@ func (all *Circuits) noteSpeed(call *Call) {
 }
 
 // ForgetUnused removes the circuits of keys and types that have had no bad call for long. If room is short, it also
-// removes those that are not open.
+// removes the circuits that are not open.
 func (all *Circuits) ForgetUnused(now time.Time) {
 	isFull := len(all.byScope) >= maxCircuits
 	maps.DeleteFunc(all.byScope, func(scope Scope, c *Circuit) bool {

@@ -31,7 +31,7 @@ type Scope struct {
 	Value string
 }
 
-// Deferred events have two scopes, so that those that have failed do not stop those that no handler has seen.
+// Deferred events have two scopes, so that failed events do not stop the events that no handler has seen.
 var (
 	untried    = Scope{Earlier, "untried"}
 	retried    = Scope{Earlier, "retried"}

@@ -17,8 +17,8 @@ import (
 // gets a MaxConcurrent, and calls the store only while the run has or wants places. It outlives the fetch loop, because
 // handlers keep their places during a graceful shutdown.
 //
-// The order of its steps keeps the limit, whatever happens to a write: a smaller share applies before the write, and a
-// larger one only after it (TestConcurrencyProperties).
+// The order of its steps keeps the limit, even if a write fails: a smaller share applies before the write, and a larger
+// one only after it (TestConcurrencyProperties).
 
 const (
 	// minTurn is the least time between two requests that are served. A place is unused while it changes hands.

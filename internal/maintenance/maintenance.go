@@ -77,7 +77,7 @@ type Log interface {
 	TrimOld(ctx context.Context, pace retention.Pace) (retention.Result, error)
 	// CountKept returns how many copies of removed events the store keeps for groups, or 0 if it cannot count them.
 	CountKept(ctx context.Context) (int64, error)
-	// CheckSomeKept lets the store check the next copies, and remove those that are finished.
+	// CheckSomeKept lets the store check the next copies, and remove the finished copies.
 	CheckSomeKept(ctx context.Context) error
 	// MarkAll makes the missing time marks.
 	MarkAll(ctx context.Context) error

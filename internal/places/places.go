@@ -71,7 +71,7 @@ type Demand struct {
 	Pinned int
 }
 
-// Share is what a holder may use once the table is stored.
+// Share says how much a holder may use once the table is stored.
 type Share struct {
 	Places  int // no handler may begin while so many run
 	ForSlow int

@@ -71,7 +71,7 @@ type openEvents struct {
 
 type openEvent struct {
 	sequence int64
-	group    string // one of those that have not finished it
+	group    string // a group that has not finished it
 }
 
 // listOpen makes one call for each group that has open events in the range. It needs no more than a tenth of the range: if a group has more,

@@ -16,7 +16,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Log is what a search needs of a stream. E is the type of its events, which this package cannot import.
+// Log gives a search access to a stream. E is the type of its events, which this package cannot import.
 type Log[E any] struct {
 	Marks marks.Log
 	// Query reads only the partitions in within, and only that range of each.

@@ -19,8 +19,8 @@ import (
 //
 // It must not change or lock a ledger, which would stop the whole partition until your commit. So AckTx inserts a note
 // for each event, which the ledger takes in later. Then it reads the ledger without a lock, and checks in Go that the
-// lease is still there. That check only gives an early error, and commitWithNote skips it. What fences is a trigger
-// that checks at the commit; ledger_notes.go has the protocol.
+// lease is still there. That check only gives an early error, and commitWithNote skips it. A trigger does the fencing,
+// at the commit; ledger_notes.go has the protocol.
 
 // txAck is the parameter of tx_ack.sql.
 type txAck struct {

@@ -6,8 +6,8 @@ import (
 )
 
 // Without order per key, a lane has two parts: first its backlog, which has no due time, and then its delayed rows,
-// such as retries, by due time. So a retry that is not due blocks nothing. But one that is due must not wait for the
-// whole backlog, and endless retries must not starve the backlog. So a fetch takes from the front of both parts.
+// such as retries, by due time. So a retry that is not due blocks nothing. But a due retry must not wait for the whole
+// backlog, and endless retries must not starve the backlog. So a fetch takes from the front of both parts.
 
 // rankedSource is a [Source] with its optional method.
 type rankedSource interface {

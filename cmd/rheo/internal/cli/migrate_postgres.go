@@ -9,8 +9,8 @@ import (
 // By default psql commits each statement by itself, and goes on after an error. Then the limit for locks would not apply, or would leave
 // half a migration. So each transaction of a migration becomes one statement.
 //
-// Each statement looks at the version first. So it cannot overtake one that has failed, and you can run the script again,
-// also in a database that has some or all of the migrations.
+// Each statement looks at the version first. So it cannot overtake a failed statement, and you can run the script
+// again, also in a database that has some or all of the migrations.
 
 // commitLine is the comment with which package pgstore separates the transactions of a migration.
 const commitLine = "\n\n-- Commit here.\n\n"
