@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A run is a running consumer, which calls handlers, or receiver, whose caller pulls events. It follows the configuration of its consumer group, which
-// is in the store, and which an operator may change at any time. The fetch loop calls three functions to keep its copy current:
+// A run follows the configuration of its consumer group, which is in the store, and which an operator may change at any
+// time. The fetch loop calls three functions to keep its copy current:
 //
 //	awaitConfig     before the first fetch
 //	refreshGroup    once a minute

@@ -12,8 +12,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A suspect is an event that may have crashed its process. It is handled alone, with nothing else in flight in the whole process (suspects.go). So this
-// file keeps a list of all runs (running consumers and receivers) in the process, across all Rheo clients, and counts their fetches.
+// A suspect is handled alone, with nothing else in flight in the whole process (suspects.go). So this file keeps a list
+// of all runs in the process, across all Rheo clients, and counts their fetches.
 //
 // The process must never look empty while a run has a lease, or is about to get one. Otherwise a crash would be blamed on the wrong event
 // (TestGuiltyEventOfAnotherGroup). So each fetch stands between beginFetch and endFetch, and the latter comes after its leases are added.

@@ -7,9 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The settler is the goroutine that sends the outcomes of handled events to the store, in batches (settle.go). It normally makes its next call as
-// soon as it has an outcome. If twenty processes do that on one partition, their calls only queue up in the database. So it may linger between two
-// calls, and settle more events in each.
+// The settler (settle.go) normally makes its next call as soon as it has an outcome. If twenty processes do that on one
+// partition, their calls only queue up in the database. So it may linger between two calls, and settle more events in
+// each.
 //
 // The consumer (Owner) says for how long, and timing.Pace has the numbers. A release, which gives an event back, ends the wait, because other
 // processes may wait for that event. Lingering trades latency for throughput, and changes no outcome.

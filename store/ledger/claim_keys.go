@@ -1,7 +1,8 @@
 package ledger
 
-// A claim is the part of a fetch that leases events: first unfinished events, such as retries, and then new ones. This file has the first step for
-// a group with OrderingKey or MaxPerKey. It walks through the unfinished events, and leases those that are due and whose key is free. With OrderingKey:
+// A claim first leases open events, such as retries, and then new ones. This file has the first step for a group with
+// OrderingKey or MaxPerKey. It walks through the unfinished events, and leases those that are due and whose key is
+// free. With OrderingKey:
 //
 //	sequence  key    before the claim   the claim
 //	1         alice  leased to another  passes it: alice is busy

@@ -1,7 +1,7 @@
 package ledger
 
-// This file moves a ledger's cursor: the last sequence that the group has reached in a partition. It is the second step of a claim, in which
-// a fetch fills the rest of its batch (placesLeft) with new events, those after the cursor (claim.go). Each event that the cursor passes becomes one of these:
+// This file moves a ledger's cursor. It is the second step of a claim, in which a fetch fills the rest of its batch
+// (placesLeft) with new events (claim.go). Each event that the cursor passes becomes one of these:
 //
 //	missed      the partition no longer has it              finished
 //	unselected  the group's filter excludes it              finished

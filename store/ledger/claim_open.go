@@ -5,9 +5,8 @@ import (
 	"math"
 )
 
-// This file is the redelivery in a claim, the step of a fetch that leases events of one partition (claim.go). It walks through the open
-// events: those that were offered before and are not finished. The ledger keeps them in runs, which are ranges in the same state. A run is
-// due at its time At, when its delay is over or its lease has expired.
+// This file is the redelivery in a claim (claim.go). It walks through the open events. A run is due at its time At,
+// when its delay is over or its lease has expired.
 //
 // The group's ordering chooses the walk: takeInOrder if the whole partition is in order (Ordered), takeByKey in claim_keys.go if the events in
 // flight are limited per key (hasKeys), or else takeDue. A place is room for one event in the claim. A walk says which runs may be taken, and

@@ -1,8 +1,8 @@
 package ledger
 
-// This file has the request and the result of Ledger.Claim, which leases events of one partition for one fetch (claim.go). Package
-// storekit fills in the request, and turns the result into deliveries and dead letters. A ledger is a consumer group's progress in one
-// partition. Events after its cursor are new. Unfinished events up to the cursor are open. To reject an event makes it a dead letter.
+// This file has the request and the result of Ledger.Claim, which leases events of one partition for one fetch
+// (claim.go). Package storekit fills in the request, and turns the result into deliveries and dead letters. To reject
+// an event makes it a dead letter.
 //
 // Stores of other modules use these types, so add fields and never remove one. The zero value of a new field of Claim must keep the
 // behaviour as it is. If a new field of Claimed reports a change of the ledger, add it to Changed, or stores will not write that change.

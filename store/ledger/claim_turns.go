@@ -9,8 +9,8 @@ import (
 // Normally it takes due retries by sequence, and new events after them. That is unfair if very many events fail: the lowest sequences are
 // due again before the claim gets to the higher ones, and new events never get a place. To "take turns" is to share the places instead.
 //
-// A ledger is a group's state in one partition. An event in it is "delayed" if it was retried or released with a delay, even if that is over.
-// It is "ready" if it is due and not delayed, such as a replayed event.
+// An event is "delayed" if it was retried or released with a delay, even if that is over. It is "ready" if it is due
+// and not delayed, such as a replayed event.
 //
 // If more than FewDelayed events are delayed, Ledger.Claim first asks for a plan. With 500 due retries and a claim of 100, the plan gives
 // 50 places to new events, and the others to the 50 retries that have been due longest. (A store that moves delayed events out of the ledger

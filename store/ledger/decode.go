@@ -8,10 +8,9 @@ import (
 	"math"
 )
 
-// This file decodes a ledger: a group's cursor in one partition, and its runs, which are ranges of unfinished events in the same state.
-// format.go describes the format. The bytes come from a database, where they may have been damaged or edited, so the decoder checks
-// each number against its limit before it allocates. It accepts only the canonical encoding: it refuses a value "in long form",
-// which the encoder would have written shorter.
+// This file decodes a ledger. format.go describes the format. The bytes come from a database, where they may have been
+// damaged or edited, so the decoder checks each number against its limit before it allocates. It accepts only the
+// canonical encoding: it refuses a value "in long form", which the encoder would have written shorter.
 //
 // Every version that a release has written must stay readable. Change this file together with encode.go. TestEncodingRoundTrip
 // compares the two, and FuzzDecode checks that no input makes the decoder panic or accept a second encoding of a state.

@@ -7,7 +7,7 @@
 //
 // # The model
 //
-// A ledger is a cursor and a list of runs.
+// A ledger is a cursor and a list of runs. An event is new if it lies after the cursor, and otherwise open or finished.
 //
 //   - The cursor is the highest sequence that the group was ever offered.
 //   - A run is a range of open events in the same state: available or leased. No run goes beyond the cursor.
@@ -31,8 +31,9 @@
 //
 // # Fencing
 //
-// Every fetch has a claim: a number that was never used for this ledger. Settling and renewing name the claim. If an event is no
-// longer leased under it, they report the lease as lost, and do not change it. Reopening an event ends its lease.
+// A claim is the step of a fetch that leases events in one ledger. It has a number that was never used for this ledger,
+// its fencing token. Settling and renewing name the claim. If an event is no longer leased under it, they report the
+// lease as lost, and do not change it. Reopening an event ends its lease.
 //
 // # Invariants
 //

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// A fetch should not load and decode every ledger (a group's state in one partition) only to find that nothing can be leased. So Due
-// and Held sum up a ledger in a time, which a store keeps in a column beside it. For example, if the only open (unfinished) event is
-// a retry at 09:05, Due returns 09:05, and until then the store skips the partition unless it has new events.
+// A fetch should not load and decode every ledger only to find that nothing can be leased. So Due and Held sum up a
+// ledger in a time, which a store keeps in a column beside it. For example, if the only open event is a retry at 09:05,
+// Due returns 09:05, and until then the store skips the partition unless it has new events.
 //
 // Open events are in runs, which are ranges in the same state, or in l.rows, outside the ledger (rows.go). A run's At is when its lease
 // expires or its delay ends. Runs are grouped in chunks, and each chunk caches its earliest At and its latest expiry (runs.go).

@@ -2,9 +2,9 @@ package ledger
 
 import "math"
 
-// A ledger keeps a group's open (unfinished) events as runs: ranges of sequences in the same state. The sorted list of runs is cut
-// into chunks of at most 64 (runs.go). Every change splits and joins runs. To acknowledge event 5 of the run 1..9 leaves 1..4 and 6..9.
-// The editor is the iterator that does this work for claims, settlements and repairs. That acknowledgement is:
+// The sorted list of runs is cut into chunks of at most 64 (runs.go). Every change splits and joins runs. To
+// acknowledge event 5 of the run 1..9 leaves 1..4 and 6..9. The editor is the iterator that does this work for claims,
+// settlements and repairs. That acknowledgement is:
 //
 //	e := l.runs.newEditor()
 //	e.seek(5)        // keeps 1..4; e.current is now 5..9

@@ -5,9 +5,8 @@ import (
 	"hash/crc32"
 )
 
-// This file encodes a ledger: a group's cursor in one partition, and its runs, which are ranges of unfinished events in the same state.
-// A store calls it with each fetch and each settlement, so the format is compact. format.go describes it.
-// A run is leased, or waits to be. Its field At is the expiry of the lease, or the time when it is due.
+// This file encodes a ledger. A store calls it with each fetch and each settlement, so the format is compact. format.go
+// describes it. A run is leased, or waits to be. Its field At is the expiry of the lease, or the time when it is due.
 //
 // The bytes are stored, and processes of the last release read them. So a change here must give the same bytes for each state that exists
 // today; TestEncodingIsPinned checks that. decode.go must read the fields in the order in which they are written here.

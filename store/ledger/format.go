@@ -2,10 +2,10 @@ package ledger
 
 import "hash/crc32"
 
-// This file defines the stored format of a ledger: a group's cursor in one partition, and its runs, which are ranges of unfinished events in
-// the same state. ledger.go explains the fields of a Run. encode.go writes the format, and decode.go reads it. A store writes the whole
-// ledger with each fetch and each settlement, so a run usually takes only a few bytes: the format has deltas in place of sequences and times,
-// and refers back to repeated leases and strings.
+// This file defines the stored format of a ledger. ledger.go explains the fields of a Run. encode.go writes the format,
+// and decode.go reads it. A store writes the whole ledger with each fetch and each settlement, so a run usually takes
+// only a few bytes: the format has deltas in place of sequences and times, and refers back to repeated leases and
+// strings.
 //
 // Processes of the last release read this format, and so does SQL of pgstore and mysqlstore. So no constant here may change. New state needs
 // a new version, which only ledgers with that state get. TestEncodingIsPinned guards the old ones.

@@ -1,8 +1,8 @@
 package ledger
 
-// This file has the two dictionaries that keep an encoded ledger (a group's state in one partition) small. Many of its runs, which are
-// ranges of unfinished events, repeat a lease or a string such as a consumer's name. The encoding has each in full at its first use,
-// and later only a number that refers back to it.
+// This file has the two dictionaries that keep an encoded ledger small. Many of its runs repeat a lease or a string
+// such as a consumer's name. The encoding has each in full at its first use, and later only a number that refers back
+// to it.
 //
 // The dictionaries are not stored: the encoder and the decoder each build them as they go. So the numbering is a part of the stored
 // format (format.go), and only the way of looking up may change. TestEncodingIsPinned guards that.

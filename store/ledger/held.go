@@ -1,8 +1,8 @@
 package ledger
 
-// While its circuit breaker is open, a consumer holds back (defers) events: it releases them with a long delay. When the breaker closes, some
-// process must end exactly these delays (Wake), and none that a handler has asked for. So the ledger, a group's state in one partition,
-// marks the events that were held back. It keeps unfinished events in runs, which are due at their time At, in Unix microseconds.
+// While its circuit breaker is open, a consumer holds back (defers) events: it releases them with a long delay. When
+// the breaker closes, some process must end exactly these delays (Wake), and none that a handler has asked for. So the
+// ledger marks the events that were held back.
 //
 // The mark is encoded in that time. So it needs no field in ledgers and rows, processes of earlier releases can read it, and it is gone
 // as soon as any process settles the event again:

@@ -1,8 +1,8 @@
 package ledger
 
-// This file tells a claim (the step of a fetch that leases events of one partition) whether the key of an event is free. A group may keep
-// order per key, or limit how many events of a key are in flight. The ledger (the group's progress in the partition) stores no keys, so the
-// caller supplies them, and each claim counts anew. It first reports the events in flight, and then each other event, by ascending sequence:
+// This file tells a claim whether the key of an event is free. A group may keep order per key, or limit how many events
+// of a key are in flight. The ledger stores no keys, so the caller supplies them, and each claim counts anew. It first
+// reports the events in flight, and then each other event, by ascending sequence:
 //
 //	the event                      method       with order per key           with a limit
 //	is in flight in another fetch  addInFlight  blocks its key               counts towards the limit

@@ -1,7 +1,8 @@
 package ledger
 
-// This file saves a fetch one round trip if the group keeps order per key, or limits the events of a key that are in flight. A claim (the
-// step that leases events) needs the keys of new events, and only the log has them. With Keys.Late, the store does not read them first:
+// This file saves a fetch one round trip if the group keeps order per key, or limits the events of a key that are in
+// flight. A claim needs the keys of new events, and only the log has them. With Keys.Late, the store does not read them
+// first:
 //
 //  1. The claim leases the new events 21..23, whatever their keys are, and returns a LateKeys.
 //  2. The store reads the events to deliver them, and so learns their keys.

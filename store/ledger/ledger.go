@@ -5,9 +5,7 @@ import (
 	"strconv"
 )
 
-// This file has the type Ledger and the methods that only read it. A ledger is the progress of one consumer group in one partition:
-// a cursor, which is the highest sequence that fetches have reached, and runs, which are ranges of open (unfinished) events in the same state.
-// All other events up to the cursor are finished, for example acknowledged. A ledger with the cursor 4500 might have these runs:
+// This file has the type Ledger and the methods that only read it. A ledger with the cursor 4500 might have these runs:
 //
 //	4001..4100  leased     until 09:00:15
 //	4351..4351  available  from 09:01:00, after one failed attempt

@@ -1,8 +1,8 @@
 package ledger
 
-// A renewal extends leases, so that other consumers do not take events whose handler still works. A consumer renews all its leases in
-// one call. A Ref names a lease by the event's sequence and the claim, which is the fencing token of the fetch. The ledger (a group's progress
-// in one partition) keeps neighbouring events in the same state as one run, so renewing the 100 leases of a fetch usually changes one run.
+// A renewal extends leases, so that other consumers do not take events whose handler still works. A consumer renews all
+// its leases in one call. A Ref names a lease by the event's sequence and the claim. The ledger keeps neighbouring
+// events in the same state as one run, so renewing the 100 leases of a fetch usually changes one run.
 //
 // A renewal must never bring back a lease that another claim has taken. seekLease, in settle.go, makes that check for both files.
 // TestExpiredLeaseMayBeRenewedUntilItIsTaken guards it.

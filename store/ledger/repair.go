@@ -2,13 +2,11 @@ package ledger
 
 import "cmp"
 
-// A ledger is a group's state in one partition: a cursor (the highest sequence fetched), and the open (unfinished) events up to it.
-//
 // These methods change open events for a caller that holds no lease on them. Operators use them, as in
 // `rheo retry-now` and `rheo give-up`, and so do an erasure (the deletion of chosen events) and a fetch that finds events missing from the log.
 //
-// They see only the ledger's runs: ranges of open events, each Leased or Available (waiting for a fetch). A store may have moved other
-// open events out of the ledger, into waiting rows. In that case, call these methods through package waiting, which loads the rows first.
+// They see only the ledger's runs. A store may have moved other open events out of the ledger, into waiting rows. In
+// that case, call these methods through package waiting, which loads the rows first.
 //
 // To add a repair, pass editRuns a function that changes one run. It does the splitting and merging of runs, with the editor of edit.go.
 // A handler may still work on a leased event, so RetryNow and GiveUp leave those alone; see TestRetryNowAndGiveUp.

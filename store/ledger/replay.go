@@ -5,9 +5,9 @@ import (
 	"fmt"
 )
 
-// A replay makes finished events open (unfinished) again, so that the group gets them once more. The ledger keeps open events as runs:
-// ranges in the same state. Its cursor, the highest sequence offered so far, stays where it is. With the cursor at 4500, a replay of
-// 1..1000 adds the single run 1..1000, and 1001..4500 stay as they are. Scattered events need a run each, so ReopenEach has a limit.
+// A replay makes finished events open again, so that the group gets them once more. The cursor stays where it is. With
+// the cursor at 4500, a replay of 1..1000 adds the single run 1..1000, and 1001..4500 stay as they are. Scattered
+// events need a run each, so ReopenEach has a limit.
 //
 // A replay ends the leases in its range, so that a handler that began before it cannot finish the event. And it never reopens an
 // event beyond the cursor, which would then come twice. replay_test.go checks both. The editor (edit.go) splits and merges the runs.

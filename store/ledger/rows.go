@@ -2,9 +2,9 @@ package ledger
 
 import "math"
 
-// A ledger is a group's state in one partition. It is stored as one value, so it must stay small. If many open (unfinished) events wait
-// for a retry or for their key, package waiting moves them out of the ledger's runs (ranges of events) into rows of the store. The ledger
-// keeps only a summary of these rows. That is enough to tell its committed offset, its lag and when something is due, without reading a row.
+// A ledger is stored as one value, so it must stay small. If many open events wait for a retry or for their key,
+// package waiting moves them out of the ledger's runs into rows of the store. The ledger keeps only a summary of these
+// rows. That is enough to tell its committed offset, its lag and when something is due, without reading a row.
 //
 // Package waiting keeps the summary true: it changes rows and summary in one atomic write, which TestWaitingRowsAgreeWithAModel in
 // package delivery checks. The summary is a part of the stored encoding, so a new field needs a new version; see format.go.

@@ -12,8 +12,8 @@ import (
 //	the lease expires, and B leases event 7 with claim 9
 //	A acknowledges 7 with claim 5: the lease is lost, and nothing changes
 //
-// The ledger keeps unfinished events as runs: ranges in the same state. An editor (edit.go) walks through them. To finish events, it
-// drops them from the current run. Strikes count against an event whose lease has expired, to find poison messages (strikes.go).
+// An editor (edit.go) walks through the runs. To finish events, it drops them from the current run. Strikes count
+// against an event whose lease has expired, to find poison messages (strikes.go).
 //
 // An operator can give up an event that is leased (give_up.go). Then Ack is refused, and any other outcome makes it a dead letter.
 //

@@ -7,8 +7,8 @@ import "slices"
 //
 //	fetch 1 and 2, acknowledge 1, [the database loses that], acknowledge 2
 //
-// Event 1 will come again. If event 2 were finished, the older event would be the last one handled. So a settlement names the event that
-// it follows, in After. If that event is still open (unfinished), the settlement is early, and does not count.
+// Event 1 will come again. If event 2 were finished, the older event would be the last one handled. So a settlement
+// names the event that it follows, in After. If that event is still open, the settlement is early, and does not count.
 //
 // Settle calls findEarly before it changes anything. An early item must leave its lease as it is, so that the consumer can still
 // give the event back. The cases in last_event.go of package storetest check the rule.

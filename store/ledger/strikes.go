@@ -2,8 +2,8 @@ package ledger
 
 import "time"
 
-// This file has the score that finds poison messages: events that crash the process that handles them. A crash reports nothing, so
-// the only sign is a lease that expires. A claim (the step of a fetch that leases events) calls afterExpiry when it takes over such a lease.
+// This file has the score that finds poison messages: events that crash the process that handles them. A crash reports
+// nothing, so the only sign is a lease that expires. A claim calls afterExpiry when it takes over such a lease.
 //
 //	strikes  the event                                  if its lease expires
 //	0, 1     is leased together with others             it gets 1 more, as the others do

@@ -7,11 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the fetch of a group with a rate limit per key. One key's backlog must not hide the others: if "acme" has appended 5,000
-// events and then "bob" one, the order of the log could make bob wait for hours. So this fetch leases nothing straight from the log. It first
-// parks the events: it moves them from the ledger (the group's state in a partition) into rows of the store, where each key has a queue,
-// called a lane. Then it serves the lanes round-robin. If a key has reached its limit, its lane is closed: its turn (the time
-// from which it may be served) is put off. A claim is the request to the ledger to lease events.
+// This file is the fetch of a group with a rate limit per key. One key's backlog must not hide the others: if "acme"
+// has appended 5,000 events and then "bob" one, the order of the log could make bob wait for hours. So this fetch
+// leases nothing straight from the log. It first parks the events. Then it serves the lanes round-robin. If a key has
+// reached its limit, its lane is closed: its turn is put off.
 //
 // A change must keep these rules:
 //

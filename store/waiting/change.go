@@ -7,9 +7,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A ledger (a group's state in one partition) must stay small, so events that wait are parked: moved into rows of the store. The rows of
-// one key are a queue, called a lane, and its first row is the head. Fetches serve the lanes round-robin, by the head's turn: the time from
-// which its lane may be served. The type change is the unit of work of each operation on these rows:
+// The type change is the unit of work of each operation on rows:
 //
 //  1. Read the few rows that matter, and load their events into the ledger.
 //  2. Let the ledger do the work, such as a claim or a repair.

@@ -6,9 +6,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the entry of a fetch for a group in which many events wait. A ledger, the group's state in one partition, must stay small. So
-// waiting events are parked: moved from the ledger into rows of the store. The rows of one key are a queue, called a lane. Only the ledger
-// leases events, so a fetch loads due rows back into it, calls its claim, and parks what is left.
+// This file is the entry of a fetch for a group in which many events wait. Only the ledger leases events, so a fetch
+// loads due rows back into it, calls its claim, and parks what is left.
 //
 // Claim chooses one of four ways to do that. sortPage only sorts some rows for the new ordering, and leases nothing.
 //

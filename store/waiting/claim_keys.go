@@ -6,9 +6,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A ledger (a group's state in one partition) enforces order per key, or a cap on the leases of a key. But it sees neither keys nor parked
-// events: waiting events that were moved out of it into rows of the store. The rows of one key are a queue, called a lane, and its first row is
-// the head. So the ledger's claim (the call that leases events) needs two callbacks, which this file supplies:
+// A ledger enforces order per key, or a cap on the leases of a key. But it sees neither keys nor parked events. So the
+// ledger's claim needs two callbacks, which this file supplies:
 //
 //   - Keys.Of returns the hash of an event's key. For an event that this fetch has loaded from rows, the ID of its lane gives that hash.
 //   - With order per key, Keys.Waits says whether an earlier event of the key is parked. If event 7 of "acme" is in a row, the new event

@@ -6,8 +6,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A group may change its ordering while some of its events are parked: moved from its ledger (its state in one partition) into rows of the
-// store. The rows of one key are a queue, called a lane. This file has the two kinds of fetch that such a change makes necessary:
+// A group may change its ordering while some of its events are parked. This file has the two kinds of fetch that such a
+// change makes necessary:
 //
 //   - With order per key, a lane is sorted by sequence, and otherwise by due time. After a change between the two, fetches first sort
 //     all rows again, a page at a time. The ledger's summary of the rows keeps the position, so any process can go on.

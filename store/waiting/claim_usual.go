@@ -7,12 +7,11 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the usual fetch of a group in which many events wait. A ledger, the group's state in one partition, must stay small. So
-// waiting events are parked: moved from the ledger into rows of the store. The rows of one key are a queue, called a lane.
+// This file is the usual fetch of a group in which many events wait.
 //
-// Two kinds of events wait. A delayed event waits for a time, such as a retry. A blocked event waits for another event of its key. This file
-// decides when each kind is parked, and claimFromLogAndLanes has the steps of the fetch. A claim is the ledger's step that leases events.
-// The function Claim chooses other fetches for special cases, such as an ordered partition or a group with rate limits.
+// Two kinds of events wait. A delayed event waits for a time, such as a retry. A blocked event waits for another event
+// of its key. This file decides when each kind is parked, and claimFromLogAndLanes has the steps of the fetch. The
+// function Claim chooses other fetches for special cases, such as an ordered partition or a group with rate limits.
 //
 // These decisions only say where events wait, never whether they may be leased. So changing a bound changes the cost of a fetch, and
 // nothing else. The tests that are named beside the bounds count that cost.

@@ -9,12 +9,12 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file ends each operation on waiting rows, in which a store keeps the events that wait for a retry or for their key. The operation has read
-// a few rows (c.stored), and changed them in memory (c.lanes). The rows of one key are a queue, called a lane. Its first row, the head, has
-// the lane's turn: the time from which a fetch may serve it.
+// This file ends each operation on waiting rows. The operation has read a few rows (c.stored), and changed them in
+// memory (c.lanes).
 //
-// commit computes the difference as a Write. For example, if a fetch has leased 101..105 of the row 101..900, the write removes that row and
-// adds 106..900. It also updates the summary of the rows in the ledger, the group's state in the partition. The caller stores both atomically.
+// commit computes the difference as a Write. For example, if a fetch has leased 101..105 of the row 101..900, the write
+// removes that row and adds 106..900. It also updates the summary of the rows in the ledger. The caller stores both
+// atomically.
 //
 // After each commit, TestWaitingRowsAgreeWithAModel in package delivery checks that:
 //

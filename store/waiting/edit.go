@@ -7,11 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// A ledger has a group's open (unfinished) events in one partition. If many wait for a retry or for their key, this package parks them: it moves them into
-// rows of the store, where the ledger's methods do not see them. The ledger keeps only a summary, such as the ID of the rows (Set) and their
-// lowest sequence (Floor). This file is for repairs: changes by an operator, which must see both the ledger and the rows.
-// A repair loads the rows in question back into the ledger, calls the ledger, and parks what still waits. It returns the
-// changes of the rows as a Write, which the caller stores together with the ledger.
+// The ledger's methods do not see parked events. The ledger keeps only a summary, such as the ID of the rows (Set) and
+// their lowest sequence (Floor). This file is for repairs: changes by an operator, which must see both the ledger and
+// the rows. A repair loads the rows in question back into the ledger, calls the ledger, and parks what still waits. It
+// returns the changes of the rows as a Write, which the caller stores together with the ledger.
 //
 // For example, an operator retries the events 1..5000 now, and each of them has a row. Edit loads the first 1,000 rows,
 // lets the ledger end their wait, and returns 1001..5000 as remaining for the next call.

@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// When the circuit breaker of one key closes, a consumer wakes the delayed events of that key. They may be parked: moved from the ledger
-// (the group's state in one partition) into rows of the store. The rows of one key are a lane, and the hash of the key identifies it.
+// When the circuit breaker of one key closes, a consumer wakes the delayed events of that key. They may be parked, in
+// the lane that the hash of the key identifies.
 //
 // EditLanes loads the rows of the given lanes back into the ledger, lets the caller change the ledger, and parks what still waits.
 // Edit does the same for all lanes, so it would also wake and rewrite the rows of other keys.

@@ -8,8 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file tells which events of a partition a group has reached and not finished: which are open. Retention, for example, asks that before it
-// removes an event. The ledger, the group's state in the partition, cannot answer alone, because events that wait are moved into rows of the store.
+// This file tells which events of a partition a group has reached and not finished: which are open. Retention, for
+// example, asks that before it removes an event. The ledger cannot answer alone, because events that wait are moved
+// into rows of the store.
 //
 // Nothing here writes. An open event that is left out may be removed, and is then lost. So both the ledger and the rows must be asked.
 

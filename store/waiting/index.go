@@ -7,9 +7,8 @@ import (
 	"sync"
 )
 
-// A ledger (a group's state in one partition) must stay small. So if many events wait for a retry or for their key, it keeps them outside, in rows:
-// ranges of sequences, From..To. A fetch reads them through the interface Source (rows.go). A store in memory has no database to sort them,
-// so Index keeps them in three orders:
+// A fetch reads rows through the interface Source (rows.go). A store in memory has no database to sort them, so Index
+// keeps them in three orders:
 //
 //   - all: by To, the row's last sequence.
 //   - inLane: by lane, which is the queue of one key, and then by the position in it.

@@ -8,10 +8,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is a cache that saves a fetch one read. Events that wait for a retry or for their key may be parked in rows of the store, in one
-// queue (lane) for each key. Each fetch then needs the first rows (heads) of the lanes that are served next. They seldom change between two
-// fetches, so a process caches them. The ledger, the group's state in the partition, has a stamp that changes whenever a row does. So the
-// stamp tells whether the cache is valid. TestWaitingRowsCostOtherEventsNothing in package delivery needs the cache.
+// This file is a cache that saves a fetch one read. Each fetch needs the heads of the lanes that are served next. They
+// seldom change between two fetches, so a process caches them. The ledger has a stamp that changes whenever a row does.
+// So the stamp tells whether the cache is valid. TestWaitingRowsCostOtherEventsNothing in package delivery needs the
+// cache.
 //
 // Whatever you add to Memory must be valid only with that stamp, or be harmless if it is wrong.
 

@@ -6,10 +6,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file moves events between a ledger (a group's state in one partition) and the rows in which a store keeps events that wait. To load
-// events is to move them into the ledger, which alone can lease or change them. To park them is to move them back. A row is a range of
-// sequences, From..To. The rows of one key are a queue, called a lane.
-// For example, a fetch loads 101..105 of the row 101..900, leases 101..103, and parks 104..105 again.
+// This file loads and parks events. Only the ledger can lease or change them. For example, a fetch loads 101..105 of
+// the row 101..900, leases 101..103, and parks 104..105 again.
 //
 // All this happens in memory, on the state in change.go. Its method commit then computes the write for each lane with isChanged.
 //

@@ -6,9 +6,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file ends the wait of keys early, as when an operator resumes a key or raises a rate. The events of such a key are parked in rows of the
-// store, in a queue called a lane. Its first row, the head, has the lane's turn: the time from which a fetch may serve it. A lane is closed
-// if a fetch has postponed its turn until the end of the key's wait (all_lanes.go).
+// This file ends the wait of keys early, as when an operator resumes a key or raises a rate. A lane is closed if a
+// fetch has postponed its turn until the end of the key's wait (all_lanes.go).
 //
 // Opening a lane gives it the turn that a new lane would get. It changes only the head's turn, and never when an event is due, so a retry
 // still waits for its backoff. The case closedKeyWaits of package storetest checks opening, and TestOpenLanesGoesThroughAllPages the pages.

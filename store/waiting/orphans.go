@@ -8,8 +8,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the garbage collector for waiting rows: the rows in which a store keeps events that wait for a retry or for their key.
-// They belong to a ledger, the state of a group in one partition. All rows of a ledger carry a random ID, their set, and the ledger names it.
+// This file is the garbage collector for waiting rows.
 //
 // A seek or the deletion of a group must not wait until a million rows are removed. It only replaces or removes the ledger, which leaves
 // the rows as orphans. This file goes through the sets of the table, and removes those that their ledger no longer names, 1,000 rows at a time.

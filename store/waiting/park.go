@@ -6,11 +6,11 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file parks events: it moves them from a ledger, the group's state in one partition, into rows of the store. A ledger is written whole
-// with each fetch, so it must not keep many events that only wait. The fetches of this package decide when to park, and so does MakeRoom.
+// This file parks events. A ledger is written whole with each fetch, so it must not keep many events that only wait.
+// The fetches of this package decide when to park, and so does MakeRoom.
 //
-// The ledger has runs: ranges of unfinished events in the same state, whatever their keys are. A row has events of one key only, because
-// the rows of a key are a queue, called a lane. So the run 1..5 with the keys a, a, b, a, a becomes the rows 1..2, 3 and 4..5.
+// A run can have events of several keys, but a row only of one. So the run 1..5 with the keys a, a, b, a, a becomes the
+// rows 1..2, 3 and 4..5.
 //
 // A row must keep all that the ledger knew of its events. If Run gets a field that Row lacks, mayPark must refuse the runs that use it.
 // TestWaitingRowsAgreeWithAModel in package delivery checks that no event, attempt or due time is lost.

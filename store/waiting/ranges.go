@@ -8,9 +8,9 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file converts between three forms of a range of events, and searches lists of them. A ledger.Range has only the sequences. A ledger.Run
-// is a range of unfinished events in the same state, inside a ledger (a group's state in one partition). A Row is such a range after it was
-// parked: moved out of the ledger into the store, so that the ledger stays small while the events wait.
+// This file converts between three forms of a range of events, and searches lists of them. A ledger.Range has only the
+// sequences. A ledger.Run is a range of unfinished events in the same state, inside a ledger. A Row is such a range
+// after it was parked.
 //
 // Nothing here changes a ledger or a row. All lists are ascending and do not overlap, which the binary searches rely on. If Row gets a field
 // that describes its events, Run must copy it, or loading the row would lose it.

@@ -10,9 +10,9 @@
 //
 // # Words and an example
 //
-// To park events is to move them from the ledger into rows, and to load them is to move them back. The rows of one key
-// are a lane, and the first row of a lane is its head. Lanes take turns: a head has the time of the lane's next turn,
-// and a lane that was served goes to the end of the queue.
+// A claim is the ledger's step that leases events. To park events is to move them from the ledger into rows, and to
+// load them is to move them back. The rows of one key are a lane, and the first row of a lane is its head. Lanes take
+// turns: a head has the time of the lane's next turn, and a lane that was served goes to the end of the queue.
 //
 //	lane   events    due    turn
 //	acme   101..900  09:00  09:00  the head of acme

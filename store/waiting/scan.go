@@ -2,9 +2,8 @@ package waiting
 
 import "slices"
 
-// Events that wait are stored in rows, and the rows of one key are a queue, called a lane. Source.Lanes wants the first rows of each of
-// many lanes: a top-N-per-group query. Some databases can do that only with a subquery for each lane, which is slow. ScanLanes first
-// tries one plain query for 150 lanes together.
+// Source.Lanes wants the first rows of each of many lanes: a top-N-per-group query. Some databases can do that only
+// with a subquery for each lane, which is slow. ScanLanes first tries one plain query for 150 lanes together.
 //
 // For example, it wants 2 rows of each of the lanes 3, 5 and 8, and so asks for 6 rows. If it gets the lanes 3, 5, 5,
 // 5, 5, 5, then lane 5 has used up the limit and cut off lane 8. Only that lane needs the slow query.

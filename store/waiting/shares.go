@@ -8,11 +8,11 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file shares a fetch fairly among keys. Events that wait are parked in rows of the store, and the rows of one key are a queue, called a
-// lane. Only the ledger (the group's state in one partition) can lease events, so serveLanes loads them back into it, and calls its claim.
+// This file shares a fetch fairly among keys. Only the ledger can lease events, so serveLanes loads parked events back
+// into it, and calls its claim.
 //
-// A fetch of 100 events has 100 places. The lanes whose turn (the time from which they may be served) has come share their places equally, so a
-// key with 100,000 due events gets no more than a key with ten. A lane's room is how many more events the fetch may lease from it.
+// A fetch of 100 events has 100 places. The lanes whose turn has come share their places equally, so a key with 100,000
+// due events gets no more than a key with ten. A lane's room is how many more events the fetch may lease from it.
 //
 // For example, 30 places go to three lanes with 500, 500 and 4 due events. The first round gives each lane 10 places.
 // The third lane leaves 6, so a second round gives 3 more to each of the others.

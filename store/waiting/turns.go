@@ -9,9 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file finds the keys that a fetch serves next. Events that wait are parked in rows of the store, outside the ledger (the group's state
-// in one partition). The rows of one key are a queue, called a lane. Its first row, the head, has the lane's turn: the time from which it may
-// be served. A lane that was served gets a new turn behind the others, so lanes are served round-robin.
+// This file finds the keys that a fetch serves next. A lane that was served gets a new turn behind the others, so lanes
+// are served round-robin.
 //
 // findDueLanes answers three questions, and shares.go then serves the lanes:
 //
@@ -21,8 +20,8 @@ import (
 //  3. How many of the fetch's places go to lanes? A fetch of 100 events has 100 places. Each new event gets one, up to half. So lanes
 //     get 50 if 500 new events wait, and 90 if 10 do.
 //
-// Nothing here changes a row, and the claim (the ledger's step that leases events) checks each key again. So a mistake here costs fairness
-// or reads, but not the order. TestLanesTakeTurns and TestTakingFromLanesReadsFewRows in package delivery check fairness and reads.
+// Nothing here changes a row, and the claim checks each key again. So a mistake here costs fairness or reads, but not
+// the order. TestLanesTakeTurns and TestTakingFromLanesReadsFewRows in package delivery check fairness and reads.
 
 // A dueLane has its turn.
 type dueLane struct {
