@@ -79,7 +79,7 @@ func viewStates(e *rheo.TracedEvent) []stateView {
 func newTraceView(trace *rheo.Trace, text string) *traceView {
 	v := &traceView{Events: viewEvents(trace.Events, 0), Scheduled: trace.Scheduled, Notes: trace.Notes}
 	if len(trace.NotSearched) > 0 || trace.IsCut {
-		v.Command = "rheo trace " + quoteWord(text)
+		v.Command = "rheo trace " + formatCommand(text)
 	}
 	return v
 }

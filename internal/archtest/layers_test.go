@@ -155,6 +155,8 @@ func importFault(e importEdge, modules []string) string {
 		return "no store imports another"
 	case e.Test:
 		return ""
+	case from == command && to == "internal/wording": // .ci/api keeps it compatible
+		return ""
 	case target == internal && !inRoot && moduleOf(to, modules) == "." && !servesProject(e.Dir):
 		return "the root's internal packages are for the root module: another module's version may differ"
 	case !same && !slices.Contains(mayImport[from], target):
@@ -275,6 +277,7 @@ func TestImportFault(t *testing.T) {
 		{dir: "rheowatermill", to: corePath + "/store/ledger", want: "layer integration does not import layer ledger"},
 		{dir: "cmd/rheo", to: corePath + "/store/filestore"},
 		{dir: "cmd/rheo", to: corePath + "/store/storekit", want: "layer command does not import layer kit"},
+		{dir: "cmd/rheo", to: corePath + "/internal/wording"},
 		{dir: "cmd/rheo", to: corePath + "/cmd/rheo/internal/demo"},
 		{dir: "cmd/rheo", to: corePath + "/internal/jsonscan", want: "internal packages are for the root module"},
 		{dir: "dashboard", to: corePath + "/store/memstore", want: "layer integration does not import layer store"},

@@ -1,4 +1,7 @@
-// Package wording formats numbers, rates and durations for people, such as "1,204 events" and "4 min".
+// Package wording formats numbers, rates and durations for people, such as "1,204 events" and "4 min". It also quotes
+// words for a shell.
+//
+// The command line imports it from another module, so .ci/api keeps it compatible.
 package wording
 
 import (

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // This file prints the parts of a chapter: its title, its text, the command that does the same, and the result.
@@ -44,20 +46,10 @@ func (t *tour) printResult(format string, args ...any) {
 }
 
 // countOf returns "1 event" or "2 events".
-func countOf[N int | int64](n N, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return formatNumber(n) + " " + thing + "s"
-}
+func countOf[N int | int64](n N, thing string) string { return wording.Count(n, thing) }
 
 // formatNumber returns a number with a comma before each three digits.
-func formatNumber[N int | int64](n N) string {
-	if n < 1000 {
-		return fmt.Sprint(n)
-	}
-	return fmt.Sprintf("%s,%03d", formatNumber(n/1000), n%1000)
-}
+func formatNumber[N int | int64](n N) string { return wording.Number(n) }
 
 // formatElapsed returns a duration with the precision that a reader needs.
 func formatElapsed(d time.Duration) string {

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // This file prints results, for people or with --json for programs. Keys, payloads and errors come from strangers and
@@ -213,29 +214,10 @@ func (p *eventPrinter) noteNothing(things string) {
 }
 
 // formatNumber returns n with a comma before each three digits.
-func formatNumber[N int | int64 | uint64](n N) string {
-	s := strconv.FormatInt(int64(n), 10)
-	start := len(s) % 3
-	if n < 0 {
-		start = (len(s)-1)%3 + 1
-	}
-	var b strings.Builder
-	for i, digit := range s {
-		if i > 0 && i >= start && (i-start)%3 == 0 && s[i-1] != '-' {
-			b.WriteByte(',')
-		}
-		b.WriteRune(digit)
-	}
-	return b.String()
-}
+func formatNumber[N int | int64 | uint64](n N) string { return wording.Number(int64(n)) }
 
 // countOf returns "1 event" or "2 events".
-func countOf[N int | int64](n N, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return formatNumber(n) + " " + thing + "s"
-}
+func countOf[N int | int64](n N, thing string) string { return wording.Count(n, thing) }
 
 func formatTime(t time.Time) string {
 	if t.IsZero() {

@@ -4,16 +4,12 @@ package cli
 // word on unchanged, and rheo must not take a name for a flag. For the stream "-x" and the key "it's":
 //
 //	rheo cancel --key 'it'\''s' -- '-x' reminder
-//
-// The dashboard has the same rules in its own module.
 
 import (
-	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // formatCommand returns a command that works on the same store. The first word names it. Its arguments follow, and then its flags. Pass
@@ -34,28 +30,12 @@ func (a *app) formatCommand(words ...string) string {
 	return command + strings.Join(words, " ")
 }
 
-var (
-	plainWord = regexp.MustCompile(`^[\w@+:,./][\w@%+=:,./-]*$`)
-	// A backslash stands outside the quotes, too, because fish takes it for an escape inside them.
-	quoteEscapes = strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`)
-)
-
-// quoteWord returns the word as a shell needs it, in one line of printable characters.
+// quoteWord returns the word as a shell needs it. It also quotes a plain word that begins with "-", so that
+// formatCommand can tell it from a flag.
 func quoteWord(word string) string {
-	if plainWord.MatchString(word) {
-		return word
+	quoted := wording.ShellWord(word)
+	if strings.HasPrefix(quoted, "-") {
+		return "'" + quoted + "'"
 	}
-	if utf8.ValidString(word) && !strings.ContainsFunc(word, func(c rune) bool { return !strconv.IsPrint(c) }) {
-		return "'" + quoteEscapes.Replace(word) + "'"
-	}
-	// No quote stands inside $'...', so it is harmless even in a shell that does not know this form.
-	var escaped strings.Builder
-	for _, c := range []byte(word) {
-		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
-			fmt.Fprintf(&escaped, `\%03o`, c)
-		} else {
-			escaped.WriteByte(c)
-		}
-	}
-	return "$'" + escaped.String() + "'"
+	return quoted
 }
