@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 )
@@ -27,11 +25,7 @@ var mongoSettings = []string{
 
 var mongoStorage = []string{"--wiredTigerCacheSizeGB", "1", "--wiredTigerJournalCompressor", "none", "--wiredTigerCollectionBlockCompressor", "none"}
 
-var sharedMongo struct {
-	sync.Mutex
-	url string
-	err error
-}
+var sharedMongo sharedServer[MongoSet]
 
 // Mongo returns the URL of the replica set that the tests of this process share: RHEO_TEST_MONGO_URL, or a set with one member that is
 // started for the first test that asks.
@@ -43,17 +37,9 @@ func Mongo(tb testing.TB) string {
 	if given := os.Getenv("RHEO_TEST_MONGO_URL"); given != "" {
 		return given
 	}
-	sharedMongo.Lock()
-	defer sharedMongo.Unlock()
-	if sharedMongo.url == "" && sharedMongo.err == nil {
-		var set MongoSet
-		set, sharedMongo.err = startMongoSet(tb.Context(), mongoSetName, 1)
-		if sharedMongo.err == nil {
-			sharedMongo.url = set[0].URL()
-		}
-	}
-	checkMongo(tb, sharedMongo.err)
-	return sharedMongo.url
+	set, err := sharedMongo.startOnce(func() (MongoSet, error) { return startMongoSet(tb.Context(), mongoSetName, 1) })
+	checkMongo(tb, err)
+	return set[0].URL()
 }
 
 // OwnMongoSet returns a replica set that the test has for itself. The first member is the primary. The arguments are those of mongod.
@@ -142,15 +128,10 @@ func startMongoSet(ctx context.Context, name string, size int, args ...string) (
 
 // MongoServer is one mongod with its data.
 type MongoServer struct {
+	instance
 	program  string
 	args     []string
-	dir      string // of the data and the log
-	port     int
 	isRouter bool // the program is mongos, which has no data
-
-	mu     sync.Mutex
-	server *exec.Cmd // nil while it is down
-	exited chan struct{}
 }
 
 const mongoPatience = 2 * time.Minute
@@ -180,6 +161,7 @@ func newMongo(args ...string) (m *MongoServer, err error) {
 	if m.program, err = findMongo(); err != nil {
 		return nil, err
 	}
+	// Unlike prepare, this keeps the user of the tests, even root, because no other account can read that user's cache.
 	if m.port, err = ReservePort(); err != nil {
 		return nil, err
 	}
@@ -191,54 +173,30 @@ func newMongo(args ...string) (m *MongoServer, err error) {
 
 func (m *MongoServer) start(ctx context.Context) error {
 	place := []string{
-		"--port", strconv.Itoa(m.port), "--logappend", "--logpath", filepath.Join(m.dir, "log"), "--pidfilepath", m.pidFile(),
+		"--port", strconv.Itoa(m.port), "--logappend", "--logpath", m.logFile(), "--pidfilepath", m.killFile(),
 	}
 	if !m.isRouter {
 		place = slices.Concat(place, mongoStorage, []string{"--dbpath", m.dir})
 	}
-	// MongoDB runs as the user of the tests, also as root, because no other account can read that user's cache.
-	server := account{}.newCommand(context.WithoutCancel(ctx), m.dir, m.program, slices.Concat(mongoSettings, place, m.args)...)
-	if err := server.Start(); err != nil {
+	if err := m.startProcess(m.newServer(ctx, m.program, slices.Concat(mongoSettings, place, m.args)...)); err != nil {
 		return err
 	}
-	exited := make(chan struct{})
-	servers.Go(func() {
-		_ = server.Wait()
-		close(exited)
-	})
-	m.server = server
-	m.exited = exited
 	return m.waitUntil(ctx, "")
 }
 
-func (m *MongoServer) pidFile() string { return filepath.Join(m.dir, "mongod.kill") }
-
 // waitUntil waits until the server answers the command hello, and until this field of the reply is true, unless it is "".
 func (m *MongoServer) waitUntil(ctx context.Context, field string) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	err := pollUntil(ctx, mongoPatience, func() error {
-		select {
-		case <-m.exited:
-			cancel()
-			return errors.New("the server has ended")
-		default:
-		}
+	return m.waitUntilReady(ctx, func(ctx context.Context) error {
 		reply, err := runMongoCommand(ctx, m.Address(), bsonDocument{}.withInt("hello", 1))
 		if err == nil && field != "" && !reply.isTrue(field) {
 			err = fmt.Errorf("%s is false", field)
 		}
 		return err
 	})
-	if err != nil {
-		log, _ := os.ReadFile(filepath.Join(m.dir, "log")) //nolint:gosec // our own
-		return fmt.Errorf("MongoDB did not start: %w\n%s", err, log[max(0, len(log)-4096):])
-	}
-	return nil
 }
 
 // Address returns the TCP address of the server.
-func (m *MongoServer) Address() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(m.port)) }
+func (m *MongoServer) Address() string { return m.address() }
 
 // URL returns a URL that leads to this server only.
 func (m *MongoServer) URL() string { return "mongodb://" + m.Address() + "/?directConnection=true" }
@@ -247,13 +205,7 @@ func (m *MongoServer) URL() string { return "mongodb://" + m.Address() + "/?dire
 func (m *MongoServer) Kill() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.server == nil {
-		return
-	}
-	_ = m.server.Process.Kill()
-	<-m.exited
-	_ = os.Remove(m.pidFile()) // another process may get the ID
-	m.server = nil
+	m.killProcess()
 }
 
 // Restart starts the server again after a Kill, on the same port and data. It does not wait for an election.

@@ -1,7 +1,6 @@
 package testservers
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -11,42 +10,31 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 )
 
 // MySQLServer is a server of MariaDB or MySQL with its data. Its user root has no password.
 type MySQLServer struct {
-	mu       sync.Mutex
-	account  account
+	instance
 	program  string
-	isOracle bool   // MySQL, not MariaDB
-	dir      string // of the data, the socket and the log
-	port     int
+	isOracle bool // MySQL, not MariaDB
 	settings []string
-	server   *exec.Cmd // nil while it is down
-	exited   chan struct{}
 
 	databases atomic.Int64
 }
 
-var sharedMySQL struct {
-	sync.Once
-	server *MySQLServer
-	err    error
-}
+var sharedMySQL sharedServer[*MySQLServer]
 
 // MySQL returns the server of this process, which starts for the first test that asks. It is MariaDB, unless RHEO_TEST_MYSQLD is the path
 // of MySQL's program mysqld.
 func MySQL(tb testing.TB) *MySQLServer {
 	tb.Helper()
-	sharedMySQL.Do(func() { sharedMySQL.server, sharedMySQL.err = startMySQL(tb.Context(), nil) })
-	if sharedMySQL.err != nil {
-		skipOrFail(tb, sharedMySQL.err)
+	server, err := sharedMySQL.startOnce(func() (*MySQLServer, error) { return startMySQL(tb.Context(), nil) })
+	if err != nil {
+		skipOrFail(tb, fmt.Errorf("cannot start MySQL: %w", err))
 	}
-	return sharedMySQL.server
+	return server
 }
 
 // OwnMySQL returns a server for one test, which may kill it. The settings are options of its command line.
@@ -81,16 +69,8 @@ func newMySQL(mysqld string) (s *MySQLServer, err error) {
 			return nil, err
 		}
 	}
-	if s.account, err = serverAccount(); err != nil {
-		return nil, err
-	}
-	if s.port, err = ReservePort(); err != nil {
-		return nil, err
-	}
-	if s.dir, err = s.account.makeTempDir("rheo-mysql-"); err != nil {
-		return nil, err
-	}
-	return s, startCleaner(s.dir)
+	err = s.prepare("mysql")
+	return s, err
 }
 
 // listArguments returns the settings of a small production machine, and more.
@@ -119,31 +99,15 @@ func (s *MySQLServer) createData(ctx context.Context) error {
 }
 
 func (s *MySQLServer) startServer(ctx context.Context, more ...string) error {
-	logFile := filepath.Join(s.dir, "error.log")
-	args := s.listArguments("--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.port), "--socket="+s.Socket(), "--log-error="+logFile,
+	args := s.listArguments("--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.port), "--socket="+s.Socket(), "--log-error="+s.logFile(),
 		"--max-connections=600")
-	server := s.account.newCommand(context.WithoutCancel(ctx), s.dir, s.program, slices.Concat(args, s.settings, more)...)
-	if err := server.Start(); err != nil {
+	if err := s.startProcess(s.newServer(ctx, s.program, slices.Concat(args, s.settings, more)...)); err != nil {
 		return err
 	}
-	// The keeper kills the process that this file names. An orderly shutdown would take seconds.
-	killFile := filepath.Join(s.dir, "server.kill")
-	err := os.WriteFile(killFile, []byte(strconv.Itoa(server.Process.Pid)), 0o600)
-	exited := make(chan struct{})
-	starting, giveUp := context.WithCancel(ctx)
-	servers.Go(func() {
-		_ = server.Wait()
-		_ = os.Remove(killFile)
-		giveUp()
-		close(exited)
-	})
-	s.server = server
-	s.exited = exited
-	if err = cmp.Or(err, pollUntil(starting, 2*time.Minute, func() error { return s.checkReady(starting) })); err != nil {
-		text, _ := os.ReadFile(logFile)
-		return fmt.Errorf("%s did not start: %w\n%s", s.program, err, text)
+	if err := os.WriteFile(s.killFile(), []byte(strconv.Itoa(s.server.Process.Pid)), 0o600); err != nil {
+		return err
 	}
-	return nil
+	return s.waitUntilReady(ctx, s.checkReady)
 }
 
 func (s *MySQLServer) checkReady(ctx context.Context) error {
@@ -168,7 +132,7 @@ func (s *MySQLServer) RunSQL(ctx context.Context, statements string) (string, er
 }
 
 // Address returns the TCP address of the server.
-func (s *MySQLServer) Address() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port)) }
+func (s *MySQLServer) Address() string { return s.address() }
 
 // Socket returns the path of the server's Unix socket.
 func (s *MySQLServer) Socket() string { return filepath.Join(s.dir, "socket") }
@@ -196,11 +160,7 @@ func (s *MySQLServer) Kill(tb testing.TB) {
 	tb.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.server != nil {
-		_ = s.server.Process.Kill() // it may have ended by itself
-		<-s.exited
-		s.server = nil
-	}
+	s.killProcess()
 }
 
 // Restart starts the server again after Kill, with the same port and data.

@@ -2,16 +2,12 @@ package testservers
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/url"
 	"os"
 	"path/filepath"
-	"strconv"
-	"syscall"
 	"testing"
-	"time"
 )
 
 // PgBouncer starts a pooler in transaction mode before the database, for one
@@ -35,64 +31,29 @@ func startPgBouncer(tb testing.TB, database string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	a, err := serverAccount()
-	if err != nil {
+	var in instance
+	if err := in.prepare("pgbouncer"); err != nil {
 		return "", err
 	}
-	dir, err := a.makeTempDir("rheo-pgbouncer-")
-	if err != nil {
-		return "", err
-	}
-	if err := startCleaner(dir); err != nil {
-		return "", err
-	}
-	port, err := ReservePort()
-	if err != nil {
-		return "", err
-	}
-	config := filepath.Join(dir, "pgbouncer.ini")
-	if err := os.WriteFile(config, []byte(bouncerConfig(target, dir, port)), 0o644); err != nil { //nolint:gosec // nothing secret
+	config := filepath.Join(in.dir, "pgbouncer.ini")
+	if err := os.WriteFile(config, []byte(bouncerConfig(target, in.dir, in.port)), 0o644); err != nil { //nolint:gosec // nothing secret
 		return "", err
 	}
 	ctx := context.WithoutCancel(tb.Context())
-	cmd := a.newCommand(ctx, dir, path, config)
-	if err := cmd.Start(); err != nil {
+	if err := in.startProcess(in.newServer(ctx, path, config)); err != nil {
 		return "", err
 	}
-	exited := make(chan struct{})
-	servers.Go(func() {
-		_ = cmd.Wait()
-		close(exited)
-	})
-	tb.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGKILL)
-		<-exited
-	})
-	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-	if err := waitUntilListening(ctx, address, exited); err != nil {
-		log, _ := os.ReadFile(filepath.Join(dir, "pgbouncer.log")) //nolint:gosec // our own
-		return "", fmt.Errorf("%w: %s", err, log)
-	}
-	through := *target
-	through.Host = address
-	return through.String(), nil
-}
-
-// waitUntilListening returns when the server accepts connections.
-func waitUntilListening(ctx context.Context, address string, exited <-chan struct{}) error {
-	const patience = 20 * time.Second
-	return pollUntil(ctx, patience, func() error {
-		select {
-		case <-exited:
-			return errors.New("it has ended")
-		default:
-		}
-		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	tb.Cleanup(in.killProcess)
+	err = in.waitUntilReady(ctx, func(ctx context.Context) error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", in.address())
 		if err != nil {
 			return err
 		}
 		return conn.Close()
 	})
+	through := *target
+	through.Host = in.address()
+	return through.String(), err
 }
 
 // bouncerConfig has few connections to the server, so that clients do change
@@ -116,6 +77,6 @@ default_pool_size = 8
 max_client_conn = 500
 ignore_startup_parameters = extra_float_digits
 pidfile = %s/pgbouncer.pid
-logfile = %s/pgbouncer.log
+logfile = %s/log
 `, host, serverPort, target.User.Username(), port, dir, dir)
 }

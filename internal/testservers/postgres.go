@@ -5,14 +5,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -21,38 +19,25 @@ import (
 
 // Cluster is a PostgreSQL server with its data.
 type Cluster struct {
-	mu      sync.Mutex
-	account account
-	bin     string // where its programs are
-	dir     string // of the data, the socket and the log
-	port    int
-	extra   []string  // settings of one test
-	server  *exec.Cmd // nil while it is down
-	exited  chan struct{}
+	instance
+	bin   string   // where its programs are
+	extra []string // settings of one test
 
 	given     *url.URL // RHEO_TEST_POSTGRES_URL: not ours to stop
 	databases atomic.Int64
 }
 
-var shared struct {
-	sync.Mutex
-	cluster *Cluster
-	err     error
-}
+var sharedPostgres sharedServer[*Cluster]
 
 // Postgres returns the cluster of this process, started for the first test that
 // asks: that of RHEO_TEST_POSTGRES_URL, if it is set, or one of our own.
 func Postgres(tb testing.TB) *Cluster {
 	tb.Helper()
-	shared.Lock()
-	defer shared.Unlock()
-	if shared.cluster == nil && shared.err == nil {
-		shared.cluster, shared.err = open(tb.Context())
+	server, err := sharedPostgres.startOnce(func() (*Cluster, error) { return open(tb.Context()) })
+	if err != nil {
+		skipOrFail(tb, fmt.Errorf("cannot start PostgreSQL: %w", err))
 	}
-	if shared.err != nil {
-		skipOrFail(tb, fmt.Errorf("cannot start PostgreSQL: %w", shared.err))
-	}
-	return shared.cluster
+	return server
 }
 
 // OwnPostgres returns a cluster for one test, which may kill it. Settings such as "fsync=on" replace the usual ones.
@@ -84,16 +69,7 @@ func createCluster(ctx context.Context, settings ...string) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{bin: filepath.Dir(postgres), extra: settings}
-	if c.account, err = serverAccount(); err != nil {
-		return nil, err
-	}
-	if c.port, err = ReservePort(); err != nil {
-		return nil, err
-	}
-	if c.dir, err = c.account.makeTempDir("rheo-postgres-"); err != nil {
-		return nil, err
-	}
-	if err := startCleaner(c.dir); err != nil {
+	if err := c.prepare("postgres"); err != nil {
 		return nil, err
 	}
 	initdb := c.account.newCommand(ctx, c.dir, filepath.Join(c.bin, "initdb"),
@@ -123,7 +99,7 @@ func settingsForSpeed() []string {
 
 // start runs the server with the settings of a small production machine.
 func (c *Cluster) start(ctx context.Context) error {
-	log, err := os.OpenFile(filepath.Join(c.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // a log
+	log, err := os.OpenFile(c.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // a log
 	if err != nil {
 		return err
 	}
@@ -138,36 +114,13 @@ func (c *Cluster) start(ctx context.Context) error {
 	for _, s := range append(settings, c.extra...) {
 		args = append(args, "-c", s)
 	}
-	server := c.account.newCommand(context.WithoutCancel(ctx), c.dir, filepath.Join(c.bin, "postgres"), args...)
+	server := c.newServer(ctx, filepath.Join(c.bin, "postgres"), args...)
 	server.Stdout = log
 	server.Stderr = log
-	if err := server.Start(); err != nil {
+	if err := c.startProcess(server); err != nil {
 		return err
 	}
-	exited := make(chan struct{})
-	servers.Go(func() {
-		_ = server.Wait()
-		close(exited)
-	})
-	c.server = server
-	c.exited = exited
-	const patience = time.Minute
-	starting, giveUp := context.WithCancel(ctx)
-	defer giveUp()
-	err = pollUntil(starting, patience, func() error {
-		select {
-		case <-exited:
-			giveUp() // stop waiting, so that the caller can start it again
-			return errors.New("the server has ended")
-		default:
-			return c.checkReady(ctx)
-		}
-	})
-	if err != nil {
-		tail, _ := os.ReadFile(filepath.Join(c.dir, "log")) //nolint:gosec // our own
-		return fmt.Errorf("PostgreSQL did not start: %w\n%s", err, tail)
-	}
-	return nil
+	return c.waitUntilReady(ctx, c.checkReady)
 }
 
 func (c *Cluster) checkReady(ctx context.Context) error {
@@ -215,7 +168,7 @@ func (c *Cluster) RequirePassword(tb testing.TB, role string) {
 }
 
 // Address returns the host and port of the server.
-func (c *Cluster) Address() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(c.port)) }
+func (c *Cluster) Address() string { return c.address() }
 
 // Database creates a database for the test, and returns its URL.
 func (c *Cluster) Database(tb testing.TB) string {
@@ -255,8 +208,7 @@ func (c *Cluster) Kill(tb testing.TB) {
 			_ = syscall.Kill(n, syscall.SIGKILL)
 		}
 	}
-	<-c.exited
-	c.server = nil
+	c.waitForExit()
 }
 
 // suspendProcess sends SIGSTOP. If the system shows the state of the process, it waits until it has stopped.
@@ -299,6 +251,5 @@ func (c *Cluster) Stop(tb testing.TB) {
 	if err := c.server.Process.Signal(syscall.SIGINT); err != nil {
 		tb.Fatal(err)
 	}
-	<-c.exited
-	c.server = nil
+	c.waitForExit()
 }

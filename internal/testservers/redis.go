@@ -12,46 +12,30 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
-	"time"
 )
 
 // RedisServer is a Redis server with its data.
 type RedisServer struct {
-	mu       sync.Mutex
-	account  account
+	instance
 	program  string
-	dir      string // of the data and the log
-	port     int
 	settings []string
-	server   *exec.Cmd // nil while it is down
-	exited   chan struct{}
 
 	given *url.URL // RHEO_TEST_REDIS_URL: not ours to stop
 }
 
-var sharedRedis struct {
-	sync.Mutex
-	server *RedisServer
-	err    error
-}
+var sharedRedis sharedServer[*RedisServer]
 
 // Redis returns the server of this process, started for the first test that asks:
 // that of RHEO_TEST_REDIS_URL, if it is set, or one of our own, which is as durable as
 // Redis' documentation advises: an append-only file, flushed every second.
 func Redis(tb testing.TB) *RedisServer {
 	tb.Helper()
-	sharedRedis.Lock()
-	defer sharedRedis.Unlock()
-	if sharedRedis.server == nil && sharedRedis.err == nil {
-		sharedRedis.server, sharedRedis.err = openRedis(tb.Context())
+	server, err := sharedRedis.startOnce(func() (*RedisServer, error) { return openRedis(tb.Context()) })
+	if err != nil {
+		skipOrFail(tb, fmt.Errorf("cannot start Redis: %w", err))
 	}
-	if sharedRedis.err != nil {
-		skipOrFail(tb, fmt.Errorf("cannot start Redis: %w", sharedRedis.err))
-	}
-	return sharedRedis.server
+	return server
 }
 
 // OwnRedis returns a server that the test has for itself and may kill. The settings,
@@ -84,16 +68,7 @@ func newRedis(ctx context.Context, settings ...string) (*RedisServer, error) {
 		return nil, fmt.Errorf("redis-server is not installed (Debian: apt-get install redis-server): %w", err)
 	}
 	r := &RedisServer{program: redis, settings: settings}
-	if r.account, err = serverAccount(); err != nil {
-		return nil, err
-	}
-	if r.port, err = ReservePort(); err != nil {
-		return nil, err
-	}
-	if r.dir, err = r.account.makeTempDir("rheo-redis-"); err != nil {
-		return nil, err
-	}
-	if err := startCleaner(r.dir); err != nil {
+	if err := r.prepare("redis"); err != nil {
 		return nil, err
 	}
 	if err := r.start(ctx); err != nil {
@@ -105,7 +80,7 @@ func newRedis(ctx context.Context, settings ...string) (*RedisServer, error) {
 func (r *RedisServer) start(ctx context.Context) error {
 	settings := append([]string{
 		"port", strconv.Itoa(r.port), "bind", "127.0.0.1", "dir", r.dir, "pidfile", filepath.Join(r.dir, "redis.pid"),
-		"logfile", filepath.Join(r.dir, "log"), "save", "", "appendonly", "yes", "appendfsync", "everysec",
+		"logfile", r.logFile(), "save", "", "appendonly", "yes", "appendfsync", "everysec",
 	}, r.settings...)
 	args := make([]string, len(settings))
 	for i, s := range settings {
@@ -114,31 +89,10 @@ func (r *RedisServer) start(ctx context.Context) error {
 			args[i] = "--" + s
 		}
 	}
-	server := r.account.newCommand(context.WithoutCancel(ctx), r.dir, r.program, args...)
-	if err := server.Start(); err != nil {
+	if err := r.startProcess(r.newServer(ctx, r.program, args...)); err != nil {
 		return err
 	}
-	exited := make(chan struct{})
-	servers.Go(func() {
-		_ = server.Wait()
-		close(exited)
-	})
-	r.server = server
-	r.exited = exited
-	const patience = time.Minute
-	err := pollUntil(ctx, patience, func() error {
-		select {
-		case <-exited:
-			return errors.New("the server has ended")
-		default:
-			return r.checkReady(ctx)
-		}
-	})
-	if err != nil {
-		tail, _ := os.ReadFile(filepath.Join(r.dir, "log")) //nolint:gosec // our own
-		return fmt.Errorf("Redis did not start: %w\n%s", err, tail)
-	}
-	return nil
+	return r.waitUntilReady(ctx, r.checkReady)
 }
 
 // checkReady returns nil if the server is up and has read its data.
@@ -164,7 +118,7 @@ func (r *RedisServer) Address() string {
 	if r.given != nil {
 		return r.given.Host
 	}
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(r.port))
+	return r.address()
 }
 
 // URL returns the URL of the server.
@@ -186,12 +140,7 @@ func (r *RedisServer) Kill(tb testing.TB) {
 	if r.given != nil {
 		tb.Skip("RHEO_TEST_REDIS_URL is set, and that server is not ours to kill")
 	}
-	if r.server == nil {
-		return
-	}
-	_ = syscall.Kill(r.server.Process.Pid, syscall.SIGKILL)
-	<-r.exited
-	r.server = nil
+	r.killProcess()
 }
 
 // Restart starts the server again after a Kill, on the same port and data.

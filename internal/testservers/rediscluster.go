@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 )
@@ -24,30 +23,22 @@ type RedisNodes struct {
 	given []string // RHEO_TEST_REDIS_CLUSTER_URL: host and port of some
 }
 
-var sharedNodes struct {
-	sync.Mutex
-	nodes *RedisNodes
-	err   error
-}
+var sharedNodes sharedServer[*RedisNodes]
 
 // RedisCluster returns the cluster of this process, of three masters, started for the
 // first test that asks; or that of RHEO_TEST_REDIS_CLUSTER_URL, host and port of some of
 // its servers, separated by commas.
 func RedisCluster(tb testing.TB) *RedisNodes {
 	tb.Helper()
-	sharedNodes.Lock()
-	defer sharedNodes.Unlock()
-	if given := os.Getenv("RHEO_TEST_REDIS_CLUSTER_URL"); given != "" && sharedNodes.nodes == nil {
+	if given := os.Getenv("RHEO_TEST_REDIS_CLUSTER_URL"); given != "" {
 		given = strings.TrimPrefix(given, "redis+cluster://")
-		sharedNodes.nodes = &RedisNodes{given: strings.Split(given, ",")}
+		return &RedisNodes{given: strings.Split(given, ",")}
 	}
-	if sharedNodes.nodes == nil && sharedNodes.err == nil {
-		sharedNodes.nodes, sharedNodes.err = newRedisCluster(tb.Context(), 0)
+	nodes, err := sharedNodes.startOnce(func() (*RedisNodes, error) { return newRedisCluster(tb.Context(), 0) })
+	if err != nil {
+		skipOrFail(tb, fmt.Errorf("cannot start Redis Cluster: %w", err))
 	}
-	if sharedNodes.err != nil {
-		skipOrFail(tb, fmt.Errorf("cannot start Redis Cluster: %w", sharedNodes.err))
-	}
-	return sharedNodes.nodes
+	return nodes
 }
 
 // OwnRedisCluster returns a cluster that the test has for itself, whose first master has

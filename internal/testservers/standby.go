@@ -15,14 +15,10 @@ func (c *Cluster) NewStandby(tb testing.TB, address string) *Cluster {
 			tb.Fatalf("cannot start a standby: %v", err)
 		}
 	}
-	standby := &Cluster{account: c.account, bin: c.bin, extra: c.extra}
+	standby := &Cluster{bin: c.bin, extra: c.extra}
 	host, port, err := net.SplitHostPort(address)
 	check(err)
-	standby.port, err = ReservePort()
-	check(err)
-	standby.dir, err = c.account.makeTempDir("rheo-postgres-")
-	check(err)
-	check(startCleaner(standby.dir))
+	check(standby.prepare("postgres"))
 	backup := c.account.newCommand(tb.Context(), standby.dir, filepath.Join(c.bin, "pg_basebackup"), "--pgdata", standby.dataDir(),
 		"--host", host, "--port", port, "--username", "postgres", "--write-recovery-conf", "--checkpoint", "fast", "--no-sync", "--no-manifest")
 	if out, err := backup.CombinedOutput(); err != nil {
