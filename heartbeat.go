@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file tells the store which groups this process runs, and adds the processes of all machines to a GroupInfo.
-// Package internal/heartbeat has the record and its rules.
+// This file describes the groups that this process runs for its heartbeat, and adds the processes of all machines to a
+// GroupInfo. Package internal/heartbeat has the record and its rules.
 
 // ProcessInfo describes a process that runs a consumer or a receiver of a group.
 type ProcessInfo struct {

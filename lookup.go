@@ -31,7 +31,8 @@ func (s *Stream) readByID(ctx context.Context, wanted []eventID) ([]Event, error
 	return s.client.store.FindIDs(ctx, s.name, byPartition)
 }
 
-// readByIDOrKept is readByID, but also looks among the copies for the IDs that the log does not have.
+// readByIDOrKept is readByID, but also looks among the copies of retention (kept.go) for the IDs that the log does not
+// have.
 func (s *Stream) readByIDOrKept(ctx context.Context, wanted []eventID) ([]Event, error) {
 	events, err := s.readByID(ctx, wanted)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A look knows events by their places. But a failover can lose event 87, and the next append then gets that sequence.
-// So before a waiter receives the result or the error at a place, the look checks which event is there.
+// A look (group_look.go) knows events by their places. But a failover can lose event 87, and the next append then gets
+// that sequence. So before a waiter receives the result or the error at a place, the look checks which event is there.
 
 // verifyPlaces ends the waiters whose event is lost. If the event was appended again at another place, its waiter goes on there.
 func (g *Group) verifyPlaces(ctx context.Context, waiters []*waiter, look *groupLook) error {
