@@ -35,7 +35,14 @@ func (d *diagnosis) mayGiveUp() bool {
 	if d.hasFinding(AllFailing) || d.hasFinding(ProcessFailing) {
 		return false
 	}
-	return d.doOthersGoOn() || len(d.g.Holds) == 0 && countFailed(d.g) <= fewEvents && d.verdict != Critical
+	failing := countFailed(d.g)
+	for i := range d.Pending {
+		isInRetry := d.Pending[i].Consumer != "" && d.Pending[i].LastError != "" // the counts have it as in flight
+		if isInRetry {
+			failing++
+		}
+	}
+	return d.doOthersGoOn() || len(d.g.Holds) == 0 && failing <= fewEvents && d.verdict != Critical
 }
 
 // listHolds leaves out those for slow calls, and those of a bad process, which say nothing about keys and types.
