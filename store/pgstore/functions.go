@@ -10,6 +10,13 @@ import (
 // example, sql/functions/append.sql is rheo_append. To change a function, edit its file, and copy the statements into a new migration.
 // TestMigrationsLeadToFunctions fails until both agree.
 
+// retiredFunctions have no caller and no file. They stay in the database for processes of 8ec93c85, which would report
+// them as missing, and whose calls may be inside them during a migration.
+var retiredFunctions = []string{
+	"await_other_fetches", "choose_queued", "count_gone", "count_left", "end_expired", "expired_leases", "fetch_partition",
+	"lease_next", "lease_queued", "new_fetch_state", "queue_front", "read_new", "refresh_queues", "take_new",
+}
+
 // function is a function or procedure in the database.
 type function struct {
 	name string // without the prefix

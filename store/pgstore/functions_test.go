@@ -12,7 +12,8 @@ import (
 // readDefinitions returns the text of each function of Rheo, by its name and parameters.
 func readDefinitions(t *testing.T, conn *pgx.Conn) map[string]string {
 	t.Helper()
-	rows, err := conn.Query(t.Context(), "SELECT oid::regprocedure::text, pg_get_functiondef(oid) FROM pg_proc WHERE starts_with(proname, 'rheo_')")
+	rows, err := conn.Query(t.Context(), `SELECT oid::regprocedure::text, pg_get_functiondef(oid) FROM pg_proc
+		WHERE starts_with(proname, 'rheo_') AND substr(proname, 6) <> ALL ($1)`, retiredFunctions)
 	if err != nil {
 		t.Fatal(err)
 	}

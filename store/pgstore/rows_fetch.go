@@ -16,9 +16,9 @@ import (
 )
 
 // This file implements Fetch for a group in rows. It builds the request, and turns the answer into deliveries. The
-// server chooses the events: to change which ones it leases, begin at sql/functions/rows/fetch_events.sql.
+// server chooses the events: to change which ones it leases, begin at sql/functions/rows/lease_events.sql.
 //
-// A fetch is one round trip with two transactions. The function fetch_events locks the group's cursor, leases events
+// A fetch is one round trip with two transactions. The function lease_events locks the group's cursor, leases events
 // and commits. Then fetched_events returns them, found by the claim that all leases of one fetch share. So a slow
 // network, or a process that has stopped, cannot keep the cursor locked.
 
@@ -49,7 +49,7 @@ type rowsFetch struct {
 	plan    *storekit.Fetch
 
 	report    store.FetchReport
-	now       *int64  // nil if the group is gone, or no longer keeps its progress in rows
+	isInRows  bool    // false if the group is gone, or no longer keeps its progress in rows
 	newConfig *string // nil unless the settings have changed; then nothing was leased
 	newHash   *int64
 	hasStaged bool  // appended events still wait to be moved into the log
@@ -84,6 +84,9 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.De
 	f.report.IsCaughtUp = !hasBacklog
 	f.report.LeavesNothing = f.leavesNothing() && !g.options.WithoutNotify // only a notification would tell the consumer to ask again
 	g.noteServed(g.group, f.leftOver > 0)
+	if f.leftOver == 0 && !g.options.WithoutNotify {
+		g.sendHint(g.describeServed(g.group))
+	}
 	g.sizes.Note(f.leased.withinLimit, f.leased.bytes)
 	deliveries := f.leased.listDeliveries(f.plan, &f.request)
 	g.releaseSurplus(ctx, deliveries[f.leased.withinLimit:]) // gives back the events beyond MaxBytes
@@ -141,7 +144,7 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 			f.leased = leasedEvents{}
 			f.report.Skipped++
 			return nil
-		case f.now == nil:
+		case !f.isInRows:
 			return errSwitched
 		case f.newConfig == nil:
 			return nil
@@ -152,7 +155,7 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 	}
 }
 
-// queueLease queues the call of fetch_events, and reads its report into f.
+// queueLease queues the call of lease_events, and reads its report into f.
 func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 	partitions := f.plan.Order(g.fetches.Add(1))
 	knownEnds := make([]int64, len(g.ends)) // from before the call, so that a concurrent fetch cannot make the log seem shorter
@@ -161,13 +164,13 @@ func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 	}
 	request := encodeJSON(f.newRequest(g.clock.NowParameter()))
 	batch.Queue(g.sql("rows/fetch"), g.group.id, partitions, f.config.hash, request,
-		f.request.LeaseDuration.Microseconds(), g.names.notifyChannel(), g.describeServed(g.group), int64(f.plan.Claim()),
+		f.request.LeaseDuration.Microseconds(),
 	).QueryRow(func(row pgx.Row) error {
 		var dead *string // JSON
 		var visited []int
 		var ends []int64
 		report := &f.report
-		err := row.Scan(&f.now, &f.newConfig, &f.newHash, &f.hasStaged, &report.Skipped, &report.Missed, &report.Deleted, &report.KeyWaits,
+		err := row.Scan(&f.isInRows, &f.newConfig, &f.newHash, &f.hasStaged, &report.Skipped, &report.Missed, &report.Deleted, &report.KeyWaits,
 			&report.SuspectDue, &dead, &f.leftOver, &visited, &ends, &f.leases)
 		for i, partition := range visited {
 			hasShrunk := g.noteEnd(partition, knownEnds[partition], ends[i])

@@ -273,5 +273,8 @@ func (p *pgStore) listFunctionRepairs(list string) (steps []string) {
 			steps = append(steps, f.sql)
 		}
 	}
+	for _, name := range retiredFunctions { // they have no present text, and must not keep using another schema
+		steps = append(steps, "DROP FUNCTION IF EXISTS "+p.names.quoteName(name))
+	}
 	return steps
 }

@@ -11,6 +11,7 @@ import (
 // the statements of a migration by three rules:
 //
 //   - A new column needs a lock that blocks even readers. It gets a transaction of its own, with no second such lock.
+//     A new primary key needs the same lock, so give it a migration of its own.
 //   - The groups pause meanwhile. Otherwise even one such lock never comes: a settlement locks a ledger's row and queues
 //     behind the migration for rheo_groups, while a fetch that has read rheo_groups waits for that row.
 //   - Each transaction takes all its locks first, with sql/schema_lock.sql.
@@ -19,6 +20,7 @@ import (
 
 var (
 	addColumn     = regexp.MustCompile(`(?m)^(?:--.*\n)*ALTER TABLE \{(\w+)\} ADD COLUMN (\w+) .*;$`)
+	replaceKey    = regexp.MustCompile(`(?m)^ALTER TABLE \{(\w+)\} DROP CONSTRAINT `)
 	attachToTable = regexp.MustCompile(`(?m)^ *CREATE [A-Z ]*(?:TRIGGER|INDEX) .*? ON \{(\w+)\}`)
 )
 
@@ -26,10 +28,10 @@ var (
 // the objects that exist before the migration.
 func splitIntoTransactions(text string, older []string) (transactions []string) {
 	columns := addColumn.FindAllStringSubmatch(text, -1)
-	if len(columns) == 0 {
+	if len(columns) == 0 && !replaceKey.MatchString(text) {
 		return []string{prependLocks(text, older)}
 	}
-	altered := findObjects(addColumn, text, older)
+	altered := slices.Concat(findObjects(addColumn, text, older), findObjects(replaceKey, text, older))
 	tables := slices.Concat(altered, findObjects(attachToTable, text, older))
 	fill := strings.NewReplacer("ALTERED", joinLiterals(altered), "TABLES", joinLiterals(tables))
 	transactions = append(transactions, formatLocks(tables, nil)+fill.Replace(readSQL("schema_pause")))
@@ -49,8 +51,15 @@ func prependLocks(text string, older []string) string {
 	for _, view := range findObjects(createView, text, older) {
 		commands = append(commands, "ALTER VIEW "+view+" RESET (check_option)") // LOCK would lock its tables, too
 	}
-	tables := findObjects(attachToTable, text, older)
+	tables := findObjects(replaceKey, text, older)
 	for _, table := range tables {
+		commands = append(commands, "LOCK TABLE "+table)
+	}
+	for _, table := range findObjects(attachToTable, text, older) {
+		if slices.Contains(tables, table) {
+			continue
+		}
+		tables = append(tables, table)
 		// A weaker mode would let a transaction lock a row and then queue behind us, while a writer waits for that row.
 		commands = append(commands, "LOCK TABLE "+table+" IN EXCLUSIVE MODE")
 	}

@@ -71,6 +71,9 @@ func TestRoleWithoutRightsReadsNothing(t *testing.T) {
 	ask := func(call string) string {
 		var answer string
 		err := stranger.pool.QueryRow(ctx, "SELECT coalesce(string_agg(r::text, ' '), '') FROM "+call+" r").Scan(&answer)
+		if strings.Contains(fmt.Sprint(err), "permission denied for table") {
+			return "permission denied" // the plan decides which of several tables the error names
+		}
 		return fmt.Sprint(answer, err)
 	}
 	answers := make(map[string]string)
@@ -80,8 +83,9 @@ func TestRoleWithoutRightsReadsNothing(t *testing.T) {
 	checkContains(t, "the answer of a view", answers["rheo_leases"], "permission denied")
 	runSQL(t, d.url, queryValue[string](t, d.pool, "SELECT 'TRUNCATE ' || string_agg(tablename, ', ') FROM pg_tables WHERE schemaname = 'public'"))
 	for call, answer := range answers {
-		if ask(call) != answer {
-			t.Errorf("a role without rights reads %s from %s", answer, call)
+		withoutData := ask(call)
+		if withoutData != answer {
+			t.Errorf("a role without rights reads %s from %s, and without the data %s", answer, call, withoutData)
 		}
 	}
 }

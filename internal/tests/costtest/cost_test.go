@@ -19,14 +19,19 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(testservers.Main(m)) }
 
 var (
 	sizesFlag = flag.String("sizes", "", "the sizes to begin with, and the only ones that grow, as in 'events=500000,dead letters=10000'")
-	wholeFlag = flag.Bool("whole", false, "run the commands, the pages and the large events on every store, and also measure the calls that may grow")
+	wholeFlag = flag.Bool("whole", false, "run the commands, the pages and the large events on every store, cross all states, and also measure the calls that may grow")
 )
 
 // The stores run one after the other, because all of them have the same heap.
 func TestCostsStayFlat(t *testing.T) {
 	program := buildProgram(t)
 	for _, store := range slices.Sorted(maps.Keys(databases)) {
-		t.Run(store, func(t *testing.T) { checkStore(t, store, program) })
+		t.Run(store, func(t *testing.T) {
+			if store == "postgresql" {
+				t.Run("states", checkGroupStates)
+			}
+			checkStore(t, store, program)
+		})
 	}
 }
 

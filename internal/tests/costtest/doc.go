@@ -5,6 +5,9 @@
 //
 // To be quick, the tests try commands and pages only on PostgreSQL, and large events only on SQLite. With -whole they try all on every store.
 //
+// On PostgreSQL, it also crosses the states of a group, such as retries or a long handler, with an old snapshot. It
+// tries three crossings, and with -whole all 96.
+//
 // With -sizes, the test begins with your sizes, lets only these grow, and prints every figure:
 //
 //	cd internal/tests/costtest

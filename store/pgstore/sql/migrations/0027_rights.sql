@@ -1,4 +1,14 @@
--- A role without rights gets neither error texts nor counts from a function.
+-- Searches get columns and indexes with which they skip dead rows. And a role without rights gets neither error texts
+-- nor counts from a function.
+
+-- The lane of the lease; see leases_in_lane.
+ALTER TABLE {renewals} ADD COLUMN lane bigint;
+
+-- See update_queues. The defaults are below each sequence and each due time.
+ALTER TABLE {queues} ADD COLUMN version bigint NOT NULL DEFAULT 0, ADD first_undelayed bigint DEFAULT 0, ADD first_due bigint DEFAULT 1;
+
+CREATE INDEX {=renewals_expires} ON {renewals} (group_id, partition, expires) WHERE expires >= 0;
+CREATE INDEX {=renewals_lane} ON {renewals} (lane, expires) WHERE lane >= 0;
 
 ALTER FUNCTION {open_events} SECURITY INVOKER;
 ALTER FUNCTION {count_open} SECURITY INVOKER;
@@ -49,6 +59,13 @@ CROSS JOIN LATERAL (
             ), f.expires) AS until
             FROM {in_flight} f
             WHERE f.group_id = c.group_id AND f.partition = c.partition AND f.expires >= 0 AND f.expires >= c.expiry_floor
+            UNION ALL
+            SELECT f.sequence, f.attempts, f.reason, f.consumer, f.claim, n.expires
+            FROM {renewals} n
+            JOIN LATERAL (
+                SELECT * FROM {in_flight} f WHERE f.sequence = n.sequence AND f.group_id = n.group_id AND f.partition = n.partition LIMIT 1
+            ) f ON f.claim = n.claim AND (f.expires >= c.expiry_floor) IS NOT TRUE
+            WHERE n.group_id = c.group_id AND n.partition = c.partition AND n.expires >= 0 AND n.expires >= c.sweep_at
             UNION ALL
             SELECT q.sequence, q.attempts, q.reason, '', NULL, q.due FROM {queued} q
             WHERE c.queued_count > 0 AND q.group_id = c.group_id AND q.partition = c.partition AND q.sequence >= c.first_queued

@@ -79,12 +79,225 @@ END $$;
 
 CALL {set_search_path}($n${add_cursors}$n$);
 
+CREATE OR REPLACE FUNCTION {find_queue}(progress {cursors}, in_lane bigint) RETURNS SETOF {queues} LANGUAGE sql STABLE AS $$
+    SELECT queue.*
+    FROM (VALUES (false, progress.first_ready_turn), (true, progress.first_delayed_turn)) AS kind(is_delayed, first_turn)
+    CROSS JOIN LATERAL (
+        SELECT * FROM {queues} stored
+        WHERE stored.group_id = progress.group_id AND stored.partition = progress.partition AND stored.lane = in_lane
+          AND stored.is_delayed = kind.is_delayed AND stored.turn >= kind.first_turn
+        LIMIT 1
+    ) queue
+    LIMIT 1
+$$;
+
+CREATE OR REPLACE FUNCTION {events_in_lane}(progress {cursors}, in_lane bigint, from_sequence bigint) RETURNS SETOF {queued}
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM {queued} queued
+    WHERE queued.lane = in_lane AND queued.attempts >= 0 AND queued.sequence >= from_sequence AND queued.group_id + 0 = progress.group_id
+    ORDER BY queued.sequence
+$$;
+
+CREATE OR REPLACE FUNCTION {undelayed_in_lane}(progress {cursors}, in_lane bigint, from_sequence bigint) RETURNS SETOF {queued}
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM {queued} queued
+    WHERE queued.lane = in_lane AND queued.due = 0 AND queued.sequence >= from_sequence AND queued.group_id + 0 = progress.group_id
+    ORDER BY queued.sequence
+$$;
+
+CREATE OR REPLACE FUNCTION {delayed_in_lane}(progress {cursors}, in_lane bigint, from_due bigint) RETURNS SETOF {queued}
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM {queued} queued
+    WHERE queued.lane = in_lane AND queued.due >= 0 AND queued.due >= from_due AND queued.group_id + 0 = progress.group_id
+    ORDER BY queued.due, queued.sequence
+$$;
+
 CREATE OR REPLACE FUNCTION {queues_by_turn}(progress {cursors}, delayed boolean, from_turn bigint, to_turn bigint DEFAULT 9223372036854775807)
 RETURNS SETOF {queues} LANGUAGE sql STABLE AS $$
     SELECT * FROM {queues} queue
     WHERE queue.group_id = progress.group_id AND queue.partition = progress.partition AND queue.is_delayed = delayed
       AND queue.turn >= 0 AND queue.turn BETWEEN from_turn AND to_turn
     ORDER BY queue.turn, queue.first_sequence
+$$;
+
+CREATE OR REPLACE FUNCTION {update_queues}(
+    INOUT progress {cursors}, now bigint, changes {queue_change}[], added_undelayed bigint[] DEFAULT NULL, added_due bigint[] DEFAULT NULL)
+LANGUAGE plpgsql AS $$
+BEGIN
+    WITH fresh AS MATERIALIZED (
+        SELECT change.lane, coalesce(old.event_count, 0) + change.count_change AS event_count, lowest.sequence AS first_sequence,
+               undelayed.sequence AS first_undelayed, delayed.due AS first_due, closed.until AS waits_since, kind.is_delayed,
+               CASE WHEN change.waits_since IS NOT NULL THEN greatest(change.waits_since, head.due)
+                    WHEN NOT kind.is_delayed AND NOT old.is_delayed THEN old.turn
+                    ELSE greatest(least(old.turn, now), closed.until, head.due) END AS turn,
+               coalesce(old.version - 1, 0) AS version,
+               (SELECT match.ctid FROM {queues} match
+                WHERE (match.group_id, match.partition, match.lane, match.is_delayed, match.turn, match.version)
+                      = (old.group_id, old.partition, old.lane, old.is_delayed, old.turn, old.version) LIMIT 1) AS old_location
+        FROM unnest(changes, added_undelayed, added_due) AS change(lane, first_sequence, count_change, waits_since, first_undelayed, first_due)
+        LEFT JOIN LATERAL {find_queue}(progress, change.lane) old ON true
+        LEFT JOIN LATERAL (
+            SELECT sequence, due FROM {events_in_lane}(progress, change.lane, least(change.first_sequence, old.first_sequence)) LIMIT 1
+        ) lowest ON true
+        LEFT JOIN LATERAL (
+            SELECT sequence FROM {undelayed_in_lane}(progress, change.lane, least(change.first_undelayed, old.first_undelayed)) LIMIT 1
+        ) undelayed ON true
+        LEFT JOIN LATERAL (
+            SELECT due FROM {delayed_in_lane}(progress, change.lane, least(change.first_due, old.first_due)) LIMIT 1
+        ) delayed ON true
+        CROSS JOIN LATERAL (
+            SELECT CASE WHEN {is_ordered_lane}(progress, change.lane) THEN lowest.due WHEN undelayed.sequence IS NULL THEN delayed.due ELSE 0 END AS due
+        ) head
+        CROSS JOIN LATERAL (SELECT coalesce(change.waits_since, old.waits_since) AS since) waits
+        CROSS JOIN LATERAL (SELECT CASE WHEN waits.since > now THEN waits.since ELSE 0 END AS until) closed
+        CROSS JOIN LATERAL (SELECT head.due > 0 OR closed.until > 0 AS is_delayed) kind
+    ), removed AS (
+        -- A search by ctid is fast even with wrong statistics. A partitioned table repeats ctids, so the group is
+        -- compared, too; "+ 0" rules out its index.
+        DELETE FROM {queues} queue WHERE queue.group_id + 0 = progress.group_id AND queue.ctid = ANY (ARRAY(SELECT old_location FROM fresh))
+        RETURNING true
+    ), written AS (
+        INSERT INTO {queues} (group_id, partition, lane, event_count, first_sequence, first_undelayed, first_due, waits_since, turn, is_delayed, version)
+        SELECT progress.group_id, progress.partition, lane, event_count, first_sequence, first_undelayed, first_due, waits_since, turn, is_delayed, version
+        FROM fresh
+        WHERE first_sequence IS NOT NULL AND (SELECT count(*) FROM removed) >= 0 -- delete first: before migration 29, lanes are unique
+        RETURNING turn, is_delayed
+    )
+    SELECT least(progress.first_ready_turn, min(turn) FILTER (WHERE NOT is_delayed)),
+           least(progress.first_delayed_turn, min(turn) FILTER (WHERE is_delayed))
+    INTO progress.first_ready_turn, progress.first_delayed_turn FROM written;
+
+    -- These are statements of their own, because the one above does not see its own writes.
+    SELECT (SELECT turn FROM {queues_by_turn}(progress, delayed => false, from_turn => progress.first_ready_turn) LIMIT 1),
+           (SELECT queued.sequence FROM {queued} queued
+            WHERE queued.group_id = progress.group_id AND queued.partition = progress.partition AND queued.sequence >= progress.first_queued
+            ORDER BY queued.sequence LIMIT 1)
+    INTO progress.first_ready_turn, progress.first_queued;
+    -- A lane with a late retry leaves a dead row at that turn whenever it becomes ready. While a queue is ready, the
+    -- partition is due anyway, so a mark in the future may stay too low, and nobody has to read these rows.
+    IF progress.first_delayed_turn <= now OR (progress.first_delayed_turn > now AND progress.first_ready_turn IS NULL) THEN
+        SELECT turn INTO progress.first_delayed_turn FROM {queues_by_turn}(progress, delayed => true, from_turn => progress.first_delayed_turn) LIMIT 1;
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {change_queued}(
+    INOUT progress {cursors}, now bigint, removed bigint[], added {queued}[], served_lanes bigint[] DEFAULT '{}')
+LANGUAGE plpgsql AS $$
+DECLARE
+    deleted         {queued}[];
+    changes         {queue_change}[];
+    added_undelayed bigint[];
+    added_due       bigint[];
+BEGIN
+    IF cardinality(removed) > 0 AND progress.queued_count > 0 THEN
+        -- A search by ctid is fast even with wrong statistics. A partitioned table repeats ctids, so the group is compared, too; "+ 0" rules out its index.
+        WITH deletion AS (
+            DELETE FROM {queued} queued WHERE queued.group_id + 0 = progress.group_id AND queued.ctid = ANY (ARRAY(
+                SELECT (SELECT match.ctid FROM {queued} match
+                        WHERE match.group_id = progress.group_id AND match.partition = progress.partition AND match.sequence = wanted.sequence LIMIT 1)
+                FROM unnest(removed) AS wanted(sequence)))
+            RETURNING queued AS event
+        )
+        SELECT array_agg(deletion.event) INTO deleted FROM deletion;
+    END IF;
+    IF cardinality(added) > 0 THEN
+        INSERT INTO {queued} SELECT * FROM unnest(added);
+    ELSIF deleted IS NULL THEN
+        RETURN;
+    END IF;
+    SELECT array_agg(ROW(per_lane.lane, per_lane.first_sequence, per_lane.count_change,
+                         CASE WHEN per_lane.lane IN (SELECT unnest(served_lanes)) THEN now END)::{queue_change}),
+           array_agg(per_lane.first_undelayed), array_agg(per_lane.first_due),
+           progress.queued_count + sum(per_lane.count_change),
+           progress.failed_count + sum(per_lane.failed_change),
+           progress.put_off_count + sum(per_lane.put_off_change),
+           least(progress.first_queued, min(per_lane.first_sequence)) -- only a lower bound, from which update_queues finds the exact value
+    INTO changes, added_undelayed, added_due, progress.queued_count, progress.failed_count, progress.put_off_count, progress.first_queued
+    FROM (
+        SELECT event.lane, min(event.sequence) AS first_sequence, sum(event.sign) AS count_change,
+               min(event.sequence) FILTER (WHERE event.sign > 0 AND event.due = 0) AS first_undelayed,
+               min(event.due) FILTER (WHERE event.sign > 0 AND event.due > 0) AS first_due,
+               sum(event.sign * (event.attempts > 0)::integer) AS failed_change,
+               sum(event.sign * (event.attempts = 0 AND event.due > 0)::integer) AS put_off_change
+        FROM (SELECT -1 AS sign, * FROM unnest(deleted) UNION ALL SELECT 1, * FROM unnest(added)) event
+        GROUP BY event.lane
+    ) per_lane;
+    progress := {update_queues}(progress, now, changes, added_undelayed, added_due);
+END $$;
+
+CREATE OR REPLACE FUNCTION {suspect_delay}() RETURNS bigint LANGUAGE sql IMMUTABLE AS $$
+    SELECT 30000000::bigint
+$$;
+
+CREATE OR REPLACE FUNCTION {due_by}(request {fetch_request}) RETURNS bigint LANGUAGE sql IMMUTABLE AS $$
+    SELECT request.now + CASE WHEN request.for_suspect THEN {suspect_delay}() ELSE 0 END
+$$;
+
+CREATE OR REPLACE FUNCTION {few_events}() RETURNS integer LANGUAGE sql IMMUTABLE AS $$
+    SELECT 64
+$$;
+
+CREATE OR REPLACE FUNCTION {next_by_sequence}(progress {cursors}, request {fetch_request}, expired {queued}[], max_events integer)
+RETURNS SETOF {queued} LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT * FROM (
+        (SELECT * FROM {queued} queued
+         WHERE queued.group_id = progress.group_id AND queued.partition = progress.partition
+           AND queued.sequence >= progress.first_queued                          -- the scan passes over deleted rows
+           AND (request.ordering = 'partition' OR queued.due + 0 <= request.now) -- "+ 0" rules out the index on due times
+         ORDER BY queued.sequence LIMIT max_events)
+        UNION ALL
+        SELECT * FROM unnest(expired)
+    ) candidate
+    ORDER BY candidate.sequence LIMIT max_events;
+END $$;
+
+CREATE OR REPLACE FUNCTION {leases_in_lane}(progress {cursors}, in_lane bigint)
+RETURNS TABLE (sequence bigint, claim bigint, is_held boolean, is_woken boolean) LANGUAGE sql STABLE AS $$
+    SELECT lease.sequence, lease.claim, lease.is_held, lease.is_woken FROM {in_flight} lease
+    WHERE lease.lane = in_lane AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor AND lease.group_id + 0 = progress.group_id
+    UNION ALL
+    SELECT lease.sequence, lease.claim, lease.is_held, lease.is_woken FROM {renewals} renewal
+    JOIN LATERAL {find_lease}(progress.group_id, progress.partition, renewal.sequence) lease ON lease.claim = renewal.claim
+    WHERE renewal.lane = in_lane AND renewal.lane >= 0 AND renewal.expires >= progress.sweep_at
+      AND (lease.expires >= progress.expiry_floor) IS NOT TRUE
+$$;
+
+CREATE OR REPLACE FUNCTION {lane_room}(progress {cursors}, request {fetch_request}, in_lane bigint, expired_sequences int8multirange)
+RETURNS TABLE (room bigint) LANGUAGE sql STABLE AS $$
+    SELECT CASE WHEN in_lane < 0 THEN request.max_events
+                WHEN progress.has_key_order AND bool_or(lease.claim <> request.claim OR (lease.is_held AND NOT lease.is_woken)) THEN 0
+                ELSE least( -- a limit that the request does not have is null, and is ignored
+                    request.max_events,
+                    request.max_per_key - count(*),
+                    request.turn_per_key - count(*) FILTER (WHERE lease.claim = request.claim)) END
+    FROM {leases_in_lane}(progress, in_lane) lease
+    WHERE ({keys_can_block}(progress, request) OR {has_rate_limits}(request)) -- otherwise no lease needs to be read
+      AND NOT expired_sequences @> lease.sequence
+$$;
+
+CREATE OR REPLACE FUNCTION {next_suspects}(
+    progress {cursors}, request {fetch_request}, expired {queued}[], expired_sequences int8multirange, due_by bigint)
+RETURNS SETOF {queued} LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT candidate.* FROM (
+        (SELECT * FROM {queued} queued
+         WHERE queued.group_id = progress.group_id AND queued.partition = progress.partition AND queued.strikes >= 2 AND queued.due + 0 <= due_by
+         ORDER BY queued.strikes >= 2, queued.sequence LIMIT 1000) -- so that the lock is short
+        UNION ALL
+        SELECT * FROM unnest(expired)
+    ) candidate
+    CROSS JOIN LATERAL {lane_room}(progress, request, candidate.lane, expired_sequences) allowed
+    LEFT JOIN LATERAL {find_queue}(progress, candidate.lane) queue ON true
+    WHERE allowed.room > 0
+      AND ({is_ordered_lane}(progress, candidate.lane) AND queue.first_sequence < candidate.sequence) IS NOT TRUE -- no earlier event of its key waits
+    ORDER BY candidate.sequence;
+END $$;
+
+CREATE OR REPLACE FUNCTION {is_round_robin}(queued_count bigint, request {fetch_request}) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT queued_count > {few_events}() OR {has_rate_limits}(request)
 $$;
 
 CREATE OR REPLACE FUNCTION {due_lanes}(
@@ -113,8 +326,7 @@ DECLARE
     -- Without round-robin, at most few_events are queued, so this covers all of them.
     max_listed  CONSTANT integer := CASE WHEN takes_turns THEN wanted ELSE greatest(wanted, {few_events}()) END;
     lanes       {due_lane}[] := {due_lanes}(progress, request, expired_sequences, with_delayed, max_lanes => max_listed);
-    has_delayed CONSTANT boolean := progress.failed_count + progress.put_off_count > 0;
-    coin_flip   CONSTANT boolean := request.claim & 2 = 0; -- fetch_partition uses the lowest bit
+    coin_flip   CONSTANT boolean := request.claim & 2 = 0; -- lease_in_partition uses the lowest bit
     per_lane    integer;
 BEGIN
     IF expired IS NOT NULL THEN
@@ -128,20 +340,23 @@ BEGIN
         SELECT candidate.event
         FROM unnest(lanes) AS due_lane(lane, first_queued, turn, room) -- turn is the time since which the lane has waited to be served
         CROSS JOIN LATERAL (SELECT {is_ordered_lane}(progress, due_lane.lane) AS is_ordered) lane
+        LEFT JOIN LATERAL (SELECT * FROM {find_queue}(progress, due_lane.lane) WHERE NOT lane.is_ordered LIMIT 1) unordered ON true
         CROSS JOIN LATERAL (
             SELECT waiting.event, (waiting.event).sequence,
                    row_number() OVER (ORDER BY CASE WHEN takes_turns AND NOT lane.is_ordered THEN waiting.place END, (waiting.event).sequence) AS place_in_lane
             FROM (
-                SELECT front AS event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place
-                FROM {queue_front}(progress, due_lane.lane, due_lane.first_queued, by_sequence => lane.is_ordered, max_events => per_lane) front
-                WHERE lane.is_ordered OR front.due = 0
+                SELECT front.event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place
+                FROM (
+                    SELECT event FROM {events_in_lane}(progress, due_lane.lane, due_lane.first_queued) event WHERE lane.is_ordered
+                    UNION ALL
+                    SELECT event FROM {undelayed_in_lane}(progress, due_lane.lane, unordered.first_undelayed) event
+                    LIMIT per_lane
+                ) front
                 UNION ALL
                 SELECT retry.event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) + CASE WHEN coin_flip THEN 1 ELSE -1 END
                 FROM (
-                    SELECT queued AS event FROM {queued} queued -- for the conditions, see queue_front
-                    WHERE has_delayed AND NOT lane.is_ordered AND queued.lane = due_lane.lane AND queued.due BETWEEN 1 AND request.now
-                      AND queued.group_id + 0 = progress.group_id
-                    ORDER BY queued.due, queued.sequence LIMIT per_lane
+                    SELECT event FROM {delayed_in_lane}(progress, due_lane.lane, unordered.first_due) event
+                    WHERE event.due <= request.now LIMIT per_lane
                 ) retry
                 UNION ALL
                 SELECT lapsed, 0 FROM unnest(expired) lapsed WHERE lapsed.lane = due_lane.lane
@@ -151,18 +366,18 @@ BEGIN
         ORDER BY CASE WHEN takes_turns THEN candidate.place_in_lane END, CASE WHEN takes_turns THEN due_lane.turn END, candidate.sequence);
 END $$;
 
-CREATE OR REPLACE FUNCTION {choose_queued}(
-    state {fetch_state}, request {fetch_request}, wanted integer, with_delayed boolean,
+CREATE OR REPLACE FUNCTION {choose_open}(
+    progress {cursors}, expired {queued}[], request {fetch_request}, wanted integer, with_delayed boolean,
     OUT leased {queued}[], OUT hidden {queued}[], OUT dead {queued}[], OUT gone {queued}[])
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     suspect_strikes CONSTANT integer := 2; -- the index queued_suspects and next_suspects have the same number
     dead_strikes    CONSTANT integer := 10;
-    progress        CONSTANT {cursors} := state.progress;
-    due_by          CONSTANT bigint := request.now + CASE WHEN request.for_suspect THEN {suspect_delay}() ELSE 0 END;
+    due_by          CONSTANT bigint := {due_by}(request);
+    delayed_events  CONSTANT bigint := progress.failed_count + progress.put_off_count;
     -- No key has to wait, and a scan by sequence passes over only few events that are not due.
-    is_simple_scan  CONSTANT boolean := NOT {keys_can_block}(progress, request) AND NOT {has_rate_limits}(request)
-                                        AND progress.failed_count + progress.put_off_count <= {few_events}();
+    is_simple_scan  boolean := NOT {keys_can_block}(progress, request) AND NOT {has_rate_limits}(request) AND delayed_events <= {few_events}();
+    expired_set     int8multirange := '{}';
     candidates      {queued}[];
     candidate       record;
     event           {queued};
@@ -170,13 +385,21 @@ DECLARE
     blocked_chains  bigint[] := '{}';
     follows_lease   boolean;
 BEGIN
+    IF expired IS NOT NULL THEN
+        SELECT range_agg(int8range(listed.sequence, listed.sequence, '[]')) INTO expired_set FROM unnest(expired) listed;
+    END IF;
+    -- While the first event waits, each scan would begin there, and read the dead rows of all that were queued since.
+    IF is_simple_scan AND delayed_events > 0 AND NOT request.is_open_first THEN
+        SELECT head.due <= request.now INTO is_simple_scan FROM {queued} head
+        WHERE head.group_id = progress.group_id AND head.partition = progress.partition AND head.sequence = progress.first_queued;
+    END IF;
     IF request.ordering = 'partition' OR (is_simple_scan AND NOT request.for_suspect) THEN
         -- It asks for spare candidates, because some may not be leased.
-        candidates := ARRAY(SELECT listed FROM {next_by_sequence}(progress, request, state.expired, wanted + {few_events}()) listed);
+        candidates := ARRAY(SELECT listed FROM {next_by_sequence}(progress, request, expired, wanted + {few_events}()) listed);
     ELSIF request.for_suspect THEN
-        candidates := ARRAY(SELECT listed FROM {next_suspects}(progress, request, state.expired, state.expired_sequences, due_by) listed);
+        candidates := ARRAY(SELECT listed FROM {next_suspects}(progress, request, expired, expired_set, due_by) listed);
     ELSE
-        candidates := {next_by_lane}(progress, request, state.expired, state.expired_sequences, wanted, with_delayed);
+        candidates := {next_by_lane}(progress, request, expired, expired_set, wanted, with_delayed);
     END IF;
     IF cardinality(candidates) = 0 THEN
         RETURN;
@@ -230,50 +453,9 @@ BEGIN
     END LOOP;
 END $$;
 
-CREATE OR REPLACE FUNCTION {refresh_queues}(INOUT progress {cursors}, now bigint, changes {queue_change}[]) LANGUAGE plpgsql AS $$
-DECLARE
-    new_ready_turn   bigint; -- the earliest among the changed queues
-    new_delayed_turn bigint;
-BEGIN
-    WITH fresh AS MATERIALIZED (
-        SELECT change.lane, coalesce(old.event_count, 0) + change.count_change AS event_count, lowest.sequence AS first_sequence,
-               closed.until AS waits_since, kind.is_delayed,
-               CASE WHEN change.waits_since IS NOT NULL THEN greatest(change.waits_since, head.due)
-                    WHEN NOT kind.is_delayed AND NOT old.is_delayed THEN old.turn
-                    ELSE greatest(least(old.turn, now), closed.until, head.due) END AS turn
-        FROM unnest(changes) change
-        LEFT JOIN LATERAL {find_queue}(progress, change.lane) old ON true
-        CROSS JOIN LATERAL (SELECT coalesce(change.waits_since, old.waits_since) AS since) waits
-        CROSS JOIN LATERAL (SELECT CASE WHEN waits.since > now THEN waits.since ELSE 0 END AS until) closed
-        LEFT JOIN LATERAL {queue_front}(
-            progress, change.lane, least(change.first_sequence, old.first_sequence), by_sequence => true, max_events => 1) lowest ON true
-        LEFT JOIN LATERAL {queue_front}(
-            progress, change.lane, lowest.sequence, by_sequence => {is_ordered_lane}(progress, change.lane), max_events => 1) head ON true
-        CROSS JOIN LATERAL (SELECT head.due > 0 OR closed.until > 0 AS is_delayed) kind
-    ), emptied AS (
-        -- A search by ctid is fast even with wrong statistics. A partitioned table repeats ctids, so the group is compared, too; "+ 0" rules out its index.
-        DELETE FROM {queues} queue WHERE queue.group_id + 0 = progress.group_id AND queue.ctid = ANY (ARRAY(
-            SELECT (SELECT match.ctid FROM {queues} match
-                    WHERE match.group_id = progress.group_id AND match.partition = progress.partition AND match.lane = fresh.lane LIMIT 1)
-            FROM fresh WHERE fresh.first_sequence IS NULL))
-    ), written AS (
-        INSERT INTO {queues} (group_id, partition, lane, event_count, first_sequence, waits_since, turn, is_delayed)
-        SELECT progress.group_id, progress.partition, lane, event_count, first_sequence, waits_since, turn, is_delayed
-        FROM fresh WHERE first_sequence IS NOT NULL
-        ON CONFLICT (group_id, partition, lane) DO UPDATE
-        SET event_count = excluded.event_count, first_sequence = excluded.first_sequence, waits_since = excluded.waits_since, turn = excluded.turn,
-            is_delayed = excluded.is_delayed
-    )
-    SELECT min(turn) FILTER (WHERE NOT is_delayed), min(turn) FILTER (WHERE is_delayed) INTO new_ready_turn, new_delayed_turn FROM fresh;
-
-    -- This is a statement of its own, because the one above does not see its own writes.
-    SELECT (SELECT turn FROM {queues_by_turn}(progress, delayed => false, from_turn => least(progress.first_ready_turn, new_ready_turn)) LIMIT 1),
-           (SELECT turn FROM {queues_by_turn}(progress, delayed => true, from_turn => least(progress.first_delayed_turn, new_delayed_turn)) LIMIT 1),
-           (SELECT queued.sequence FROM {queued} queued
-            WHERE queued.group_id = progress.group_id AND queued.partition = progress.partition AND queued.sequence >= progress.first_queued
-            ORDER BY queued.sequence LIMIT 1)
-    INTO progress.first_ready_turn, progress.first_delayed_turn, progress.first_queued;
-END $$;
+CREATE OR REPLACE FUNCTION {turn_change}(lane bigint, waits_since bigint) RETURNS {queue_change} LANGUAGE sql IMMUTABLE AS $$
+    SELECT ROW(lane, NULL, 0, waits_since)::{queue_change}
+$$;
 
 CREATE OR REPLACE FUNCTION {close_queues}(INOUT progress {cursors}, now bigint, closed jsonb) LANGUAGE plpgsql AS $$
 DECLARE
@@ -284,17 +466,44 @@ DECLARE
         WHERE closing.until::bigint > now AND (queue.turn <= now OR NOT queue.is_delayed));
 BEGIN
     IF cardinality(changes) > 0 THEN
-        progress := {refresh_queues}(progress, now, changes);
+        progress := {update_queues}(progress, now, changes);
     END IF;
 END $$;
 
-CREATE OR REPLACE FUNCTION {count_fetched}(with_claim bigint) RETURNS bigint LANGUAGE plpgsql
-SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
-BEGIN
-    RETURN (SELECT coalesce(sum(run.run_end - run.sequence + 1), 0) FROM {in_flight} run WHERE run.claim = with_claim AND run.run_end >= 0);
-END $$;
+CREATE OR REPLACE FUNCTION {find_renewal}(progress {cursors}, with_sequence bigint, with_claim bigint) RETURNS SETOF {renewals}
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM {renewals} renewal
+    WHERE renewal.group_id = progress.group_id AND renewal.partition = progress.partition
+      AND renewal.sequence BETWEEN with_sequence AND with_sequence AND renewal.claim = with_claim
+    ORDER BY renewal.sequence DESC LIMIT 1
+$$;
 
-CALL {set_search_path}($n${count_fetched}$n$);
+CREATE OR REPLACE FUNCTION {renewals_in}(progress {cursors})
+RETURNS TABLE (location tid, sequence bigint, claim bigint, expires bigint, is_alone boolean) LANGUAGE sql STABLE AS $$
+    SELECT renewal.ctid, renewal.sequence, renewal.claim, renewal.expires, renewal.is_alone FROM {renewals} renewal
+    WHERE renewal.group_id = progress.group_id AND renewal.partition = progress.partition
+      AND renewal.expires >= 0 AND renewal.expires >= progress.sweep_at
+    ORDER BY renewal.expires
+$$;
+
+CREATE OR REPLACE FUNCTION {leases_in}(progress {cursors})
+RETURNS TABLE (
+    sequence bigint, claim bigint, original_expiry bigint, expires bigint, is_alone boolean, attempts integer, strikes integer, is_given_up boolean,
+    consumer text, reason text)
+LANGUAGE sql STABLE AS $$
+    (SELECT lease.sequence, lease.claim, lease.expires, lease.expires, lease.is_alone,
+            lease.attempts, lease.strikes, lease.is_given_up, lease.consumer, lease.reason
+     FROM {in_flight} lease
+     WHERE lease.group_id = progress.group_id AND lease.partition = progress.partition
+       AND lease.expires >= 0 AND lease.expires >= progress.expiry_floor -- ">= 0" selects the partial index
+       AND (SELECT true FROM {find_renewal}(progress, lease.sequence, lease.claim)) IS NULL
+     ORDER BY lease.expires)
+    UNION ALL
+    SELECT lease.sequence, lease.claim, lease.expires, renewal.expires, lease.is_alone AND renewal.is_alone,
+           lease.attempts, lease.strikes, lease.is_given_up, lease.consumer, lease.reason
+    FROM {renewals_in}(progress) renewal
+    JOIN LATERAL {find_lease}(progress.group_id, progress.partition, renewal.sequence) lease ON lease.claim = renewal.claim
+$$;
 
 CREATE OR REPLACE FUNCTION {count_in_queue}(progress {cursors}, queue {queues}, now bigint, max_per_key integer, max_events integer)
 RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUAGE sql STABLE AS $$
@@ -306,17 +515,19 @@ RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUA
            due.events = max_events
     FROM (
         SELECT count(*) AS events
-        FROM {queue_front}(progress, queue.lane, queue.first_sequence, by_sequence => false, max_events => least(queue.event_count, max_events)) event
-        WHERE event.due <= now
+        FROM (
+            SELECT FROM {undelayed_in_lane}(progress, queue.lane, queue.first_undelayed)
+            UNION ALL
+            SELECT FROM {delayed_in_lane}(progress, queue.lane, queue.first_due) delayed WHERE delayed.due <= now
+            LIMIT least(queue.event_count, max_events)
+        ) event
     ) due
     CROSS JOIN LATERAL (
         SELECT CASE WHEN due.events < max_events THEN queue.event_count - due.events
                     ELSE (queue.is_delayed AND queue.turn > greatest(queue.waits_since, now))::integer END AS events
     ) not_due
     CROSS JOIN LATERAL (
-        SELECT count(*) AS events FROM {in_flight} lease
-        WHERE (queue.turn <= now OR NOT queue.is_delayed) AND lease.lane = queue.lane
-          AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor AND lease.group_id + 0 = progress.group_id -- for the index; see lane_room
+        SELECT count(*) AS events FROM {leases_in_lane}(progress, queue.lane) WHERE queue.turn <= now OR NOT queue.is_delayed
     ) leased
 $$;
 
@@ -445,29 +656,567 @@ END $$;
 
 CALL {set_search_path}($n${count_ledger}$n$);
 
-CREATE OR REPLACE FUNCTION {fetch_events}(
-    of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint, channel text, notification text,
-    OUT now bigint, OUT config text, OUT new_hash bigint, OUT has_staged boolean, OUT skipped bigint, OUT missed bigint, OUT deleted bigint,
-    OUT key_waits boolean, OUT suspect_due boolean, OUT dead text, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[])
-LANGUAGE plpgsql
-SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
-DECLARE
-    request         {fetch_request} := jsonb_populate_record(NULL::{fetch_request}, request_json);
-    test_time       CONSTANT bigint := request.now; -- null except in tests
-    state           {fetch_state};
-    settings        jsonb;
-    reports         CONSTANT text[] := ARRAY['holds', 'announced']; -- consumers write these into the settings often
-    due_by          bigint;
-    work            record;
-    before          {cursors};
-    may_wait        boolean;
-    has_waited      boolean := false;
-    has_reached_new boolean := false;
+CREATE OR REPLACE FUNCTION {end_leases}(INOUT progress {cursors}, now bigint, ended {queued}[], to_queue {queued}[]) LANGUAGE plpgsql AS $$
 BEGIN
+    DELETE FROM {in_flight} lease
+    WHERE lease.sequence = ANY (ARRAY(SELECT event.sequence FROM unnest(ended) event))
+      AND lease.group_id = progress.group_id AND lease.partition = progress.partition;
+    progress := {change_queued}(progress, now, removed => NULL, added => to_queue);
+END $$;
+
+CREATE OR REPLACE FUNCTION {reorder_queues}(INOUT progress {cursors}, now bigint, has_key_order boolean) LANGUAGE plpgsql AS $$
+DECLARE
+    page_size   CONSTANT integer := 2000; -- so that the lock is short
+    lowest_lane CONSTANT bigint := -9223372036854775807;
+    changes     {queue_change}[];
+BEGIN
+    IF progress.has_key_order <> has_key_order THEN
+        progress.has_key_order := has_key_order;
+        progress.reorder_from := lowest_lane;
+    END IF;
+    changes := ARRAY(
+        SELECT {turn_change}(queue.lane, waits_since => NULL) FROM {queues} queue
+        WHERE queue.group_id = progress.group_id AND queue.partition = progress.partition AND queue.lane >= progress.reorder_from
+        ORDER BY queue.lane LIMIT page_size);
+    progress.reorder_from := (changes[page_size]).lane; -- null unless the page is full
+    IF cardinality(changes) > 0 THEN
+        progress := {update_queues}(progress, now, changes);
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {find_expiry_floor}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (
+        SELECT lease.expires FROM {in_flight} lease
+        WHERE lease.group_id = progress.group_id AND lease.partition = progress.partition
+          AND lease.expires >= 0 AND lease.expires >= progress.expiry_floor -- ">= 0" selects the partial index
+          AND (SELECT renewal.lane FROM {find_renewal}(progress, lease.sequence, lease.claim) renewal) IS NULL
+        ORDER BY lease.expires LIMIT 1);
+END $$;
+
+CREATE OR REPLACE FUNCTION {sweep_leases}(INOUT progress {cursors}) LANGUAGE plpgsql AS $$
+DECLARE
+    never        CONSTANT bigint := 9223372036854775807;
+    first_expiry bigint;
+BEGIN
+    progress.expiry_floor := {find_expiry_floor}(progress);
+    SELECT renewal.expires INTO first_expiry FROM {renewals_in}(progress) renewal
+    WHERE renewal.expires < coalesce(progress.expiry_floor, never)
+      AND renewal.claim = (SELECT lease.claim FROM {find_lease}(progress.group_id, progress.partition, renewal.sequence) lease)
+    ORDER BY renewal.expires LIMIT 1;
+    first_expiry := least(first_expiry, progress.expiry_floor);
+    DELETE FROM {renewals} renewal WHERE renewal.group_id + 0 = progress.group_id AND renewal.ctid = ANY (ARRAY(
+        SELECT passed.location FROM {renewals_in}(progress) passed WHERE passed.expires < coalesce(first_expiry, never)));
+    progress.sweep_at := first_expiry;
+END $$;
+
+CREATE OR REPLACE FUNCTION {lock_expired}(progress {cursors}, with_sequence bigint, now bigint) RETURNS SETOF {queued}
+LANGUAGE plpgsql ROWS 1 AS $$
+DECLARE
+    strikes_if_alone CONSTANT integer := 4;  -- its process handled nothing else, so this event is the likely cause
+    max_strikes      CONSTANT integer := 14; -- what a ledger can store, in case the group is switched back
+    locked           record;
+BEGIN
+    SELECT lease.lane, lease.attempts, lease.is_given_up, lease.reason,
+           lease.strikes + CASE WHEN lease.is_alone AND renewal.is_alone IS NOT FALSE THEN strikes_if_alone ELSE 1 END AS strikes
+    INTO locked
+    FROM {in_flight} lease LEFT JOIN LATERAL {find_renewal}(progress, lease.sequence, lease.claim) renewal ON true
+    WHERE lease.sequence = with_sequence AND lease.group_id = progress.group_id AND lease.partition = progress.partition
+      AND coalesce(renewal.expires, lease.expires) <= now
+    FOR UPDATE OF lease SKIP LOCKED;
+    IF FOUND THEN
+        RETURN NEXT {queued_row}(progress, with_sequence, locked.lane, attempts => locked.attempts, reason => locked.reason,
+                                 is_given_up => locked.is_given_up, strikes => least(locked.strikes, max_strikes));
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {find_expired}(
+    INOUT progress {cursors}, request {fetch_request}, wanted integer, OUT events {queued}[], OUT has_more boolean)
+LANGUAGE plpgsql AS $$
+DECLARE
+    are_many CONSTANT boolean := request.ordering <> 'partition' AND EXISTS (
+        SELECT FROM {leases_in}(progress) lease WHERE lease.expires <= request.now OFFSET greatest(wanted, {few_events}()));
+    queues_suspects CONSTANT boolean := are_many AND request.for_suspect;
+BEGIN
+    events := ARRAY(
+        SELECT event FROM {leases_in}(progress) lease CROSS JOIN LATERAL {lock_expired}(progress, lease.sequence, request.now) event
+        WHERE lease.expires <= request.now AND (NOT queues_suspects OR lease.strikes > 0 OR lease.is_alone)
+        LIMIT CASE WHEN are_many AND NOT queues_suspects THEN wanted END);
+    IF are_many AND progress.has_key_order THEN
+        events := events || ARRAY(
+            SELECT event FROM (SELECT listed.lane FROM unnest(events) listed GROUP BY listed.lane) keys
+            CROSS JOIN LATERAL {leases_in_lane}(progress, keys.lane) lease
+            CROSS JOIN LATERAL {lock_expired}(progress, lease.sequence, request.now) event
+            WHERE lease.sequence NOT IN (SELECT listed.sequence FROM unnest(events) listed));
+    END IF;
+    IF queues_suspects THEN
+        progress := {end_leases}(progress, request.now, ended => events, to_queue => events);
+        events := NULL;
+    END IF;
+    events := nullif(events, '{}');
+    has_more := are_many AND events IS NOT NULL;
+END $$;
+
+CREATE OR REPLACE FUNCTION {refresh_stand_in}(progress {cursors}) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM FROM {ledgers} summary WHERE summary.group_id = progress.group_id AND summary.partition = progress.partition FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN
+        PERFORM {write_stand_in}(progress, {lowest_open}(progress));
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {meets_filter}(
+    conditions jsonb, id text, key text, type text, in_partition integer, sequence bigint, ts timestamptz, metadata jsonb, payload jsonb)
+RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    condition  jsonb;
+    step       text;
+    value      jsonb;   -- what the event has at the condition's field and path; null if it has nothing there
+    operand    jsonb;   -- the condition's first value
+    is_equal   boolean; -- to any of the condition's values
+    comparison integer; -- the sign of value minus operand; null if they have no order
+    is_met     boolean;
+    is_packed  boolean := pg_column_compression(payload) IS NOT NULL OR pg_column_size(payload) > 2000;
+BEGIN
+    FOR i IN 0 .. jsonb_array_length(conditions) - 1 LOOP
+        condition := conditions -> i;
+        IF is_packed AND condition ->> 'field' = 'payload' THEN
+            payload := payload #> '{}'; -- or each use would read and decompress it again
+            is_packed := false;
+        END IF;
+        value := CASE condition ->> 'field'
+            WHEN 'id' THEN to_jsonb(id) WHEN 'key' THEN to_jsonb(key) WHEN 'type' THEN to_jsonb(type)
+            WHEN 'partition' THEN to_jsonb(in_partition) WHEN 'sequence' THEN to_jsonb(sequence)
+            WHEN 'timestamp' THEN to_jsonb(extract(epoch FROM ts) * 1000000) WHEN 'metadata' THEN metadata ELSE payload END;
+        FOR j IN 0 .. coalesce(jsonb_array_length(condition -> 'path'), 0) - 1 LOOP
+            step := condition -> 'path' ->> j;
+            value := CASE WHEN jsonb_typeof(value) = 'object' THEN value -> step
+                          WHEN jsonb_typeof(value) = 'array' AND step ~ '^(0|[1-9][0-9]{0,8})$' THEN value -> step::integer END;
+        END LOOP;
+        operand := condition -> 'values' -> 0;
+        is_equal := (jsonb_typeof(value) NOT IN ('object', 'array') AND condition -> 'values' @> value) IS TRUE;
+        comparison := CASE WHEN jsonb_typeof(value) = 'number' AND jsonb_typeof(operand) = 'number' THEN sign(value::numeric - operand::numeric)
+                         WHEN jsonb_typeof(value) = 'string' AND jsonb_typeof(operand) = 'string'
+                         THEN bttextcmp((value #>> '{}') COLLATE "C", operand #>> '{}') END;
+        is_met := CASE condition ->> 'op'
+            WHEN 'exists' THEN value IS NOT NULL AND NOT (condition ->> 'field' IN ('key', 'type') AND value = '""')
+            WHEN '=' THEN is_equal WHEN 'in' THEN is_equal WHEN '!=' THEN NOT is_equal
+            WHEN '>' THEN comparison > 0 WHEN '>=' THEN comparison >= 0 WHEN '<' THEN comparison < 0 ELSE comparison <= 0 END;
+        IF is_met IS NOT TRUE THEN
+            RETURN false;
+        END IF;
+    END LOOP;
+    RETURN true;
+END $$;
+
+CREATE OR REPLACE FUNCTION {read_page}(progress {cursors}, request {fetch_request}, max_events integer, deadline timestamptz)
+RETURNS TABLE (last_sequence bigint, read_after bigint, read_through bigint, sequences bigint[], lanes bigint[])
+LANGUAGE sql STABLE AS $$
+    SELECT log.last_sequence, log.after,
+           coalesce(page.first_unchecked - 1, page.sequences[max_events], greatest(log.after, high.through)), page.sequences, page.lanes
+    FROM (
+        SELECT bounds.last_sequence, greatest(progress.cursor, bounds.first_sequence - 1) AS after
+        FROM {find_partition}(request.stream_id, progress.partition) bounds OFFSET 0
+    ) log
+    CROSS JOIN LATERAL (SELECT least(log.last_sequence, log.after + 10000) AS through) high
+    CROSS JOIN LATERAL (
+        SELECT array_agg(match.sequence) AS sequences,
+               array_agg(CASE WHEN match.has_content AND match.is_selected THEN {lane_of}(progress.group_id, progress.partition, match.key) END) AS lanes,
+               min(match.sequence) FILTER (WHERE match.is_selected IS NULL) AS first_unchecked
+        FROM (
+            SELECT * FROM (
+                SELECT event.sequence, event.key, event.payload IS NOT NULL AS has_content,
+                       CASE WHEN request.conditions IS NULL THEN true
+                            WHEN event.sequence > log.after + 16 AND clock_timestamp() > deadline THEN NULL
+                            ELSE {meets_filter}(request.conditions, event.id, event.key, event.type, event.partition, event.sequence,
+                                                event.ts, event.metadata, event.payload) END AS is_selected
+                FROM {events} event
+                WHERE event.stream_id = request.stream_id AND event.partition = progress.partition
+                  AND event.sequence > log.after AND event.sequence <= high.through
+                  AND (request.types IS NULL OR event.type = ANY (request.types))
+                ORDER BY event.sequence
+            ) checked
+            WHERE checked.is_selected IS NOT FALSE LIMIT max_events
+        ) match
+    ) page
+$$;
+
+CREATE OR REPLACE FUNCTION {find_blocked}(progress {cursors}, request {fetch_request}, sequences bigint[], lanes bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    -- Usually no key is busy, and a much smaller plan shows that. For its conditions, see leases_in_lane.
+    IF progress.queued_count = 0 AND request.max_per_key IS NULL THEN
+        PERFORM FROM {in_flight} lease WHERE lease.lane = ANY (lanes) AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor
+        UNION ALL
+        SELECT FROM {renewals} renewal WHERE renewal.lane = ANY (lanes) AND renewal.lane >= 0 AND renewal.expires >= progress.sweep_at
+        LIMIT 1;
+        IF NOT FOUND THEN
+            RETURN '{}';
+        END IF;
+    END IF;
+    RETURN ARRAY(
+        SELECT unnest(per_key.sequences[1 + CASE -- how many of the key's events are not blocked
+            WHEN progress.has_key_order AND progress.queued_count > 0 AND EXISTS (SELECT FROM {find_queue}(progress, per_key.lane)) THEN 0
+            ELSE greatest(allowed.room, 0) END:])
+        FROM (
+            SELECT event.lane, array_agg(event.sequence ORDER BY event.sequence) AS sequences FROM unnest(sequences, lanes) AS event(sequence, lane)
+            WHERE event.lane >= 0 GROUP BY event.lane
+        ) per_key
+        CROSS JOIN LATERAL {lane_room}(progress, request, per_key.lane, expired_sequences => '{}') allowed);
+END $$;
+
+CREATE OR REPLACE FUNCTION {lease_page}(
+    INOUT progress {cursors}, request {fetch_request}, deadline timestamptz, max_read integer, max_leased integer,
+    OUT leased integer, OUT deleted bigint, OUT last_sequence bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+    page       record;
+    blocked    bigint[];
+    free       bigint[]; -- the sequences that are not blocked, ascending
+    free_lanes bigint[];
+    to_queue   {queued}[];
+BEGIN
+    -- Read a page, and split it into free and blocked events.
+    SELECT * INTO page FROM {read_page}(progress, request, max_read, deadline);
+    free := page.sequences;
+    free_lanes := page.lanes;
+    IF max_leased = 0 THEN
+        blocked := free;
+    ELSIF free IS NOT NULL AND {keys_can_block}(progress, request) THEN
+        blocked := {find_blocked}(progress, request, free, free_lanes);
+    END IF;
+    IF cardinality(blocked) > 0 OR array_position(free_lanes, NULL) > 0 THEN
+        SELECT array_agg(event.sequence), array_agg(event.lane) INTO free, free_lanes
+        FROM unnest(page.sequences, page.lanes) AS event(sequence, lane)
+        WHERE event.lane IS NOT NULL AND event.sequence <= page.read_through AND event.sequence NOT IN (SELECT unnest(blocked));
+    END IF;
+
+    -- If more are free than it may lease, end the page at the last lease. The events after that stay new.
+    leased := coalesce(cardinality(free), 0);
+    IF leased > max_leased THEN
+        leased := max_leased;
+        free := free[:leased];
+        free_lanes := free_lanes[:leased];
+        page.read_through := free[leased];
+    END IF;
+
+    IF leased > 0 THEN
+        INSERT INTO {in_flight} (group_id, partition, sequence, lane, claim, consumer, expires, run_end)
+        SELECT progress.group_id, progress.partition, event.sequence, event.lane, request.claim, request.consumer, request.expires,
+               CASE WHEN free[leased] - free[1] >= leased THEN event.sequence -- with gaps, each lease is a run of its own
+                    WHEN event.sequence = free[1] THEN free[leased] END       -- all are one run; see fetched_events
+        FROM (SELECT unnest(free) AS sequence, unnest(free_lanes) AS lane) event;
+        progress.expiry_floor := least(progress.expiry_floor, request.expires);
+    END IF;
+    IF cardinality(blocked) > 0 THEN
+        to_queue := ARRAY(
+            SELECT {queued_row}(progress, event.sequence, event.lane) FROM unnest(page.sequences, page.lanes) AS event(sequence, lane)
+            WHERE event.lane IS NOT NULL AND event.sequence <= page.read_through AND event.sequence IN (SELECT unnest(blocked)));
+        progress := {change_queued}(progress, request.now, removed => NULL, added => to_queue);
+    END IF;
+
+    deleted := 0;
+    IF request.types IS NULL AND request.conditions IS NULL THEN -- a gap cannot be told from an event that a filter excludes
+        -- width_bucket counts the sequences up to read_through.
+        deleted := page.read_through - page.read_after - coalesce(width_bucket(page.read_through, page.sequences), 0);
+    END IF;
+    last_sequence := page.last_sequence;
+    progress.missed := progress.missed + (page.read_after - progress.cursor) + deleted;
+    progress.cursor := page.read_through;
+END $$;
+
+CREATE OR REPLACE FUNCTION {has_due_queue}(progress {cursors}, until bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT progress.first_ready_turn IS NOT NULL OR (progress.first_delayed_turn <= until) IS TRUE
+$$;
+
+CREATE OR REPLACE FUNCTION {lease_open}(
+    INOUT progress {cursors}, INOUT expired {queued}[], request {fetch_request}, wanted integer, with_delayed boolean,
+    OUT leased integer, OUT gone integer, OUT deleted bigint, OUT dead {queued}[], OUT suspect_due boolean, OUT has_more boolean)
+LANGUAGE plpgsql AS $$
+DECLARE
+    max_unleased CONSTANT integer := 1000; -- events that are hidden, dead or gone
+    unleased     integer := 0;
+    chosen       record;
+    taken        {queued}[]; -- the four lists together
+    sequences    bigint[];
+    lanes        bigint[];
+    are_blocked  boolean;
+    ended        {queued}[];
+    to_queue     {queued}[];
+BEGIN
+    leased := 0;
+    gone := 0;
+    deleted := 0;
+    suspect_due := false;
+    has_more := false;
+    -- A fetch for a suspect also takes hidden events, whose queues are not due.
+    WHILE leased < wanted AND NOT has_more AND (expired IS NOT NULL OR {has_due_queue}(progress, request.now) OR request.for_suspect) LOOP
+        chosen := {choose_open}(progress, expired, request, wanted - leased, with_delayed);
+        taken := chosen.leased || chosen.hidden || chosen.dead || chosen.gone;
+        EXIT WHEN taken IS NULL AND expired IS NULL;
+        SELECT array_agg(event.sequence), array_agg(event.lane) INTO sequences, lanes FROM unnest(taken) event;
+
+        -- End the expired leases that it takes, and queue the events of those that must wait for their key:
+        --   - If it takes 5 of an ordered key and 6 kept its lease, the old consumer could still finish 6 before 5.
+        --   - If it can take nothing, their keys are blocked. Each fetch would find the same leases, and no later ones.
+        to_queue := NULL;
+        IF expired IS NOT NULL THEN
+            are_blocked := taken IS NULL AND leased = 0 AND {keys_can_block}(progress, request)
+                           AND NOT request.for_suspect AND request.ordering <> 'partition';
+            SELECT array_agg(event) FILTER (WHERE is_taken OR must_wait),
+                   array_agg(event) FILTER (WHERE NOT is_taken AND must_wait),
+                   array_agg(event) FILTER (WHERE NOT is_taken AND NOT must_wait)
+            INTO ended, to_queue, expired
+            FROM (
+                SELECT event, event.sequence IN (SELECT unnest(sequences)) AS is_taken,
+                       event.lane >= 0 AND (are_blocked OR (progress.has_key_order AND event.lane IN (SELECT unnest(lanes)))) AS must_wait
+                FROM unnest(expired) event OFFSET 0
+            ) judged;
+            progress := {end_leases}(progress, request.now, ended, to_queue);
+        END IF;
+        progress := {change_queued}(progress, request.now, removed => sequences, added => chosen.hidden, served_lanes => lanes);
+
+        IF chosen.leased IS NOT NULL THEN
+            -- Each lease is a run of its own (see fetched_events), because attempts and reasons differ.
+            INSERT INTO {in_flight} (
+                group_id, partition, sequence, lane, attempts, strikes, is_held, is_woken, reason, claim, consumer, expires, is_alone, run_end)
+            SELECT event.group_id, event.partition, event.sequence, event.lane, event.attempts, event.strikes, event.is_held, event.is_woken, event.reason,
+                   request.claim, request.consumer, request.expires, request.for_suspect, event.sequence
+            FROM unnest(chosen.leased) event;
+            progress.expiry_floor := least(progress.expiry_floor, request.expires);
+            leased := leased + cardinality(chosen.leased);
+        END IF;
+        IF chosen.gone IS NOT NULL THEN
+            gone := gone + cardinality(chosen.gone);
+            SELECT deleted + count(*) INTO deleted FROM {find_partition}(request.stream_id, progress.partition) log, unnest(chosen.gone) event
+            WHERE event.sequence >= log.first_sequence;
+        END IF;
+        IF chosen.dead IS NOT NULL THEN
+            PERFORM {add_dead_letters}(request.now, chosen.dead);
+            dead := dead || chosen.dead;
+        END IF;
+        suspect_due := suspect_due OR chosen.hidden IS NOT NULL;
+
+        EXIT WHEN coalesce(chosen.hidden, chosen.dead, chosen.gone, to_queue) IS NULL;
+        unleased := unleased + coalesce(cardinality(chosen.hidden || chosen.dead || chosen.gone), 0);
+        has_more := unleased >= max_unleased;
+    END LOOP;
+    IF deleted > 0 THEN -- replays can bring up the same event again, but a group misses no more than it has reached
+        progress.missed := least(progress.missed + deleted, progress.cursor);
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {lease_from_log}(
+    INOUT progress {cursors}, request {fetch_request}, wanted integer, deadline timestamptz,
+    OUT leased integer, OUT deleted bigint, OUT last_sequence bigint)
+LANGUAGE plpgsql AS $$
+DECLARE
+    max_passed CONSTANT integer := 10000;
+    stop_at    CONSTANT bigint := progress.cursor + max_passed;
+    -- If some events may have to wait for their key, it reads more than it needs.
+    page_size  integer := wanted * CASE WHEN {keys_can_block}(progress, request) THEN 2 ELSE 1 END;
+    page       record;
+BEGIN
+    leased := 0;
+    deleted := 0;
+    LOOP
+        page := {lease_page}(progress, request, deadline, max_read => page_size, max_leased => wanted - leased);
+        progress := page.progress;
+        leased := leased + page.leased;
+        deleted := deleted + page.deleted;
+        last_sequence := page.last_sequence;
+        EXIT WHEN leased = wanted OR progress.cursor >= least(last_sequence, stop_at);
+        EXIT WHEN request.conditions IS NOT NULL AND clock_timestamp() > deadline;
+        IF page.leased = 0 THEN -- a busy key may have flooded the log; see BenchmarkTuning/flood
+            page_size := least(4 * page_size, max_passed / 4);
+        END IF;
+    END LOOP;
+END $$;
+
+CREATE OR REPLACE FUNCTION {raise_marks}(INOUT progress {cursors}, request {fetch_request}) LANGUAGE plpgsql AS $$
+DECLARE
+    max_queues CONSTANT integer := 16; -- of each kind
+    changes    {queue_change}[];
+BEGIN
+    progress.expiry_floor := {find_expiry_floor}(progress);
+    IF request.max_events = 0 OR NOT {keys_can_block}(progress, request) OR NOT {has_due_queue}(progress, request.now) THEN
+        RETURN;
+    END IF;
+    changes := ARRAY(
+        SELECT {turn_change}(queue.lane, waits_since => request.now)
+        FROM (VALUES (false, progress.first_ready_turn), (true, progress.first_delayed_turn)) AS kind(is_delayed, first_turn)
+        CROSS JOIN LATERAL (SELECT * FROM {queues_by_turn}(progress, kind.is_delayed, kind.first_turn, request.now - 1) LIMIT max_queues) queue
+        CROSS JOIN LATERAL {lane_room}(progress, request, queue.lane, expired_sequences => '{}') allowed
+        WHERE allowed.room <= 0);
+    IF cardinality(changes) > 0 THEN
+        progress := {update_queues}(progress, request.now, changes);
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {leaves_queued}(progress {cursors}, request {fetch_request}, queued_before bigint, is_full boolean)
+RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF NOT {has_due_queue}(progress, request.now) THEN
+        RETURN false;
+    ELSIF NOT is_full AND NOT {is_round_robin}(queued_before, request) THEN -- it has seen all queued events
+        RETURN false;
+    END IF;
+    request.claim := ~request.claim; -- ask as another fetch would, for which the keys of this one are busy
+    RETURN NOT {waits_for_keys}(progress, progress.cursor, request);
+END $$;
+
+CREATE OR REPLACE FUNCTION {lease_in_partition}(
+    before {cursors}, last_sequence bigint, request {fetch_request}, wanted integer, deadline timestamptz,
+    OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT skipped bigint, OUT missed bigint, OUT deleted bigint,
+    OUT key_waits boolean, OUT suspect_due boolean, OUT dead {queued}[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    progress       {cursors} := before;
+    expired        {queued}[];       -- the events of expired leases that it may still take over, or null
+    has_expired    boolean := false; -- it has found any
+    has_more_open  boolean := false; -- it has not seen all open events that are due, so new ones must wait
+    with_delayed   boolean;
+    goal           integer;          -- the value of leased at which a round of step 4 ends
+    expired_page   record;
+    from_open      record;
+    from_log       record;
+    queued_page    record;
+BEGIN
+    leased := 0;
+    must_repeat := false;
     skipped := 0;
     missed := 0;
     deleted := 0;
+    key_waits := false;
+    suspect_due := false;
+
+    -- 1. Adapt the queues to a new ordering. Until all follow it, nothing may be leased.
+    IF {needs_reorder}(progress, request.ordering) THEN
+        progress := {reorder_queues}(progress, request.now, request.ordering = 'key');
+        IF {needs_reorder}(progress, request.ordering) THEN
+            must_repeat := true;
+            left_over := greatest(last_sequence - progress.cursor, 1);
+            PERFORM {save_cursor}(progress);
+            RETURN;
+        END IF;
+    END IF;
+
+    -- 2. Find expired leases. The sweep makes the time of the first expiry exact, and often shows that there are none.
+    IF {needs_sweep}(progress, request.now) THEN
+        progress := {sweep_leases}(progress);
+        has_expired := {needs_sweep}(progress, request.now);
+        IF has_expired THEN
+            expired_page := {find_expired}(progress, request, wanted);
+            progress := expired_page.progress;
+            expired := expired_page.events;
+            has_more_open := expired_page.has_more;
+        ELSE
+            PERFORM {refresh_stand_in}(progress);
+        END IF;
+    END IF;
+
+    -- 3. With rate limits (store.Turns), queue up to 5,000 new events, and postpone the keys that are over their rate.
+    IF {has_rate_limits}(request) THEN
+        IF progress.cursor < last_sequence AND request.turn_new > 0 THEN
+            queued_page := {lease_page}(progress, request, deadline, max_read => least(request.turn_new, 5000)::integer, max_leased => 0);
+            skipped := (queued_page.progress).cursor - progress.cursor - ((queued_page.progress).queued_count - progress.queued_count);
+            missed := (queued_page.progress).missed - progress.missed;
+            deleted := queued_page.deleted;
+            progress := queued_page.progress;
+            last_sequence := queued_page.last_sequence;
+            must_repeat := progress.cursor < last_sequence;
+        END IF;
+        IF request.closed IS NOT NULL AND {has_due_queue}(progress, request.now) THEN
+            progress := {close_queues}(progress, request.now, request.closed);
+        END IF;
+    END IF;
+
+    -- 4. Lease open events, and then new ones. If many are delayed, a first round offers half of the fetch to the others.
+    with_delayed := request.ordering = 'partition' OR NOT {spares_half}(progress, request);
+    LOOP
+        IF request.ordering = 'partition' THEN -- a valid lease blocks all other events
+            EXIT WHEN EXISTS (SELECT FROM {leases_in}(progress) OFFSET coalesce(cardinality(expired), 0));
+        END IF;
+        goal := CASE WHEN with_delayed THEN wanted ELSE (wanted + (request.claim & 1)) / 2 END; -- it rounds at random
+        IF progress.queued_count > 0 OR expired IS NOT NULL THEN
+            from_open := {lease_open}(progress, expired, request, goal - leased, with_delayed);
+            progress := from_open.progress;
+            expired := from_open.expired;
+            leased := leased + from_open.leased;
+            skipped := skipped + from_open.gone;
+            missed := missed + from_open.deleted;
+            deleted := deleted + from_open.deleted;
+            dead := dead || from_open.dead;
+            suspect_due := suspect_due OR from_open.suspect_due;
+            has_more_open := has_more_open OR from_open.has_more;
+            EXIT WHEN request.ordering = 'partition' AND (progress.queued_count > 0 OR expired IS NOT NULL);
+        END IF;
+        -- A new event is never a suspect. With rate limits, step 3 has queued the new events.
+        IF leased < goal AND progress.cursor < last_sequence AND NOT (has_more_open OR request.for_suspect OR {has_rate_limits}(request)) THEN
+            from_log := {lease_from_log}(progress, request, goal - leased, deadline);
+            leased := leased + from_log.leased;
+            skipped := skipped + (from_log.progress).cursor - progress.cursor - from_log.leased;
+            missed := missed + (from_log.progress).missed - progress.missed;
+            deleted := deleted + from_log.deleted;
+            progress := from_log.progress;
+            last_sequence := from_log.last_sequence;
+        END IF;
+        EXIT WHEN with_delayed;
+        with_delayed := true;
+    END LOOP;
+
+    -- 5. Save the cursor. Progress without a lease schedules a sweep, too, because that refreshes the stand-in.
+    IF leased > 0 OR has_expired OR progress.cursor > before.cursor OR progress.queued_count < before.queued_count THEN
+        IF has_expired THEN
+            progress := {sweep_leases}(progress);
+        END IF;
+        IF leased > {few_events}() OR hashint8(request.now + progress.cursor) & 7 = 0 THEN -- or one small fetch in eight
+            progress := {raise_marks}(progress, request);
+        END IF;
+        progress.sweep_at := least(progress.sweep_at, request.expires);
+    END IF;
+    IF progress IS DISTINCT FROM before THEN
+        PERFORM {save_cursor}(progress);
+    END IF;
+
+    -- 6. Say what is left.
+    left_over := greatest(last_sequence - progress.cursor, 0);
+    IF progress.queued_count > 0 OR has_expired OR has_more_open THEN
+        must_repeat := must_repeat OR (has_more_open AND leased = 0);
+        key_waits := {keys_can_block}(progress, request) AND {has_due_queue}(progress, request.now);
+        IF left_over = 0 AND (has_expired OR has_more_open OR {leaves_queued}(progress, request, before.queued_count, is_full => leased = wanted)) THEN
+            left_over := 1;
+        END IF;
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {lease_events}(
+    of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint,
+    OUT is_in_rows boolean, OUT new_config text, OUT new_hash bigint, OUT has_staged boolean,
+    OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[],
+    OUT skipped bigint, OUT missed bigint, OUT deleted bigint, OUT key_waits boolean, OUT suspect_due boolean, OUT dead text)
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    request       {fetch_request} := jsonb_populate_record(NULL::{fetch_request}, request_json);
+    test_time     CONSTANT bigint := request.now;
+    settings      jsonb;
+    work          record;
+    progress      {cursors};
+    last_sequence bigint;
+    may_wait      boolean;
+    has_waited    boolean := false;
+    deadline      timestamptz; -- for passing events that the filter excludes
+    part          record;
+    dead_events   {queued}[];
+    ignored       text;        -- an assignment costs less than PERFORM
+BEGIN
+    leased := 0;
+    must_repeat := false;
     left_over := 0;
+    skipped := 0;
+    missed := 0;
+    deleted := 0;
     key_waits := false;
     suspect_due := false;
     IF current_setting('transaction_read_only') = 'on' THEN -- fail on a former primary, where nothing would ever be due
@@ -475,193 +1224,149 @@ BEGIN
     END IF;
 
     -- A group that is being deleted has no name. "|| ''" keeps that test from using the index on names.
-    SELECT g.config, g.stream_id, {has_pending}(g.stream_id) INTO settings, request.stream_id, has_staged FROM {groups} g
+    SELECT g.config, g.stream_id INTO settings, request.stream_id FROM {groups} g
     WHERE g.id = of_group AND g.name || '' IS NOT NULL AND g.in_rows;
-    IF NOT FOUND THEN
-        has_staged := false;
-        RETURN;
-    END IF;
-    now := {store_time}(test_time);
+    is_in_rows := FOUND;
+    has_staged := is_in_rows AND {has_pending}(request.stream_id);
     new_hash := jsonb_hash_extended(settings, 0);
-    IF new_hash IS DISTINCT FROM config_hash THEN
-        config := settings;
+    IF NOT is_in_rows OR new_hash IS DISTINCT FROM config_hash THEN
+        new_config := settings;
         RETURN;
     END IF;
-    IF (settings ->> 'paused_until')::bigint > now THEN
+    request.now := {store_time}(test_time);
+    IF (settings ->> 'paused_until')::bigint > request.now THEN
         RETURN;
     END IF;
 
-    request.now := now;
-    due_by := now + CASE WHEN request.for_suspect THEN {suspect_delay}() ELSE 0 END;
-    state := {new_fetch_state}(request.max_events);
     FOR work IN
-        SELECT listed.progress, (listed.progress).partition, listed.last_sequence
-        FROM {cursors_with_work}(request.stream_id, of_group, request.ordering, partitions, now, due_by) listed
+        SELECT * FROM {cursors_with_work}(request.stream_id, of_group, request.ordering, partitions, request.now, {due_by}(request))
     LOOP
-        visited := visited || work.partition;
-        last_sequences := last_sequences || work.last_sequence;
-        IF state.remaining = 0 AND request.max_events > 0 THEN -- it is full. A fetch of no events goes on, to queue events for rate limits
-            left_over := left_over + greatest(work.last_sequence - (work.progress).cursor, 1);
+        progress := work.progress;
+        last_sequence := work.last_sequence;
+        visited := visited || progress.partition;
+        last_sequences := last_sequences || last_sequence;
+        -- A fetch of no events is never full: it queues events for rate limits.
+        IF (leased > 0 AND leased = request.max_events) OR (skipped > {few_events}() AND clock_timestamp() > deadline) THEN
+            left_over := left_over + greatest(last_sequence - progress.cursor, 1);
             EXIT;
         END IF;
-        IF {waits_for_keys}(work.progress, work.last_sequence, request) THEN
-            state.key_waits := true;
+        IF progress.cursor >= last_sequence AND {waits_for_keys}(progress, last_sequence, request) THEN
+            key_waits := true;
             CONTINUE;
         END IF;
-        state.progress := work.progress;
-        state.last_sequence := work.last_sequence;
 
+        -- One append can wake many processes, and most come too late. If they waited for the cursor's row, each change
+        -- would wake them all, and each would write. So they wait for an advisory lock, and then look again.
         may_wait := NOT has_waited;
-        IF may_wait THEN -- wait, and then ask again, because other fetches may have taken the work meanwhile
-            has_waited := true;
-            state := {await_other_fetches}(state, request.stream_id);
-            request.now := {store_time}(test_time); -- the others have given turns by a later time
-            due_by := greatest(due_by, request.now);
-            CONTINUE WHEN NOT {has_events}(state.progress, state.last_sequence, request.ordering, due_by) AND NOT {needs_sweep}(state.progress, now);
-            IF state.progress IS DISTINCT FROM work.progress AND {waits_for_keys}(state.progress, state.last_sequence, request) THEN
-                state.key_waits := true;
+        has_waited := true;
+        IF may_wait AND NOT pg_try_advisory_xact_lock(hashint8extended(of_group, progress.partition + 1)) THEN
+            PERFORM pg_advisory_xact_lock(hashint8extended(of_group, progress.partition + 1));
+            request.now := {store_time}(test_time);
+            SELECT * INTO work FROM {cursors_with_work}(
+                request.stream_id, of_group, request.ordering, ARRAY[progress.partition], request.now, {due_by}(request));
+            CONTINUE WHEN NOT FOUND;
+            last_sequence := work.last_sequence;
+            IF {waits_for_keys}(work.progress, last_sequence, request) THEN
+                key_waits := true;
                 CONTINUE;
             END IF;
         END IF;
-        state.progress := {lock_cursor}(of_group, work.partition, may_wait);
-        IF (state.progress).group_id IS NULL THEN -- somebody else has the lock, and may leave events
-            IF state.remaining = request.max_events THEN
-                state.skipped := state.skipped + 1; -- nothing is leased yet, so the consumer must fetch again at once
-            END IF;
+        progress := {lock_cursor}(of_group, progress.partition, may_wait);
+        IF progress.group_id IS NULL THEN -- somebody else has the lock, and may leave events
+            must_repeat := must_repeat OR leased = 0;
             left_over := left_over + 1;
             CONTINUE;
         END IF;
 
-        IF request.expires IS NULL THEN -- the leases begin only with the first lock, so that the wait for it does not shorten them
+        IF request.expires IS NULL THEN -- leases begin with the first lock, so that the wait does not shorten them
             request.now := {store_time}(test_time);
             request.expires := request.now + duration;
-            PERFORM set_config('synchronous_commit', 'off', true); -- a lost lease costs only another delivery
+            deadline := CASE WHEN test_time IS NULL THEN clock_timestamp() + interval '100 ms' END;
+            ignored := set_config('synchronous_commit', 'off', true); -- a lost lease costs only another delivery
         END IF;
-        before := state.progress;
-        state := {fetch_partition}(state, request);
-        left_over := left_over + {count_left}(state, request, before.queued_count);
-        has_reached_new := has_reached_new OR (state.progress).cursor > before.cursor;
+        part := {lease_in_partition}(progress, last_sequence, request, request.max_events - leased, deadline);
+        leased := leased + part.leased;
+        must_repeat := must_repeat OR part.must_repeat;
+        left_over := left_over + part.left_over;
+        skipped := skipped + part.skipped;
+        missed := missed + part.missed;
+        deleted := deleted + part.deleted;
+        key_waits := key_waits OR part.key_waits;
+        suspect_due := suspect_due OR part.suspect_due;
+        dead_events := dead_events || part.dead;
     END LOOP;
 
     -- Each statement above has had a newer snapshot than the check of the settings. It may have seen an event that was
     -- appended after a change of the filter, and must not pass that by the old one. The caller repeats the call.
-    IF request.expires IS NOT NULL AND NOT EXISTS (
-        SELECT FROM {groups} g WHERE g.id = of_group AND g.config - reports = settings - reports
-    ) THEN
-        RAISE 'the settings of the group have changed during the fetch' USING ERRCODE = 'serialization_failure';
+    -- Consumers often write holds and announced, which no fetch depends on.
+    IF request.expires IS NOT NULL THEN
+        PERFORM FROM {groups} g
+        WHERE g.id = of_group AND (g.config = settings OR g.config - ARRAY['holds', 'announced'] = settings - ARRAY['holds', 'announced']);
+        IF NOT FOUND THEN
+            RAISE 'the settings of the group have changed during the fetch' USING ERRCODE = 'serialization_failure';
+        END IF;
     END IF;
+    IF dead_events IS NOT NULL THEN
+        dead := {describe_dead}(dead_events);
+    END IF;
+END $$;
 
-    skipped := state.skipped;
-    missed := state.missed;
-    deleted := state.deleted;
-    key_waits := state.key_waits;
-    suspect_due := state.suspect_due;
-    IF state.dead IS NOT NULL THEN
-        dead := {describe_dead}(state.dead);
+CALL {set_search_path}($n${lease_events}$n$);
+
+CREATE OR REPLACE FUNCTION {fetch_events}(
+    of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint, channel text, notification text,
+    OUT now bigint, OUT config text, OUT new_hash bigint, OUT has_staged boolean, OUT skipped bigint, OUT missed bigint, OUT deleted bigint,
+    OUT key_waits boolean, OUT suspect_due boolean, OUT dead text, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    report CONSTANT record := {lease_events}(of_group, partitions, config_hash, request_json, duration);
+BEGIN
+    IF report.is_in_rows THEN
+        now := {store_time}((request_json ->> 'now')::bigint);
     END IF;
-    IF state.key_waits AND state.remaining = request.max_events THEN
-        RETURN; -- it has only queued events behind busy keys. The process that has these keys must still fetch
-    END IF;
-    IF has_reached_new AND left_over = 0 AND notification <> '' THEN
+    config := report.new_config;
+    new_hash := report.new_hash;
+    has_staged := report.has_staged;
+    skipped := report.skipped + report.must_repeat::integer;
+    missed := report.missed;
+    deleted := report.deleted;
+    key_waits := report.key_waits;
+    suspect_due := report.suspect_due;
+    dead := report.dead;
+    left_over := report.left_over;
+    visited := report.visited;
+    last_sequences := report.last_sequences;
+    IF notification <> '' AND left_over = 0 AND (report.leased > 0 OR (skipped > 0 AND NOT key_waits)) THEN
         PERFORM pg_notify(channel, notification);
     END IF;
 END $$;
 
 CALL {set_search_path}($n${fetch_events}$n$);
 
-CREATE OR REPLACE FUNCTION {has_due_queue}(progress {cursors}, until bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
-    SELECT progress.first_ready_turn IS NOT NULL OR (progress.first_delayed_turn <= until) IS TRUE
-$$;
-
-CREATE OR REPLACE FUNCTION {lease_queued}(INOUT state {fetch_state}, request {fetch_request}, wanted integer, with_delayed boolean) LANGUAGE plpgsql AS $$
-DECLARE
-    max_unleased    CONSTANT integer := 1000; -- events that are hidden, dead or gone, so that the lock is short
-    unleased        integer := 0;
-    chosen          record;
-    taken           {queued}[]; -- the four lists together
-    sequences       bigint[];
-    lanes           bigint[];
-    queued_before   bigint;
-    has_queued_more boolean := false;
+CREATE OR REPLACE FUNCTION {fetched_events}(of_stream bigint, with_claim bigint)
+RETURNS TABLE (
+    sequence bigint, ts timestamptz, partition integer, id text, key text, type text, metadata jsonb, payload jsonb,
+    attempts integer, reason text, expires bigint, is_held boolean, is_woken boolean)
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
-    -- A fetch for a suspected poison message also takes hidden events, whose queues are not due.
-    WHILE wanted > 0 AND (state.expired IS NOT NULL OR {has_due_queue}(state.progress, request.now) OR request.for_suspect) LOOP
-        chosen := {choose_queued}(state, request, wanted, with_delayed);
-        taken := chosen.leased || chosen.hidden || chosen.dead || chosen.gone;
-        EXIT WHEN taken IS NULL;
-
-        -- First remove the old rows of the events: an expired lease has the same primary key as the new one.
-        has_queued_more := false;
-        IF state.expired IS NOT NULL THEN
-            queued_before := (state.progress).queued_count;
-            state := {end_expired}(state, request.now, taken);
-            has_queued_more := (state.progress).queued_count > queued_before;
-        END IF;
-        SELECT array_agg(event.sequence), array_agg(event.lane) INTO sequences, lanes FROM unnest(taken) event;
-        state.progress := {change_queued}(state.progress, request.now, removed => sequences, added => chosen.hidden, served_lanes => lanes);
-
-        IF chosen.leased IS NOT NULL THEN
-            -- Each lease is a run of its own (run_end; see fetched_events), because attempts and reasons differ between these events.
-            INSERT INTO {in_flight} (
-                group_id, partition, sequence, lane, attempts, strikes, is_held, is_woken, reason, claim, consumer, expires, is_alone, run_end)
-            SELECT event.group_id, event.partition, event.sequence, event.lane, event.attempts, event.strikes, event.is_held, event.is_woken, event.reason,
-                   request.claim, request.consumer, request.expires, request.for_suspect, event.sequence
-            FROM unnest(chosen.leased) event;
-            state.progress.expiry_floor := least((state.progress).expiry_floor, request.expires);
-            state.remaining := state.remaining - cardinality(chosen.leased);
-            wanted := wanted - cardinality(chosen.leased);
-        END IF;
-        IF chosen.gone IS NOT NULL THEN
-            state := {count_gone}(state, request.stream_id, chosen.gone);
-        END IF;
-        IF chosen.dead IS NOT NULL THEN
-            PERFORM {add_dead_letters}(request.now, chosen.dead);
-            state.dead := state.dead || chosen.dead;
-        END IF;
-        state.suspect_due := state.suspect_due OR chosen.hidden IS NOT NULL;
-
-        EXIT WHEN cardinality(chosen.leased) = cardinality(taken) AND NOT has_queued_more;
-        unleased := unleased + cardinality(taken) - coalesce(cardinality(chosen.leased), 0);
-        IF unleased >= max_unleased THEN
-            state.is_cut_short := true;         -- new events must wait
-            state.skipped := state.skipped + 1; -- and the consumer fetches again at once
-            EXIT;
-        END IF;
-    END LOOP;
+    RETURN QUERY
+    SELECT event.sequence, event.ts, event.partition, event.id COLLATE "default", event.key COLLATE "default", event.type COLLATE "default",
+           event.metadata, event.payload, run.attempts, run.reason, run.expires, run.is_held, run.is_woken
+    FROM (SELECT * FROM {in_flight} lease WHERE lease.claim = with_claim AND lease.run_end >= 0 ORDER BY lease.partition, lease.sequence OFFSET 0) run
+    CROSS JOIN LATERAL (
+        (SELECT kept.sequence, kept.ts, kept.partition, kept.id, kept.key, kept.type, kept.metadata, kept.payload FROM {kept} kept
+         WHERE kept.stream_id = of_stream AND kept.partition = run.partition AND kept.sequence BETWEEN run.sequence AND run.run_end
+         ORDER BY kept.sequence)
+        UNION ALL
+        (SELECT log.sequence, log.ts, log.partition, log.id, log.key, log.type, log.metadata, log.payload FROM {events} log
+         WHERE log.stream_id = of_stream AND log.partition = run.partition AND log.sequence BETWEEN run.sequence AND run.run_end AND log.payload IS NOT NULL
+         ORDER BY log.sequence)
+        OFFSET 0
+    ) event;
 END $$;
 
-CREATE OR REPLACE FUNCTION {lease_next}(INOUT state {fetch_state}, request {fetch_request}, wanted integer, with_delayed boolean) LANGUAGE plpgsql AS $$
-DECLARE
-    max_passed       CONSTANT integer := 10000;                    -- new events, so that the lock is short
-    reserved         CONSTANT integer := state.remaining - wanted; -- what this call must leave of state.remaining
-    page_size        integer;
-    stop_at          bigint;
-    remaining_before integer;
-BEGIN
-    IF (state.progress).queued_count > 0 OR state.expired IS NOT NULL THEN
-        state := {lease_queued}(state, request, wanted, with_delayed);
-        IF state.is_cut_short THEN -- it has not seen all older events
-            RETURN;
-        ELSIF request.ordering = 'partition' AND ((state.progress).queued_count > 0 OR state.expired IS NOT NULL) THEN -- older events still wait
-            RETURN;
-        END IF;
-    END IF;
-    -- A new event is never a suspected poison message. With rate limits, fetch_partition has queued the new events already.
-    IF request.for_suspect OR {has_rate_limits}(request) THEN
-        RETURN;
-    END IF;
-
-    -- If some events may have to wait for their key, it reads more than it needs.
-    page_size := (state.remaining - reserved) * CASE WHEN {keys_can_block}(state.progress, request) THEN 2 ELSE 1 END;
-    stop_at := (state.progress).cursor + max_passed;
-    WHILE state.remaining > reserved AND (state.progress).cursor < least(state.last_sequence, stop_at) LOOP
-        remaining_before := state.remaining;
-        state := {take_new}(state, request, max_read => page_size, max_leased => state.remaining - reserved);
-        IF state.remaining = remaining_before THEN -- a busy key may have flooded the log, and the events of other keys lie behind the flood
-            page_size := least(4 * page_size, max_passed / 4);
-        END IF;
-    END LOOP;
-END $$;
+CALL {set_search_path}($n${fetched_events}$n$);
 
 CREATE OR REPLACE FUNCTION {note_acks}(of_group bigint, items jsonb)
 RETURNS TABLE (refused_partition integer, refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
@@ -744,6 +1449,41 @@ END $$;
 
 CALL {set_search_path}($n${queue_runs}$n$);
 
+CREATE OR REPLACE FUNCTION {renew_leases}(
+    of_group bigint, in_partition integer, test_time bigint, sequences bigint[], claims bigint[], alone_flags boolean[], duration bigint)
+RETURNS TABLE (refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    progress   {cursors} := {lock_cursor}(of_group, in_partition, may_wait => true);
+    new_expiry CONSTANT bigint := {store_time}(test_time) + duration; -- after the wait for the lock
+BEGIN
+    IF progress.group_id IS NULL THEN
+        RETURN QUERY VALUES (0::bigint, 0::bigint, 'no cursor');
+        RETURN;
+    END IF;
+    PERFORM set_config('synchronous_commit', 'off', true);
+    RETURN QUERY
+    WITH items AS MATERIALIZED (
+        SELECT item.*, (lease.claim = item.claim) IS TRUE AS is_owned, lease.is_given_up, lease.lane
+        FROM unnest(sequences, claims, alone_flags) AS item(sequence, claim, is_alone)
+        LEFT JOIN LATERAL {find_lease}(of_group, in_partition, item.sequence) lease ON true
+    ), renewed AS (
+        INSERT INTO {renewals} AS earlier (group_id, partition, sequence, lane, claim, expires, is_alone)
+        SELECT of_group, in_partition, item.sequence, item.lane, item.claim, new_expiry, item.is_alone FROM items item WHERE item.is_owned
+        ON CONFLICT (group_id, partition, sequence) DO UPDATE
+        SET lane = excluded.lane, claim = excluded.claim, expires = excluded.expires,
+            is_alone = excluded.is_alone AND (earlier.is_alone OR earlier.claim <> excluded.claim)
+    )
+    SELECT item.sequence, item.claim, CASE WHEN item.is_owned THEN 'given up' ELSE 'lost' END FROM items item WHERE NOT item.is_owned OR item.is_given_up;
+    -- Searches of renewals and of expired leases begin at sweep_at, and a renewal with a shorter duration can end a lease before that.
+    IF new_expiry < progress.sweep_at THEN
+        progress.sweep_at := new_expiry;
+        PERFORM {save_cursor}(progress);
+    END IF;
+END $$;
+
+CALL {set_search_path}($n${renew_leases}$n$);
+
 CREATE OR REPLACE FUNCTION {reopen_queues}(
     of_group bigint, in_partition integer, test_time bigint, keys text[], from_turn bigint, OUT changed bigint, OUT next_turn bigint)
 LANGUAGE plpgsql
@@ -768,7 +1508,7 @@ BEGIN
     changes := ARRAY(SELECT {turn_change}(queue.lane, waits_since => now) FROM unnest(page) queue WHERE queue.waits_since > now);
     changed := cardinality(changes);
     IF changed > 0 THEN
-        PERFORM {save_cursor}({refresh_queues}(progress, now, changes));
+        PERFORM {save_cursor}({update_queues}(progress, now, changes));
     END IF;
     IF keys IS NULL AND cardinality(page) = page_size THEN
         next_turn := (page[page_size]).turn; -- further queues may have the same turn
@@ -779,6 +1519,42 @@ BEGIN
 END $$;
 
 CALL {set_search_path}($n${reopen_queues}$n$);
+
+CREATE OR REPLACE FUNCTION {select_for_repair}(of_stream bigint, progress {cursors}, action text, ranges int8multirange, keys text[], page_size integer)
+RETURNS bigint[] LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    last_reached bigint;
+BEGIN
+    IF action IN ('replay', 'redrive') THEN
+        last_reached := least(progress.cursor, (SELECT log.last_sequence FROM {find_partition}(of_stream, progress.partition) log));
+        ranges := ranges * int8multirange(int8range(1, last_reached + 1));
+    END IF;
+    CASE
+    WHEN action = 'replay' THEN
+        RETURN ARRAY(
+            SELECT sequence FROM unnest(ranges) span, generate_series(lower(span), least(upper(span) - 1, lower(span) + page_size)) sequence LIMIT page_size);
+    WHEN action IN ('redrive', 'discard') THEN
+        RETURN ARRAY(
+            SELECT in_span.sequence FROM unnest(ranges) span CROSS JOIN LATERAL (
+                SELECT dead.sequence FROM {rejected} dead
+                WHERE dead.group_id = progress.group_id AND dead.partition = progress.partition AND dead.sequence >= lower(span) AND dead.sequence < upper(span)
+                ORDER BY dead.sequence LIMIT page_size
+            ) in_span LIMIT page_size);
+    WHEN keys IS NOT NULL THEN
+        RETURN ARRAY(
+            SELECT queued.sequence FROM (SELECT DISTINCT {lane_of}(progress.group_id, progress.partition, key) AS lane FROM unnest(keys) key) wanted
+            CROSS JOIN LATERAL (SELECT * FROM {events_in_lane}(progress, wanted.lane, lower(ranges)) LIMIT page_size) queued
+            ORDER BY queued.sequence LIMIT page_size);
+    ELSE
+        RETURN ARRAY(
+            SELECT in_span.sequence FROM unnest(ranges) span CROSS JOIN LATERAL (
+                SELECT queued.sequence FROM {queued} queued
+                WHERE queued.group_id = progress.group_id AND queued.partition = progress.partition
+                  AND queued.sequence >= lower(span) AND queued.sequence < upper(span)
+                ORDER BY queued.sequence LIMIT page_size
+            ) in_span LIMIT page_size);
+    END CASE;
+END $$;
 
 CREATE OR REPLACE FUNCTION {start_rows}(of_group bigint) RETURNS void LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
@@ -793,6 +1569,23 @@ BEGIN
 END $$;
 
 CALL {set_search_path}($n${start_rows}$n$);
+
+CREATE OR REPLACE FUNCTION {sweep_group}(of_group bigint, now bigint) RETURNS void LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    progress {cursors};
+BEGIN
+    FOR progress IN SELECT * FROM {cursors} stored WHERE stored.group_id = of_group AND stored.sweep_at <= now FOR UPDATE SKIP LOCKED LOOP
+        PERFORM set_config('synchronous_commit', 'off', true);
+        progress := {sweep_leases}(progress);
+        PERFORM {save_cursor}(progress);
+        IF NOT {needs_sweep}(progress, now) THEN
+            PERFORM {refresh_stand_in}(progress);
+        END IF;
+    END LOOP;
+END $$;
+
+CALL {set_search_path}($n${sweep_group}$n$);
 
 CREATE OR REPLACE FUNCTION {waiting_from_rank}(of_set bigint, lanes bigint[], from_rank bigint, most bigint)
 RETURNS SETOF {waiting} LANGUAGE plpgsql STABLE

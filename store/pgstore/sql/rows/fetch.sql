@@ -1,2 +1,3 @@
-SELECT report.*, CASE WHEN report.visited IS NULL THEN 0 ELSE {count_fetched}($8::bigint) END
-FROM {fetch_events}($1::bigint, $2::integer[], $3::bigint, $4::text::jsonb, $5::bigint, $6::text, $7::text) report
+SELECT is_in_rows, new_config, new_hash, has_staged, skipped + must_repeat::integer, -- see store.FetchReport.Skipped
+       missed, deleted, key_waits, suspect_due, dead, left_over, visited, last_sequences, leased
+FROM {lease_events}($1::bigint, $2::integer[], $3::bigint, $4::text::jsonb, $5::bigint)

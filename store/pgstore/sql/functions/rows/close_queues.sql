@@ -10,6 +10,6 @@ DECLARE
         WHERE closing.until::bigint > now AND (queue.turn <= now OR NOT queue.is_delayed));
 BEGIN
     IF cardinality(changes) > 0 THEN
-        progress := {refresh_queues}(progress, now, changes);
+        progress := {update_queues}(progress, now, changes);
     END IF;
 END $$;

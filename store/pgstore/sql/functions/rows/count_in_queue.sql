@@ -15,16 +15,18 @@ RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUA
            due.events = max_events
     FROM (
         SELECT count(*) AS events
-        FROM {queue_front}(progress, queue.lane, queue.first_sequence, by_sequence => false, max_events => least(queue.event_count, max_events)) event
-        WHERE event.due <= now
+        FROM (
+            SELECT FROM {undelayed_in_lane}(progress, queue.lane, queue.first_undelayed)
+            UNION ALL
+            SELECT FROM {delayed_in_lane}(progress, queue.lane, queue.first_due) delayed WHERE delayed.due <= now
+            LIMIT least(queue.event_count, max_events)
+        ) event
     ) due
     CROSS JOIN LATERAL (
         SELECT CASE WHEN due.events < max_events THEN queue.event_count - due.events
                     ELSE (queue.is_delayed AND queue.turn > greatest(queue.waits_since, now))::integer END AS events
     ) not_due
     CROSS JOIN LATERAL (
-        SELECT count(*) AS events FROM {in_flight} lease
-        WHERE (queue.turn <= now OR NOT queue.is_delayed) AND lease.lane = queue.lane
-          AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor AND lease.group_id + 0 = progress.group_id -- for the index; see lane_room
+        SELECT count(*) AS events FROM {leases_in_lane}(progress, queue.lane) WHERE queue.turn <= now OR NOT queue.is_delayed
     ) leased
 $$;

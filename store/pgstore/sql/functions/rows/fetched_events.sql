@@ -1,4 +1,4 @@
--- fetched_events returns the events that fetch_events has leased, by partition and sequence. With_claim is the random token that all leases of one fetch
+-- fetched_events returns the events that lease_events has leased, by partition and sequence. With_claim is the random token that all leases of one fetch
 -- share. It runs after the commit of the fetch, in the same round trip, so no lock is held while the payloads cross the network. rows_fetch.go reads the
 -- columns by position, and rows_leased.go relies on the order of the rows.
 --

@@ -14,11 +14,7 @@ RETURNS TABLE (room bigint) LANGUAGE sql STABLE AS $$
                     request.max_events,
                     request.max_per_key - count(*),
                     request.turn_per_key - count(*) FILTER (WHERE lease.claim = request.claim)) END
-    FROM {in_flight} lease
+    FROM {leases_in_lane}(progress, in_lane) lease
     WHERE ({keys_can_block}(progress, request) OR {has_rate_limits}(request)) -- otherwise no lease needs to be read
-      AND lease.lane = in_lane
-      AND lease.lane >= 0                           -- selects the partial index on lane and expires
-      AND lease.expires >= progress.expiry_floor    -- true for each lease; the scan passes over deleted rows
-      AND lease.group_id + 0 = progress.group_id    -- "+ 0" rules out the other indexes
       AND NOT expired_sequences @> lease.sequence
 $$;

@@ -1,25 +1,22 @@
--- leases_in returns the leases of a group in one partition, valid or expired. Progress is the group's row in cursors.
---
--- A renewal does not change a lease's row (see renew_leases), so expires and is_alone come from the table renewals if that has a row with the same claim,
--- the fencing token. Original_expiry is the time before any renewal.
---
+-- leases_in returns the leases of a group in one partition, valid or expired: first those without a renewal, and then
+-- the others, each by their expiry. A caller's condition on expires ends both scans. Original_expiry is the time before
+-- any renewal. The view leases repeats this search.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {leases_in}(progress {cursors})
 RETURNS TABLE (
     sequence bigint, claim bigint, original_expiry bigint, expires bigint, is_alone boolean, attempts integer, strikes integer, is_given_up boolean,
     consumer text, reason text)
 LANGUAGE sql STABLE AS $$
-    SELECT lease.sequence, lease.claim, lease.expires, coalesce(renewal.expires, lease.expires), lease.is_alone AND renewal.is_alone IS NOT FALSE,
+    (SELECT lease.sequence, lease.claim, lease.expires, lease.expires, lease.is_alone,
+            lease.attempts, lease.strikes, lease.is_given_up, lease.consumer, lease.reason
+     FROM {in_flight} lease
+     WHERE lease.group_id = progress.group_id AND lease.partition = progress.partition
+       AND lease.expires >= 0 AND lease.expires >= progress.expiry_floor -- ">= 0" selects the partial index
+       AND (SELECT true FROM {find_renewal}(progress, lease.sequence, lease.claim)) IS NULL
+     ORDER BY lease.expires)
+    UNION ALL
+    SELECT lease.sequence, lease.claim, lease.expires, renewal.expires, lease.is_alone AND renewal.is_alone,
            lease.attempts, lease.strikes, lease.is_given_up, lease.consumer, lease.reason
-    FROM (
-        SELECT * FROM {in_flight} stored
-        WHERE stored.group_id = progress.group_id AND stored.partition = progress.partition
-          AND stored.expires >= 0                     -- selects the partial index, as the ORDER BY does
-          AND stored.expires >= progress.expiry_floor -- true for each lease; the scan passes over deleted rows
-        ORDER BY stored.expires
-    ) lease
-    LEFT JOIN LATERAL (
-        SELECT * FROM {renewals} stored
-        WHERE stored.group_id = progress.group_id AND stored.partition = progress.partition AND stored.sequence = lease.sequence LIMIT 1
-    ) renewal ON renewal.claim = lease.claim
+    FROM {renewals_in}(progress) renewal
+    JOIN LATERAL {find_lease}(progress.group_id, progress.partition, renewal.sequence) lease ON lease.claim = renewal.claim
 $$;

@@ -22,9 +22,14 @@ DECLARE
     is_equal   boolean; -- to any of the condition's values
     comparison integer; -- the sign of value minus operand; null if they have no order
     is_met     boolean;
+    is_packed  boolean := pg_column_compression(payload) IS NOT NULL OR pg_column_size(payload) > 2000;
 BEGIN
     FOR i IN 0 .. jsonb_array_length(conditions) - 1 LOOP
         condition := conditions -> i;
+        IF is_packed AND condition ->> 'field' = 'payload' THEN
+            payload := payload #> '{}'; -- or each use would read and decompress it again
+            is_packed := false;
+        END IF;
         value := CASE condition ->> 'field'
             WHEN 'id' THEN to_jsonb(id) WHEN 'key' THEN to_jsonb(key) WHEN 'type' THEN to_jsonb(type)
             WHEN 'partition' THEN to_jsonb(in_partition) WHEN 'sequence' THEN to_jsonb(sequence)

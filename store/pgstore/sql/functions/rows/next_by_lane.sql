@@ -1,4 +1,4 @@
--- next_by_lane lists waiting events key by key, in the order in which a fetch should lease them. It changes nothing; choose_queued decides about each.
+-- next_by_lane lists waiting events key by key, in the order in which a fetch should lease them. It changes nothing; choose_open decides about each.
 --
 -- A lane is the hash of a key. The events that wait in a lane are its rows in the table queued, and those in expired, whose lease has expired. Progress is
 -- the group's row in cursors. A lane is ordered if the group has order per key and the events have a key. Wanted is how many events the fetch wants.
@@ -12,9 +12,9 @@
 --
 -- A change may alter how lanes share the fetch. It must keep these rules:
 --
---   - An ordered lane is listed from its lowest sequence on, without gaps, even if an event is not due. So choose_queued sees what blocks the later ones.
+--   - An ordered lane is listed from its lowest sequence on, without gaps, even if an event is not due. So choose_open sees what blocks the later ones.
 --   - No lane lists more events than its room, which is what the limits per key still allow.
---   - Without round-robin, no event that may be leased is left out. count_left relies on that.
+--   - Without round-robin, no event that may be leased is left out. leaves_queued relies on that.
 --   - It reads no more than per_lane rows of each kind in a lane. TestWaitingEventsCostOthersNoRows checks that long queues cost nothing.
 --
 -- Locks: the caller has locked the cursor.
@@ -27,8 +27,7 @@ DECLARE
     -- Without round-robin, at most few_events are queued, so this covers all of them.
     max_listed  CONSTANT integer := CASE WHEN takes_turns THEN wanted ELSE greatest(wanted, {few_events}()) END;
     lanes       {due_lane}[] := {due_lanes}(progress, request, expired_sequences, with_delayed, max_lanes => max_listed);
-    has_delayed CONSTANT boolean := progress.failed_count + progress.put_off_count > 0;
-    coin_flip   CONSTANT boolean := request.claim & 2 = 0; -- fetch_partition uses the lowest bit
+    coin_flip   CONSTANT boolean := request.claim & 2 = 0; -- lease_in_partition uses the lowest bit
     per_lane    integer;
 BEGIN
     IF expired IS NOT NULL THEN
@@ -42,20 +41,23 @@ BEGIN
         SELECT candidate.event
         FROM unnest(lanes) AS due_lane(lane, first_queued, turn, room) -- turn is the time since which the lane has waited to be served
         CROSS JOIN LATERAL (SELECT {is_ordered_lane}(progress, due_lane.lane) AS is_ordered) lane
+        LEFT JOIN LATERAL (SELECT * FROM {find_queue}(progress, due_lane.lane) WHERE NOT lane.is_ordered LIMIT 1) unordered ON true
         CROSS JOIN LATERAL (
             SELECT waiting.event, (waiting.event).sequence,
                    row_number() OVER (ORDER BY CASE WHEN takes_turns AND NOT lane.is_ordered THEN waiting.place END, (waiting.event).sequence) AS place_in_lane
             FROM (
-                SELECT front AS event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place
-                FROM {queue_front}(progress, due_lane.lane, due_lane.first_queued, by_sequence => lane.is_ordered, max_events => per_lane) front
-                WHERE lane.is_ordered OR front.due = 0
+                SELECT front.event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place
+                FROM (
+                    SELECT event FROM {events_in_lane}(progress, due_lane.lane, due_lane.first_queued) event WHERE lane.is_ordered
+                    UNION ALL
+                    SELECT event FROM {undelayed_in_lane}(progress, due_lane.lane, unordered.first_undelayed) event
+                    LIMIT per_lane
+                ) front
                 UNION ALL
                 SELECT retry.event, 2 * row_number() OVER (ROWS UNBOUNDED PRECEDING) + CASE WHEN coin_flip THEN 1 ELSE -1 END
                 FROM (
-                    SELECT queued AS event FROM {queued} queued -- for the conditions, see queue_front
-                    WHERE has_delayed AND NOT lane.is_ordered AND queued.lane = due_lane.lane AND queued.due BETWEEN 1 AND request.now
-                      AND queued.group_id + 0 = progress.group_id
-                    ORDER BY queued.due, queued.sequence LIMIT per_lane
+                    SELECT event FROM {delayed_in_lane}(progress, due_lane.lane, unordered.first_due) event
+                    WHERE event.due <= request.now LIMIT per_lane
                 ) retry
                 UNION ALL
                 SELECT lapsed, 0 FROM unnest(expired) lapsed WHERE lapsed.lane = due_lane.lane

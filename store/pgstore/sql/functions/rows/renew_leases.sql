@@ -27,17 +27,18 @@ BEGIN
     PERFORM set_config('synchronous_commit', 'off', true);
     RETURN QUERY
     WITH items AS MATERIALIZED (
-        SELECT item.*, (lease.claim = item.claim) IS TRUE AS is_owned, lease.is_given_up
+        SELECT item.*, (lease.claim = item.claim) IS TRUE AS is_owned, lease.is_given_up, lease.lane
         FROM unnest(sequences, claims, alone_flags) AS item(sequence, claim, is_alone)
         LEFT JOIN LATERAL {find_lease}(of_group, in_partition, item.sequence) lease ON true
     ), renewed AS (
-        INSERT INTO {renewals} AS earlier (group_id, partition, sequence, claim, expires, is_alone)
-        SELECT of_group, in_partition, item.sequence, item.claim, new_expiry, item.is_alone FROM items item WHERE item.is_owned
+        INSERT INTO {renewals} AS earlier (group_id, partition, sequence, lane, claim, expires, is_alone)
+        SELECT of_group, in_partition, item.sequence, item.lane, item.claim, new_expiry, item.is_alone FROM items item WHERE item.is_owned
         ON CONFLICT (group_id, partition, sequence) DO UPDATE
-        SET claim = excluded.claim, expires = excluded.expires, is_alone = excluded.is_alone AND (earlier.is_alone OR earlier.claim <> excluded.claim)
+        SET lane = excluded.lane, claim = excluded.claim, expires = excluded.expires,
+            is_alone = excluded.is_alone AND (earlier.is_alone OR earlier.claim <> excluded.claim)
     )
     SELECT item.sequence, item.claim, CASE WHEN item.is_owned THEN 'given up' ELSE 'lost' END FROM items item WHERE NOT item.is_owned OR item.is_given_up;
-    -- Fetches look for expired leases only from sweep_at on, and a renewal with a shorter duration can end a lease before that.
+    -- Searches of renewals and of expired leases begin at sweep_at, and a renewal with a shorter duration can end a lease before that.
     IF new_expiry < progress.sweep_at THEN
         progress.sweep_at := new_expiry;
         PERFORM {save_cursor}(progress);

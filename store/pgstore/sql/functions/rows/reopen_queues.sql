@@ -38,7 +38,7 @@ BEGIN
     changes := ARRAY(SELECT {turn_change}(queue.lane, waits_since => now) FROM unnest(page) queue WHERE queue.waits_since > now);
     changed := cardinality(changes);
     IF changed > 0 THEN
-        PERFORM {save_cursor}({refresh_queues}(progress, now, changes));
+        PERFORM {save_cursor}({update_queues}(progress, now, changes));
     END IF;
     IF keys IS NULL AND cardinality(page) = page_size THEN
         next_turn := (page[page_size]).turn; -- further queues may have the same turn

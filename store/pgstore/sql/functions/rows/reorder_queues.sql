@@ -18,6 +18,6 @@ BEGIN
         ORDER BY queue.lane LIMIT page_size);
     progress.reorder_from := (changes[page_size]).lane; -- null unless the page is full
     IF cardinality(changes) > 0 THEN
-        progress := {refresh_queues}(progress, now, changes);
+        progress := {update_queues}(progress, now, changes);
     END IF;
 END $$;

@@ -36,7 +36,7 @@ BEGIN
     WHEN keys IS NOT NULL THEN
         RETURN ARRAY(
             SELECT queued.sequence FROM (SELECT DISTINCT {lane_of}(progress.group_id, progress.partition, key) AS lane FROM unnest(keys) key) wanted
-            CROSS JOIN LATERAL {queue_front}(progress, wanted.lane, lower(ranges), by_sequence => true, max_events => page_size) queued
+            CROSS JOIN LATERAL (SELECT * FROM {events_in_lane}(progress, wanted.lane, lower(ranges)) LIMIT page_size) queued
             ORDER BY queued.sequence LIMIT page_size);
     ELSE
         RETURN ARRAY(

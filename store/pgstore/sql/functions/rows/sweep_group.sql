@@ -8,7 +8,11 @@ DECLARE
 BEGIN
     FOR progress IN SELECT * FROM {cursors} stored WHERE stored.group_id = of_group AND stored.sweep_at <= now FOR UPDATE SKIP LOCKED LOOP
         PERFORM set_config('synchronous_commit', 'off', true);
-        PERFORM {save_cursor}({sweep_leases}(progress));
+        progress := {sweep_leases}(progress);
+        PERFORM {save_cursor}(progress);
+        IF NOT {needs_sweep}(progress, now) THEN
+            PERFORM {refresh_stand_in}(progress);
+        END IF;
     END LOOP;
 END $$;
 

@@ -1,24 +1,19 @@
--- sweep_leases cleans up after leases that have ended, because an acknowledgement only deletes its own row. It runs about once per lease duration, and:
---
---   - raises two lower bounds in progress, the group's row in cursors: expiry_floor, at which searches of leases begin, and sweep_at, before which no
---     lease expires. Both become null if there is no lease;
---   - deletes the renewals of ended leases;
---   - updates the ledger, the summary that earlier releases read; see write_stand_in.
---
--- Locks: the caller has locked the cursor, and saves it. Others lock the ledger before the cursor, so this function must not wait for the ledger.
+-- sweep_leases cleans up after leases that have ended, because an acknowledgement only deletes its own row. It raises
+-- expiry_floor, sets sweep_at to the first expiry or to null, and deletes the renewals that this mark passes. It reads
+-- no further than the new marks, so its cost does not depend on how many leases remain.
+-- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {sweep_leases}(INOUT progress {cursors}) LANGUAGE plpgsql AS $$
 DECLARE
-    lowest_open bigint;
+    never        CONSTANT bigint := 9223372036854775807;
+    first_expiry bigint;
 BEGIN
-    SELECT min(lease.original_expiry), min(lease.expires), least(min(lease.sequence), progress.first_queued)
-    INTO progress.expiry_floor, progress.sweep_at, lowest_open
-    FROM {leases_in}(progress) lease;
-    DELETE FROM {renewals} renewal
-    WHERE renewal.group_id = progress.group_id AND renewal.partition = progress.partition AND renewal.claim IS DISTINCT FROM (
-        SELECT lease.claim FROM {in_flight} lease
-        WHERE lease.sequence = renewal.sequence AND lease.group_id = progress.group_id AND lease.partition = progress.partition);
-    PERFORM FROM {ledgers} summary WHERE summary.group_id = progress.group_id AND summary.partition = progress.partition FOR UPDATE SKIP LOCKED;
-    IF FOUND THEN
-        PERFORM {write_stand_in}(progress, lowest_open);
-    END IF;
+    progress.expiry_floor := {find_expiry_floor}(progress);
+    SELECT renewal.expires INTO first_expiry FROM {renewals_in}(progress) renewal
+    WHERE renewal.expires < coalesce(progress.expiry_floor, never)
+      AND renewal.claim = (SELECT lease.claim FROM {find_lease}(progress.group_id, progress.partition, renewal.sequence) lease)
+    ORDER BY renewal.expires LIMIT 1;
+    first_expiry := least(first_expiry, progress.expiry_floor);
+    DELETE FROM {renewals} renewal WHERE renewal.group_id + 0 = progress.group_id AND renewal.ctid = ANY (ARRAY(
+        SELECT passed.location FROM {renewals_in}(progress) passed WHERE passed.expires < coalesce(first_expiry, never)));
+    progress.sweep_at := first_expiry;
 END $$;

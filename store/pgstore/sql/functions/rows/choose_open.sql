@@ -1,5 +1,5 @@
--- choose_queued is the part of a fetch that decides about events which the group has reached before: queued ones, such as retries, and those whose lease
--- has expired. It changes nothing; lease_queued carries out the result. For an event that is due, the first line that fits applies:
+-- choose_open is the part of a fetch that decides about events which the group has reached before: queued ones, such as retries, and those whose lease
+-- has expired. It changes nothing; lease_open carries out the result. For an event that is due, the first line that fits applies:
 --
 --     dead     an operator has given it up, it has too many strikes, or it has no attempts left: it becomes a dead letter
 --     gone     neither the log nor the table kept (copies that outlive retention) has it
@@ -13,7 +13,7 @@
 -- the consumer could not fetch a later one, and would forget it.
 --
 -- Once an event is dead, gone or hidden, no later candidate is leased. That event may have kept an earlier one off the list, so
--- lease_queued asks again.
+-- lease_open asks again.
 --
 -- A lane is the hash of a key. If with_delayed is false, keys whose next event had a due time may be left out.
 --
@@ -21,18 +21,18 @@
 --
 -- Locks: the caller has locked the cursor.
 -- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
-CREATE OR REPLACE FUNCTION {choose_queued}(
-    state {fetch_state}, request {fetch_request}, wanted integer, with_delayed boolean,
+CREATE OR REPLACE FUNCTION {choose_open}(
+    progress {cursors}, expired {queued}[], request {fetch_request}, wanted integer, with_delayed boolean,
     OUT leased {queued}[], OUT hidden {queued}[], OUT dead {queued}[], OUT gone {queued}[])
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     suspect_strikes CONSTANT integer := 2; -- the index queued_suspects and next_suspects have the same number
     dead_strikes    CONSTANT integer := 10;
-    progress        CONSTANT {cursors} := state.progress;
-    due_by          CONSTANT bigint := request.now + CASE WHEN request.for_suspect THEN {suspect_delay}() ELSE 0 END;
+    due_by          CONSTANT bigint := {due_by}(request);
+    delayed_events  CONSTANT bigint := progress.failed_count + progress.put_off_count;
     -- No key has to wait, and a scan by sequence passes over only few events that are not due.
-    is_simple_scan  CONSTANT boolean := NOT {keys_can_block}(progress, request) AND NOT {has_rate_limits}(request)
-                                        AND progress.failed_count + progress.put_off_count <= {few_events}();
+    is_simple_scan  boolean := NOT {keys_can_block}(progress, request) AND NOT {has_rate_limits}(request) AND delayed_events <= {few_events}();
+    expired_set     int8multirange := '{}';
     candidates      {queued}[];
     candidate       record;
     event           {queued};
@@ -40,13 +40,21 @@ DECLARE
     blocked_chains  bigint[] := '{}';
     follows_lease   boolean;
 BEGIN
+    IF expired IS NOT NULL THEN
+        SELECT range_agg(int8range(listed.sequence, listed.sequence, '[]')) INTO expired_set FROM unnest(expired) listed;
+    END IF;
+    -- While the first event waits, each scan would begin there, and read the dead rows of all that were queued since.
+    IF is_simple_scan AND delayed_events > 0 AND NOT request.is_open_first THEN
+        SELECT head.due <= request.now INTO is_simple_scan FROM {queued} head
+        WHERE head.group_id = progress.group_id AND head.partition = progress.partition AND head.sequence = progress.first_queued;
+    END IF;
     IF request.ordering = 'partition' OR (is_simple_scan AND NOT request.for_suspect) THEN
         -- It asks for spare candidates, because some may not be leased.
-        candidates := ARRAY(SELECT listed FROM {next_by_sequence}(progress, request, state.expired, wanted + {few_events}()) listed);
+        candidates := ARRAY(SELECT listed FROM {next_by_sequence}(progress, request, expired, wanted + {few_events}()) listed);
     ELSIF request.for_suspect THEN
-        candidates := ARRAY(SELECT listed FROM {next_suspects}(progress, request, state.expired, state.expired_sequences, due_by) listed);
+        candidates := ARRAY(SELECT listed FROM {next_suspects}(progress, request, expired, expired_set, due_by) listed);
     ELSE
-        candidates := {next_by_lane}(progress, request, state.expired, state.expired_sequences, wanted, with_delayed);
+        candidates := {next_by_lane}(progress, request, expired, expired_set, wanted, with_delayed);
     END IF;
     IF cardinality(candidates) = 0 THEN
         RETURN;

@@ -1,0 +1,137 @@
+-- lease_events is the entry point of a fetch; docs/design/postgres.md defines the terms. It visits the partitions in
+-- the given order, locks the cursor of each that has work, and adds up the results of lease_in_partition. Leases last
+-- for duration microseconds. After the commit, fetched_events returns the events.
+--
+--     is_in_rows      the group exists, and keeps its progress in rows
+--     new_config      the group's settings, if their hash (new_hash) is not config_hash. Then nothing is leased
+--     has_staged      appended events still wait to be moved into the log
+--     leased          the number of new leases
+--     must_repeat     it has stopped before it has seen all that is due, so the consumer must fetch again at once
+--     left_over       about how many events are left; 0 only if another fetch would find nothing
+--     visited         the partitions that had work, and in last_sequences the ends of their logs
+--
+-- The other results are the fields of store.FetchReport. The SET clauses also hold for all that it calls.
+--
+-- Locks: an advisory lock, then cursors in any order. So it waits only in one partition, or two fetches could deadlock.
+CREATE OR REPLACE FUNCTION {lease_events}(
+    of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint,
+    OUT is_in_rows boolean, OUT new_config text, OUT new_hash bigint, OUT has_staged boolean,
+    OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[],
+    OUT skipped bigint, OUT missed bigint, OUT deleted bigint, OUT key_waits boolean, OUT suspect_due boolean, OUT dead text)
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    request       {fetch_request} := jsonb_populate_record(NULL::{fetch_request}, request_json);
+    test_time     CONSTANT bigint := request.now;
+    settings      jsonb;
+    work          record;
+    progress      {cursors};
+    last_sequence bigint;
+    may_wait      boolean;
+    has_waited    boolean := false;
+    deadline      timestamptz; -- for passing events that the filter excludes
+    part          record;
+    dead_events   {queued}[];
+    ignored       text;        -- an assignment costs less than PERFORM
+BEGIN
+    leased := 0;
+    must_repeat := false;
+    left_over := 0;
+    skipped := 0;
+    missed := 0;
+    deleted := 0;
+    key_waits := false;
+    suspect_due := false;
+    IF current_setting('transaction_read_only') = 'on' THEN -- fail on a former primary, where nothing would ever be due
+        PERFORM FROM {cursors} WHERE false FOR UPDATE;
+    END IF;
+
+    -- A group that is being deleted has no name. "|| ''" keeps that test from using the index on names.
+    SELECT g.config, g.stream_id INTO settings, request.stream_id FROM {groups} g
+    WHERE g.id = of_group AND g.name || '' IS NOT NULL AND g.in_rows;
+    is_in_rows := FOUND;
+    has_staged := is_in_rows AND {has_pending}(request.stream_id);
+    new_hash := jsonb_hash_extended(settings, 0);
+    IF NOT is_in_rows OR new_hash IS DISTINCT FROM config_hash THEN
+        new_config := settings;
+        RETURN;
+    END IF;
+    request.now := {store_time}(test_time);
+    IF (settings ->> 'paused_until')::bigint > request.now THEN
+        RETURN;
+    END IF;
+
+    FOR work IN
+        SELECT * FROM {cursors_with_work}(request.stream_id, of_group, request.ordering, partitions, request.now, {due_by}(request))
+    LOOP
+        progress := work.progress;
+        last_sequence := work.last_sequence;
+        visited := visited || progress.partition;
+        last_sequences := last_sequences || last_sequence;
+        -- A fetch of no events is never full: it queues events for rate limits.
+        IF (leased > 0 AND leased = request.max_events) OR (skipped > {few_events}() AND clock_timestamp() > deadline) THEN
+            left_over := left_over + greatest(last_sequence - progress.cursor, 1);
+            EXIT;
+        END IF;
+        IF progress.cursor >= last_sequence AND {waits_for_keys}(progress, last_sequence, request) THEN
+            key_waits := true;
+            CONTINUE;
+        END IF;
+
+        -- One append can wake many processes, and most come too late. If they waited for the cursor's row, each change
+        -- would wake them all, and each would write. So they wait for an advisory lock, and then look again.
+        may_wait := NOT has_waited;
+        has_waited := true;
+        IF may_wait AND NOT pg_try_advisory_xact_lock(hashint8extended(of_group, progress.partition + 1)) THEN
+            PERFORM pg_advisory_xact_lock(hashint8extended(of_group, progress.partition + 1));
+            request.now := {store_time}(test_time);
+            SELECT * INTO work FROM {cursors_with_work}(
+                request.stream_id, of_group, request.ordering, ARRAY[progress.partition], request.now, {due_by}(request));
+            CONTINUE WHEN NOT FOUND;
+            last_sequence := work.last_sequence;
+            IF {waits_for_keys}(work.progress, last_sequence, request) THEN
+                key_waits := true;
+                CONTINUE;
+            END IF;
+        END IF;
+        progress := {lock_cursor}(of_group, progress.partition, may_wait);
+        IF progress.group_id IS NULL THEN -- somebody else has the lock, and may leave events
+            must_repeat := must_repeat OR leased = 0;
+            left_over := left_over + 1;
+            CONTINUE;
+        END IF;
+
+        IF request.expires IS NULL THEN -- leases begin with the first lock, so that the wait does not shorten them
+            request.now := {store_time}(test_time);
+            request.expires := request.now + duration;
+            deadline := CASE WHEN test_time IS NULL THEN clock_timestamp() + interval '100 ms' END;
+            ignored := set_config('synchronous_commit', 'off', true); -- a lost lease costs only another delivery
+        END IF;
+        part := {lease_in_partition}(progress, last_sequence, request, request.max_events - leased, deadline);
+        leased := leased + part.leased;
+        must_repeat := must_repeat OR part.must_repeat;
+        left_over := left_over + part.left_over;
+        skipped := skipped + part.skipped;
+        missed := missed + part.missed;
+        deleted := deleted + part.deleted;
+        key_waits := key_waits OR part.key_waits;
+        suspect_due := suspect_due OR part.suspect_due;
+        dead_events := dead_events || part.dead;
+    END LOOP;
+
+    -- Each statement above has had a newer snapshot than the check of the settings. It may have seen an event that was
+    -- appended after a change of the filter, and must not pass that by the old one. The caller repeats the call.
+    -- Consumers often write holds and announced, which no fetch depends on.
+    IF request.expires IS NOT NULL THEN
+        PERFORM FROM {groups} g
+        WHERE g.id = of_group AND (g.config = settings OR g.config - ARRAY['holds', 'announced'] = settings - ARRAY['holds', 'announced']);
+        IF NOT FOUND THEN
+            RAISE 'the settings of the group have changed during the fetch' USING ERRCODE = 'serialization_failure';
+        END IF;
+    END IF;
+    IF dead_events IS NOT NULL THEN
+        dead := {describe_dead}(dead_events);
+    END IF;
+END $$;
+
+CALL {set_search_path}($n${lease_events}$n$);
