@@ -24,7 +24,7 @@ var (
 
 const (
 	incidentCallTime = 5 * time.Millisecond
-	incidentRounds   = 2
+	incidentRounds   = 3
 	// Each round measures incidentHealthy events. It first handles incidentWarmUp, while the calls end that began to hang
 	// when the handlers were idle.
 	incidentWarmUp   = 4000
