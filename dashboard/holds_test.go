@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,7 +31,10 @@ func TestEverythingIsHeld(t *testing.T) {
 		}()
 		b.pass(20 * time.Second)
 		b.see("", "billing</a> has an open circuit breaker for all events", "events have kept failing since", "<code>no route</code>", "Fix the cause")
-		b.see(billingPage, "billing has an open circuit breaker for all events", `<td>all events</td><td class="soft">Circuit breaker open since`, "Fix the cause")
+		page := b.see(billingPage, "billing has an open circuit breaker for all events", `<td>all events</td><td class="soft">Circuit breaker open since`, "Fix the cause")
+		if strings.Contains(page, "Give up on") {
+			b.Errorf("the page offers to give up the events of an outage:\n%s", page)
+		}
 		stop()
 		if err := <-done; err != nil {
 			b.Error(err)
