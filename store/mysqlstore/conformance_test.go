@@ -91,7 +91,7 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 			t.Helper()
 			prefix, _ := prefixes.Load(s)
 			forEachTable := func(statement string) {
-				for _, table := range []string{"partitions", "events", "ledgers", "waiting"} {
+				for _, table := range []string{"partitions", "events", "ledgers", "waiting", "limits"} {
 					execSQL(t, db, strings.ReplaceAll(statement, "TABLE_", prefix.(string)+table))
 				}
 			}

@@ -55,7 +55,7 @@ func TestAbandonedStatementEndsAfterAnOutage(t *testing.T) {
 	for _, call := range []string{"Append", "AckTx"} {
 		t.Run(call, func(t *testing.T) {
 			dsn := newDatabase(t)
-			direct := newProcess(t, dsn, nil)
+			direct := newProcessWithLedgers(t, dsn, nil)
 			var network lostNetwork
 			mysql.RegisterDialContext("lost", network.dial)
 			t.Cleanup(func() { network.forEachConn((*net.TCPConn).Close) })

@@ -51,6 +51,7 @@ func TestGalera(t *testing.T) { //nolint:tparallel // the parts share a cluster,
 		processes[2].ackLeases(processes[1].fetchLeases(1))
 	}
 
+	raceCommits(t, nodes[0].DSN(database), nodes[1].DSN(database))
 	checkSettingsAfterConflicts(t, processes)
 
 	l := crashload.Start(t, processes[0].store, processes[1].store, processes[2].store)

@@ -183,7 +183,12 @@ func (m *mysqlStore) Settle(ctx context.Context, r store.SettleRequest) ([]error
 	if err != nil {
 		return results, err
 	}
-	if g := m.cachedGroup(r.Stream, r.Group); g != nil && g.addedLetters.Load() >= manyLetters {
+	g := m.cachedGroup(r.Stream, r.Group)
+	if g == nil {
+		return results, nil
+	}
+	g.forecast.noteSettlements(r.Settlements)
+	if g.addedLetters.Load() >= manyLetters {
 		g.addedLetters.Store(0)
 		_, _ = m.Groups(store.AllowPending(ctx), r.Stream, r.Group) // the settlements are stored
 	}

@@ -72,7 +72,10 @@ func (m *mysqlStore) DeleteGroup(ctx context.Context, streamName, name string) e
 }
 
 func (q *session) deleteGroup(ctx context.Context, id int64) error {
-	return q.execEach(ctx, id, "delete-ledgers", "delete-letter-counts", "delete-group", "note-deleted")
+	if err := q.execEach(ctx, id, "delete-ledgers", "delete-letter-counts", "delete-group", "note-deleted"); err != nil {
+		return err
+	}
+	return q.execEach(ctx, -id, "delete-lease-rows")
 }
 
 // execEach runs statements whose only argument is an ID.

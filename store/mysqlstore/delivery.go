@@ -55,7 +55,22 @@ func (g *groupStorage) Now(ctx context.Context) (time.Time, error) {
 }
 
 // Load implements [delivery.Storage].
-func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
+func (g *groupStorage) Load(ctx context.Context, q *delivery.Query) (s delivery.Snapshot, err error) {
+	if len(q.Notes) == 0 {
+		return g.loadLedgers(ctx, q)
+	}
+	err = g.session.readWithNotes(ctx, func() (ledgers []groupLedger, err error) {
+		s, err = g.loadLedgers(ctx, q)
+		for i := range s.Rows {
+			ledgers = append(ledgers, groupLedger{g.group.id, &s.Rows[i]})
+		}
+		return ledgers, err
+	})
+	return s, err
+}
+
+// loadLedgers is Load without the notes.
+func (g *groupStorage) loadLedgers(ctx context.Context, q *delivery.Query) (delivery.Snapshot, error) {
 	m := g.session.store
 	condition := newClause("TRUE")
 	maxBytes := sendAllLedgers
@@ -123,6 +138,7 @@ func (g *group) querySnapshot(
 		}
 		if _, isWanted := slices.BinarySearch(q.Partitions, r.Partition); isWanted && r.isSelected {
 			r.IsOmitted = r.Encoded == nil
+			describeStored(&r.Row)
 			s.Rows = append(s.Rows, r.Row)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"slices"
 
 	"github.com/rheo-go/rheo/store/delivery"
@@ -15,7 +16,7 @@ import (
 //
 //	Lock            fetches, renewals and settlements; it begins and commits its own transaction
 //	changeLocked    repairs and Erase, in a transaction that has locked the stream
-//	txStorage.Lock  acknowledgements in your transaction (tx.go)
+//	txStorage.Lock  acknowledgements in your transaction, of leases without rows (tx_ack.go)
 //
 // All other processes wait from the lock to the commit. So if the server takes scripts, the first message begins the
 // transaction, locks and reads, and the last one writes and commits. A change must add no round trip in between:
@@ -31,28 +32,53 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	if err != nil {
 		return err
 	}
-	var w *delivery.Write
-	err = m.withRetries(ctx, func(tx *session) error {
+	w, err := g.lockAndWrite(ctx, form, q, plan, g.group.planLocked)
+	if errors.Is(err, errAcknowledged) { // that is rare, so the first try saves a round trip
+		w, err = g.lockAndWrite(ctx, form, q, plan, g.group.planWithNotes)
+	}
+	g.wakeAfter(w, err)
+	return err
+}
+
+// planner runs a plan on locked ledgers.
+type planner func(context.Context, *session, *delivery.Query, delivery.Snapshot, delivery.Plan) (*delivery.Write, error)
+
+// lockAndWrite changes ledgers in a transaction of its own, and returns what it has written.
+func (g *groupStorage) lockAndWrite(
+	ctx context.Context, form scriptForm, q *delivery.Query, plan delivery.Plan, run planner,
+) (w *delivery.Write, err error) {
+	err = g.session.store.withRetries(ctx, func(tx *session) error {
+		asked, err := g.group.readAskedRows(ctx, tx, q)
+		if err != nil {
+			return err
+		}
 		s, err := g.group.beginAndLock(ctx, tx, form, q)
+		addNotes(s.Rows, asked)
+		takesExpired := q.Due != nil && q.TakesLeases
+		for i := 0; takesExpired && err == nil && i < len(s.Rows); i++ {
+			err = g.group.prepareExpired(ctx, tx, &s.Rows[i], s.Now)
+		}
 		if err == nil {
-			w, err = g.group.planLocked(ctx, tx, q, s, plan)
+			w, err = run(ctx, tx, q, s, plan)
 		}
 		if err == nil {
 			err = g.group.writeLocked(ctx, tx, form, w)
 		}
 		return tx.endTransaction(ctx, err)
 	})
-	g.wakeAfter(w, err)
-	return err
+	return w, err
 }
 
 // changeLocked locks the rows of the ledgers in a transaction, changes the ledgers, and writes them.
 func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query, plan delivery.Plan) error {
 	s, err := g.lockLedgers(ctx, tx, noQueue, q)
+	if err == nil && q.Resets && storedOf(&s.Rows[0]).inRows {
+		_, err = g.lockAllLeaseRows(ctx, tx, s.Rows)
+	}
 	if err != nil {
 		return err
 	}
-	w, err := g.planLocked(ctx, tx, q, s, plan)
+	w, err := g.planWithNotes(ctx, tx, q, s, plan)
 	if err != nil {
 		return err
 	}
@@ -89,7 +115,9 @@ func inPartitions(q *delivery.Query) clause {
 // have an old snapshot.
 func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue, q *delivery.Query) (s delivery.Snapshot, err error) {
 	rows, err := queryRows(ctx, tx, func(rows *sql.Rows, r *delivery.Row) error {
-		return rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded)
+		err := rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded)
+		describeStored(r)
+		return err
 	}, "lock-ledgers", g.lockedLedgers(tx.store, queue, q.Partitions))
 	if err != nil || len(rows) < len(q.Partitions) {
 		return s, cmp.Or(err, storekit.ErrNoGroup)

@@ -36,6 +36,7 @@ func (p *process) waitForLockers(n int) {
 func checkQueues(t *testing.T, p *process) {
 	t.Helper()
 	const queued = 5
+	p.switchTo(mysqlstore.Ledgers)
 	p.db.SetMaxOpenConns(0)
 	p.appendTo(make([]int, 2+queued)...)
 	leases := p.fetchLeases(2 + queued)
@@ -94,7 +95,7 @@ func TestLostQueuesComeBack(t *testing.T) {
 }
 
 func TestTransactionLocksOnlyItsOwnQueues(t *testing.T) {
-	p := newProcess(t, newDatabase(t), nil)
+	p := newProcessWithLedgers(t, newDatabase(t), nil)
 	p.appendTo(0, 1)
 	noError(t, p.ackInTx(beginTx(t, p.db), p.fetchLeases(2)))
 	checkEqual(t, "free queues", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_ledger_queues FOR UPDATE SKIP LOCKED"), 2)
@@ -130,6 +131,13 @@ func TestLedgerIsLockedForAtMostOneTrip(t *testing.T) {
 		check("a swap with a dead letter", 0, func() error { return p.settleIn(p.store, store.Reject, leases[:1]) })
 		check("a lock with a dead letter", 1, func() error { return p.settleLocked(store.Reject, leases[1:2]) })
 		check("a lock that reads the configuration", 1, func() error { return p.settleLocked(store.Retry, leases[2:]) })
+		p.appendTo(0)
+		leases = p.fetchLeases(1)
+		check("a transaction", 0, func() error {
+			p.commitAck(leases...)
+			return nil
+		})
+		check("FinishTx", 1, func() error { return p.store.FinishTx(t.Context(), "orders", "g", leases) })
 		checkEqual(t, "dead letters", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_rejected"), 2)
 	})
 }
@@ -151,7 +159,7 @@ func (p *process) handleOne(handler rheo.Handler) (result error) {
 func TestHandleSQLTxCommitsWithItsAcknowledgement(t *testing.T) {
 	forEachForm(t, oneTripForms, func(t *testing.T, dsn string) {
 		t.Helper()
-		direct := newProcess(t, dsn, nil)
+		direct := newProcessWithLedgers(t, dsn, nil)
 		p, proxy := newProxiedProcess(t, dsn)
 		p.db.SetMaxOpenConns(1) // so the consumer makes no trips while the transaction is open
 		execSQL(t, p.db, "CREATE TABLE effects (n INT)")
@@ -172,7 +180,7 @@ func TestHandleSQLTxCommitsWithItsAcknowledgement(t *testing.T) {
 // The guide advises multiStatements only for the pool of the store.
 func TestHandleSQLTxOnAnotherPool(t *testing.T) {
 	dsn := newDatabase(t)
-	p := newProcess(t, dsn+withSemicolons, nil)
+	p := newProcessWithLedgers(t, dsn+withSemicolons, nil)
 	p.appendTo(0)
 	noError(t, p.handleOne(mysqlstore.HandleSQLTx(openPool(t, dsn), func(context.Context, *sql.Tx, *rheo.Delivery, int) error { return nil })))
 	checkEqual(t, "finished events", queryValue[int](t, p.db, "SELECT SUM(frontier) FROM rheo_ledgers"), 1)

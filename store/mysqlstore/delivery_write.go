@@ -21,7 +21,7 @@ import (
 //	anything else, such as dead letters           a transaction (swapInTransaction)      nothing
 //	ledgers that are locked                       the end of their transaction           there is no conflict
 //
-// A change must keep this: a ledger is stored together with its dead letters and waiting rows, or not at all. TestRoundTrips counts the messages.
+// A change must keep this: a ledger is stored together with its dead letters, lease rows and waiting rows, or not at all. TestRoundTrips counts the messages.
 
 var errOutdated = fmt.Errorf("%w: another process has changed the ledger; try again", rheo.ErrUnavailable)
 
@@ -32,12 +32,14 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 		return err
 	}
 	updates := g.group.listUpdates(g.session.store, w, unlockedRows)
+	others := g.group.listBesideLedgers(g.session.store, w.Changes)
+	describeWritten(w.Changes)
 	hasScripts := form != oneByOne
-	fitsOneUpdate := len(updates) == 1 && changesOnlyLedgers(w)
+	fitsOneUpdate := len(updates) == 1 && len(others) == 0
 	if hasScripts && fitsOneUpdate && len(w.Changes) > 1 {
 		err = g.swapEach(ctx, updates[0])
 	} else {
-		err = g.swapAll(ctx, form, w, updates)
+		err = g.swapAll(ctx, form, w, updates, others)
 	}
 	if errors.Is(err, errOutdated) { // no change is marked as Written, so package delivery tries again
 		return nil
@@ -62,16 +64,12 @@ func (g *groupStorage) prepareWrite(ctx context.Context) (scriptForm, error) {
 	return m.findScriptForm(ctx)
 }
 
-func changesOnlyLedgers(w *delivery.Write) bool {
-	return !slices.ContainsFunc(w.Changes, func(c *delivery.Change) bool { return len(c.Rejected) > 0 || c.Waiting != nil })
-}
-
 // swapAll writes all changes, or none and returns errOutdated.
-func (g *groupStorage) swapAll(ctx context.Context, form scriptForm, w *delivery.Write, updates []ledgerUpdate) (err error) {
-	if len(w.Changes) == 1 && changesOnlyLedgers(w) {
+func (g *groupStorage) swapAll(ctx context.Context, form scriptForm, w *delivery.Write, updates []ledgerUpdate, others []step) (err error) {
+	if len(w.Changes) == 1 && len(others) == 0 {
 		err = g.session.updateLedgers(ctx, updates)
 	} else {
-		err = g.swapInTransaction(ctx, form, w, updates)
+		err = g.swapInTransaction(ctx, form, updates, others)
 	}
 	for _, c := range w.Changes {
 		c.Written = err == nil
@@ -80,9 +78,8 @@ func (g *groupStorage) swapAll(ctx context.Context, form scriptForm, w *delivery
 }
 
 // swapInTransaction is swapAll for a write that needs several statements. It removes no dead letters: only repairs do that, and they lock.
-func (g *groupStorage) swapInTransaction(ctx context.Context, form scriptForm, w *delivery.Write, updates []ledgerUpdate) error {
+func (g *groupStorage) swapInTransaction(ctx context.Context, form scriptForm, updates []ledgerUpdate, others []step) error {
 	m := g.session.store
-	others := g.group.listBesideLedgers(m, w.Changes)
 	if form != oneByOne {
 		var steps []step
 		for _, u := range updates {
@@ -102,7 +99,7 @@ func (g *group) listCheckedUpdate(m *mysqlStore, u ledgerUpdate) []step {
 	for i, c := range u.changes {
 		versions[i] = c.NewVersion
 	}
-	written := m.newStatement("locked-ledgers", g.id, newTable("part", u.partitions), newClause("l.version IN ($1)", commaList(versions)))
+	written := m.newStatement("locked-ledgers", g.id, newTable("part", u.partitions), newClause("ABS(l.version) IN ($1)", commaList(versions)))
 	return []step{
 		newCheck(g.lockedLedgers(m, noQueue, u.partitions), len(versions), errOutdated), // it waits for the locks, because killAbandoned can find only a check
 		{statement: u.statement},
@@ -141,6 +138,7 @@ func (g *group) writeLocked(ctx context.Context, tx *session, form scriptForm, w
 	}
 	updates := g.listUpdates(tx.store, w, lockedRows)
 	others := g.listBesideLedgers(tx.store, w.Changes)
+	describeWritten(w.Changes)
 	if form != oneByOne {
 		var steps []step
 		for _, u := range updates {
@@ -154,9 +152,9 @@ func (g *group) writeLocked(ctx context.Context, tx *session, form scriptForm, w
 	return tx.writeOneByOne(ctx, updates, others)
 }
 
-// listBesideLedgers returns the statements that write the waiting rows and the new dead letters of changes.
+// listBesideLedgers returns the statements that write the lease rows, the waiting rows and the new dead letters of changes.
 func (g *group) listBesideLedgers(m *mysqlStore, changes []*delivery.Change) []step {
-	return append(g.listWaitingChanges(m, changes), g.listNewLetters(m, changes)...)
+	return slices.Concat(g.listLeaseChanges(m, changes), g.listWaitingChanges(m, changes), g.listNewLetters(m, changes))
 }
 
 // writeOneByOne writes ledgers, and then runs the other steps.

@@ -30,6 +30,7 @@ type group struct {
 	// addedLetters is the number of dead letters that this process has added since it has last had them counted.
 	addedLetters atomic.Int64
 	hasQueues    atomic.Bool // see delivery_queue.go
+	forecast     txForecast
 }
 
 // groupRow is a group as the database has it.
@@ -160,14 +161,29 @@ func (s *stream) createGroup(ctx context.Context, q *session, name string, wante
 	if _, err := q.exec(ctx, "create-group", id, s.id, name, []byte(config.Document()), q.store.nowInSQL()); err != nil {
 		return err
 	}
-	ledgers := make([]clause, len(cursors))
-	for partition, cursor := range cursors {
-		ledgers[partition] = newRow(id, partition, storekit.RandomVersion(), cursor, cursor, "")
-	}
-	if _, err := q.exec(ctx, "create-ledgers", commaList(ledgers)); err != nil {
+	if err := q.createLedgers(ctx, id, cursors); err != nil {
 		return err
 	}
 	return q.createQueues(ctx, id)
+}
+
+func (q *session) createLedgers(ctx context.Context, group int64, cursors []int64) error {
+	layout, err := q.findNewLayout(ctx)
+	if err != nil {
+		return err
+	}
+	statement := "create-ledgers"
+	ledgers := make([]clause, len(cursors))
+	for partition, cursor := range cursors {
+		if layout == Rows {
+			statement = "create-ledgers-in-rows"
+			ledgers[partition] = newRow(group, partition, -storekit.RandomVersion(), cursor, cursor, "", 1)
+		} else {
+			ledgers[partition] = newRow(group, partition, storekit.RandomVersion(), cursor, cursor, "")
+		}
+	}
+	_, err = q.exec(ctx, statement, commaList(ledgers))
+	return err
 }
 
 // findCursors returns the cursors of a group that continues after these sequences, or with the first events that the log still has.
@@ -258,6 +274,7 @@ func listNames(groups []store.GroupName) (streams, pairs list) {
 type progressRow struct {
 	delivery.Row
 	group            groupRow
+	streamID         int64
 	stream, name     string
 	seenAt, now      int64
 	oldestUnfinished sql.NullInt64
@@ -267,7 +284,7 @@ type progressRow struct {
 
 func scanProgress(rows *sql.Rows, r *progressRow) error {
 	targets := []any{
-		&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.stream, &r.group.id, &r.name, &r.group.encoded,
+		&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &r.First, &r.Last, &r.streamID, &r.stream, &r.group.id, &r.name, &r.group.encoded,
 		&r.group.createdAt, &r.seenAt, &r.now, &r.oldestUnfinished,
 	}
 	return rows.Scan(append(targets, r.dead.scanTargets()...)...)
@@ -284,9 +301,20 @@ func (m *mysqlStore) Groups(ctx context.Context, streamName string, names ...str
 
 // describeGroups describes the named groups, or all, of the streams that meet a condition.
 func (m *mysqlStore) describeGroups(ctx context.Context, streams clause, names []string) (infos []rheo.GroupInfo, err error) {
-	rows, err := queryRows(ctx, m.pool, scanProgress, "groups",
-		streams, matchNamesOf("g.name", names), m.nowInSQL(), m.newStatement("letter-state-columns"))
+	var rows []progressRow
+	err = m.pool.readWithNotes(ctx, func() (ledgers []groupLedger, err error) {
+		rows, err = queryRows(ctx, m.pool, scanProgress, "groups",
+			streams, matchNamesOf("g.name", names), m.nowInSQL(), m.newStatement("letter-state-columns"))
+		for i := range rows {
+			describeStored(&rows[i].Row)
+			ledgers = append(ledgers, groupLedger{rows[i].group.id, &rows[i].Row})
+		}
+		return ledgers, err
+	})
 	if err != nil {
+		return nil, err
+	}
+	if err := m.applyNotes(ctx, rows); err != nil {
 		return nil, err
 	}
 	if err := m.addLetterCounts(ctx, rows); err != nil {
@@ -323,11 +351,7 @@ func describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 	}
 	for i := range rows {
 		r := &rows[i]
-		l, err := storekit.DecodeLedger(r.Encoded, r.Cursor, r.Partition)
-		if err != nil {
-			return rheo.GroupInfo{}, err
-		}
-		partition := storekit.PartitionInfo(r.Partition, l, r.First, r.Last, 0, now)
+		partition := storekit.PartitionInfo(r.Partition, r.Ledger, r.First, r.Last, 0, now)
 		if partition.Lag > 0 && r.oldestUnfinished.Valid {
 			partition.OldestUnfinished = time.UnixMicro(r.oldestUnfinished.Int64).UTC()
 		}

@@ -69,7 +69,7 @@ func (g *group) newUpdate(m *mysqlStore, w *delivery.Write, changes []*delivery.
 	if w.Ordered {
 		blockedUntil = column(func(c *delivery.Change) any { return c.Ledger.Held() })
 	}
-	condition := newClause("version = $1", column(func(c *delivery.Change) any { return c.Version }))
+	condition := newClause("ABS(version) = $1", column(func(c *delivery.Change) any { return c.Version }))
 	if lock == unlockedRows {
 		condition = g.addChecks(m, condition, w.Config, changes)
 	}

@@ -93,6 +93,7 @@ type backend interface {
 	store.KeptFinder
 	store.DropNotifier
 	store.Confirmer
+	store.TxFinisher
 }
 
 // New returns a store that uses your pool. It does not connect, and it never closes the pool.
@@ -121,7 +122,7 @@ func (s *Store) Close() error {
 
 // mysqlStore implements [rheo.Store]. docs/design/stores.md explains its design.
 //
-// Transactions lock rows in this order: the stream, ledgers by group and partition, partitions.
+// Transactions lock rows in this order: the stream, ledgers by group and partition, their lease rows, partitions.
 type mysqlStore struct {
 	storeparts.Documents
 	*delivery.Engine
@@ -152,7 +153,7 @@ func (m *mysqlStore) beginCall(ctx context.Context) error {
 func (m *mysqlStore) Capabilities() store.Capabilities {
 	return store.Capabilities{
 		Guarantees: store.Guarantees{Durable: true, Shared: true, Transactions: true, AtomicAppend: true},
-		Mechanisms: []string{"compare and swap", "polling"},
+		Mechanisms: []string{"compare and swap", "polling", storeparts.LockedLeases},
 		Timing:     store.Timing{PollInterval: m.options.PollInterval},
 
 		RecordsChanges: true,

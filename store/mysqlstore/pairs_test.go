@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"flag"
 	"strings"
 	"testing"
 
@@ -11,11 +12,20 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/cutoff"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
 // It is not parallel, because it takes each lock wait in the server for its own.
 func TestPairs(t *testing.T) {
+	t.Run("rows", func(t *testing.T) { runPairs(t, mysqlstore.Rows, mysqlstore.Ledgers) })
+	if flag.Lookup("cutoff.all").Value.String() == "true" { // a sample would mostly repeat the same code
+		t.Run("ledgers", func(t *testing.T) { runPairs(t, mysqlstore.Ledgers, mysqlstore.Rows) })
+	}
+}
+
+func runPairs(t *testing.T, layout, other mysqlstore.Layout) {
+	t.Helper()
 	cutter := new(cutoff.Cutter)
 	config := cutoff.PairConfig{Stopper: cutter, Clock: new(cutoff.Clock)}
 	open := func(db *sql.DB) cutoff.Peer {
@@ -32,9 +42,14 @@ func TestPairs(t *testing.T) {
 			}
 			return tx.Commit()
 		}
-		return cutoff.Peer{Store: s, InTx: inTx}
+		switchGroup := func(ctx context.Context, stream, group string) error {
+			_, err := s.Switch(ctx, other, store.GroupName{Stream: stream, Group: group})
+			return err
+		}
+		return cutoff.Peer{Store: s, InTx: inTx, Switch: switchGroup}
 	}
 	dsn := newDatabase(t)
+	newProcess(t, dsn, nil).switchTo(layout) // its group stays, so that no switch changes the layout of later trials
 	stopped, err := mysql.ParseDSN(dsn)
 	noError(t, err)
 	stopped.DialFunc = cutter.Dial

@@ -30,7 +30,17 @@ func Migrations(options *Options) iter.Seq2[string, string] {
 	if checkPrefix(prefix) != nil {
 		return func(func(name, sql string) bool) {}
 	}
-	return readSQLFiles("migrations", prefix)
+	return func(yield func(name, sql string) bool) {
+		// Only a new database runs the first migration, and gets the guard this way; see switch.go.
+		prelude := "-- A new database gets this table with a constraint, so the later statement for it does nothing.\n" +
+			loadStatements(prefix)["create-guarded-ledgers"] + ";\n\n"
+		for name, script := range readSQLFiles("migrations", prefix) {
+			if !yield(name, prelude+script) {
+				return
+			}
+			prelude = ""
+		}
+	}
 }
 
 // EnsureSchema creates the tables, or brings them up to date. Call it when your program starts, or run the statements of

@@ -43,7 +43,7 @@ func checkPrefix(prefix string) error {
 // readSQLFiles yields the name and the text of each file in a folder. It replaces each {name} by the quoted name of a table or view.
 func readSQLFiles(folder, prefix string) iter.Seq2[string, string] {
 	return func(yield func(name, text string) bool) {
-		names := strings.NewReplacer("{", "`"+prefix, "}", "`")
+		names := strings.NewReplacer("{guard}", nameGuard(prefix), "{", "`"+prefix, "}", "`")
 		files, _ := sqlFiles.ReadDir(folder) // embedded files cannot fail
 		for _, file := range files {
 			text, _ := sqlFiles.ReadFile(folder + "/" + file.Name())

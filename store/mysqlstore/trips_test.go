@@ -49,7 +49,7 @@ func TestRoundTrips(t *testing.T) {
 	}
 	tx := beginTx(t, p.db)
 	checkTrips("AppendTx", 2, func() { noError(t, p.stream.AppendTx(t.Context(), mysqlstore.SQLTx(tx), make([]rheo.Event, 100)...)) })
-	checkTrips("AckTx", 2, func() { noError(t, p.ackInTx(tx, leases)) })
+	checkTrips("AckTx of a lease without a row", 2, func() { noError(t, p.ackInTx(tx, leases)) })
 }
 
 // After a failover, the database may lack its last changes. A process that still knows of the lost events must not pass their sequences.

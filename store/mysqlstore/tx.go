@@ -9,13 +9,12 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file runs appends and acknowledgements in your transaction. An append only stages its events in the table
-// rheo_pending, so it locks no partition; tx_sequence.go moves them into the log after the commit. An acknowledgement
-// locks and changes the ledger, because MySQL cannot check anything at the commit.
+// rheo_pending, so it locks no partition; tx_sequence.go moves them into the log after the commit. tx_ack.go has the
+// acknowledgements.
 
 // SQLTx makes your transaction usable for [rheo.Stream.AppendTx] and [rheo.AckTx]. The transaction must be on the database of the store.
 //
@@ -27,7 +26,8 @@ import (
 // open transactions append events with the same ID, only one event is stored. If the other event has another key, type or payload, Rheo
 // logs a warning. Like an INSERT of your own, AppendTx changes what the SQL function LAST_INSERT_ID returns.
 //
-// From AckTx to the commit, consumers of the same group and partition wait. So call it last.
+// Call AckTx last. From then to the commit, a replay, seek or erasure of its events waits. In the layout [Ledgers], all
+// consumers of the same group and partition wait.
 //
 // If a call returns [rheo.ErrUnavailable] or [rheo.ErrRefused], roll back. After a deadlock MySQL has ended your transaction, and would
 // commit each later statement by itself.
@@ -123,48 +123,6 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 		return nil, 0, err
 	}
 	return stored, 0, nil
-}
-
-// Settle implements [rheo.Store]. The ledgers stay locked until your transaction ends.
-func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
-	if slices.ContainsFunc(r.Settlements, func(s store.Settlement) bool { return s.Outcome != store.Acknowledge }) {
-		return nil, fmt.Errorf("%w: a transaction can only acknowledge events", rheo.ErrUnsupported)
-	}
-	return delivery.New(t.findDeliveryInTx).Settle(ctx, r)
-}
-
-// findDeliveryInTx is a [delivery.Finder].
-func (t *txStore) findDeliveryInTx(ctx context.Context, stream, name string, fresh bool) (*delivery.Group, error) {
-	g, err := t.findGroup(ctx, stream, name, fresh, t.readGroupInTx)
-	if err != nil {
-		return nil, err
-	}
-	return g.delivery.With(&txStorage{&groupStorage{eventSource{g.stream, t.tx}, g}, g, t.tx, t.last}), nil
-}
-
-// txStorage is a [delivery.Locker] in your transaction.
-type txStorage struct {
-	delivery.Storage
-	group *group
-	tx    *session
-	last  *lastWrite
-}
-
-// Lock implements [delivery.Locker].
-func (s *txStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
-	locked, err := s.group.lockLedgers(ctx, s.tx, txQueue, q)
-	if err != nil {
-		return err
-	}
-	w, err := s.group.planLocked(ctx, s.tx, q, locked, plan)
-	if err != nil {
-		return err
-	}
-	if s.last != nil {
-		*s.last = lastWrite{group: s.group, tx: s.tx, write: w}
-		return nil
-	}
-	return s.group.writeLocked(ctx, s.tx, oneByOne, w)
 }
 
 func (t *txStore) readGroupInTx(ctx context.Context, streamName, name string) (*group, error) {

@@ -68,8 +68,10 @@ func TestAckTxWithOldSnapshot(t *testing.T) {
 		dsn += "?innodb_snapshot_isolation=ON" // only MariaDB has it
 	}
 	p := newProcess(t, dsn, nil)
-	p.appendTo(0, 0, 0, 0)
-	for _, wrapsTx := range []bool{false, true} {
+	p.appendTo(make([]int, 8)...)
+	for i, layout := range []mysqlstore.Layout{mysqlstore.Rows, mysqlstore.Rows, mysqlstore.Ledgers, mysqlstore.Ledgers} {
+		p.switchTo(layout)
+		wrapsTx := i%2 == 1
 		leases := p.fetchLeases(2)
 		tx := beginTx(t, p.db)
 		execSQL(t, tx, "SELECT COUNT(*) FROM rheo_ledgers")
@@ -87,7 +89,7 @@ func TestAckTxWithOldSnapshot(t *testing.T) {
 
 func TestWaitingDoesNotShortenLeases(t *testing.T) {
 	clock := storetest.NewClock()
-	p := newProcess(t, newDatabase(t), &mysqlstore.Options{Clock: clock})
+	p := newProcessWithLedgers(t, newDatabase(t), &mysqlstore.Options{Clock: clock})
 	p.appendTo(0, 0)
 	tx := beginTx(t, p.db)
 	noError(t, p.ackInTx(tx, p.fetchLeases(1)))
@@ -131,7 +133,7 @@ func TestLibrariesGetFewTexts(t *testing.T) {
 		noError(t, p.ackInTx(tx, leases))
 		noError(t, tx.Commit())
 	}
-	checkEqual(t, "different statements", len(texts), 5)
+	checkEqual(t, "different statements", len(texts), 4)
 }
 
 func TestValuesComeBackUnchanged(t *testing.T) {
@@ -158,7 +160,12 @@ func TestValuesComeBackUnchanged(t *testing.T) {
 
 func TestAckTxWithSettings(t *testing.T) {
 	dsn := newDatabase(t)
-	p := newProcess(t, dsn, nil)
+	checkAckTxWithSettings(t, newProcess(t, dsn, nil), dsn)
+	checkAckTxWithSettings(t, newProcessWithLedgers(t, dsn, nil), dsn)
+}
+
+func checkAckTxWithSettings(t *testing.T, p *process, dsn string) {
+	t.Helper()
 	for _, setting := range []string{
 		"sql_select_limit = 0", "sql_select_limit = 1", "sql_safe_updates = 1", "unique_checks = 0, foreign_key_checks = 0",
 		"sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES'", "NAMES latin1", "NAMES gbk", "max_join_size = 1",

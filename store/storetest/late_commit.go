@@ -2,9 +2,11 @@ package storetest
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -50,9 +52,10 @@ func commitLate(s *subject, outcome store.Outcome) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-// takesOverDuringTx reports whether a fetch can take over an event that an open transaction has acknowledged. Other stores lock the ledger.
+// takesOverDuringTx reports whether a fetch can take over an event that an open transaction has acknowledged. Other stores lock its lease.
 func (s *subject) takesOverDuringTx() bool {
-	return hasInterface[store.TxFinisher](withoutCrowd(s.store))
+	locksLeases := slices.Contains(s.store.Capabilities().Mechanisms, storeparts.LockedLeases)
+	return !locksLeases && hasInterface[store.TxFinisher](withoutCrowd(s.store))
 }
 
 // commitAck acknowledges an event in a transaction, as a consumer does, and reports whether it has committed.

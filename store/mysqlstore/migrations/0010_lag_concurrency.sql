@@ -6,6 +6,7 @@
 -- table of counts would slow down each write. So the view decodes the ledgers in a recursive query, and each later step adds to the one before:
 --
 --     numbers        decodes the ledgers that have unfinished events, one number in each row
+--     acked_runs     finds the leased events that transactions have acknowledged in lease rows, which the ledger does not know yet
 --     sums, scaled   add up the runs of each ledger. Servers allow 1,000 rows of recursion, or about 250 runs, so a larger ledger is an estimate
 --     counts         joins the log, and splits the events that the group has reached into in_flight, waiting_for_time and undelayed
 --     with_settings  adds the group's settings
@@ -21,15 +22,16 @@ WITH RECURSIVE
 --
 --     version, run_count                  of the ledger
 --     row_count, rows_delayed, rows_due   of the events that the ledger has moved to waiting rows: how many, those with a delay, the first due time
+--     rows_floor                          the lowest sequence in these rows
 --     head                                begins a run. Its bits: 1 leased, 2 has a gap, 4 has a length, 8 has a reason, 32 has strikes, and
 --                                         16 has the lease of the run before, or no due time. The higher bits count the attempts
---     length, due                         of the run
+--     gap, length, due                    of the run
 --     lease, expiry                       which of the recent leases the run has, or 0 for a new one, and when a new one ends
 --     text, text_length                   a string by its number, and the length of one that is new
 --     skip                                does not matter here
 numbers AS (
-    SELECT group_id, part, zero AS step, zero + 2 AS pos, CAST('version,' AS CHAR(100) CHARACTER SET ascii) AS to_read, zero + ORD(ledger) AS decoded,
-           ORD(ledger) > 1 AS has_strikes, zero AS head, zero AS run_length, zero AS text_count,
+    SELECT group_id, part, zero AS step, zero + 2 AS pos, CAST('version,' AS CHAR(120) CHARACTER SET ascii) AS to_read, zero + ORD(ledger) AS decoded,
+           ORD(ledger) > 1 AS has_strikes, zero AS head, zero AS run_length, zero AS run_last, zero AS text_count,
            zero AS due_at, zero AS expires, CAST('0' AS CHAR(340) CHARACTER SET ascii) AS recent_expiries
     FROM {ledgers} CROSS JOIN (SELECT 0 * 10000000000000 AS zero) z -- a plain 0 would make the columns too narrow
     WHERE frontier < cursor_seq
@@ -42,10 +44,10 @@ numbers AS (
            -- The first field is replaced by those that its value announces.
            CONCAT(CASE SUBSTRING_INDEX(prev.to_read, ',', 1)
                WHEN 'version' THEN CONCAT(
-                   ELT(prev.decoded, 'skip,', 'skip,', 'skip,skip,', 'skip,skip,skip,skip,row_count,rows_delayed,rows_delayed,skip,rows_due,skip,'),
+                   ELT(prev.decoded, 'skip,', 'skip,', 'skip,skip,', 'skip,skip,skip,skip,row_count,rows_delayed,rows_delayed,rows_floor,rows_due,skip,'),
                    'run_count,head,')
                WHEN 'head' THEN CONCAT(
-                   IF(prev.decoded & 2, 'skip,', ''), IF(prev.decoded & 4, 'length,', ''), IF(prev.decoded & 8, 'text,', ''),
+                   IF(prev.decoded & 2, 'gap,', ''), IF(prev.decoded & 4, 'length,', ''), IF(prev.decoded & 8, 'text,', ''),
                    IF(prev.decoded & 32 AND prev.has_strikes, 'skip,', ''), IF(prev.decoded & 16, '', IF(prev.decoded & 1, 'lease,', 'due,')), 'head,')
                WHEN 'text' THEN IF(prev.decoded > prev.text_count, 'text_length,skip,', '')
                WHEN 'lease' THEN IF(prev.decoded = 0, 'skip,expiry,text,', '')
@@ -63,6 +65,8 @@ numbers AS (
            prev.has_strikes,
            IF(prev.to_read = 'head,', prev.decoded, prev.head) AS head,
            CASE SUBSTRING_INDEX(prev.to_read, ',', 1) WHEN 'head' THEN 1 WHEN 'length' THEN prev.decoded + 2 ELSE prev.run_length END AS run_length,
+           prev.run_last + CASE SUBSTRING_INDEX(prev.to_read, ',', 1)
+               WHEN 'head' THEN 1 WHEN 'gap' THEN prev.decoded + 1 WHEN 'length' THEN prev.decoded + 1 ELSE 0 END AS run_last,
            prev.text_count + (prev.to_read LIKE 'text_length,%') AS text_count,
            -- A time is the difference to the last one of its kind, zigzag coded: odd values are negative.
            prev.due_at + IF(prev.to_read LIKE 'due,%', IF(MOD(prev.decoded, 2), -1 - prev.decoded DIV 2, prev.decoded DIV 2), 0) AS due_at,
@@ -80,11 +84,28 @@ numbers AS (
     WHERE prev.pos < LENGTH(l.ledger) - 2 AND prev.step < 990 -- the last row reads the checksum as a head
 ),
 clock AS (SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) AS now_at),
+-- Ranges of acknowledged lease rows. store/mysqlstore/lease_rows.go explains their columns.
+acked AS (
+    SELECT 0 - group_id AS group_id, MIN(id) DIV 281474976710656 AS part,
+           MOD(MIN(id), 281474976710656) AS first_seq, MOD(MAX(id), 281474976710656) AS last_seq
+    FROM (SELECT group_id, id, id - CAST(ROW_NUMBER() OVER (PARTITION BY group_id ORDER BY id) AS SIGNED) AS range_id
+          FROM {limits} WHERE group_id < -2 AND expires > 0) numbered
+    GROUP BY group_id, range_id
+),
 -- The row that reads a head has the complete state of the run before it.
+acked_runs AS (
+    SELECT n.group_id, n.part, n.step, SUM(LEAST(a.last_seq, n.run_last) - GREATEST(a.first_seq - 1, n.run_last - n.run_length)) AS acked_events,
+           MAX(IF(a.first_seq - 1 <= n.run_last - n.run_length, a.last_seq, NULL)) AS acked_through
+    FROM numbers n JOIN acked a ON a.group_id = n.group_id AND a.part = n.part AND a.first_seq <= n.run_last AND a.last_seq > n.run_last - n.run_length
+    WHERE n.to_read = 'head,' GROUP BY n.group_id, n.part, n.step
+),
 sums AS (
     SELECT group_id, part, MAX(IF(to_read LIKE 'run_count,%', decoded, 0)) AS runs, SUM(to_read = 'head,' AND run_length > 0) AS runs_read,
-           SUM(IF(to_read = 'head,', run_length, 0)) AS in_runs,
-           SUM(IF(to_read = 'head,' AND head & 1 AND expires > now_at, run_length, 0)) AS leased,
+           SUM(IF(to_read = 'head,', run_length - COALESCE(acked_events, 0), 0)) AS in_runs,
+           MIN(CASE WHEN to_read = 'head,' AND run_length > COALESCE(acked_events, 0) THEN COALESCE(acked_through, run_last - run_length)
+                    WHEN to_read LIKE 'rows_floor,%' THEN decoded - 1 END) AS before_open,
+           MAX(IF(to_read = 'head,', run_last, 0)) AS last_read, COUNT(acked_events) > 0 AS has_acked,
+           SUM(IF(to_read = 'head,' AND head & 1 AND expires > now_at, run_length - COALESCE(acked_events, 0), 0)) AS leased,
            -- It is not leased, and its due time has not come.
            SUM(IF(to_read = 'head,' AND head & 17 = 0 AND due_at > now_at, run_length, 0)) AS not_due,
            -- It is not leased, and has neither a due time nor an attempt.
@@ -92,20 +113,20 @@ sums AS (
            SUM(IF(to_read LIKE 'row_count,%', decoded, 0)) AS in_rows, SUM(IF(to_read LIKE 'rows_delayed,%', decoded, 0)) AS delayed_rows,
            MAX(to_read LIKE 'rows_due,%' AND decoded <= now_at) AS is_due,
            MAX(to_read LIKE 'rows_due,%' AND decoded * IF(decoded <= 1 << 48, 16, 1) <= now_at - 10000000) AS is_overdue
-    FROM numbers CROSS JOIN clock GROUP BY group_id, part
+    FROM numbers LEFT JOIN acked_runs USING (group_id, part, step) CROSS JOIN clock GROUP BY group_id, part
 ),
 -- No waiting row is read. If the first has just become due, one event counts as due, and if it has been due for ten seconds, all do.
 scaled AS (
     SELECT group_id, part, in_rows, delayed_rows, IF(is_overdue, in_rows, is_due) AS due_rows, runs_read < runs AS is_partial,
+           has_acked, IF(runs_read < runs, LEAST(COALESCE(before_open, last_read), last_read), before_open) AS before_open,
            in_runs * runs DIV GREATEST(runs_read, 1) AS in_runs, leased * runs DIV GREATEST(runs_read, 1) AS leased,
            not_due * runs DIV GREATEST(runs_read, 1) AS not_due, untried * runs DIV GREATEST(runs_read, 1) AS untried
     FROM sums
 ),
 counts AS (
-    SELECT s.name AS stream_name, g.name AS group_name, g.id AS group_id, l.part, l.frontier, p.last_seq, now_at,
+    SELECT s.name AS stream_name, g.name AS group_name, g.id AS group_id, l.part, l.cursor_seq, p.first_seq, p.last_seq, now_at,
+           IF(has_acked, COALESCE(before_open, l.cursor_seq), l.frontier) AS frontier, COALESCE(staged.events, 0) AS staged_events,
            NULLIF(CONVERT(g.config USING utf8mb4), '') AS config, g.paused_until > now_at AS is_paused,
-           GREATEST(0, p.last_seq - IF(l.frontier < l.cursor_seq, l.frontier, GREATEST(l.frontier, p.first_seq - 1)))
-           + COALESCE(staged.events, 0) AS events_behind,
            GREATEST(0, p.last_seq - GREATEST(l.cursor_seq, p.first_seq - 1)) + COALESCE(staged.events, 0) AS not_reached,
            COALESCE(leased, 0) AS in_flight,
            COALESCE(not_due + GREATEST(delayed_rows - due_rows, 0), 0) AS waiting_for_time,
@@ -158,7 +179,8 @@ with_most AS (
     FROM with_free
 )
 -- The first partitions of a group get what its limits leave, so that the sum is that of GroupInfo.
-SELECT CONVERT(stream_name USING utf8mb4) AS stream, CONVERT(group_name USING utf8mb4) AS consumer_group, part, frontier, last_seq, events_behind,
+SELECT CONVERT(stream_name USING utf8mb4) AS stream, CONVERT(group_name USING utf8mb4) AS consumer_group, part, CAST(frontier AS SIGNED) AS frontier, last_seq,
+       CAST(GREATEST(0, last_seq - IF(frontier < cursor_seq, frontier, GREATEST(frontier, first_seq - 1))) + staged_events AS SIGNED) AS events_behind,
        CAST(not_reached + in_flight + waiting_for_time + undelayed AS SIGNED) AS unfinished, not_reached,
        CAST(undelayed - waiting_for_key AS SIGNED) AS ready, CAST(in_flight AS SIGNED) AS in_flight,
        CAST(waiting_for_time AS SIGNED) AS waiting_for_time, CAST(waiting_for_key AS SIGNED) AS waiting_for_key, estimated,

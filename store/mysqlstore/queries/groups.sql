@@ -28,7 +28,7 @@ UPDATE {groups} FORCE INDEX (PRIMARY) SET seen_at = $2 WHERE id IN ($1);
 
 -- name: groups
 -- $1 selects the streams, and $2 the groups.
-SELECT l.part, l.version, l.cursor_seq, l.ledger, p.first_seq, p.last_seq, s.name, g.id, g.name, g.config, g.created_at, g.seen_at, $3,
+SELECT l.part, l.version, l.cursor_seq, l.ledger, p.first_seq, p.last_seq, s.id, s.name, g.id, g.name, g.config, g.created_at, g.seen_at, $3,
        IF(l.frontier < l.cursor_seq AND l.frontier + 1 < p.first_seq,
           (SELECT k.ts FROM {kept} k WHERE k.stream_id = s.id AND k.part = l.part AND k.seq = l.frontier + 1),
           (SELECT e.ts FROM {events} e WHERE e.stream_id = s.id AND e.part = l.part AND e.seq = GREATEST(l.frontier + 1, p.first_seq))),
@@ -83,11 +83,11 @@ STRAIGHT_JOIN {ledgers} l FORCE INDEX (PRIMARY) ON l.group_id = $1 AND l.part = 
 $1 AND @rheo_count = $2;
 
 -- name: versions
-SELECT version FROM $1;
+SELECT ABS(version) FROM $1;
 
 -- name: swap-ledgers
--- Each row gets a new version. So it counts as affected, with or without clientFoundRows.
-UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = $4, cursor_seq = $5, frontier = $6, due_at = $7, held_until = $8, ledger = $9
+-- Each row gets a new version. So it counts as affected, with or without clientFoundRows. The sign is the layout, and stays.
+UPDATE {ledgers} FORCE INDEX (PRIMARY) SET version = IF(version < 0, -1, 1) * $4, cursor_seq = $5, frontier = $6, due_at = $7, held_until = $8, ledger = $9
 WHERE group_id = $1 AND part IN ($2) AND $3;
 
 -- name: and-has-config

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -139,7 +140,10 @@ var (
 func (m *mysql) parseMigrations() (tables []string, needed []neededIndex) {
 	addIndex := func(definition, columns string, unique bool) {
 		table := tables[len(tables)-1]
-		needed = append(needed, neededIndex{index{table, columns, unique}, fmt.Sprintf("ALTER TABLE %s\nADD %s;", table, definition)})
+		found := neededIndex{index{table, columns, unique}, fmt.Sprintf("ALTER TABLE %s\nADD %s;", table, definition)}
+		if !slices.Contains(needed, found) { // a table can have two statements
+			needed = append(needed, found)
+		}
 	}
 	for _, migration := range mysqlstore.Migrations(&m.options) {
 		for line := range strings.Lines(migration) {
@@ -152,7 +156,8 @@ func (m *mysql) parseMigrations() (tables []string, needed []neededIndex) {
 			}
 		}
 	}
-	return tables, needed
+	slices.Sort(tables)
+	return slices.Compact(tables), needed
 }
 
 func (m *mysql) checkIndexes(ctx context.Context, found *Findings) error {

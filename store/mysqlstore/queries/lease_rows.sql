@@ -1,0 +1,57 @@
+-- Lease rows are records in the table of limits; lease_rows.go explains the columns.
+
+-- name: add-lease-rows
+INSERT INTO {limits} (group_id, id, version, expires, value) VALUES $1 ON DUPLICATE KEY UPDATE version = VALUES(version), expires = VALUES(expires);
+
+-- name: given-lease-rows
+-- $2 has the IDs. With WHERE id IN (...), the server may lock other rows, too, and wait for their transactions.
+($2) given STRAIGHT_JOIN {limits} r FORCE INDEX (PRIMARY) ON r.group_id = $1 AND r.id = given.id;
+
+-- name: remove-lease-rows
+DELETE r FROM $1;
+
+-- name: set-lease-rows
+UPDATE $1 SET r.expires = $2;
+
+-- name: lock-lease-rows
+-- The limit overrides a sql_select_limit of your transaction.
+SELECT r.id, r.version, r.expires FROM $1 LIMIT 1000000 FOR UPDATE;
+
+-- name: lock-free-lease-rows
+SELECT r.id, r.version, r.expires FROM $1 FOR UPDATE SKIP LOCKED;
+
+-- name: any-acknowledged
+-- With the condition inside, READ COMMITTED would unlock the rows that do not meet it.
+(SELECT MAX(r.expires) AS state FROM $1 FOR UPDATE) found_rows WHERE state > 0;
+
+-- name: lease-rows-between
+group_id = $1 AND id BETWEEN $2 AND $3;
+
+-- name: read-lease-rows
+SELECT id, version, expires, group_id FROM {limits} FORCE INDEX (PRIMARY) WHERE $1;
+
+-- name: lock-all-lease-rows
+SELECT id, version, expires FROM {limits} FORCE INDEX (PRIMARY) WHERE group_id = $1 FOR UPDATE;
+
+-- name: delete-lease-rows
+DELETE r FROM {limits} r FORCE INDEX (PRIMARY) WHERE group_id = $1;
+
+-- name: acknowledge-one
+UPDATE {limits} FORCE INDEX (PRIMARY) SET expires = $4 WHERE group_id = $1 AND id = $2 AND version = $3 AND expires = 0;
+
+-- name: acknowledge-many
+UPDATE $1 SET r.expires = $2 WHERE r.version = given.claim AND r.expires = 0;
+
+-- name: id-and-claim
+SELECT $1 AS id, $2 AS claim;
+
+-- name: ledgers-and-lease-rows
+-- The ledgers come first, because SERIALIZABLE locks what it reads, and writers lock in this order.
+SELECT l.part, l.cursor_seq, l.ledger, 0, 0, 0
+FROM ($2) wanted STRAIGHT_JOIN {ledgers} l FORCE INDEX (PRIMARY) ON l.group_id = $1 AND l.part = wanted.part
+UNION ALL
+SELECT 0, 0, NULL, r.id, r.version, r.expires FROM $3;
+
+-- name: time-of-event
+SELECT $1, COALESCE((SELECT ts FROM {events} WHERE stream_id = $2 AND part = $3 AND seq = $4),
+                    (SELECT ts FROM {kept} WHERE stream_id = $2 AND part = $3 AND seq = $4));

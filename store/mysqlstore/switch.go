@@ -1,0 +1,211 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
+)
+
+// Earlier releases know nothing of lease rows (lease_rows.go), and would deliver an acknowledged event again. So they
+// must not write the ledgers of a group in the layout Rows. They must still read them, or their retention and their
+// metrics would fail for all groups.
+//
+// Such ledgers have negative versions, so whoever reads or swaps one knows its layout. Earlier releases write positive
+// versions. The guard refuses that: a CHECK constraint with the column uses_rows, which only the creation and the switch
+// of a group write. A new database is created with the guard. An older one gets it with its first switch, so that no
+// migration needs the privilege ALTER, or waits for a backup.
+
+// Layout says where your transactions acknowledge the events of a group.
+type Layout string
+
+const (
+	// Rows lets each transaction acknowledge in a row of its own, so that transactions do not wait for each other.
+	Rows Layout = "rows"
+	// Ledgers lets a transaction lock the group's progress in a partition, as earlier releases do. Only such a group can
+	// be consumed by them.
+	Ledgers Layout = "ledgers"
+)
+
+// sign returns that of the versions of ledgers.
+func (l Layout) sign() int {
+	if l == Rows {
+		return -1
+	}
+	return 1
+}
+
+// nameGuard returns the quoted name of the constraint. It has the remedy, because it is all that an earlier release
+// shows. MySQL wants it to be unique in the database, and allows 64 characters.
+func nameGuard(prefix string) string {
+	return fmt.Sprintf("`upgrade this program, or run: rheo switch ledgers (%08x)`", crc32.ChecksumIEEE([]byte(prefix)))
+}
+
+// Switch changes the layout of groups, and returns those that it has changed. If you name no groups, it switches all,
+// and later groups begin with the same layout. They also begin in rows once the last group with ledgers is switched.
+//
+// A new database uses [Rows]. In an older one, switch a group when no process of an earlier release consumes it. The
+// first switch there needs the privileges of a migration, and ALTER. Switch back to [Ledgers] before you roll back.
+//
+// Consumers of this release need no restart, and keep their leases. Each group is switched in one transaction, which
+// waits for those of yours that have called AckTx. If Switch fails, repeat it; it continues with the groups that are left.
+func (s *Store) Switch(ctx context.Context, to Layout, groups ...store.GroupName) (switched []store.GroupName, err error) {
+	m := s.mysql
+	if to != Rows && to != Ledgers {
+		return nil, fmt.Errorf("%w: the layout is %q, must be %q or %q", rheo.ErrInvalid, to, Rows, Ledgers)
+	}
+	if err := s.Ping(ctx); err != nil {
+		return nil, err
+	}
+	isAll := len(groups) == 0
+	if isAll {
+		groups, err = m.beginSwitchOfAll(ctx, to)
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range groups {
+		isChanged, err := m.switchGroup(ctx, name, to)
+		switch {
+		case isAll && errors.Is(err, rheo.ErrNotFound): // it was deleted meanwhile
+		case err != nil:
+			return switched, fmt.Errorf("cannot switch group %q of stream %q to %s: %w", name.Group, name.Stream, to, err)
+		case isChanged:
+			switched = append(switched, name)
+		}
+	}
+	if to == Ledgers {
+		return switched, nil
+	}
+	left, err := m.listGroupsToSwitch(ctx, Rows)
+	if err == nil && len(left) == 0 {
+		_, err = m.pool.exec(ctx, "choose-rows")
+	}
+	return switched, err
+}
+
+// beginSwitchOfAll sets the layout of new groups, and returns the groups that have the other one.
+func (m *mysqlStore) beginSwitchOfAll(ctx context.Context, to Layout) ([]store.GroupName, error) {
+	choice := "choose-ledgers"
+	if to == Rows {
+		choice = "choose-rows"
+		if err := m.changeSchema(ctx, m.planGuard); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := m.pool.exec(ctx, choice); err != nil {
+		return nil, err
+	}
+	if _, err := m.pool.exec(ctx, "touch-streams"); err != nil { // waits for the groups that are being created
+		return nil, err
+	}
+	return m.listGroupsToSwitch(ctx, to)
+}
+
+func (m *mysqlStore) listGroupsToSwitch(ctx context.Context, to Layout) ([]store.GroupName, error) {
+	scan := func(rows *sql.Rows, g *store.GroupName) error { return rows.Scan(&g.Stream, &g.Group) }
+	return queryRows(ctx, m.pool, scan, "groups-to-switch", to.sign())
+}
+
+// planGuard is a [schemaPlan]. It first records the layout of new groups, which the guard alone would change.
+func (m *mysqlStore) planGuard(ctx context.Context) ([]string, error) {
+	_, err := queryRows(ctx, m.pool, scanNumber, "find-guard")
+	if errorCode(err) == codeNoColumn {
+		return []string{m.statements["choose-ledgers"], m.statements["add-guard"]}, nil
+	}
+	return nil, err
+}
+
+// findNewLayout returns the layout with which a group begins.
+func (q *session) findNewLayout(ctx context.Context) (Layout, error) {
+	var choices []int64
+	_, err := queryRows(ctx, q, scanNumber, "find-guard")
+	if err == nil {
+		choices, err = queryRows(ctx, q, scanNumber, "find-choice-of-ledgers")
+	}
+	if len(choices) > 0 || errorCode(err) == codeNoColumn {
+		return Ledgers, nil
+	}
+	return Rows, err
+}
+
+// switchGroup returns false if the group has the layout already.
+func (m *mysqlStore) switchGroup(ctx context.Context, name store.GroupName, to Layout) (isChanged bool, err error) {
+	g, err := m.readGroup(ctx, name.Stream, name.Group)
+	if err == nil && to == Rows {
+		err = m.changeSchema(ctx, m.planGuard)
+	}
+	if err != nil {
+		return false, err
+	}
+	q := &delivery.Query{Partitions: make([]int, g.stream.partitions)}
+	for i := range q.Partitions {
+		q.Partitions[i] = i
+	}
+	err = m.changeStream(ctx, g.stream, func(tx *session) error {
+		s, err := g.lockLedgers(ctx, tx, noQueue, q)
+		if err != nil {
+			return err
+		}
+		isChanged = storedOf(&s.Rows[0]).inRows != (to == Rows)
+		if !isChanged {
+			return nil
+		}
+		if err := g.rewriteForSwitch(ctx, tx, s.Rows); err != nil {
+			return err
+		}
+		_, err = tx.exec(ctx, "switch-ledgers", g.id, newTable("part", q.Partitions), to.sign())
+		return err
+	})
+	return isChanged, err
+}
+
+// rewriteForSwitch moves all notes into the locked ledgers, and gives these new versions, so that no cached ledger can be
+// swapped. The open lease rows stay, to send their transactions to the ledger. The next switch removes what is left.
+func (g *group) rewriteForSwitch(ctx context.Context, tx *session, ledgers []delivery.Row) error {
+	rows, err := g.lockAllLeaseRows(ctx, tx, ledgers)
+	if err != nil {
+		return err
+	}
+	w := new(delivery.Write) // without Ordered, a poll only looks at a blocked partition in vain
+	for i := range ledgers {
+		c, err := delivery.NewChange(ledgers[i])
+		if err != nil {
+			return err
+		}
+		w.Changes = append(w.Changes, c)
+	}
+	if err := g.writeLocked(ctx, tx, oneByOne, w); err != nil {
+		return err
+	}
+	open := slices.DeleteFunc(rows, func(r leaseRow) bool { return r.state != rowOpen })
+	_, err = tx.runSteps(ctx, g.listStateChanges(tx.store, open, rowSwitchedBack))
+	return err
+}
+
+// findDueSwitch returns one warning for all groups in the layout Ledgers, or nothing.
+func (m *mysqlStore) findDueSwitch(ctx context.Context) ([]store.Defect, error) {
+	groups, err := m.listGroupsToSwitch(ctx, Rows)
+	if errorCode(err) == codeTableDenied || errorCode(err) == codeNoTable { // other checks name a missing table
+		return nil, nil
+	}
+	if err != nil || len(groups) == 0 {
+		return nil, err
+	}
+	subject := fmt.Sprintf("the group %q of the stream %q", groups[0].Group, groups[0].Stream)
+	if len(groups) > 1 {
+		subject = fmt.Sprintf("%d groups, such as %q of the stream %q", len(groups), groups[0].Group, groups[0].Stream)
+	}
+	return []store.Defect{{
+		Severity: store.SeverityWarning,
+		Text:     "In " + subject + ", transactions that acknowledge events commit one after the other.",
+		Remedy:   "When no process of an earlier release consumes such a group any more, call Store.Switch, or run:",
+		Command:  "rheo switch rows",
+	}}, nil
+}

@@ -1,0 +1,244 @@
+package mysqlstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// This file acknowledges events in your transaction. If their leases have rows (lease_rows.go), it updates these with one
+// statement. Otherwise it locks and changes the ledger, which is right for any lease, but makes others wait.
+
+// errNeedsLedger means that the lease rows cannot decide about a request. They are unchanged.
+var errNeedsLedger = errors.New("the acknowledgement needs the ledger")
+
+// Settle implements [rheo.Store].
+func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
+	if slices.ContainsFunc(r.Settlements, func(s store.Settlement) bool { return s.Outcome != store.Acknowledge }) {
+		return nil, fmt.Errorf("%w: a transaction can only acknowledge events", rheo.ErrUnsupported)
+	}
+	g, err := t.findGroup(ctx, r.Stream, r.Group, false, t.readGroupInTx)
+	if err != nil {
+		return nil, err
+	}
+	g.forecast.hasAckedInTx.Store(true)
+	ack := newTxAck(g, t.tx, r.Settlements)
+	results, err := ack.updateRows(ctx)
+	if !errors.Is(err, errNeedsLedger) {
+		return results, err
+	}
+	find := func(ctx context.Context, stream, name string, fresh bool) (*delivery.Group, error) {
+		g, err := t.findGroup(ctx, stream, name, fresh, t.readGroupInTx)
+		if err != nil {
+			return nil, err
+		}
+		return g.delivery.With(&txStorage{&groupStorage{eventSource{g.stream, t.tx}, g}, g, t.tx, t.last, ack.earlier}), nil
+	}
+	return delivery.New(find).Settle(ctx, r)
+}
+
+// txAck is one call of AckTx.
+type txAck struct {
+	group   *group
+	tx      *session
+	state   int64      // which it gives the rows
+	items   []ackItem  // ascending
+	earlier []leaseRow // the events outside the call that must be finished first, ascending
+	hasRows bool       // all leases have one
+}
+
+// ackItem is one event of a call.
+type ackItem struct {
+	leaseRow
+	index int   // in the request
+	after int64 // the ID of the row of [store.Settlement].After, or 0
+}
+
+func newTxAck(g *group, tx *session, settlements []store.Settlement) *txAck {
+	a := &txAck{group: g, tx: tx, state: storekit.RandomVersion(), hasRows: len(settlements) > 0}
+	isListed := make(map[int64]bool, len(settlements))
+	for i := range settlements {
+		partition, ref, err := storekit.ParseLease(&settlements[i].Lease, g.stream.partitions)
+		if err != nil || !isMarked(ref.Claim) {
+			a.hasRows = false
+			continue
+		}
+		item := ackItem{leaseRow: leaseRow{id: leaseRowID(partition, ref.Sequence), claim: int64(ref.Claim)}, index: i}
+		if settlements[i].After != 0 {
+			item.after = leaseRowID(partition, settlements[i].After)
+		}
+		a.items = append(a.items, item)
+		isListed[item.id] = true
+	}
+	slices.SortStableFunc(a.items, func(x, y ackItem) int { return compareIDs(x.leaseRow, y.leaseRow) })
+	for _, item := range a.items {
+		if item.after != 0 && !isListed[item.after] {
+			a.earlier = append(a.earlier, leaseRow{id: item.after, claim: item.claim})
+		}
+	}
+	slices.SortFunc(a.earlier, compareIDs)
+	return a
+}
+
+// updateRows returns a result for each event, or errNeedsLedger.
+func (a *txAck) updateRows(ctx context.Context) ([]error, error) {
+	if !a.hasRows {
+		return nil, errNeedsLedger
+	}
+	if err := a.checkEarlier(ctx); err != nil {
+		return nil, err
+	}
+	updated, err := a.sendUpdate(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if updated != int64(len(a.items)) {
+		return a.explainRefusals(ctx)
+	}
+	return make([]error, len(a.items)), nil
+}
+
+func (a *txAck) sendUpdate(ctx context.Context) (updated int64, err error) {
+	if len(a.items) == 1 { // a join needs temporary tables
+		return a.tx.exec(ctx, "acknowledge-one", -a.group.id, a.items[0].id, a.items[0].claim, a.state)
+	}
+	m := a.tx.store
+	given := make([]clause, len(a.items))
+	for i, item := range a.items {
+		given[i] = m.newStatement("id-and-claim", item.id, item.claim)
+	}
+	return a.tx.exec(ctx, "acknowledge-many", m.newStatement("given-lease-rows", -a.group.id, joinList(" UNION ALL ", given)), a.state)
+}
+
+// checkEarlier returns errNeedsLedger unless the transaction sees that the earlier events are finished. Its snapshot may
+// be old, so only the locked ledger can show that one is open.
+func (a *txAck) checkEarlier(ctx context.Context) error {
+	if len(a.earlier) == 0 {
+		return nil
+	}
+	partitions := make([]int, len(a.earlier))
+	for i, r := range a.earlier {
+		partitions[i] = r.partition()
+	}
+	type ledgerOrLease struct {
+		ledger delivery.Row
+		lease  leaseRow
+	}
+	found, err := queryRows(ctx, a.tx, func(rows *sql.Rows, r *ledgerOrLease) error {
+		return rows.Scan(&r.ledger.Partition, &r.ledger.Cursor, &r.ledger.Encoded, &r.lease.id, &r.lease.claim, &r.lease.state)
+	}, "ledgers-and-lease-rows", a.group.id, newTable("part", slices.Compact(partitions)), a.group.givenLeaseRows(a.tx.store, a.earlier))
+	if err != nil {
+		return err
+	}
+	isFinished := make(map[int64]bool)
+	for i := range found {
+		r := &found[i]
+		if r.lease.isAcknowledged() {
+			isFinished[r.lease.id] = true
+		}
+		if r.ledger.Encoded == nil {
+			continue
+		}
+		l, err := storekit.DecodeLedger(r.ledger.Encoded, r.ledger.Cursor, r.ledger.Partition)
+		if err != nil {
+			return err
+		}
+		for _, e := range a.earlier {
+			sequence := e.ref().Sequence
+			if e.partition() == r.ledger.Partition && sequence <= l.Cursor() && !l.IsOpen(sequence) {
+				isFinished[e.id] = true
+			}
+		}
+	}
+	if slices.ContainsFunc(a.earlier, func(e leaseRow) bool { return !isFinished[e.id] }) {
+		return errNeedsLedger
+	}
+	return nil
+}
+
+// explainRefusals returns the results after the update has left out rows. It undoes the update for the events that
+// follow a refused one.
+func (a *txAck) explainRefusals(ctx context.Context) ([]error, error) {
+	wanted := make([]leaseRow, len(a.items))
+	for i, item := range a.items {
+		wanted[i] = item.leaseRow
+	}
+	rows, err := a.group.lockLeaseRows(ctx, a.tx, "lock-lease-rows", wanted)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(rows, func(r leaseRow) bool { return r.state == rowSwitchedBack }) {
+		updated := slices.DeleteFunc(rows, func(r leaseRow) bool { return r.state != a.state })
+		if err := a.reopenRows(ctx, updated); err != nil {
+			return nil, err
+		}
+		return nil, errNeedsLedger
+	}
+	stored := make(map[int64]leaseRow, len(rows))
+	for _, r := range rows {
+		stored[r.id] = r
+	}
+	results := make([]error, len(a.items))
+	isAccepted := make(map[int64]bool)
+	isRefused := make(map[int64]bool)
+	var early []leaseRow
+	for _, item := range a.items {
+		row := stored[item.id]
+		switch {
+		case row.claim == item.claim && row.state == rowGivenUp:
+			results[item.index] = storekit.ErrGivenUp
+		case row.claim != item.claim || row.state != a.state || isAccepted[item.id]:
+			results[item.index] = storekit.ErrLeaseLost
+		case isRefused[item.after]:
+			results[item.index] = storekit.ErrEarlierOpen
+			early = append(early, row)
+		default:
+			isAccepted[item.id] = true
+		}
+		isRefused[item.id] = !isAccepted[item.id]
+	}
+	return results, a.reopenRows(ctx, early)
+}
+
+func (a *txAck) reopenRows(ctx context.Context, rows []leaseRow) error {
+	_, err := a.tx.runSteps(ctx, a.group.listStateChanges(a.tx.store, rows, rowOpen))
+	return err
+}
+
+// txStorage is a [delivery.Locker] in your transaction. The ledgers stay locked until that ends.
+type txStorage struct {
+	delivery.Storage
+	group   *group
+	tx      *session
+	last    *lastWrite
+	earlier []leaseRow // of the txAck
+}
+
+// Lock implements [delivery.Locker].
+func (s *txStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.Plan) error {
+	locked, err := s.group.lockLedgers(ctx, s.tx, txQueue, q)
+	if err != nil {
+		return err
+	}
+	earlier, err := s.group.lockLeaseRows(ctx, s.tx, "lock-lease-rows", s.earlier)
+	if err != nil {
+		return err
+	}
+	addNotes(locked.Rows, earlier)
+	w, err := s.group.planWithNotes(ctx, s.tx, q, locked, plan)
+	if err != nil {
+		return err
+	}
+	if s.last != nil {
+		*s.last = lastWrite{group: s.group, tx: s.tx, write: w}
+		return nil
+	}
+	return s.group.writeLocked(ctx, s.tx, oneByOne, w)
+}
