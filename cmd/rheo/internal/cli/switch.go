@@ -7,27 +7,31 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-const switchHelp = `Changes how groups in PostgreSQL keep their progress. A new database uses rows.
-In one that an earlier release has created, groups have ledgers, which are much
-slower with many processes.
+const switchHelp = `Changes how groups in PostgreSQL or MySQL keep their progress. A new database
+uses rows. In one that an earlier release has created, groups have ledgers.
+These are much slower with many processes; on MySQL, only in transactions.
 
 Switch to rows when no process of an earlier release consumes the groups any
 more. Switch back to ledgers before you roll back. Without STREAM and GROUP, it
 switches all groups, and new ones begin with the same layout.
 
-Consumers need no restart. Each group pauses: for a moment, or for some seconds
-if 100,000 events wait. Its events in flight come again, without costing an
-attempt. With an order or a limit on handlers, a slow handler keeps the group
-paused until its lease would have expired.
+Consumers need no restart. On MySQL they keep their leases, and the first switch
+of an older database needs the privilege ALTER.
+
+On PostgreSQL, each group pauses: for a moment, or for some seconds if 100,000
+events wait. Its events in flight come again, without costing an attempt. With
+an order or a limit on handlers, a slow handler keeps the group paused until its
+lease would have expired.
 
 If the command fails or is killed, the groups go on by themselves. Run it again:
 it continues with those that are left.`
 
 func (a *app) newSwitchCommand() *cobra.Command {
-	cmd := newParentCommand("switch", "Move groups in PostgreSQL to rows, or back to ledgers",
+	cmd := newParentCommand("switch", "After an upgrade, move groups to rows, or back to ledgers",
 		a.newSwitchToCommand(pgstore.Rows, "Switch one group or all to rows, after an upgrade"),
 		a.newSwitchToCommand(pgstore.Ledgers, "Switch one group or all to ledgers, before a rollback"))
 	cmd.Long = switchHelp
@@ -57,11 +61,16 @@ type switchedGroup struct {
 }
 
 func (a *app) switchGroups(ctx context.Context, c *connection, to pgstore.Layout, groups []store.GroupName) error {
-	postgres, ok := c.store.(*pgstore.Store)
-	if !ok {
-		return usagef("only PostgreSQL has rows and ledgers; this store needs no switch")
+	var switched []store.GroupName
+	var failure error
+	switch s := c.store.(type) {
+	case *pgstore.Store:
+		switched, failure = s.Switch(ctx, to, groups...)
+	case *mysqlstore.Store:
+		switched, failure = s.Switch(ctx, mysqlstore.Layout(to), groups...)
+	default:
+		return usagef("only PostgreSQL and MySQL have rows and ledgers; this store needs no switch")
 	}
-	switched, failure := postgres.Switch(ctx, to, groups...)
 	for _, name := range switched {
 		err := a.printResult(switchedGroup{name.Stream, name.Group, to}, "switched group %s of stream %s to %s", name.Group, name.Stream, to)
 		if err != nil {

@@ -5,11 +5,23 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/testservers"
 )
 
 func TestSwitch(t *testing.T) {
 	t.Parallel()
-	s := newPostgres(t)
+	checkSwitch(t, newPostgres(t))
+}
+
+func TestSwitchOnMySQL(t *testing.T) {
+	t.Parallel()
+	server := testservers.MySQL(t)
+	checkSwitch(t, &shellOf{t: t, store: "mysql://root@/" + server.CreateDatabase(t) + "?socket=" + server.Socket()})
+}
+
+func checkSwitch(t *testing.T, s *shellOf) {
+	t.Helper()
 	s.ok("migrate")
 	s.ok("stream", "create", "orders")
 	s.ok("group", "create", "orders", "billing")
