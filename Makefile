@@ -125,6 +125,10 @@ incidents: ## play INCIDENTS (500) generated incidents with and without the circ
 concurrency: ## check MaxConcurrent with 300 seeds of kills, outages and changing limits, in simulated time; SEED=0 is the first
 	@RHEO_TEST_SEED=$(SEED) go test -count=1 -timeout 0 -run '^TestConcurrencyProperties$$' ./internal/tests/consumertest -args -concurrency-seeds=300
 
+.PHONY: overload
+overload: ## check that 200 overloaded fleets on a ledger lose no lease and report no outage, in simulated time
+	@go test -count=1 -timeout 0 -run '^TestOverloadOnlySlowsDown$$' ./store/delivery -args -overloads=200
+
 .PHONY: alerts
 alerts: servers ## compare the alerts with the truth in INCIDENTS (500) generated services, in simulated time; SEED=0 is the first
 	@cd internal/tests/prometheustest && GOWORK=off go test -v -count=1 -cpu 1 -timeout 0 -run '^TestAlertsTellTheTruth$$' . -args -seed=$(SEED) -incidents=$(INCIDENTS)

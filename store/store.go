@@ -201,12 +201,15 @@ type FetchReport struct {
 	// IsShared is true if other processes fetch from the same partitions, so that their calls may have to wait for each other. The consumer
 	// then makes fewer and larger calls if they are slow.
 	IsShared bool
+	// Others is the number of these processes, if the store knows it. The consumer spaces its calls by it.
+	Others int `json:",omitzero"`
 	// IsNearEnd is true if the fetch has got events that were delivered before, and no new ones are left. The consumer then prefetches little.
+	// It counts only with IsShared, in a store that reports neither IsCaughtUp nor HasBacklog.
 	IsNearEnd bool
-	// IsCaughtUp is true if the fetch has left few events or none, in a store where small fetches of many processes do not slow each other.
+	// IsCaughtUp is true if the fetch has left few events or none.
 	// Idle processes will take the rest, so the consumer prefetches little.
 	IsCaughtUp bool `json:",omitzero"`
-	// HasBacklog is true if such a store has left many events. No other process needs them soon, so the consumer makes fewer and larger fetches.
+	// HasBacklog is true if the fetch has left many events. No other process needs them soon, so the consumer makes fewer and larger fetches.
 	HasBacklog bool `json:",omitzero"`
 	// LeavesNothing is true if the same fetch would find nothing now, and the store is a [Notifier]. The consumer then waits as it does after an
 	// empty fetch, which saves a round trip.

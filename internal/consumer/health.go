@@ -53,6 +53,9 @@ func NewHealth() *Health {
 }
 
 func (h *Health) set(kind callKind, err error) {
+	if errors.Is(err, errkind.ErrBusy) { // the store works
+		err = nil
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	errs := h.errs

@@ -112,6 +112,7 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 
 	isEmpty := len(batches) == 0 && report.Skipped == 0 // behind skipped events there may be more
 	l.hasFoundEvents = !isEmpty
+	l.schedule.beginSpacing(began)
 	// If other processes keep up with the stream, a run with busy handlers fetches less often.
 	l.schedule.setCooldown(report.OthersKeepUp)
 	if passed := l.breaker.Filter(ctx, batches, wanted); len(passed) > 0 { // the breaker takes care of the others

@@ -11,6 +11,7 @@ import (
 //
 //	rule      after                                              the wait ends with
 //	backoff   a failed fetch, or while no handler succeeds       its time
+//	spacing   a fetch from a ledger that other processes share   its time
 //	rate      events under ConsumerOptions.RateLimit             its time
 //	idle      a fetch that has left nothing                      a notification, a due retry, or the next poll
 //	cooldown  a fetch while other processes keep up with events  its time, or when half of the handlers are free
@@ -24,6 +25,7 @@ const fetchCooldown = 100 * time.Millisecond
 // schedule knows when a consumer may fetch next. A time in the past, such as the zero time, delays nothing.
 type schedule struct {
 	backoffEnds  time.Time
+	pace         *timing.Pace
 	rate         rateLimit
 	cooldownEnds time.Time
 
@@ -52,6 +54,11 @@ func (s *schedule) findWait(areHandlersMostlyBusy bool) *waitFor {
 		return &waitFor{room: true, until: s.cooldownEnds} // room: free handlers end the wait early
 	}
 	return nil
+}
+
+// beginSpacing leaves the ledger to the other processes for a while.
+func (s *schedule) beginSpacing(fetchBegan time.Time) {
+	s.backoffEnds = fetchBegan.Add(s.pace.ChooseSpacing())
 }
 
 func (s *schedule) backOff(delay time.Duration) { s.backoffEnds = time.Now().Add(delay) }

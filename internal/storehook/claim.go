@@ -6,3 +6,10 @@ const ClaimMark uint64 = 1 << 63
 
 // MarkClaim sets or clears ClaimMark in a *storekit.Fetch, before that is applied. Package storekit sets the variable.
 var MarkClaim func(plan any, isMarked bool)
+
+// TagClaim is like MarkClaim, and sets 16 other bits of the claim, so that a ledger shows which leases have the
+// same owner. The tag must not be 0.
+var TagClaim func(plan any, tag uint16)
+
+// TagShift is the position of the tag in a claim. The low bits stay random, because a ledger draws lots with them.
+const TagShift = 40

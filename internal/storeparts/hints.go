@@ -1,6 +1,7 @@
 package storeparts
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -25,6 +26,27 @@ func (h *Hints) WakeAll() {
 	}
 }
 
+// WaitUntilNeeded waits while each watcher has a hint that it has not taken, for at most 250 ms. A second hint would
+// tell it nothing, so a store need not ask for changes while its consumers are busy or space their fetches.
+func (h *Hints) WaitUntilNeeded(ctx context.Context) {
+	const (
+		interval = 5 * time.Millisecond
+		checks   = 50
+	)
+	for range checks {
+		for hints := range h.byStream.All {
+			if hints.needsHint() {
+				return
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(interval):
+		}
+	}
+}
+
 // NoteFetch notes the result of a fetch. Call it after each one.
 func (h *Hints) NoteFetch(r *store.FetchRequest, leased int, report *store.FetchReport, err error) {
 	isPartial := len(r.Partitions) > 0 // the others may not serve these partitions
@@ -42,9 +64,10 @@ func (h *Hints) NoteCursors(stream, group string, sum int64) {
 type StreamHints struct {
 	all storekit.Hub // consumers watch it, too, but do not read from it
 
-	mu      sync.Mutex
-	readers int
-	groups  map[string]*groupHints // only groups with consumers
+	mu       sync.Mutex
+	readers  int
+	channels map[<-chan struct{}]bool // of all readers and consumers
+	groups   map[string]*groupHints   // only groups with consumers
 }
 
 type groupHints struct {
@@ -62,11 +85,13 @@ func (h *StreamHints) Watch() (hints <-chan struct{}, stop func()) {
 	defer h.mu.Unlock()
 	h.readers++
 	hints, unwatch := h.all.Watch()
+	h.addChannel(hints)
 	return hints, sync.OnceFunc(func() {
 		unwatch()
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.readers--
+		delete(h.channels, hints)
 	})
 }
 
@@ -89,6 +114,7 @@ func (h *StreamHints) WatchGroup(group string, poll time.Duration) (hints <-chan
 	}
 	g.consumers++
 	hints, unwatchGroup := g.hub.Watch()
+	h.addChannel(hints)
 	_, unwatchStream := h.all.Watch()
 	return hints, sync.OnceFunc(func() {
 		unwatchGroup()
@@ -96,10 +122,31 @@ func (h *StreamHints) WatchGroup(group string, poll time.Duration) (hints <-chan
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		g.consumers--
+		delete(h.channels, hints)
 		if g.consumers == 0 {
 			delete(h.groups, group)
 		}
 	})
+}
+
+// addChannel adds the channel of a watcher. The caller holds the lock.
+func (h *StreamHints) addChannel(hints <-chan struct{}) {
+	if h.channels == nil {
+		h.channels = make(map[<-chan struct{}]bool)
+	}
+	h.channels[hints] = true
+}
+
+// needsHint reports whether a watcher has taken its last hint.
+func (h *StreamHints) needsHint() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for hints := range h.channels {
+		if len(hints) == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Wake sends a hint to every watcher. It is for what this process has done, and for changes other than new events.

@@ -3,6 +3,7 @@ package storeparts
 import (
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rheo-go/rheo/store"
@@ -169,4 +170,27 @@ func TestStandbyLeavesOtherHintsAlone(t *testing.T) {
 			t.Errorf("the stream is awaited after %s has stopped", name)
 		}
 	}
+}
+
+func TestStoreWaitsWhileNoHintIsNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var all Hints
+		expectWait := func(name string, want time.Duration) {
+			began := time.Now()
+			all.WaitUntilNeeded(t.Context())
+			if got := time.Since(began); got != want {
+				t.Errorf("%s: waited for %v, want %v", name, got, want)
+			}
+		}
+		hints, stop := all.Stream("orders").WatchGroup("billing", 0)
+		defer stop()
+		expectWait("an idle consumer", 0)
+		all.Stream("orders").Hear(1)
+		expectWait("a busy consumer", 250*time.Millisecond)
+		_, stopReader := all.Stream("payments").Watch()
+		expectWait("an idle reader of another stream", 0)
+		stopReader()
+		time.AfterFunc(18*time.Millisecond, func() { <-hints })
+		expectWait("a consumer that takes its hint", 20*time.Millisecond)
+	})
 }

@@ -8,32 +8,59 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Each case is a row of the table in the comment of Pace. A fetch asks for 10 events, and each call takes 60 ms.
+const ms = time.Millisecond
+
+// Each fetch takes 60 ms.
 func TestPaceFollowsTheReport(t *testing.T) {
 	t.Parallel()
-	const ms = time.Millisecond
 	for _, test := range []struct {
-		name                                 string
-		report                               store.FetchReport
-		leased                               int
-		prefetch, linger, lingerIfOthersWait time.Duration
+		name                                        string
+		report                                      store.FetchReport
+		spacing, prefetch, linger, lingerIfKeyWaits time.Duration
 	}{
-		{"no contention", store.FetchReport{}, 10, 100 * ms, 0, 0},
-		{"ledger with a backlog", store.FetchReport{IsShared: true}, 10, 300 * ms, 800 * ms, 800 * ms},
-		{"ledger without one", store.FetchReport{IsShared: true}, 3, 20 * ms, 800 * ms, 0},
-		{"rows, far behind", store.FetchReport{HasBacklog: true}, 10, 300 * ms, 0, 0},
-		{"rows, caught up", store.FetchReport{IsCaughtUp: true}, 10, 20 * ms, 0, 0},
+		{"no contention", store.FetchReport{}, 0, 100 * ms, 0, 0},
+		{"ledger with a backlog", store.FetchReport{IsShared: true, Others: 9, HasBacklog: true}, 0, 360 * ms, 540 * ms, 540 * ms},
+		{"ledger without one", store.FetchReport{IsShared: true, Others: 9, IsCaughtUp: true}, 180 * ms, 60 * ms, 540 * ms, 180 * ms},
+		{"only shared", store.FetchReport{IsShared: true}, 0, 300 * ms, 180 * ms, 180 * ms},
+		{"only shared, near the end", store.FetchReport{IsShared: true, IsNearEnd: true}, 60 * ms, 60 * ms, 180 * ms, 60 * ms},
+		{"rows, far behind", store.FetchReport{HasBacklog: true}, 0, 300 * ms, 0, 0},
+		{"rows, caught up", store.FetchReport{IsCaughtUp: true}, 0, 20 * ms, 0, 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			var pace Pace
-			for range 2 { // a single call counts half
-				pace.NoteFetch(10, test.leased, &test.report, 60*ms)
-				pace.NoteSettle(60 * ms)
-			}
-			got := [...]time.Duration{pace.PrefetchTime(), pace.LingerTime(false), pace.LingerTime(true)}
-			if want := [...]time.Duration{test.prefetch, test.linger, test.lingerIfOthersWait}; got != want {
-				t.Errorf("%s: got %v, want %v", test.name, got, want)
-			}
-		})
+		var pace Pace
+		for range 2 { // a single call counts half
+			pace.NoteFetch(10, &test.report, 60*ms)
+		}
+		got := [...]time.Duration{pace.PrefetchTime(), pace.LingerTime(false), pace.LingerTime(true)}
+		if want := [...]time.Duration{test.prefetch, test.linger, test.lingerIfKeyWaits}; got != want {
+			t.Errorf("%s: got %v, want %v", test.name, got, want)
+		}
+		if spacing := pace.ChooseSpacing(); spacing < test.spacing/2 || spacing > test.spacing*3/2 {
+			t.Errorf("%s: the spacing is %v, want about %v", test.name, spacing, test.spacing)
+		}
 	}
+}
+
+func TestSpacingAfterAStall(t *testing.T) {
+	t.Parallel()
+	var pace Pace
+	report := store.FetchReport{IsShared: true, Others: 19, IsCaughtUp: true}
+	for _, fetch := range []struct{ took, mostSpacing time.Duration }{{10 * ms, 100 * ms}, {5000 * ms, 1200 * ms}, {10 * ms, 200 * ms}} {
+		pace.NoteFetch(10, &report, fetch.took)
+		if spacing := pace.ChooseSpacing(); spacing > fetch.mostSpacing {
+			t.Errorf("after a fetch of %v, the spacing is %v", fetch.took, spacing)
+		}
+	}
+}
+
+func TestSpacingEndsWhenTheOthersAreGone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var pace Pace
+		pace.NoteFetch(10, &store.FetchReport{IsShared: true, Others: 19, IsCaughtUp: true}, 60*ms)
+		time.Sleep(time.Minute)
+		pace.NoteFetch(0, &store.FetchReport{}, ms)
+		if spacing := pace.ChooseSpacing(); spacing > 0 {
+			t.Errorf("the spacing is %v", spacing)
+		}
+	})
 }

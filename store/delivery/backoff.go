@@ -23,6 +23,7 @@ const (
 
 // backoff belongs to one call. The zero value is ready.
 type backoff struct {
+	isUrgent  bool // the call never waits, and so gets ahead of those that do
 	conflicts int
 	tryBegan  time.Time // set from the second try on
 }
@@ -30,7 +31,7 @@ type backoff struct {
 // waitAfterConflict returns when the next try may begin. The first conflict may be chance, so the second try follows at once.
 func (b *backoff) waitAfterConflict(ctx context.Context) error {
 	b.conflicts++
-	if b.conflicts > 1 {
+	if b.conflicts > 1 && !b.isUrgent {
 		timer := time.NewTimer(rand.N(longestWait(b.conflicts, time.Since(b.tryBegan))))
 		defer timer.Stop()
 		select {
@@ -40,7 +41,7 @@ func (b *backoff) waitAfterConflict(ctx context.Context) error {
 		}
 	}
 	b.tryBegan = time.Now()
-	return nil
+	return ctx.Err()
 }
 
 // longestWait returns the upper bound of the wait after two or more conflicts.

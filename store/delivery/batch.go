@@ -7,6 +7,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -58,6 +59,11 @@ func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, er
 	if err := f.resolveUnread(ctx, b); err != nil {
 		return nil, err
 	}
+	for _, c := range b.claims {
+		if err := c.checkKeys(ctx, b.reader); err != nil { // the read has usually done that
+			return nil, err
+		}
+	}
 	deliveries, others := f.chooseDeliveries(b)
 	if len(others) == 0 {
 		return deliveries, nil
@@ -106,12 +112,18 @@ func (c *claim) admitKey(d *rheo.Delivery) bool {
 	return unchecked == nil || unchecked.MayKeep(d.Sequence, storekit.HashKey(d.Key))
 }
 
-// newRequest returns a request for the leased events.
+// newRequest returns a request for the leased events, and for those that check reused keys (lookahead.go).
 func (b *batch) newRequest() ReadRequest {
 	var ranges []Range
 	for _, c := range b.claims {
 		for _, span := range c.claimed.Spans {
 			ranges = extendRanges(ranges, Range{c.Partition, span.From, span.To})
+		}
+		isLeased := slices.ContainsFunc(c.claimed.Spans, func(s ledger.Span) bool {
+			return s.From <= c.unchecked.sequence && c.unchecked.sequence <= s.To
+		})
+		if c.hasUncheckedKeys() && !isLeased {
+			ranges = append(ranges, c.rangeToCheck())
 		}
 	}
 	sortRanges(ranges)
@@ -121,6 +133,10 @@ func (b *batch) newRequest() ReadRequest {
 // receiveEvent puts an event into its delivery, and reports whether there is room for more. It ignores an event that the batch has not leased.
 func (b *batch) receiveEvent(e *rheo.Event) bool {
 	d := b.findDelivery(e.Partition, e.Sequence)
+	c := b.lastClaim
+	if c != nil && c.unchecked.sequence == e.Sequence && c.unchecked == identityOf(e) {
+		c.unchecked = eventIdentity{}
+	}
 	if d == nil {
 		return true
 	}

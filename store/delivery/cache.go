@@ -87,6 +87,7 @@ func (g *Group) cacheLedgers(ledgers []*Change) {
 			cached.Version = c.NewVersion
 			cached.writtenAt = g.nextTick()
 			p.cached.Store(cached)
+			p.versions.seen.Store(c.NewVersion)
 		case c.isChanged || mayHaveGuessedEnd: // not written, so it may differ from what the store has
 			continue
 		default: // only read

@@ -3,8 +3,10 @@ package delivery
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
@@ -27,6 +29,7 @@ type attempt struct {
 	expired []int
 	// isIncomplete says that a claim lacked the filter's matches or a key, because another call was faster. So there may be more to fetch.
 	isIncomplete bool
+	sharing      sharing
 }
 
 // claim is the part of a fetch in one partition.
@@ -34,16 +37,15 @@ type claim struct {
 	*Change // the ledger, and what the store must write with it
 
 	// What the claim works with.
-	log            storekit.PartitionLog // what it knows of the log: its bounds, the filter's matches and the keys
-	keys           *keyCache             // nil unless the group needs keys
-	rows           waiting.Source        // nil unless it needs events that wait outside the ledger
-	cursorBefore   int64
-	frontierBefore int64 // the committed offset: all events up to it were finished
+	log          storekit.PartitionLog // what it knows of the log: its bounds, the filter's matches and the keys
+	keys         *keyCache             // nil unless the group needs keys
+	rows         waiting.Source        // nil unless it needs events that wait outside the ledger
+	cursorBefore int64
+	unchecked    eventIdentity // the event that the log must still have, if keys are reused; see lookahead.go
 
 	// What it has done. After the write, other calls may change the ledger, so these fields have all that is needed of it.
 	claimed     ledger.Claimed
 	cursorAfter int64
-	open        openEvents // what the unfinished events tell about other processes; see contention.go
 
 	// batch.go sets these when it reads the events.
 	deliveries []*rheo.Delivery
@@ -56,7 +58,13 @@ func (f *fetch) claimBySwap(ctx context.Context, s *step) (result found, expired
 	if err != nil {
 		return found{}, nil, err
 	}
-	if err := f.swapLedgers(ctx, s); err != nil {
+	expectsConflicts := f.expectsConflicts() // if so, the step has looked ahead
+	f.reportSharing(a.sharing)               // even if the swap runs out of time
+	hasReadLog := f.hasFilter(s.config) || s.config.settings.NeedsKeys()
+	if hasReadLog && expectsConflicts && f.expectsConflicts() { // the ledgers are too old by now, so the step only prepares the next one
+		f.finishWrite(s)
+		f.cacheLedgers(s.ledgers)
+	} else if err := f.swapLedgers(ctx, s); err != nil {
 		if a.batch != nil {
 			f.sizes.Note(a.batch.received.events, a.batch.received.bytes) // their size may be the reason
 		}
@@ -72,16 +80,19 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 	}
 	r := f.request
 	r.Where = storekit.FilterOf(r, s.config.where)
-	plan := storekit.NewFetch(r, s.config.settings, s.now)
+	claimTime := f.chooseClaimTime(s)
+	r.LeaseDuration += s.now.Sub(claimTime)
+	plan := storekit.NewFetch(r, s.config.settings, claimTime)
+	storehook.TagClaim(plan, f.tag)
 	claims, lacksMatches := f.newClaims(s, plan)
-	a := attempt{expired: f.findExpired(s), isIncomplete: lacksMatches}
+	a := attempt{expired: f.findExpired(s, claimTime), isIncomplete: lacksMatches}
 	if len(a.expired) > 0 { // their events come before all others
 		return a, nil
 	}
 	if err := f.prepareRows(s, plan, claims); err != nil { // before learnKeys, because it decides how many keys to read
 		return attempt{}, err
 	}
-	if plan.NeedsKeys() {
+	if plan.NeedsKeys() && !f.reuseKeys(plan, claims) {
 		if err := f.learnKeys(ctx, s.reader, plan, claims); err != nil {
 			return attempt{}, err
 		}
@@ -98,6 +109,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 			a.batch.claims = append(a.batch.claims, c)
 		}
 	}
+	a.sharing = f.describeSharing(plan, claims)
 	s.write.Config = s.config.encoded // the claims rely on its pause, filter and ordering
 	s.write.FlushLater = true         // if a crash undoes a lease, the event is only delivered again
 	s.write.Leased = a.batch.newRequest()
@@ -108,31 +120,31 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 // newClaims returns a claim for each ledger. LacksMatches is true if one of them has new events that were not compared with the filter.
 // A fetch that wants a suspect (a possible poison message) takes no new events, so it needs no matches.
 // With LateKeys, a claim leases new events before it knows their keys, which saves a round trip; batch.go then releases those whose key is busy.
-// leasesBeforeKeys allows that if the store has asked for it, and there is no contention.
+// leasesBeforeKeys allows that if the store has asked for it, and the group is not shared.
 func (f *fetch) newClaims(s *step, plan *storekit.Fetch) (claims []claim, lacksMatches bool) {
 	claims = make([]claim, len(s.ledgers))
 	for i, c := range s.ledgers {
-		log := storekit.PartitionLog{First: c.First, Last: c.Last, LateKeys: f.leasesBeforeKeys()}
+		log := storekit.PartitionLog{First: c.First, Last: c.Last, LateKeys: f.leasesBeforeKeys(), Skim: int64(f.countAhead())}
 		if plan.HasFilter() && !f.wantsSuspect() {
 			newAfter := max(c.Ledger.Cursor(), c.First-1)
 			hasNewEvents := newAfter < c.Last
 			log.Selection = f.matches.find(s.config, c.Partition, newAfter, c.Last)
 			lacksMatches = lacksMatches || (hasNewEvents && log.Selection == nil)
 		}
-		claims[i] = claim{Change: c, log: log, cursorBefore: c.Ledger.Cursor(), frontierBefore: c.Ledger.Frontier()}
+		claims[i] = claim{Change: c, log: log, cursorBefore: c.Ledger.Cursor()}
 	}
 	return claims, lacksMatches
 }
 
 // findExpired returns attempt.expired. TookLeases is set when the step begins, from Query.TakesLeases. Such a step has read the notes, so it may
 // take expired leases. Only a Swapper (a store with compare-and-swap) keeps notes, so on other stores each step may take them.
-func (f *fetch) findExpired(s *step) (partitions []int) {
+func (f *fetch) findExpired(s *step, now time.Time) (partitions []int) {
 	mayTakeExpired := f.swapper == nil || s.write.TookLeases
 	if mayTakeExpired {
 		return nil
 	}
 	for _, c := range s.ledgers {
-		if c.Ledger.HasExpired(s.now.UnixMicro()) {
+		if c.Ledger.HasExpired(now.UnixMicro()) {
 			partitions = append(partitions, c.Partition)
 		}
 	}
@@ -141,11 +153,10 @@ func (f *fetch) findExpired(s *step) (partitions []int) {
 }
 
 // applyPlan leases events in the ledger of c, in memory, and notes in c what it has done.
-func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c *claim) (err error) {
+func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c *claim) error {
 	switch {
 	case c.rows != nil:
-		c.claimed, c.Waiting, err = f.claimWithRows(ctx, s.reader, plan, c)
-		if err != nil {
+		if err := f.claimWithRows(ctx, s.reader, plan, c); err != nil {
 			return err
 		}
 	case c.keys != nil:
@@ -153,9 +164,11 @@ func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c 
 	default:
 		c.claimed = plan.Apply(c.Ledger, c.log)
 	}
+	if len(c.claimed.Spans) == 0 { // nothing depends on its keys
+		c.unchecked = eventIdentity{}
+	}
 	plan.Took(c.Partition, c.claimed)
 	c.cursorAfter = c.Ledger.Cursor()
-	c.open = f.describeOpenEvents(s, c)
 	c.Rejected = c.claimed.Dead // the new dead letters
 	c.isChanged = c.isChanged || c.claimed.Changed()
 	if c.claimed.Unselected > 0 { // the cursor has passed filtered-out events, which nobody reads, so the store must check that the log has them
@@ -183,7 +196,6 @@ func (f *fetch) keepWritten(s *step, a attempt) found {
 	b.reader = s.reader
 	for _, c := range b.claims {
 		storekit.AddClaimed(f.report, c.Partition, c.claimed)
-		f.reportSharing(c)
 		if len(c.claimed.Spans) > 0 {
 			result.batch = b
 			f.report.Ordering = string(s.config.ordering)

@@ -3,6 +3,8 @@ package delivery
 import (
 	"context"
 	"errors"
+	"math"
+	"math/rand/v2"
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
@@ -36,11 +38,12 @@ func withGroup[T any](ctx context.Context, e *Engine, stream, name string, use f
 	if err != nil {
 		return result, err
 	}
+	start := g.beginCall()
 	result, err = use(g)
 	// After ErrAmbiguous, a part of the call may be stored. A second try would hide that from the caller.
 	mayTryAgain := errors.Is(err, rheo.ErrNotFound) && !errors.Is(err, rheo.ErrAmbiguous)
 	if !mayTryAgain {
-		return result, err
+		return result, g.endCall(ctx, start, err)
 	}
 	g, err = e.find(ctx, stream, name, true)
 	if err != nil {
@@ -88,15 +91,17 @@ type memory struct {
 	eviction      *evictionQueue // of the engine
 	allPartitions []int          // 0, 1, 2, …
 	partitions    []partition
+	tag           uint16 // is in each fencing token of this process; see sharing.go
 
-	config         atomic.Pointer[config] // as it was read last; see config.go
-	ticks          atomic.Uint64          // the logical clock that orders the reads and writes of this process; see log_end.go
-	fetchCount     atomic.Uint64          // chooses the partition with which a fetch begins
-	isIdle         atomic.Bool            // the last fetch has found nothing
-	isShared       atomic.Bool            // other processes fetch from the group, too; see contention.go
-	contendedUntil atomic.Int64           // until this Unix microsecond, calls expect long waits for locks; see contention.go
-	lastPoll       storekit.LastLook      // limits how long fetches rely on cached ledgers without a poll
-	sizes          storekit.EventSizes    // the mean size of events, to turn a limit in bytes into a number of events
+	config        atomic.Pointer[config] // as it was read last; see config.go
+	ticks         atomic.Uint64          // the logical clock that orders the reads and writes of this process; see log_end.go
+	fetchCount    atomic.Uint64          // chooses the partition with which a fetch begins
+	isIdle        atomic.Bool            // the last fetch has found nothing
+	others        atomic.Int64           // how many other processes had leases at the last fetch; see sharing.go
+	foreignWrites atomic.Int64           // how often it has noticed a write of another process; see busy.go
+	grace         gracePeriod            // for expired leases; see busy.go
+	lastPoll      storekit.LastLook      // limits how long fetches rely on cached ledgers without a poll
+	sizes         storekit.EventSizes    // the mean size of events, to turn a limit in bytes into a number of events
 
 	unreturned storeparts.UnreturnedLeases
 }
@@ -108,10 +113,10 @@ type partition struct {
 	cached   atomic.Pointer[cachedRow] // the ledger as this process last saw it, or nil
 	isQueued atomic.Bool               // the partition is in the evictionQueue
 
-	keys      atomic.Pointer[keyCache] // the keys of events, or nil
-	rows      waiting.Memory           // of the events that wait outside the ledger
-	end       logEnd
-	ownCursor atomic.Int64 // the cursor after the last fetch of this process; see contention.go
+	keys     atomic.Pointer[keyCache] // the keys of events, or nil
+	rows     waiting.Memory           // of the events that wait outside the ledger
+	end      logEnd
+	versions knownVersions
 }
 
 // NewGroup returns a group that uses the storage.
@@ -120,6 +125,7 @@ func (e *Engine) NewGroup(s Storage, o Options) *Group {
 		o.Clock = storekit.SystemClock()
 	}
 	m := &memory{options: o, eviction: &e.eviction, allPartitions: make([]int, o.Partitions), partitions: make([]partition, o.Partitions)}
+	m.tag = 1 + rand.N[uint16](math.MaxUint16)
 	for p := range m.partitions {
 		m.allPartitions[p] = p
 		m.partitions[p].swapLock = storekit.NewMutex()

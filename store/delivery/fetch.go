@@ -28,12 +28,8 @@ const (
 	swapCached strategy = iota
 	// pollAndSwap reads the ledgers that have work, and swaps them. It locks those that another process has changed meanwhile.
 	pollAndSwap
-	// pollAndSwapOne is pollAndSwap with one partition at a time.
-	pollAndSwapOne
 	// pollAndLock reads which partitions have work, and locks their ledgers.
 	pollAndLock
-	// pollAndLockOne is pollAndLock with one partition at a time, so that the fetch does not keep one lock while it waits for another.
-	pollAndLockOne
 	// lockAtOnce locks the ledgers that have work, without a read before.
 	lockAtOnce
 )
@@ -41,10 +37,14 @@ const (
 // fetch is the state of one call of Fetch.
 type fetch struct {
 	*Group
-	request store.FetchRequest
-	report  *store.FetchReport // each step adds what it has written
-	start   int                // the partition to try first
-	matches filterMatches      // if the group has a filter
+	request  store.FetchRequest
+	report   *store.FetchReport // each step adds what it has written
+	start    int                // the partition to try first
+	matches  filterMatches      // if the group has a filter
+	began    callStart
+	passes   int               // how many have ended without a result
+	left     map[int]int64     // see sharing.go
+	keysRead map[int]*keyCache // by partition; see lookahead.go
 	// planned has the leases of the last step. After an error, the storage may still run the step that sets it.
 	planned atomic.Pointer[batch]
 }
@@ -76,7 +76,11 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		if err := g.unreturned.Release(ctx, g.settleUnreturned); err != nil {
 			return nil, err
 		}
-		f := &fetch{Group: g, request: r, report: &report}
+		f := &fetch{Group: g, request: r, report: &report, began: g.beginCall()}
+		if g.swapper != nil {
+			f.left = make(map[int]int64)
+			f.keysRead = make(map[int]*keyCache)
+		}
 		f.request.Max = g.sizes.LimitCount(r)
 		deliveries, err := f.fetchDeliveries(ctx)
 		if errors.Is(err, rheo.ErrAmbiguous) {
@@ -132,9 +136,11 @@ func (f *fetch) leaseEvents(ctx context.Context) (*batch, error) {
 	if err := f.checkPartitions(partitions); err != nil {
 		return nil, err
 	}
+	defer f.watchLedgers(ctx, partitions)()
 	f.start = partitions[f.fetchCount.Add(1)%uint64(len(partitions))]
-	for isFirstPass := true; ctx.Err() == nil; isFirstPass = false {
-		result, err := f.runPass(ctx, f.chooseStrategy(isFirstPass), partitions)
+	for ; ctx.Err() == nil; f.passes++ {
+		clear(f.keysRead)
+		result, err := f.runPass(ctx, f.chooseStrategy(), partitions)
 		if err != nil || result.hasProgress() || !result.isIncomplete {
 			f.isIdle.Store(!result.hasProgress())
 			return result.batch, err
@@ -144,22 +150,16 @@ func (f *fetch) leaseEvents(ctx context.Context) (*batch, error) {
 }
 
 // chooseStrategy returns the strategy for the next pass. Each case that is only there for speed names the test or benchmark that needs it.
-func (f *fetch) chooseStrategy(isFirstPass bool) strategy {
+func (f *fetch) chooseStrategy() strategy {
 	onlyLocks := f.swapper == nil
 	hasFilter := f.hasFilter(f.config.Load()) // it needs a poll, after which events are compared while no ledger is locked
 	isIdle := f.isIdle.Load()                 // the last fetch has found nothing
-	isContended := f.isContended()            // this process has recently waited long for a ledger
-	mayUseCache := isFirstPass && !hasFilter && !f.wantsSuspect()
+	mayUseCache := f.passes == 0 && !hasFilter && !f.wantsSuspect() && !f.expectsConflicts()
 	switch {
 	case onlyLocks && (hasFilter || isIdle):
 		return pollAndLock // a poll that finds nothing takes no lock: TestIdleGroupTakesNoLock
 	case onlyLocks:
 		return lockAtOnce // it saves a read: BenchmarkMemory/cycle
-	case isContended && isIdle:
-		// All events may be blocked by their keys, and a swap finds that out without waiting for a lock: TestProcessInQueueLocksOnePartitionAtATime.
-		return pollAndSwapOne
-	case isContended:
-		return pollAndLockOne // swaps would fail: TestSimulatedFleet/no_swaps_under_contention and /one_partition_at_a_time
 	case mayUseCache && f.lastPoll.MaySkip(f.options.Clock.Now()):
 		// It saves the poll: TestSimulatedFleet/cached_ledgers. The cache does not show what other processes have changed, so MaySkip
 		// counts its calls, and forces a poll after 8 fetches or 50ms.
@@ -174,14 +174,8 @@ func (f *fetch) runPass(ctx context.Context, s strategy, partitions []int) (foun
 	switch s {
 	case swapCached:
 		return f.claimCached(ctx, partitions)
-	case pollAndSwap:
-		return f.claimPolled(ctx, partitions, stepRule{triesSwap: true, maxPartitions: MaxDue})
-	case pollAndSwapOne:
-		return f.claimPolled(ctx, partitions, stepRule{triesSwap: true, maxPartitions: 1})
-	case pollAndLock:
-		return f.claimPolled(ctx, partitions, stepRule{maxPartitions: MaxDue})
-	case pollAndLockOne:
-		return f.claimPolled(ctx, partitions, stepRule{maxPartitions: 1})
+	case pollAndSwap, pollAndLock:
+		return f.claimPolled(ctx, partitions)
 	default: // lockAtOnce
 		return f.claimFresh(ctx, partitions, reportExpired) // expired leases are first only listed, and taken in a second step
 	}

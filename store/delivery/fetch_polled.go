@@ -12,19 +12,13 @@ import (
 //	swapRows    changes the polled ledgers, and writes them with a compare-and-swap on their version; it locks only within this process
 //	claimFresh  reads the ledgers again, under locks in the database (fetch_fresh.go)
 //
-// A partition whose swap has failed gets claimFresh, too. It comes last, because the fetch must then wait for other processes.
+// A partition whose swap has failed gets claimFresh, too.
 //
 // An expired lease takes two steps, because its event may have been acknowledged in a transaction. The first only reports the partition
 // (reportExpired). The second checks for that acknowledgement, and then takes the event (takeExpired).
 //
 // A change must keep this: unless the result has progress or is incomplete (asks for another pass), each polled partition was tried.
 // Otherwise a consumer sleeps although events are due. TestFetchTriesAgainAfterAConflict checks that.
-
-// stepRule says how the steps after a poll work.
-type stepRule struct {
-	triesSwap     bool // before it locks in the database
-	maxPartitions int  // in one step
-}
 
 // poll is the answer to a query for the partitions that have work. Its rows are in the order in which the fetch tries them.
 type poll struct {
@@ -35,7 +29,7 @@ type poll struct {
 }
 
 // claimPolled asks which partitions have something to fetch, and claims events in them.
-func (f *fetch) claimPolled(ctx context.Context, partitions []int, rule stepRule) (result found, err error) {
+func (f *fetch) claimPolled(ctx context.Context, partitions []int) (result found, err error) {
 	for len(partitions) > 0 {
 		p, err := f.pollPartitions(ctx, partitions)
 		if err != nil || p.config.pause.IsActive(p.Now) {
@@ -45,7 +39,8 @@ func (f *fetch) claimPolled(ctx context.Context, partitions []int, rule stepRule
 		for i := range p.Rows {
 			f.reportIfShorter(&p.Rows[i], p.began) // tells the consumer if the partition has lost events at its end
 		}
-		next, err := f.claimRows(ctx, &p, rule)
+		f.notePolled(p.Rows)
+		next, err := f.claimRows(ctx, &p)
 		result = result.then(next)
 		if err != nil || result.hasProgress() || !p.More { // More: partitions that the poll has left out may have work, too
 			return result, err
@@ -57,41 +52,38 @@ func (f *fetch) claimPolled(ctx context.Context, partitions []int, rule stepRule
 
 func (f *fetch) pollPartitions(ctx context.Context, partitions []int) (p poll, err error) {
 	p = poll{query: f.newQuery(partitions), began: f.nextTick()}
-	p.query.Due.Cached = f.largeVersions() // the storage need not send these large ledgers, because the cache has them
+	if !f.expectsConflicts() {
+		p.query.Due.Cached = f.largeVersions() // the storage need not send these large ledgers, because the cache has them
+	}
 	p.Snapshot, err = f.storage.Load(ctx, p.query)
 	if err != nil {
 		return poll{}, err
 	}
+	f.noteVersions(p.Rows)
 	sortRows(p.query, p.Rows)
 	p.config, err = f.useConfig(p.Config)
 	return p, err
 }
 
 // claimRows runs steps on the rows of a poll, until one makes progress.
-func (f *fetch) claimRows(ctx context.Context, p *poll, rule stepRule) (result found, err error) {
-	var failed []int
+func (f *fetch) claimRows(ctx context.Context, p *poll) (result found, err error) {
 	for remaining := p.Rows; len(remaining) > 0; {
-		rows := firstRowsWith(remaining, f.request.Max, rule.maxPartitions)
+		rows := firstRowsWith(remaining, f.request.Max)
 		remaining = remaining[len(rows):]
 		if err := f.matchFilter(ctx, p.config, rows); err != nil {
 			return found{}, err
 		}
 		var next found
-		var failedNow []int
-		if rule.triesSwap {
-			next, failedNow, err = f.swapRows(ctx, p, rows)
-		} else {
-			next, err = f.claimFresh(ctx, partitionsOf(rows), reportExpired)
+		unwritten := partitionsOf(rows)
+		if f.swapper != nil {
+			next, unwritten, err = f.swapRows(ctx, p, rows)
+			result = result.then(next)
+			if err != nil || result.hasProgress() {
+				return result, err
+			}
+			slices.Sort(unwritten)
 		}
-		result = result.then(next)
-		if err != nil || result.hasProgress() {
-			return result, err
-		}
-		failed = append(failed, failedNow...)
-	}
-	slices.Sort(failed)
-	for partitions := range slices.Chunk(failed, rule.maxPartitions) {
-		next, err := f.claimFresh(ctx, partitions, reportExpired)
+		next, err = f.claimFresh(ctx, unwritten, reportExpired)
 		result = result.then(next)
 		if err != nil || result.hasProgress() {
 			return result, err
@@ -100,9 +92,9 @@ func (f *fetch) claimRows(ctx context.Context, p *poll, rule stepRule) (result f
 	return result, nil
 }
 
-// firstRowsWith returns the first rows that probably have so many events together, but at most maxRows.
-func firstRowsWith(rows []Row, events, maxRows int) []Row {
-	rows = rows[:min(len(rows), maxRows)]
+// firstRowsWith returns the first rows that probably have so many events together, but at most MaxDue.
+func firstRowsWith(rows []Row, events int) []Row {
+	rows = rows[:min(len(rows), MaxDue)]
 	likely := int64(0)
 	for i := range rows {
 		likely += rows[i].countLikely()

@@ -42,7 +42,7 @@ func (f *fetch) matchFilter(ctx context.Context, config *config, rows []Row) err
 		return nil
 	}
 	sortRanges(ranges)
-	selections, err := f.storage.Select(ctx, storekit.FilterOf(f.request, config.where), ranges, f.request.CountWantedNew())
+	selections, err := f.storage.Select(ctx, storekit.FilterOf(f.request, config.where), ranges, f.request.CountWantedNew()+f.countAhead())
 	if err != nil {
 		return err
 	}

@@ -1,10 +1,13 @@
 package delivery_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -25,16 +28,18 @@ type fleet struct {
 	name                         string
 	processes, loops, partitions int
 	ordering                     rheo.Ordering
-	keys                         int  // in each partition
-	waiting                      int  // events of each partition that wait for a retry, and make its ledger large
-	isFast                       bool // the handlers take no time
-	arrivals                     int  // new events a second in each partition; 0 means a backlog
-	onlySwaps                    bool // as on MongoDB
+	keys                         int           // in each partition
+	waiting                      int           // events of each partition that wait for a retry, and make its ledger large
+	isFast                       bool          // the handlers take no time
+	arrivals                     int           // new events a second in each partition; 0 means a backlog
+	onlySwaps                    bool          // as on MongoDB
+	hasFilter                    bool          // it excludes every third event
+	latency                      time.Duration // each way; default: fleetLatency
+	commitTime                   time.Duration
 
 	// Each bound lies between the figure with all rules, and that without the rule in the name. 0 means no bound.
 	leastPerSecond       float64
 	mostTrips, mostBytes float64 // for 100 events
-	mostLatency          time.Duration
 }
 
 const (
@@ -50,10 +55,6 @@ func TestSimulatedFleet(t *testing.T) {
 		{name: "large ledgers are not sent again", processes: 1, loops: 2, partitions: 1, ordering: rheo.OrderingNone, waiting: 2000, mostBytes: 17_000},
 		{name: "no swaps under contention", processes: 20, loops: 2, partitions: 4, ordering: rheo.OrderingNone, leastPerSecond: 1200},
 		{name: "no late keys under contention", processes: 20, loops: 2, partitions: 4, ordering: rheo.OrderingKey, keys: 1000, leastPerSecond: 800},
-		{
-			name: "one partition at a time", processes: 20, loops: 2, partitions: 16, ordering: rheo.OrderingKey, keys: 1000, arrivals: 20,
-			mostLatency: 1300 * time.Millisecond,
-		},
 		{name: "backoff", processes: 20, loops: 1, partitions: 1, ordering: rheo.OrderingNone, onlySwaps: true, mostTrips: 175},
 	} {
 		t.Run(f.name, func(t *testing.T) {
@@ -69,13 +70,7 @@ func (f *fleet) run(t *testing.T) {
 	defer stop()
 	var loops sync.WaitGroup
 	for process := range f.processes {
-		var storage delivery.Storage = simulatedLocker{db}
-		if f.onlySwaps {
-			storage = db
-		}
-		var g *delivery.Group
-		engine := delivery.New(func(context.Context, string, string, bool) (*delivery.Group, error) { return g, nil })
-		g = engine.NewGroup(storage, delivery.Options{Partitions: f.partitions, Config: db.config, LateKeys: true})
+		engine := db.newEngine("")
 		for range f.loops {
 			loops.Go(func() {
 				if err := db.consume(ctx, engine, fmt.Sprint("process-", process)); ctx.Err() == nil {
@@ -88,10 +83,9 @@ func (f *fleet) run(t *testing.T) {
 	perSecond := float64(db.finished) / seconds
 	trips := 100 * float64(db.trips) / float64(db.finished)
 	bytes := 100 * float64(db.bytes) / float64(db.finished)
-	latency := (db.delay / time.Duration(db.finished)).Round(time.Millisecond)
-	t.Logf("%.0f events a second; %.1f round trips and %.0f bytes of ledgers read for 100 events; latency %v", perSecond, trips, bytes, latency)
+	t.Logf("%.0f events a second; %.1f round trips and %.0f bytes of ledgers read for 100 events", perSecond, trips, bytes)
 	exceeds := func(value, bound float64) bool { return bound > 0 && value > bound }
-	if perSecond < f.leastPerSecond || exceeds(trips, f.mostTrips) || exceeds(bytes, f.mostBytes) || exceeds(latency.Seconds(), f.mostLatency.Seconds()) {
+	if perSecond < f.leastPerSecond || exceeds(trips, f.mostTrips) || exceeds(bytes, f.mostBytes) {
 		t.Errorf("the bounds are %+v", *f)
 	}
 }
@@ -106,7 +100,6 @@ type simulatedDatabase struct {
 	mu                     sync.Mutex
 	rows                   []delivery.Row
 	dueAt                  []int64
-	delay                  time.Duration // the sum for all events that arrive, until they are finished
 	finished, trips, bytes int
 }
 
@@ -129,18 +122,13 @@ func (db *simulatedDatabase) consume(ctx context.Context, engine *delivery.Engin
 		if _, err := engine.Settle(ctx, acks); err != nil {
 			return err
 		}
-		db.change(func() {
-			db.finished += len(deliveries)
-			for i := 0; i < len(deliveries) && db.fleet.arrivals > 0; i++ {
-				db.delay += time.Since(db.began) - time.Duration(deliveries[i].Sequence)*time.Second/time.Duration(db.fleet.arrivals)
-			}
-		})
+		db.change(func() { db.finished += len(deliveries) })
 	}
 	return nil
 }
 
 func newSimulatedDatabase(f *fleet) *simulatedDatabase {
-	db := &simulatedDatabase{fleet: f, config: delivery.EncodeConfig(rheo.GroupConfig{Ordering: f.ordering}, storekit.Pause{})}
+	db := &simulatedDatabase{fleet: f, config: delivery.EncodeConfig(*f.groupConfig(), storekit.Pause{})}
 	db.began = time.Now()
 	db.dueAt = make([]int64, f.partitions)
 	for p := range f.partitions {
@@ -157,6 +145,25 @@ func newSimulatedDatabase(f *fleet) *simulatedDatabase {
 	return db
 }
 
+func (f *fleet) groupConfig() *rheo.GroupConfig {
+	config := &rheo.GroupConfig{Ordering: f.ordering}
+	if f.hasFilter {
+		config.Filter.Types = []string{"order"}
+	}
+	return config
+}
+
+func (db *simulatedDatabase) newEngine(groupID string) *delivery.Engine {
+	var storage delivery.Storage = simulatedLocker{db}
+	if db.fleet.onlySwaps {
+		storage = db
+	}
+	var g *delivery.Group
+	engine := delivery.New(func(context.Context, string, string, bool) (*delivery.Group, error) { return g, nil })
+	g = engine.NewGroup(storage, delivery.Options{ID: groupID, Partitions: db.fleet.partitions, Config: db.config, LateKeys: true})
+	return engine
+}
+
 func (db *simulatedDatabase) change(do func()) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
@@ -166,18 +173,24 @@ func (db *simulatedDatabase) change(do func()) {
 // roundTrip runs a call in the database, and fails if ctx has ended by the time of the reply.
 func (db *simulatedDatabase) roundTrip(ctx context.Context, call func()) error {
 	db.change(func() { db.trips++ })
-	time.Sleep(fleetLatency + rand.N(time.Millisecond))
+	time.Sleep(cmp.Or(db.fleet.latency, fleetLatency) + rand.N(time.Millisecond))
 	call()
-	time.Sleep(fleetLatency)
+	time.Sleep(cmp.Or(db.fleet.latency, fleetLatency))
 	return ctx.Err()
 }
 
-func (db *simulatedDatabase) lockAll(partitions []int) (unlock func()) {
+// lockAll gives up when ctx ends.
+func (db *simulatedDatabase) lockAll(ctx context.Context, partitions []int) (unlock func()) {
+	var locked []int
 	for _, p := range partitions {
-		db.locks[p] <- struct{}{}
+		select {
+		case db.locks[p] <- struct{}{}:
+			locked = append(locked, p)
+		case <-ctx.Done():
+		}
 	}
 	return func() {
-		for _, p := range partitions {
+		for _, p := range locked {
 			<-db.locks[p]
 		}
 	}
@@ -222,8 +235,27 @@ func (db *simulatedDatabase) Load(ctx context.Context, q *delivery.Query) (s del
 	return s, err
 }
 
-func (db *simulatedDatabase) Select(context.Context, []store.Predicate, []delivery.Range, int) ([]*ledger.Selection, error) {
-	return nil, rheo.ErrUnsupported
+func (db *simulatedDatabase) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
+	if err := db.roundTrip(ctx, func() {}); err != nil {
+		return nil, err
+	}
+	return delivery.SelectEach(where, ranges, limit, db.walkEvents)
+}
+
+func (db *simulatedDatabase) walkEvents(r delivery.Range) iter.Seq2[*rheo.Event, error] {
+	return func(yield func(*rheo.Event, error) bool) {
+		e := rheo.Event{ID: "id", Partition: r.Partition, Payload: []byte("{}")}
+		for e.Sequence = r.From; e.Sequence <= r.To; e.Sequence++ {
+			e.Type = [...]string{"other", "order", "order"}[e.Sequence%3]
+			if db.fleet.keys > 0 {
+				key := rand.NewPCG(uint64(e.Sequence), 0).Uint64() % uint64(db.fleet.keys)
+				e.Key = strconv.Itoa(r.Partition*db.fleet.keys + int(key))
+			}
+			if !yield(&e, nil) {
+				return
+			}
+		}
+	}
 }
 
 func (db *simulatedDatabase) Read(ctx context.Context, r delivery.ReadRequest) error {
@@ -232,18 +264,20 @@ func (db *simulatedDatabase) Read(ctx context.Context, r delivery.ReadRequest) e
 
 func (db *simulatedDatabase) passEvents(r delivery.ReadRequest, isWanted func(partition int) bool) {
 	for _, each := range r.Ranges {
-		for sequence := each.From; sequence <= each.To && isWanted(each.Partition); sequence++ {
-			e := rheo.Event{ID: "id", Partition: each.Partition, Sequence: sequence, Payload: []byte("{}")}
-			if db.fleet.keys > 0 {
-				e.Key = fmt.Sprint(rand.New(rand.NewPCG(uint64(sequence), 0)).IntN(db.fleet.keys))
+		for e := range db.walkEvents(each) {
+			if isWanted(each.Partition) {
+				r.Receive(e)
 			}
-			r.Receive(&e)
 		}
 	}
 }
 
 // commit stores the changes whose version is right, and reads their leased events.
 func (db *simulatedDatabase) commit(w *delivery.Write) {
+	// The caller has the locks of these rows.
+	if slices.ContainsFunc(w.Changes, func(c *delivery.Change) bool { return db.rows[c.Partition].Version == c.Version }) {
+		time.Sleep(db.fleet.commitTime)
+	}
 	isWritten := make(map[int]bool)
 	db.change(func() {
 		for _, c := range w.Changes {
@@ -261,10 +295,16 @@ func (db *simulatedDatabase) Swap(ctx context.Context, w *delivery.Write) error 
 	for _, c := range w.Changes {
 		partitions = append(partitions, c.Partition)
 	}
-	return db.roundTrip(ctx, func() {
-		defer db.lockAll(partitions)()
-		db.commit(w)
+	err := db.roundTrip(ctx, func() {
+		defer db.lockAll(ctx, partitions)()
+		if ctx.Err() == nil {
+			db.commit(w)
+		}
 	})
+	if err != nil {
+		return fmt.Errorf("%w: %w", rheo.ErrAmbiguous, err)
+	}
+	return nil
 }
 
 // simulatedLocker is also a [delivery.Locker].
@@ -275,7 +315,7 @@ func (db simulatedLocker) Lock(ctx context.Context, q *delivery.Query, plan deli
 	var unlock func()
 	var w *delivery.Write
 	err := db.roundTrip(ctx, func() {
-		unlock = db.lockAll(q.Partitions)
+		unlock = db.lockAll(ctx, q.Partitions)
 		s = db.snapshot(q)
 	})
 	if err == nil {

@@ -133,3 +133,18 @@ func (k *keyCache) copyKeys() *storekit.KeyMemory {
 	defer k.mu.Unlock()
 	return k.known.Clone()
 }
+
+// clone returns a copy that no other fetch changes.
+func (k *keyCache) clone() *keyCache {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return &keyCache{known: *k.known.Clone(), newest: k.newest}
+}
+
+// covers reports whether the cache has the keys of all open events, and of the next new one if a claim can take any.
+func (k *keyCache) covers(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	missing := plan.Missing(k.known.Clone(), l, log) // it forgets the keys of new events, and so lists them all
+	return len(missing) == 0 || l.Cursor() < missing[0].From && missing[0].From <= k.newest.sequence
+}

@@ -21,15 +21,19 @@ import (
 // learnKeys checks the cache before the claim, and confirmKeys compares it with the leased events afterwards. TestManyKeysAreCheckedAfterAFailover and
 // TestKeysChangeDuringAFetch try them.
 
-// leasesBeforeKeys reports whether the fetch takes the way "lease first". It saves a round trip: TestSimulatedFleet/late_keys. But under contention,
-// each release would queue for the partition's lock a second time: TestSimulatedFleet/no_late_keys_under_contention.
-func (f *fetch) leasesBeforeKeys() bool { return f.options.LateKeys && !f.isContended() }
+// leasesBeforeKeys reports whether the fetch takes the way "lease first". It saves a round trip
+// (TestSimulatedFleet/late_keys), unless the fetch must read the keys of other processes' leases anyway.
+func (f *fetch) leasesBeforeKeys() bool { return f.options.LateKeys && !f.isShared() }
 
 // learnKeys gives each claim a cache with all keys that it needs. It reads for all partitions at once, because other processes may wait for
 // the fetch's locks. The same read checks the caches that may be wrong. If one is, learnKeys drops it and begins again.
 func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
 	toCheck := f.assignKeyCaches(claims)
-	read, err := readKeys(ctx, reader, listKeysToRead(plan, claims, toCheck), toCheck)
+	ranges := listKeysToRead(plan, claims, toCheck)
+	if f.isShared() {
+		ranges = closeSmallGaps(ranges)
+	}
+	read, err := readKeys(ctx, reader, ranges, toCheck)
 	if err != nil {
 		return err
 	}
@@ -45,6 +49,7 @@ func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fet
 			continue
 		}
 		c.keys.add(own, c.Version)
+		f.keepKeys(c)
 	}
 	if hasDropped {
 		return f.learnKeys(ctx, reader, plan, claims)
@@ -141,7 +146,7 @@ func (f *fetch) confirmKeys(c *claim) bool {
 	if c.keys == nil || readAllUnderLock {
 		return true
 	}
-	isRight := c.keys.confirm(c.deliveries)
+	isRight := !c.hasUncheckedKeys() && c.keys.confirm(c.deliveries)
 	if !isRight {
 		f.dropKeyCache(c)
 	}

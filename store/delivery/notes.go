@@ -61,12 +61,15 @@ func (e *Engine) finishNotes(ctx context.Context, stream, group string, q Query)
 		if err := g.checkPartitions(q.Partitions); err != nil {
 			return err
 		}
-		if err := g.lockPartitions(ctx, q.Partitions); err != nil { // against other calls of this process
-			return err
+		defer g.watchLedgers(ctx, q.Partitions)()
+		if !g.expectsConflicts() { // other calls of this process may swap cached ledgers
+			if err := g.lockPartitions(ctx, q.Partitions); err != nil {
+				return err
+			}
+			defer g.unlockPartitions(q.Partitions)
 		}
-		defer g.unlockPartitions(q.Partitions)
 		q.WithConfig = g.writesDependOnConfig() // read the group's configuration, too, if the write depends on its ordering
-		return g.updateEach(ctx, q, func(_ context.Context, s *step) error {
+		return g.updateLedgers(ctx, q, func(_ context.Context, s *step) error {
 			s.write.FlushLater = true // after a crash, the notes are there again
 			return nil
 		})

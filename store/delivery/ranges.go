@@ -101,6 +101,22 @@ func extendRanges(ranges []Range, r Range) []Range {
 	return append(ranges, r)
 }
 
+// closeSmallGaps joins ranges that nearly touch, in place. A filter leaves hundreds of short ranges, and each costs a
+// server more than the keys of a few more events.
+func closeSmallGaps(ranges []Range) []Range {
+	const smallGap = 8
+	joined := ranges[:0]
+	for _, r := range ranges {
+		last := len(joined) - 1
+		if last >= 0 && joined[last].Partition == r.Partition && r.From-joined[last].To <= smallGap {
+			joined[last].To = r.To
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	return joined
+}
+
 func sortRanges(ranges []Range) {
 	slices.SortFunc(ranges, func(a, b Range) int { return cmp.Or(a.Partition-b.Partition, cmp.Compare(a.From, b.From)) })
 }

@@ -51,9 +51,7 @@ func (g *Group) runStep(ctx context.Context, q *Query, edit editFunc) (*step, er
 
 func (g *Group) runLockedStep(ctx context.Context, q *Query, edit editFunc) (*step, error) {
 	var s *step // do not read it after an error: the storage may still run the function that sets it
-	asked := g.options.Clock.Now()
 	err := g.locker.Lock(ctx, q, func(ctx context.Context, snapshot Snapshot) (_ *Write, err error) {
-		g.noteLockWait(asked)
 		s, err = g.newStep(q, &snapshot)
 		if err != nil {
 			return nil, err
@@ -108,6 +106,7 @@ func (g *Group) newStep(q *Query, snapshot *Snapshot) (*step, error) {
 	if s.reader == nil {
 		s.reader = g.storage
 	}
+	g.noteVersions(snapshot.Rows)
 	sortRows(q, snapshot.Rows)
 	s.ledgers = make([]*Change, len(snapshot.Rows))
 	for i, r := range snapshot.Rows {
@@ -133,6 +132,7 @@ func (g *Group) finishWrite(s *step) *Write {
 			continue
 		}
 		w.Changes = append(w.Changes, c)
+		g.partitions[c.Partition].versions.sent.Store(c.NewVersion)
 		if len(c.Rejected) > 0 { // dead letters must survive a crash, so the store must wait for the disk
 			w.FlushLater = false
 		}

@@ -11,7 +11,7 @@ import (
 // a ledger lasts for a round trip, and all other processes wait for it. So these calls take two ways in turn:
 //
 //  1. swapLeases edits the cached ledgers, and writes each if the stored one still has the same version (compare-and-swap).
-//  2. updateEach reads the ledgers that were not written so, under a lock if the store has one, and edits them again.
+//  2. repeatSteps reads the ledgers that were not written so, under a lock if the store has one, and edits them again.
 //
 // The first way only saves time: TestSimulatedFleet/cached_ledgers. Each partition that it has not written must go on to the second, even if
 // the edit found nothing to change. A cached ledger that lacks the leases may be stale, and only the store can show that a lease is lost.
@@ -22,7 +22,8 @@ type leaseChange struct {
 	edit  editFunc
 	// highest has the highest sequence that the change concerns, by partition.
 	highest map[int]int64
-	// isUrgent says that the change waits for other calls of this process only for urgentQueueTimeout.
+	// isUrgent says that the change waits for other calls of this process only for urgentQueueTimeout, and
+	// does not back off after a conflict.
 	isUrgent bool
 }
 
@@ -52,6 +53,12 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	if err := g.checkPartitions(q.Partitions); err != nil {
 		return err
 	}
+	defer g.watchLedgers(ctx, q.Partitions)()
+	q.WithConfig = q.WithConfig || g.writesDependOnConfig() // whether to read the group's configuration, too
+	retries := backoff{isUrgent: c.isUrgent}
+	if g.expectsConflicts() { // the cache is stale, so the other calls of this process need not wait for it
+		return g.repeatSteps(ctx, q, c.edit, retries)
+	}
 	isLocked, err := g.waitForOwnCalls(ctx, c)
 	if err != nil {
 		return err
@@ -59,17 +66,15 @@ func (g *Group) changeLeases(ctx context.Context, c *leaseChange) error {
 	if isLocked {
 		defer g.unlockPartitions(c.query.Partitions)
 	}
-	q.WithConfig = q.WithConfig || g.writesDependOnConfig() // whether to read the group's configuration, too
-	// With TakesLeases, a handler's own transaction may acknowledge these events, and only a read shows that. Under contention, the swap would fail.
-	if q.TakesLeases || g.isContended() {
-		return g.updateEach(ctx, q, c.edit)
+	if q.TakesLeases { // a handler's own transaction may acknowledge these events, and only a read shows that
+		return g.repeatSteps(ctx, q, c.edit, retries)
 	}
 	written, err := g.swapLeases(ctx, c)
 	if err != nil {
 		return err
 	}
 	q.Partitions = without(q.Partitions, written)
-	return markAmbiguous(g.updateEach(ctx, q, c.edit), len(written) > 0) // an error after a partial write becomes rheo.ErrAmbiguous
+	return markAmbiguous(g.repeatSteps(ctx, q, c.edit, retries), len(written) > 0) // an error after a partial write becomes rheo.ErrAmbiguous
 }
 
 // waitForOwnCalls locks the partitions against other calls of this process. An urgent change may go on without the locks. That is safe: at worst

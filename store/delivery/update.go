@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"slices"
 
 	"github.com/rheo-go/rheo"
 )
@@ -21,6 +19,10 @@ import (
 // updateLedgers runs steps until it has changed all ledgers of the query. After a conflict, edit runs again for that partition, so it must
 // overwrite the results of its earlier call.
 func (g *Group) updateLedgers(ctx context.Context, q Query, edit editFunc) error {
+	return g.repeatSteps(ctx, q, edit, backoff{})
+}
+
+func (g *Group) repeatSteps(ctx context.Context, q Query, edit editFunc, retries backoff) error {
 	if err := g.checkPartitions(q.Partitions); err != nil {
 		return err
 	}
@@ -30,7 +32,6 @@ func (g *Group) updateLedgers(ctx context.Context, q Query, edit editFunc) error
 		q.Notes = allOf(q.Partitions)
 	}
 	hasWritten := false
-	var retries backoff
 	for len(q.Partitions) > 0 {
 		s, err := g.runStep(ctx, &q, edit)
 		if err != nil {
@@ -43,27 +44,6 @@ func (g *Group) updateLedgers(ctx context.Context, q Query, edit editFunc) error
 				return markAmbiguous(err, hasWritten)
 			}
 		}
-	}
-	return nil
-}
-
-// updateEach is updateLedgers for partitions that need not be written together. Under contention, it locks one partition at a time. If it kept
-// partition 0 while it waits for 1, the queues of all partitions would become one. The order is random, because a renewal that runs out of time
-// must not miss the same partitions each time. TestProcessInQueueLocksOnePartitionAtATime checks both.
-func (g *Group) updateEach(ctx context.Context, q Query, edit editFunc) error {
-	hasWritten := false
-	for remaining := q.Partitions; len(remaining) > 0; {
-		part := q
-		part.Partitions = remaining
-		if g.isContended() {
-			part.Partitions = []int{remaining[rand.N(len(remaining))]}
-		}
-		part.Notes = slices.DeleteFunc(slices.Clone(q.Notes), func(r Range) bool { return !slices.Contains(part.Partitions, r.Partition) })
-		if err := g.updateLedgers(ctx, part, edit); err != nil {
-			return markAmbiguous(err, hasWritten)
-		}
-		hasWritten = true
-		remaining = without(remaining, part.Partitions)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err 
 		// In a flood, one hot key fills the log, so most new events must wait. To find other keys, the claim then reads the keys of Skim more events.
 		// It must not lease events before their keys are known (LateKeys). TestFewFetchesGetPastAFlood needs that.
 		flood := &f.partitions[c.Partition].rows // a waiting.Memory: it knows from earlier fetches whether there is a flood
-		c.log.Skim = flood.Skim(c.Ledger)
+		c.log.Skim += flood.Skim(c.Ledger)
 		c.log.LateKeys = c.log.LateKeys && flood.AllowsLateKeys(c.Ledger)
 	}
 	if needsCopies {
@@ -60,13 +60,29 @@ func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err 
 	return nil
 }
 
-// claimWithRows leases events of one partition, from its ledger and its waiting rows. It also returns how the rows change.
-func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit.Fetch, c *claim) (ledger.Claimed, *waiting.Write, error) {
+// claimWithRows leases events of one partition, from its ledger and its waiting rows. It sets c.claimed and c.Waiting.
+func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit.Fetch, c *claim) (err error) {
 	log := c.log
 	if c.keys != nil {
 		log.Keys = c.keys.copyKeys() // a copy, so that the cache of event keys is not locked during a round trip
 	}
-	return plan.ApplyWithRows(ctx, c.Ledger, log, f.newRowStorage(reader, c.Partition, c.rows))
+	before := c.Ledger
+	if c.hasUncheckedKeys() {
+		c.Ledger = before.Clone()
+	}
+	c.claimed, c.Waiting, err = plan.ApplyWithRows(ctx, c.Ledger, log, f.newRowStorage(reader, c.Partition, c.rows))
+	if err != nil || c.Waiting == nil || len(c.Waiting.Add) == 0 {
+		return err
+	}
+	if err := c.checkKeys(ctx, reader); err != nil {
+		return err
+	}
+	if c.hasUncheckedKeys() { // they are wrong, so the next pass reads them again
+		c.Ledger = before
+		c.Waiting = nil
+		c.claimed = ledger.Claimed{KeyUnknown: true}
+	}
+	return nil
 }
 
 // newRowStorage returns all that package waiting needs to read in one partition.

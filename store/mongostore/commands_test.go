@@ -89,7 +89,7 @@ func countCommands(t *testing.T, writer, reader *process, size int) {
 	if err := appendBatch(); err != nil {
 		t.Fatal(err)
 	}
-	reader.expectCommands(t, "fetch with a filter", 3+4, func() error { // one more for each partition with new events
+	reader.expectCommands(t, "fetch with a filter", 4, func() error {
 		_, report, err := reader.Fetch(ctx, store.FetchRequest{
 			Stream: "orders", Group: "g", Consumer: "c", Max: size, LeaseDuration: leaseDuration,
 			Where: []store.Predicate{{Field: "type", Op: "=", Values: []any{"none"}}},
@@ -156,4 +156,35 @@ func TestCommandsOfIdleGroups(t *testing.T) {
 	s.expectCommands(t, "look for events", 2, findDue(0))
 	s.append(t, "orders", eventsFor(0, "a")...)
 	s.expectCommands(t, "look for events of one stream", 2, findDue(100))
+}
+
+// The commits are small, so the events that a fetch could read ahead would not show the backlog.
+func TestSharedFetchSeesTheBacklog(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "orders", 1, "g")
+	fetchOne := func(p *process, name string) store.FetchReport {
+		r := store.FetchRequest{Stream: "orders", Group: "g", Consumer: name, Max: 1, LeaseDuration: leaseDuration}
+		deliveries, report, err := p.Fetch(t.Context(), r)
+		if err != nil || len(deliveries) != 1 {
+			t.Fatalf("fetched %d events, %v", len(deliveries), err)
+		}
+		return report
+	}
+	s.append(t, "orders", eventsFor(0, "a", "b", "c", "d")...)
+	for i := range 3 {
+		fetchOne(s, fmt.Sprint("other-", i))
+	}
+	consumer := s.newNeighbor(t)
+	if report := fetchOne(consumer, "c"); report.Others != 3 || !report.IsCaughtUp {
+		t.Errorf("without a backlog, the report is %+v", report)
+	}
+	for range 6 {
+		if _, err := s.client.Stream("orders").Append(t.Context(), make([]rheo.Event, 50)...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if report := fetchOne(consumer, "c"); !report.HasBacklog {
+		t.Errorf("with a backlog, the report is %+v", report)
+	}
 }

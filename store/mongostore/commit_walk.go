@@ -26,6 +26,9 @@ const allCommits = 0
 func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
 	s := g.group.stream
 	erasedAt := s.erasedAt.Load() // before the read, so that the cache refuses what an Erase has changed meanwhile
+	if most == allCommits {
+		ranges = s.closeCachedGaps(log, ranges)
+	}
 	cached, widened := s.findCachedCommits(log, ranges)
 	count := int64(0)
 	for _, r := range ranges {
@@ -67,6 +70,32 @@ func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eve
 		}
 	}
 	return g.readError(ctx, cursor.Err())
+}
+
+// closeCachedGaps joins sorted ranges that have only a few cached commits between them. To confirm these costs the
+// server less than to plan another filter.
+func (s *stream) closeCachedGaps(log string, ranges []eventRange) (joined []eventRange) {
+	for _, r := range ranges {
+		last := len(joined) - 1
+		if last >= 0 && joined[last].partition == r.partition && s.isInFewCachedCommits(log, eventRange{r.partition, joined[last].to + 1, r.from - 1}) {
+			joined[last].to = r.to
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	return joined
+}
+
+func (s *stream) isInFewCachedCommits(log string, r eventRange) bool {
+	const few = 16
+	for commits := 0; r.from <= r.to; commits++ {
+		c := s.commits.findCommit(log, r.partition, r.from)
+		if c == nil || commits == few {
+			return false
+		}
+		r.from = c.Last + 1
+	}
+	return true
 }
 
 // findCachedCommits returns the cached commits with events of the ranges, by revision. It also widens the ranges to these commits, so that the ranges

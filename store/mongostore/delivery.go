@@ -28,6 +28,7 @@ type groupStorage struct {
 	*mongoStore
 	group    *group                 // only for what never changes
 	config   atomic.Pointer[string] // as it was read last
+	isShared atomic.Bool            // the last fetch that found events has met other processes
 	delivery *delivery.Group
 }
 
@@ -55,7 +56,11 @@ func hashConfig(encoded string) int64 {
 
 // Fetch implements [rheo.Store].
 func (m *mongoStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
-	deliveries, report, err := m.Engine.Fetch(ctx, r)
+	var f fetchState
+	deliveries, report, err := m.Engine.Fetch(context.WithValue(ctx, fetchStateKey{}, &f), r)
+	if f.storage != nil && (report.IsShared || len(deliveries) > 0) {
+		f.storage.isShared.Store(report.IsShared)
+	}
 	m.hubs.NoteFetch(&r, len(deliveries), &report, err)
 	return deliveries, report, err
 }

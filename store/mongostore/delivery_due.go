@@ -23,7 +23,7 @@ func (g *groupStorage) loadDue(ctx context.Context, q *delivery.Query) (s delive
 	for len(remaining) > 0 && len(s.Rows) == 0 {
 		partitions := remaining[:min(len(remaining), partitionsAtOnce)]
 		remaining = remaining[len(partitions):]
-		empty, documents, err := g.readDocuments(ctx, q, partitions)
+		empty, documents, err := g.readWithEnds(ctx, q, partitions)
 		if err != nil {
 			return empty, err
 		}
@@ -63,6 +63,9 @@ func (g *groupStorage) chooseDue(ctx context.Context, q *delivery.Query, empty d
 		return remembered, nil
 	case isBehindTrim: // the fetch will count events as missed, so it needs the true beginning
 		err = g.readBounds(ctx)
+	case g.findFetchState(ctx).isShared: // it knows the ends, and counts the backlog of all partitions
+		empty.Rows = slices.DeleteFunc(rows, func(r delivery.Row) bool { return !q.Wants(r.Ledger, r.Last, empty.Now) })
+		return empty, nil
 	case q.Due.HasFilter: // the fetch will pass events without reading them, so it needs the true end
 		err = g.updateLasts(ctx, g.group.stream)
 	case remembered.More: // that is enough for the fetch

@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -121,16 +122,27 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 	return nil
 }
 
-// Select implements [delivery.Storage]. It reads only the commits that can have a selected event, one partition after the other.
+// Select implements [delivery.Storage]. It reads only the commits that can have a selected event.
 //
 // The majority reads of a new primary can be older than those of the old one. But it has all that a majority had, so Select reads its own data.
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
 	s := g.group.stream
-	q := &query{QueryPlan: storekit.PlanQuery(store.QueryRequest{Where: where, Limit: limit}, len(s.lasts)), store: g.mongoStore, stream: s, isLocal: true}
-	return delivery.SelectEach(where, ranges, limit, func(r delivery.Range) iter.Seq2[*rheo.Event, error] {
+	q := &query{QueryPlan: storekit.PlanQuery(store.QueryRequest{Where: where, Limit: limit + len(ranges)}, len(s.lasts)), store: g.mongoStore, stream: s, isLocal: true}
+	byPartition := make(map[int]store.Range, len(ranges))
+	for _, r := range ranges {
+		byPartition[r.Partition] = store.Range{From: r.From, To: r.To}
+	}
+	return storeparts.SelectTogether(where, byPartition, limit, func(within map[int]store.Range) iter.Seq2[*rheo.Event, error] {
 		return func(yield func(*rheo.Event, error) bool) {
-			filter := append(q.filterRange(r.Partition, r.From, r.To), q.filterContent()...)
-			err := q.eachCommit(withoutSession(ctx), filter, bson.D{{Key: "first", Value: 1}}, func(c *commit) (done bool) {
+			var filters bson.A
+			for _, partition := range slices.Sorted(maps.Keys(within)) {
+				filters = append(filters, q.filterRange(partition, within[partition].From, within[partition].To))
+			}
+			filter := append(anyOf(filters), q.filterContent()...)
+			// In the order of "first", the server would begin with the commits of MaxBatch earlier events.
+			order := bson.D{{Key: "partition", Value: 1}, {Key: "last", Value: 1}}
+			err := q.eachCommit(withoutSession(ctx), filter, order, func(c *commit) (done bool) {
+				r := within[c.Partition]
 				for sequence := max(r.From, c.First); sequence <= min(r.To, c.Last) && !done; sequence++ {
 					e := c.eventAt(sequence)
 					done = !yield(&e, nil)

@@ -69,6 +69,9 @@ func (m *mongoStore) watchLog(ctx context.Context, failures *storekit.FailureLog
 			return err
 		}
 		m.hubs.Stream(streamOf(change.Commit.Stream)).Hear(change.Commit.Last - change.Commit.First + 1)
+		if changes.RemainingBatchLength() == 0 { // the next change costs a command
+			m.hubs.WaitUntilNeeded(ctx)
+		}
 	}
 	return changes.Err()
 }

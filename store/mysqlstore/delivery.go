@@ -76,7 +76,9 @@ func (g *groupStorage) loadLedgers(ctx context.Context, q *delivery.Query) (deli
 	maxBytes := sendAllLedgers
 	if q.Due != nil {
 		condition = m.newStatement("is-due", m.nowInSQL(), q.Due.Ahead)
-		maxBytes = sendSmallLedgers
+		if len(q.Due.Cached) > 0 {
+			maxBytes = sendSmallLedgers
+		}
 	}
 	s, hasStaged, err := g.group.readSnapshot(ctx, g.session, q, condition, maxBytes)
 	if err != nil || !hasStaged {

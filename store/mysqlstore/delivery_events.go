@@ -20,15 +20,20 @@ import (
 
 // Select implements [delivery.Storage].
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
-	query := storekit.PlanQuery(store.QueryRequest{Where: where, Limit: limit}, g.stream.partitions)
 	statement := "query-without-payload"
 	if storeparts.NeedsPayload(where) {
 		statement = "query"
 	}
-	return delivery.SelectEach(where, ranges, limit, func(r delivery.Range) iter.Seq2[*rheo.Event, error] {
-		query.Partitions = []int{r.Partition}
-		query.After = r.From - 1
-		query.Until = r.To
+	request := store.QueryRequest{Where: where, Limit: limit}
+	if len(ranges) > 1 { // a fetch adds partitions until it has enough, so all but one have fewer than limit events together
+		request.Limit = 2 * limit
+	}
+	byPartition := make(map[int]store.Range, len(ranges))
+	for _, r := range ranges {
+		byPartition[r.Partition] = store.Range{From: r.From, To: r.To}
+	}
+	return storeparts.SelectTogether(where, byPartition, limit, func(within map[int]store.Range) iter.Seq2[*rheo.Event, error] {
+		query := storekit.PlanSearch(request, g.stream.partitions, within)
 		return g.stream.walkEvents(ctx, g.session, statement, query, g.session.store.throughIndex("PRIMARY"))
 	})
 }

@@ -96,6 +96,7 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 			return
 		case <-time.After(delay):
 		}
+		m.watcher.hubs.WaitUntilNeeded(ctx)
 		streams := m.watcher.continuePolling()
 		if len(streams) == 0 {
 			return

@@ -1,6 +1,7 @@
 package consumertest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -22,7 +23,7 @@ type farStore struct {
 	rheo.Store
 	queue    chan struct{} // has a value while a call holds the partition
 	holdTime time.Duration
-	cursor   *atomic.Int64 // the highest sequence that was fetched
+	others   int // how many other processes its fetches report
 }
 
 func (s farStore) waitInQueue(ctx context.Context) error {
@@ -52,10 +53,11 @@ func (s farStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deli
 	}
 	deliveries, report, err := s.Store.Fetch(ctx, r)
 	if len(deliveries) > 0 {
-		last := deliveries[len(deliveries)-1].Sequence
+		later, readErr := s.Store.Read(ctx, store.ReadRequest{Stream: r.Stream, After: deliveries[len(deliveries)-1].Sequence + 199, Limit: 1})
 		report.IsShared = true
-		report.IsNearEnd = last <= s.cursor.Load()
-		s.cursor.Store(max(last, s.cursor.Load()))
+		report.Others = s.others
+		report.HasBacklog = readErr == nil && len(later) > 0
+		report.IsCaughtUp = !report.HasBacklog
 	}
 	return deliveries, report, err
 }
@@ -75,8 +77,9 @@ func (s farStore) Renew(ctx context.Context, r store.RenewRequest) ([]error, err
 }
 
 // startFleet starts consumers in processes of their own. Each of their calls holds the partition for the given time.
+// A single process is told of 99 others.
 func (b *testbed) startFleet(processes int, holdTime time.Duration, handler rheo.Handler, options *rheo.ConsumerOptions) (runs []*running, stop func()) {
-	far := farStore{Store: b.store, queue: make(chan struct{}, 1), holdTime: holdTime, cursor: new(atomic.Int64)}
+	far := farStore{Store: b.store, queue: make(chan struct{}, 1), holdTime: holdTime, others: cmp.Or(processes-1, 99)}
 	for range processes {
 		client := inOwnProcess(rheo.New(far, &rheo.Options{Logger: slog.New(b.logs)}))
 		runs = append(runs, b.run(rheo.NewConsumer(groupOf(client), handler, options)))
@@ -236,7 +239,7 @@ func TestHoardIsGivenBackUnderContention(t *testing.T) {
 	})
 }
 
-// A settlement takes 100 ms, so the settler lingers for 1.4 s after that of the first event. The handler of the second returns meanwhile.
+// A fetch takes 100 ms, so the settler lingers for 1.5 s after it has settled the first event. The handler of the second returns meanwhile.
 func TestReleaseEndsLingering(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -1,0 +1,103 @@
+package delivery
+
+import (
+	"maps"
+
+	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/store/ledger"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// This file finds out how many processes share a group, and whether they keep up. The ledgers show both. Consumers
+// space their calls by these figures (timing.Pace), so that few of them meet at a ledger. A wrong figure costs only
+// time. A store that cannot swap is not across a network, and reports none.
+
+const (
+	// backlogEvents is how many events a fetch must leave for that to be a backlog, and not a burst that idle processes
+	// are about to take.
+	backlogEvents = 200
+	// Beside manyOthers processes, a ledger rarely keeps its version for longer than a round trip.
+	manyOthers = 3
+)
+
+// isShared reports whether other processes had leases at the last fetch.
+func (m *memory) isShared() bool { return m.others.Load() > 0 }
+
+// expectsConflicts reports whether only a ledger that was just read is worth a swap.
+func (m *memory) expectsConflicts() bool { return m.others.Load() >= manyOthers }
+
+// holder is a process that has leases. Clients with the same name differ in the tag of their fencing tokens.
+type holder struct {
+	name string
+	tag  uint16
+}
+
+// sharing is what the ledgers of one step show of other processes.
+type sharing struct {
+	others int
+	left   map[int]int64 // how many events the step leaves for the next fetch, by partition
+}
+
+// describeSharing looks at ledgers on which a plan has claimed events.
+func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
+	if f.swapper == nil || len(claims) == 0 {
+		return sharing{}
+	}
+	now := plan.Now().UnixMicro()
+	others := make(map[holder]bool)
+	left := make(map[int]int64, len(claims))
+	for i := range claims {
+		c := &claims[i]
+		var due int64
+		for run := range c.Ledger.All() {
+			tag := uint16(run.Claim >> storehook.TagShift)
+			switch {
+			case run.At <= now:
+				due += run.To - run.From + 1
+			case run.State != ledger.Leased:
+			case run.Consumer != f.request.Consumer: // by name alone, because earlier releases set no tag
+				others[holder{name: run.Consumer}] = true
+			case tag != f.tag:
+				others[holder{tag: tag}] = true
+			}
+		}
+		rows := c.Ledger.Rows()
+		if rows.Due <= now {
+			due += rows.Count
+		}
+		left[c.Partition] = max(c.Last-c.Ledger.Cursor(), 0)
+		hasTakenAllDue := !plan.Done() || c.Ledger.Cursor() > c.cursorBefore && c.claimed.KeyWaits
+		if !hasTakenAllDue { // otherwise the rest waits for busy keys, and a longer prefetch would only keep these busy
+			left[c.Partition] += due
+		}
+	}
+	return sharing{others: len(others), left: left}
+}
+
+// notePolled notes the new events of all partitions, because the steps may work on only a few.
+func (f *fetch) notePolled(rows []Row) {
+	if f.swapper == nil {
+		return
+	}
+	for i := range rows {
+		f.left[rows[i].Partition] = max(rows[i].Last-rows[i].Cursor, 0)
+	}
+}
+
+// reportSharing adds what a step has seen to the report, even if the step was not written.
+func (f *fetch) reportSharing(seen sharing) {
+	if len(seen.left) == 0 {
+		return
+	}
+	maps.Copy(f.left, seen.left)
+	var left int64
+	for _, events := range f.left {
+		left += events
+	}
+	r := f.report
+	r.Others = max(r.Others, seen.others)
+	r.IsShared = r.Others > 0
+	r.HasBacklog = r.IsShared && left >= backlogEvents
+	r.IsCaughtUp = r.IsShared && !r.HasBacklog
+	f.others.Store(int64(r.Others))
+}
