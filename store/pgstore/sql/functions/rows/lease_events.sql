@@ -1,6 +1,6 @@
 -- lease_events is the entry point of a fetch; docs/design/postgres.md defines the terms. It visits the partitions in
--- the given order, locks the cursor of each that has work, and adds up the results of lease_in_partition. Leases last
--- for duration microseconds. After the commit, fetched_events returns the events.
+-- the given order, locks the cursor of each that has work, and adds up the results of lease_live or else of
+-- lease_in_partition. Leases last for duration microseconds. After the commit, fetched_events returns the events.
 --
 --     is_in_rows      the group exists, and keeps its progress in rows
 --     new_config      the group's settings, if their hash (new_hash) is not config_hash. Then nothing is leased
@@ -30,6 +30,7 @@ DECLARE
     may_wait      boolean;
     has_waited    boolean := false;
     deadline      timestamptz; -- for passing events that the filter excludes
+    live          record;
     part          record;
     dead_events   {queued}[];
     ignored       text;        -- an assignment costs less than PERFORM
@@ -106,6 +107,12 @@ BEGIN
             request.expires := request.now + duration;
             deadline := CASE WHEN test_time IS NULL THEN clock_timestamp() + interval '100 ms' END;
             ignored := set_config('synchronous_commit', 'off', true); -- a lost lease costs only another delivery
+        END IF;
+        live := {lease_live}(progress, last_sequence, request, request.max_events - leased);
+        IF live.leased IS NOT NULL THEN
+            leased := leased + live.leased;
+            skipped := skipped + live.skipped;
+            CONTINUE;
         END IF;
         part := {lease_in_partition}(progress, last_sequence, request, request.max_events - leased, deadline);
         leased := leased + part.leased;
