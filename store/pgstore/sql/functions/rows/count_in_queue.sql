@@ -1,8 +1,9 @@
 -- count_in_queue serves the statistics of count_queued; no fetch depends on it. In the queue of one key, it counts the events that a fetch could lease
 -- now, and those that wait for a time. The queue's turn is the time from which a fetch may serve it. Progress is the group's row in cursors.
 --
--- It reads only the max_events that are due first. If one of them is not due, it has seen all due events, and the others wait for a time. Otherwise the
--- count is partial: only the next event counts as waiting for a time, and only if its due time is what postpones the turn.
+-- It reads up to max_events that are due, and if there are more, as many that are not. If either side ends, the counts
+-- are exact. Otherwise they are partial: it assumes that the queue has the partition's share of delayed events, and
+-- that their due times are spread evenly.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {count_in_queue}(progress {cursors}, queue {queues}, now bigint, max_per_key integer, max_events integer)
@@ -12,7 +13,7 @@ RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUA
                WHEN {is_ordered_lane}(progress, queue.lane) THEN (leased.events = 0)::integer
                WHEN queue.lane >= 0 AND max_per_key > 0 THEN greatest(max_per_key - leased.events, 0) END), -- a negative lane has no key
            not_due.events,
-           due.events = max_events
+           later.events = max_events
     FROM (
         SELECT count(*) AS events
         FROM (
@@ -23,8 +24,20 @@ RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUA
         ) event
     ) due
     CROSS JOIN LATERAL (
+        SELECT count(*) AS events, max(event.due) AS last_due
+        FROM (
+            SELECT queued.due FROM {queued} queued -- for the conditions, see delayed_in_lane
+            WHERE due.events = max_events AND queue.first_due IS NOT NULL
+              AND queued.lane = queue.lane AND queued.due >= 0 AND queued.due > now AND queued.group_id + 0 = progress.group_id
+            ORDER BY queued.due DESC LIMIT max_events
+        ) event
+    ) later
+    CROSS JOIN LATERAL (
         SELECT CASE WHEN due.events < max_events THEN queue.event_count - due.events
-                    ELSE (queue.is_delayed AND queue.turn > greatest(queue.waits_since, now))::integer END AS events
+                    WHEN later.events < max_events THEN later.events
+                    ELSE least(queue.event_count - due.events, greatest(later.events,
+                        queue.event_count::float * (progress.failed_count + progress.put_off_count) / progress.queued_count
+                        * (later.last_due - now) / (later.last_due - least(queue.first_due, now))))::bigint END AS events
     ) not_due
     CROSS JOIN LATERAL (
         SELECT count(*) AS events FROM {leases_in_lane}(progress, queue.lane) WHERE queue.turn <= now OR NOT queue.is_delayed
