@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -62,7 +63,24 @@ func (g *groupStorage) queueEvents(batch *pgx.Batch, r delivery.ReadRequest, isW
 
 // Select implements [delivery.Storage], in one round trip. For each range it returns which events meet the filter. The server
 // narrows them down and returns up to limit, but Go has the last word, because SQL cannot express each condition exactly.
+//
+// A condition on large payloads can outlast the server's statement_timeout. Then it tries a sixteenth of each range.
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
+	selections, err := g.selectRanges(ctx, where, ranges, limit)
+	if !hasCode(err, codeCanceled) || ctx.Err() != nil {
+		return selections, err
+	}
+	shorter := slices.Clone(ranges)
+	for i, r := range ranges {
+		shorter[i].To = r.From + (r.To-r.From)/16
+	}
+	if slices.Equal(shorter, ranges) {
+		return nil, err
+	}
+	return g.Select(ctx, where, shorter, limit)
+}
+
+func (g *groupStorage) selectRanges(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
 	s := g.group.stream
 	plan := storekit.PlanQuery(store.QueryRequest{Stream: s.name, Where: where, Limit: limit}, s.partitions)
 	q := query{QueryPlan: plan, db: g.pgStore, stream: s, where: translateQuery(&plan), omitsPayloads: !storeparts.NeedsPayload(where)}
