@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -20,6 +21,7 @@ func leaseCases() []testCase {
 		{name: "a lease can be renewed again and again", run: renewalExtends},
 		{name: "a renewal counts from now, even if the lease then ends earlier", run: renewalCountsFromNow},
 		{name: "an expired lease can be settled until the event is delivered again", run: expiredLeaseIsSettled},
+		{name: "a fetch ends only those of many expired leases that it takes over", run: manyExpiredLeasesStay},
 		{name: "an expired lease can be renewed until the event is delivered again", run: expiredLeaseIsRenewed},
 		{name: "a retry without a delay comes at once, with the reason", run: retryComesAtOnce},
 		{name: "a retry comes after its delay", run: retryComesAfterDelay},
@@ -165,6 +167,22 @@ func expiredLeaseIsSettled(s *subject) {
 	again := s.fetchAll("g", 2, 4)
 	equal(s, "attempt after the retry", again[0].Attempt, 2)
 	equal(s, "attempt after the release", again[1].Attempt, 1)
+}
+
+func manyExpiredLeasesStay(s *subject) {
+	const events = 150
+	s.createStream(1, "g")
+	s.fillPartition(0, events)
+	old := s.fetchEvents("g", events)
+	s.expireLeases()
+	taken := sequencesOf(s.fetchEvents("g", 10))
+	equal(s, "events taken over", len(taken), 10)
+	for i, err := range s.renew("g", leaseDuration, old...) {
+		equal(s, "the renewal of "+old[i].ID+" is refused", err != nil, slices.Contains(taken, old[i].Sequence))
+	}
+	s.fetchAll("g")
+	s.expireLeases()
+	equal(s, "events that are no suspects", len(s.fetchEvents("g", 30))+len(s.fetchEvents("g", events)), events-len(taken))
 }
 
 func expiredLeaseIsRenewed(s *subject) {

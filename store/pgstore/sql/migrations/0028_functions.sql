@@ -512,7 +512,7 @@ RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUA
                WHEN {is_ordered_lane}(progress, queue.lane) THEN (leased.events = 0)::integer
                WHEN queue.lane >= 0 AND max_per_key > 0 THEN greatest(max_per_key - leased.events, 0) END), -- a negative lane has no key
            not_due.events,
-           due.events = max_events
+           later.events = max_events
     FROM (
         SELECT count(*) AS events
         FROM (
@@ -523,8 +523,20 @@ RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUA
         ) event
     ) due
     CROSS JOIN LATERAL (
+        SELECT count(*) AS events, max(event.due) AS last_due
+        FROM (
+            SELECT queued.due FROM {queued} queued -- for the conditions, see delayed_in_lane
+            WHERE due.events = max_events AND queue.first_due IS NOT NULL
+              AND queued.lane = queue.lane AND queued.due >= 0 AND queued.due > now AND queued.group_id + 0 = progress.group_id
+            ORDER BY queued.due DESC LIMIT max_events
+        ) event
+    ) later
+    CROSS JOIN LATERAL (
         SELECT CASE WHEN due.events < max_events THEN queue.event_count - due.events
-                    ELSE (queue.is_delayed AND queue.turn > greatest(queue.waits_since, now))::integer END AS events
+                    WHEN later.events < max_events THEN later.events
+                    ELSE least(queue.event_count - due.events, greatest(later.events,
+                        queue.event_count::float * (progress.failed_count + progress.put_off_count) / progress.queued_count
+                        * (later.last_due - now) / (later.last_due - least(queue.first_due, now))))::bigint END AS events
     ) not_due
     CROSS JOIN LATERAL (
         SELECT count(*) AS events FROM {leases_in_lane}(progress, queue.lane) WHERE queue.turn <= now OR NOT queue.is_delayed
@@ -536,7 +548,7 @@ CREATE OR REPLACE FUNCTION {count_queued}(
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     max_queues        CONSTANT integer := 100; -- of each kind: delayed or not, and due or not
-    max_events        CONSTANT integer := 16;  -- of each queue
+    max_events        CONSTANT integer := 64;  -- of each queue, and a quarter of it if the sample has more than 25
     delayed_events    CONSTANT bigint := progress.failed_count + progress.put_off_count;
     sample            record;
     unsampled         bigint;
@@ -549,23 +561,27 @@ BEGIN
            count(*) FILTER (WHERE NOT queue.is_delayed) >= max_queues AS has_more_ready,
            bool_or(counts.is_partial) AS has_partial_count
     INTO sample
-    FROM (VALUES (false, progress.first_ready_turn), (true, progress.first_delayed_turn)) AS kind(is_delayed, first_turn)
-    CROSS JOIN LATERAL (
-        (SELECT * FROM {queues_by_turn}(progress, kind.is_delayed, kind.first_turn, now) LIMIT max_queues)
-        UNION ALL
-        (SELECT * FROM {queues} future
-         WHERE future.group_id = progress.group_id AND future.partition = progress.partition AND future.is_delayed = kind.is_delayed
-           AND future.turn >= 0 AND future.turn > now -- ">= 0" selects the partial index
-         ORDER BY future.turn DESC LIMIT max_queues)
+    FROM (
+        SELECT listed.*, ROW(listed.*)::{queues} AS whole, count(*) OVER () AS sample_size
+        FROM (VALUES (false, progress.first_ready_turn), (true, progress.first_delayed_turn)) AS kind(is_delayed, first_turn)
+        CROSS JOIN LATERAL (
+            (SELECT * FROM {queues_by_turn}(progress, kind.is_delayed, kind.first_turn, now) LIMIT max_queues)
+            UNION ALL
+            (SELECT * FROM {queues} future
+             WHERE future.group_id = progress.group_id AND future.partition = progress.partition AND future.is_delayed = kind.is_delayed
+               AND future.turn >= 0 AND future.turn > now -- ">= 0" selects the partial index
+             ORDER BY future.turn DESC LIMIT max_queues)
+        ) listed
     ) queue
-    CROSS JOIN LATERAL {count_in_queue}(progress, ROW(queue.*)::{queues}, now, max_per_key, max_events) counts;
+    CROSS JOIN LATERAL {count_in_queue}(
+        progress, queue.whole, now, max_per_key, CASE WHEN queue.sample_size > 25 THEN max_events / 4 ELSE max_events END) counts;
     unsampled := progress.queued_count - sample.event_count;
     IF NOT sample.has_more_delayed THEN
-        unsampled_waiting := least(unsampled, delayed_events - sample.waiting_for_time);
+        unsampled_waiting := least(unsampled, greatest(delayed_events - sample.waiting_for_time, 0));
     END IF;
     waiting_for_time := sample.waiting_for_time + unsampled_waiting;
     ready := sample.ready + CASE WHEN sample.has_more_delayed OR sample.has_more_ready THEN unsampled - unsampled_waiting ELSE 0 END;
-    is_estimate := unsampled > 0 OR (sample.has_partial_count AND delayed_events > waiting_for_time);
+    is_estimate := unsampled > 0 OR sample.has_partial_count;
 END $$;
 
 CREATE OR REPLACE FUNCTION {count_open}(of_group bigint, in_partition integer, config jsonb, now bigint)
@@ -664,6 +680,61 @@ BEGIN
     progress := {change_queued}(progress, now, removed => NULL, added => to_queue);
 END $$;
 
+CREATE OR REPLACE FUNCTION {find_expiry_floor}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (
+        SELECT lease.expires FROM {in_flight} lease
+        WHERE lease.group_id = progress.group_id AND lease.partition = progress.partition
+          AND lease.expires >= 0 AND lease.expires >= progress.expiry_floor -- ">= 0" selects the partial index
+          AND (SELECT renewal.lane FROM {find_renewal}(progress, lease.sequence, lease.claim) renewal) IS NULL
+        ORDER BY lease.expires LIMIT 1);
+END $$;
+
+CREATE OR REPLACE FUNCTION {lease_live}(
+    progress {cursors}, log_end bigint, request {fetch_request}, wanted integer, OUT leased integer, OUT skipped bigint)
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF progress.queued_count > 0 OR log_end - progress.cursor NOT BETWEEN 1 AND least(wanted, 16)
+       OR {needs_sweep}(progress, request.now) OR {needs_reorder}(progress, request.ordering)
+       OR request.for_suspect OR {has_rate_limits}(request) OR request.ordering = 'partition'
+       OR request.max_per_key IS NOT NULL OR request.conditions IS NOT NULL THEN
+        RETURN;
+    END IF;
+    IF log_end / 16 > progress.cursor / 16 THEN -- once in 16 events; see raise_marks
+        progress.expiry_floor := {find_expiry_floor}(progress);
+    END IF;
+    -- Page has the events that need no special care. It must have each new sequence, or the cursor stays. For the
+    -- conditions on lanes, see leases_in_lane, and for those on the cursor save_cursor.
+    WITH page AS MATERIALIZED (
+        SELECT event.sequence, key.lane, request.types IS NULL OR event.type = ANY (request.types) AS is_selected
+        FROM {events} event
+        CROSS JOIN LATERAL (SELECT {lane_of}(progress.group_id, progress.partition, event.key) AS lane OFFSET 0) key
+        WHERE event.stream_id = request.stream_id AND event.partition = progress.partition
+          AND event.sequence > progress.cursor AND event.sequence <= log_end AND event.payload IS NOT NULL
+          AND (NOT progress.has_key_order OR event.type <> ALL (request.types) OR coalesce(
+              (SELECT false FROM {in_flight} lease WHERE lease.lane = key.lane AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor LIMIT 1),
+              (SELECT false FROM {renewals} renewal WHERE renewal.lane = key.lane AND renewal.lane >= 0 AND renewal.expires >= progress.sweep_at LIMIT 1),
+              true))
+        ORDER BY event.sequence
+    ), moved AS (
+        UPDATE {cursors}
+        SET cursor = log_end, expiry_floor = least(progress.expiry_floor, request.expires), sweep_at = least(sweep_at, request.expires)
+        FROM (SELECT count(*) AS events, count(*) FILTER (WHERE is_selected) AS selected FROM page) counted,
+             {find_partition}(request.stream_id, progress.partition) log
+        WHERE counted.events = log_end - progress.cursor AND log.first_sequence <= progress.cursor + 1 AND log.last_sequence = log_end
+          AND group_id + 0 = progress.group_id AND partition + 0 = progress.partition AND ctid = (
+              SELECT stored.ctid FROM {cursors} stored
+              WHERE stored.group_id = progress.group_id AND stored.partition BETWEEN progress.partition AND progress.partition
+              ORDER BY stored.partition DESC LIMIT 1)
+        RETURNING counted.*
+    ), inserted AS (
+        INSERT INTO {in_flight} (group_id, partition, sequence, lane, claim, consumer, expires, run_end)
+        SELECT progress.group_id, progress.partition, sequence, lane, request.claim, request.consumer, request.expires, sequence
+        FROM page WHERE is_selected AND EXISTS (SELECT FROM moved)
+    )
+    SELECT selected, events - selected INTO leased, skipped FROM moved;
+END $$;
+
 CREATE OR REPLACE FUNCTION {reorder_queues}(INOUT progress {cursors}, now bigint, has_key_order boolean) LANGUAGE plpgsql AS $$
 DECLARE
     page_size   CONSTANT integer := 2000; -- so that the lock is short
@@ -682,16 +753,6 @@ BEGIN
     IF cardinality(changes) > 0 THEN
         progress := {update_queues}(progress, now, changes);
     END IF;
-END $$;
-
-CREATE OR REPLACE FUNCTION {find_expiry_floor}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (
-        SELECT lease.expires FROM {in_flight} lease
-        WHERE lease.group_id = progress.group_id AND lease.partition = progress.partition
-          AND lease.expires >= 0 AND lease.expires >= progress.expiry_floor -- ">= 0" selects the partial index
-          AND (SELECT renewal.lane FROM {find_renewal}(progress, lease.sequence, lease.claim) renewal) IS NULL
-        ORDER BY lease.expires LIMIT 1);
 END $$;
 
 CREATE OR REPLACE FUNCTION {sweep_leases}(INOUT progress {cursors}) LANGUAGE plpgsql AS $$
@@ -1207,6 +1268,7 @@ DECLARE
     may_wait      boolean;
     has_waited    boolean := false;
     deadline      timestamptz; -- for passing events that the filter excludes
+    live          record;
     part          record;
     dead_events   {queued}[];
     ignored       text;        -- an assignment costs less than PERFORM
@@ -1283,6 +1345,12 @@ BEGIN
             request.expires := request.now + duration;
             deadline := CASE WHEN test_time IS NULL THEN clock_timestamp() + interval '100 ms' END;
             ignored := set_config('synchronous_commit', 'off', true); -- a lost lease costs only another delivery
+        END IF;
+        live := {lease_live}(progress, last_sequence, request, request.max_events - leased);
+        IF live.leased IS NOT NULL THEN
+            leased := leased + live.leased;
+            skipped := skipped + live.skipped;
+            CONTINUE;
         END IF;
         part := {lease_in_partition}(progress, last_sequence, request, request.max_events - leased, deadline);
         leased := leased + part.leased;
