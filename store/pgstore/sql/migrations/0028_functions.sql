@@ -91,6 +91,53 @@ CREATE OR REPLACE FUNCTION {find_queue}(progress {cursors}, in_lane bigint) RETU
     LIMIT 1
 $$;
 
+CREATE OR REPLACE FUNCTION {leases_in_lane}(progress {cursors}, in_lane bigint)
+RETURNS TABLE (sequence bigint, claim bigint, is_held boolean, is_woken boolean) LANGUAGE sql STABLE AS $$
+    SELECT lease.sequence, lease.claim, lease.is_held, lease.is_woken FROM {in_flight} lease
+    WHERE lease.lane = in_lane AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor AND lease.group_id + 0 = progress.group_id
+    UNION ALL
+    SELECT lease.sequence, lease.claim, lease.is_held, lease.is_woken FROM {renewals} renewal
+    JOIN LATERAL {find_lease}(progress.group_id, progress.partition, renewal.sequence) lease ON lease.claim = renewal.claim
+    WHERE renewal.lane = in_lane AND renewal.lane >= 0 AND renewal.expires >= progress.sweep_at
+      AND (lease.expires >= progress.expiry_floor) IS NOT TRUE
+$$;
+
+CREATE OR REPLACE FUNCTION {keys_can_block}(progress {cursors}, request {fetch_request}) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT progress.has_key_order OR request.max_per_key IS NOT NULL
+$$;
+
+CREATE OR REPLACE FUNCTION {lane_room}(progress {cursors}, request {fetch_request}, in_lane bigint, expired_sequences int8multirange)
+RETURNS TABLE (room bigint) LANGUAGE sql STABLE AS $$
+    SELECT CASE WHEN in_lane < 0 THEN request.max_events
+                WHEN progress.has_key_order AND bool_or(lease.claim <> request.claim OR (lease.is_held AND NOT lease.is_woken)) THEN 0
+                ELSE least( -- a limit that the request does not have is null, and is ignored
+                    request.max_events,
+                    request.max_per_key - count(*),
+                    request.turn_per_key - count(*) FILTER (WHERE lease.claim = request.claim)) END
+    FROM {leases_in_lane}(progress, in_lane) lease
+    WHERE ({keys_can_block}(progress, request) OR {has_rate_limits}(request)) -- otherwise no lease needs to be read
+      AND NOT expired_sequences @> lease.sequence
+$$;
+
+CREATE OR REPLACE FUNCTION {add_expired_lanes}(
+    lanes {due_lane}[], progress {cursors}, request {fetch_request}, expired {queued}[], expired_sequences int8multirange, max_lanes integer)
+RETURNS {due_lane}[] LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    earliest_turn CONSTANT bigint := 0;
+BEGIN
+    RETURN ARRAY(
+        SELECT ROW(listed.lane, min(listed.first_queued), min(listed.turn), min(listed.room))::{due_lane}
+        FROM (
+            SELECT * FROM unnest(lanes)
+            UNION ALL
+            (SELECT oldest.lane, (SELECT queue.first_sequence FROM {find_queue}(progress, oldest.lane) queue), earliest_turn, allowed.room
+             FROM (SELECT event.lane FROM unnest(expired) event GROUP BY event.lane ORDER BY min(event.sequence)) oldest
+             CROSS JOIN LATERAL {lane_room}(progress, request, oldest.lane, expired_sequences) allowed
+             WHERE allowed.room > 0 LIMIT max_lanes)
+        ) listed
+        GROUP BY listed.lane);
+END $$;
+
 CREATE OR REPLACE FUNCTION {events_in_lane}(progress {cursors}, in_lane bigint, from_sequence bigint) RETURNS SETOF {queued}
 LANGUAGE sql STABLE AS $$
     SELECT * FROM {queued} queued
@@ -110,6 +157,10 @@ LANGUAGE sql STABLE AS $$
     SELECT * FROM {queued} queued
     WHERE queued.lane = in_lane AND queued.due >= 0 AND queued.due >= from_due AND queued.group_id + 0 = progress.group_id
     ORDER BY queued.due, queued.sequence
+$$;
+
+CREATE OR REPLACE FUNCTION {is_ordered_lane}(progress {cursors}, lane bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT progress.has_key_order AND lane >= 0
 $$;
 
 CREATE OR REPLACE FUNCTION {queues_by_turn}(progress {cursors}, delayed boolean, from_turn bigint, to_turn bigint DEFAULT 9223372036854775807)
@@ -252,30 +303,6 @@ BEGIN
     ) candidate
     ORDER BY candidate.sequence LIMIT max_events;
 END $$;
-
-CREATE OR REPLACE FUNCTION {leases_in_lane}(progress {cursors}, in_lane bigint)
-RETURNS TABLE (sequence bigint, claim bigint, is_held boolean, is_woken boolean) LANGUAGE sql STABLE AS $$
-    SELECT lease.sequence, lease.claim, lease.is_held, lease.is_woken FROM {in_flight} lease
-    WHERE lease.lane = in_lane AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor AND lease.group_id + 0 = progress.group_id
-    UNION ALL
-    SELECT lease.sequence, lease.claim, lease.is_held, lease.is_woken FROM {renewals} renewal
-    JOIN LATERAL {find_lease}(progress.group_id, progress.partition, renewal.sequence) lease ON lease.claim = renewal.claim
-    WHERE renewal.lane = in_lane AND renewal.lane >= 0 AND renewal.expires >= progress.sweep_at
-      AND (lease.expires >= progress.expiry_floor) IS NOT TRUE
-$$;
-
-CREATE OR REPLACE FUNCTION {lane_room}(progress {cursors}, request {fetch_request}, in_lane bigint, expired_sequences int8multirange)
-RETURNS TABLE (room bigint) LANGUAGE sql STABLE AS $$
-    SELECT CASE WHEN in_lane < 0 THEN request.max_events
-                WHEN progress.has_key_order AND bool_or(lease.claim <> request.claim OR (lease.is_held AND NOT lease.is_woken)) THEN 0
-                ELSE least( -- a limit that the request does not have is null, and is ignored
-                    request.max_events,
-                    request.max_per_key - count(*),
-                    request.turn_per_key - count(*) FILTER (WHERE lease.claim = request.claim)) END
-    FROM {leases_in_lane}(progress, in_lane) lease
-    WHERE ({keys_can_block}(progress, request) OR {has_rate_limits}(request)) -- otherwise no lease needs to be read
-      AND NOT expired_sequences @> lease.sequence
-$$;
 
 CREATE OR REPLACE FUNCTION {next_suspects}(
     progress {cursors}, request {fetch_request}, expired {queued}[], expired_sequences int8multirange, due_by bigint)
@@ -453,23 +480,6 @@ BEGIN
     END LOOP;
 END $$;
 
-CREATE OR REPLACE FUNCTION {turn_change}(lane bigint, waits_since bigint) RETURNS {queue_change} LANGUAGE sql IMMUTABLE AS $$
-    SELECT ROW(lane, NULL, 0, waits_since)::{queue_change}
-$$;
-
-CREATE OR REPLACE FUNCTION {close_queues}(INOUT progress {cursors}, now bigint, closed jsonb) LANGUAGE plpgsql AS $$
-DECLARE
-    changes {queue_change}[] := ARRAY(
-        SELECT {turn_change}(queue.lane, waits_since => closing.until::bigint)
-        FROM jsonb_each_text(closed) AS closing(key, until)
-        CROSS JOIN LATERAL {find_queue}(progress, {lane_of}(progress.group_id, progress.partition, closing.key)) queue
-        WHERE closing.until::bigint > now AND (queue.turn <= now OR NOT queue.is_delayed));
-BEGIN
-    IF cardinality(changes) > 0 THEN
-        progress := {update_queues}(progress, now, changes);
-    END IF;
-END $$;
-
 CREATE OR REPLACE FUNCTION {find_renewal}(progress {cursors}, with_sequence bigint, with_claim bigint) RETURNS SETOF {renewals}
 LANGUAGE sql STABLE AS $$
     SELECT * FROM {renewals} renewal
@@ -504,6 +514,35 @@ LANGUAGE sql STABLE AS $$
     FROM {renewals_in}(progress) renewal
     JOIN LATERAL {find_lease}(progress.group_id, progress.partition, renewal.sequence) lease ON lease.claim = renewal.claim
 $$;
+
+CREATE OR REPLACE FUNCTION {clear_cursor}(progress {cursors}, with_queued boolean) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    DELETE FROM {in_flight} lease
+    WHERE lease.sequence = ANY (ARRAY(SELECT listed.sequence FROM {leases_in}(progress) listed))
+      AND lease.group_id = progress.group_id AND lease.partition = progress.partition;
+    DELETE FROM {renewals} renewal WHERE renewal.group_id = progress.group_id AND renewal.partition = progress.partition;
+    IF with_queued THEN
+        DELETE FROM {queued} queued WHERE queued.group_id = progress.group_id AND queued.partition = progress.partition;
+        DELETE FROM {queues} queue WHERE queue.group_id = progress.group_id AND queue.partition = progress.partition;
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {turn_change}(lane bigint, waits_since bigint) RETURNS {queue_change} LANGUAGE sql IMMUTABLE AS $$
+    SELECT ROW(lane, NULL, 0, waits_since)::{queue_change}
+$$;
+
+CREATE OR REPLACE FUNCTION {close_queues}(INOUT progress {cursors}, now bigint, closed jsonb) LANGUAGE plpgsql AS $$
+DECLARE
+    changes {queue_change}[] := ARRAY(
+        SELECT {turn_change}(queue.lane, waits_since => closing.until::bigint)
+        FROM jsonb_each_text(closed) AS closing(key, until)
+        CROSS JOIN LATERAL {find_queue}(progress, {lane_of}(progress.group_id, progress.partition, closing.key)) queue
+        WHERE closing.until::bigint > now AND (queue.turn <= now OR NOT queue.is_delayed));
+BEGIN
+    IF cardinality(changes) > 0 THEN
+        progress := {update_queues}(progress, now, changes);
+    END IF;
+END $$;
 
 CREATE OR REPLACE FUNCTION {count_in_queue}(progress {cursors}, queue {queues}, now bigint, max_per_key integer, max_events integer)
 RETURNS TABLE (ready bigint, waiting_for_time bigint, is_partial boolean) LANGUAGE sql STABLE AS $$
@@ -680,6 +719,26 @@ BEGIN
     progress := {change_queued}(progress, now, removed => NULL, added => to_queue);
 END $$;
 
+CREATE OR REPLACE FUNCTION {needs_sweep}(progress {cursors}, now bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT (progress.sweep_at <= now) IS TRUE
+$$;
+
+CREATE OR REPLACE FUNCTION {needs_reorder}(progress {cursors}, ordering text) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT progress.has_key_order <> (ordering = 'key') OR progress.reorder_from IS NOT NULL
+$$;
+
+CREATE OR REPLACE FUNCTION {waits_for_keys}(progress {cursors}, last_sequence bigint, request {fetch_request}) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF NOT {keys_can_block}(progress, request)
+       OR progress.cursor < last_sequence -- there are new events
+       OR request.for_suspect             -- it also takes events whose queue is not due
+       OR {needs_sweep}(progress, request.now)
+       OR {needs_reorder}(progress, request.ordering) THEN
+        RETURN false;
+    END IF;
+    RETURN cardinality({due_lanes}(progress, request, expired_sequences => '{}', with_delayed => true, max_lanes => 1)) = 0;
+END $$;
+
 CREATE OR REPLACE FUNCTION {find_expiry_floor}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (
@@ -771,6 +830,13 @@ BEGIN
     progress.sweep_at := first_expiry;
 END $$;
 
+CREATE OR REPLACE FUNCTION {queued_row}(
+    progress {cursors}, sequence bigint, lane bigint, due bigint DEFAULT 0, attempts integer DEFAULT 0, strikes integer DEFAULT 0,
+    is_held boolean DEFAULT false, is_woken boolean DEFAULT false, is_given_up boolean DEFAULT false, reason text DEFAULT '')
+RETURNS {queued} LANGUAGE sql IMMUTABLE AS $$
+    SELECT ROW(progress.group_id, sequence, lane, due, progress.partition, attempts, strikes, is_held, is_woken, is_given_up, reason)::{queued}
+$$;
+
 CREATE OR REPLACE FUNCTION {lock_expired}(progress {cursors}, with_sequence bigint, now bigint) RETURNS SETOF {queued}
 LANGUAGE plpgsql ROWS 1 AS $$
 DECLARE
@@ -816,6 +882,46 @@ BEGIN
     END IF;
     events := nullif(events, '{}');
     has_more := are_many AND events IS NOT NULL;
+END $$;
+
+CREATE OR REPLACE FUNCTION {write_stand_in}(progress {cursors}, lowest_open bigint) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    plain_format  CONSTANT integer := 1;
+    missed_format CONSTANT integer := 3;  -- has the count of missed events after the cursor
+    flag_gap      CONSTANT integer := 2;  -- finished events come before the range
+    flag_long     CONSTANT integer := 4;  -- the range has several events
+    flag_short    CONSTANT integer := 16; -- it has no due time
+    never         CONSTANT bigint := 9223372036854775807;
+    gap           CONSTANT bigint := lowest_open - 1;
+    range_length  CONSTANT bigint := progress.cursor - lowest_open + 1;
+    numbers       bigint[];
+    encoded       bytea;
+BEGIN
+    numbers := CASE WHEN progress.missed > 0 THEN ARRAY[missed_format, progress.cursor, progress.missed] ELSE ARRAY[plain_format, progress.cursor] END;
+    IF lowest_open IS NULL THEN
+        numbers := numbers || 0::bigint; -- no range
+    ELSE
+        numbers := numbers || ARRAY[
+            1, -- one range
+            flag_short + CASE WHEN gap > 0 THEN flag_gap ELSE 0 END + CASE WHEN range_length > 1 THEN flag_long ELSE 0 END,
+            CASE WHEN gap > 0 THEN gap - 1 END, -- a null is not encoded
+            CASE WHEN range_length > 1 THEN range_length - 2 END];
+    END IF;
+    SELECT string_agg({to_uvarint}(number), '') INTO encoded FROM unnest(numbers) number;
+    encoded := encoded || {checksum}(encoded);
+    UPDATE {ledgers} summary
+    SET ledger = encoded, cursor = progress.cursor,
+        frontier = coalesce(lowest_open - 1, progress.cursor),         -- the committed offset
+        stand_in = coalesce(summary.stand_in, 0) + 1,                  -- or the trigger guard_stand_in would refuse the write
+        version = 1 + (random() * 4e18)::bigint,                       -- invalidates the ledgers that processes have cached
+        due = CASE WHEN lowest_open IS NULL THEN never ELSE 0 END,     -- the range is available at once,
+        held = '-9223372036854775808', leases = NULL, tail = NULL      -- and nothing is leased
+    WHERE summary.group_id = progress.group_id AND summary.partition = progress.partition AND (summary.stand_in IS NULL OR summary.ledger <> encoded);
+END $$;
+
+CREATE OR REPLACE FUNCTION {lowest_open}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN least(progress.first_queued, (SELECT min(lease.sequence) FROM {leases_in}(progress) lease));
 END $$;
 
 CREATE OR REPLACE FUNCTION {refresh_stand_in}(progress {cursors}) RETURNS void LANGUAGE plpgsql AS $$
@@ -988,6 +1094,11 @@ END $$;
 
 CREATE OR REPLACE FUNCTION {has_due_queue}(progress {cursors}, until bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
     SELECT progress.first_ready_turn IS NOT NULL OR (progress.first_delayed_turn <= until) IS TRUE
+$$;
+
+CREATE OR REPLACE FUNCTION {spares_half}(progress {cursors}, request {fetch_request}) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT (progress.failed_count + progress.put_off_count > {few_events}() AND progress.first_delayed_turn <= request.now
+            AND NOT request.is_open_first AND NOT request.for_suspect) IS TRUE
 $$;
 
 CREATE OR REPLACE FUNCTION {lease_open}(
@@ -1436,6 +1547,122 @@ END $$;
 
 CALL {set_search_path}($n${fetched_events}$n$);
 
+CREATE OR REPLACE FUNCTION {find_early}(
+    of_group bigint, in_partition integer, sequences bigint[], claims bigint[], afters bigint[], outcomes text[])
+RETURNS bigint[] LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    item     record;
+    early    bigint[] := '{}';
+    finished int8multirange := '{}'; -- by this request
+BEGIN
+    FOR item IN
+        SELECT settlement.sequence, settlement.after, coalesce(settlement.outcome, 'acknowledge') AS outcome, lease.is_given_up
+        FROM unnest(sequences, claims, afters, outcomes) AS settlement(sequence, claim, after, outcome)
+        CROSS JOIN LATERAL {find_lease}(of_group, in_partition, settlement.sequence) lease
+        WHERE lease.claim = settlement.claim
+    LOOP
+        IF item.is_given_up THEN
+            CONTINUE WHEN item.outcome = 'acknowledge';
+        ELSIF item.after <> 0 AND NOT finished @> item.after AND {is_open}(of_group, in_partition, item.after) THEN
+            early := early || item.sequence;
+            CONTINUE;
+        END IF;
+        IF item.is_given_up OR item.outcome IN ('acknowledge', 'reject') THEN
+            finished := finished + int8multirange(int8range(item.sequence, item.sequence, '[]'));
+        END IF;
+    END LOOP;
+    RETURN early;
+END $$;
+
+CREATE OR REPLACE FUNCTION {finish_erased}() RETURNS trigger LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    part     record;
+    progress {cursors};
+BEGIN
+    PERFORM set_config('rheo.is_erasing', 'on', true);
+    FOR part IN
+        SELECT g.id AS group_id, erased.partition, erased.sequences
+        FROM (
+            SELECT event.stream_id, event.partition, array_agg(event.sequence) AS sequences FROM changed event
+            WHERE TG_OP = 'DELETE' OR event.payload IS NULL GROUP BY event.stream_id, event.partition
+        ) erased
+        CROSS JOIN LATERAL (SELECT g.id FROM {groups} g WHERE g.stream_id = erased.stream_id AND g.in_rows OFFSET 0) g
+        ORDER BY erased.partition, g.id
+    LOOP
+        progress := {lock_cursor}(part.group_id, part.partition, may_wait => true);
+        CONTINUE WHEN progress.group_id IS NULL; -- the group has no cursor any more
+        DELETE FROM {in_flight} lease WHERE lease.sequence = ANY (part.sequences) AND lease.group_id = progress.group_id AND lease.partition = progress.partition;
+        IF progress.queued_count > 0 THEN
+            PERFORM {save_cursor}({change_queued}(progress, {store_time}(NULL), removed => part.sequences, added => NULL));
+        END IF;
+    END LOOP;
+    RETURN NULL;
+END $$;
+
+CALL {set_search_path}($n${finish_erased}$n$);
+
+CREATE OR REPLACE FUNCTION {give_up_leases}(progress {cursors}, now bigint, ranges int8multirange) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+    selected bigint[];
+    expired  bigint[];
+    dead     {queued}[];
+    flagged  bigint;
+BEGIN
+    SELECT array_agg(lease.sequence), array_agg(lease.sequence) FILTER (WHERE lease.expires <= now) INTO selected, expired
+    FROM {leases_in}(progress) lease WHERE ranges @> lease.sequence;
+    -- One statement locks both kinds, because the DELETE and the UPDATE together would not lock in ascending order.
+    PERFORM FROM {in_flight} lease
+    WHERE lease.sequence = ANY (selected) AND lease.group_id = progress.group_id AND lease.partition = progress.partition FOR UPDATE;
+    WITH ended AS (
+        DELETE FROM {in_flight} lease WHERE lease.sequence = ANY (expired) AND lease.group_id = progress.group_id AND lease.partition = progress.partition
+        RETURNING lease.*
+    )
+    SELECT array_agg({queued_row}(progress, ended.sequence, ended.lane, attempts => ended.attempts, is_given_up => true, reason => 'given up by hand'))
+    INTO dead FROM ended;
+    PERFORM {add_dead_letters}(now, dead);
+    UPDATE {in_flight} lease SET is_given_up = true
+    WHERE lease.sequence = ANY (selected) AND lease.group_id = progress.group_id AND lease.partition = progress.partition AND NOT lease.is_given_up;
+    GET DIAGNOSTICS flagged = ROW_COUNT;
+    RETURN flagged + coalesce(cardinality(dead), 0);
+END $$;
+
+CREATE OR REPLACE FUNCTION {has_events}(progress {cursors}, last_sequence bigint, ordering text, until bigint) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT (progress.cursor < last_sequence
+            OR {has_due_queue}(progress, until)
+            OR (progress.queued_count > 0 AND {needs_reorder}(progress, ordering))) IS TRUE
+$$;
+
+CREATE OR REPLACE FUNCTION {has_leases}(progress {cursors}) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM {leases_in}(progress));
+END $$;
+
+CREATE OR REPLACE FUNCTION {lease_problem}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint) RETURNS text
+LANGUAGE plpgsql AS $$
+DECLARE
+    is_given_up boolean;
+BEGIN
+    SELECT lease.is_given_up INTO is_given_up FROM {in_flight} lease
+    WHERE lease.sequence = with_sequence AND lease.group_id = of_group AND lease.partition = in_partition AND lease.claim = with_claim;
+    IF NOT FOUND THEN
+        RETURN 'lost';
+    ELSIF is_given_up THEN
+        RETURN 'given up';
+    END IF;
+    IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
+        BEGIN
+            PERFORM FROM {in_flight} lease WHERE lease.sequence = with_sequence AND lease.group_id = of_group AND lease.partition = in_partition FOR SHARE;
+            RAISE no_data_found;
+        EXCEPTION
+            WHEN serialization_failure THEN RETURN 'lost';
+            WHEN no_data_found THEN NULL; -- the lease is valid, and its lock is released
+        END;
+    END IF;
+    RETURN NULL;
+END $$;
+
 CREATE OR REPLACE FUNCTION {note_acks}(of_group bigint, items jsonb)
 RETURNS TABLE (refused_partition integer, refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
@@ -1473,6 +1700,14 @@ END $$;
 
 CALL {set_search_path}($n${note_acks}$n$);
 
+CREATE OR REPLACE FUNCTION {open_between}(progress {cursors}, low bigint, high bigint) RETURNS TABLE (sequence bigint) LANGUAGE sql STABLE AS $$
+    SELECT lease.sequence FROM {leases_in}(progress) lease WHERE lease.sequence + 0 BETWEEN low AND high
+    UNION ALL
+    SELECT queued.sequence FROM {queued} queued
+    WHERE queued.group_id = progress.group_id AND queued.partition = progress.partition
+      AND queued.sequence BETWEEN greatest(low, progress.first_queued) AND high AND progress.queued_count > 0
+$$;
+
 CREATE OR REPLACE FUNCTION {open_events}(of_group bigint, in_partition integer, after bigint, max_events bigint)
 RETURNS TABLE (
     sequence bigint, attempts integer, reason text, consumer text, claim bigint, until bigint, is_given_up boolean, strikes integer, is_held boolean)
@@ -1495,6 +1730,23 @@ BEGIN
 END $$;
 
 CALL {set_search_path}($n${open_events}$n$);
+
+CREATE OR REPLACE FUNCTION {queued_from_log}(of_stream bigint, progress {cursors}, sequences bigint[]) RETURNS {queued}[] LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN ARRAY(
+        SELECT {queued_row}(progress, wanted.sequence, {lane_of}(progress.group_id, progress.partition, coalesce(in_log.key, in_kept.key)))
+        FROM unnest(sequences) AS wanted(sequence)
+        LEFT JOIN LATERAL (
+            SELECT log.key, log.payload IS NULL AS is_erased FROM {events} log
+            WHERE log.stream_id = of_stream AND log.partition = progress.partition AND log.sequence BETWEEN wanted.sequence AND wanted.sequence
+            ORDER BY log.sequence LIMIT 1
+        ) in_log ON true
+        LEFT JOIN LATERAL (
+            SELECT kept.key FROM {kept} kept
+            WHERE in_log.key IS NULL AND kept.stream_id = of_stream AND kept.partition = progress.partition AND kept.sequence = wanted.sequence LIMIT 1
+        ) in_kept ON true
+        WHERE in_log.is_erased IS NOT TRUE);
+END $$;
 
 CREATE OR REPLACE FUNCTION {queue_runs}(of_stream bigint, of_group bigint, in_partition integer, test_time bigint, missed bigint, runs jsonb)
 RETURNS void LANGUAGE plpgsql
@@ -1623,6 +1875,184 @@ BEGIN
             ) in_span LIMIT page_size);
     END CASE;
 END $$;
+
+CREATE OR REPLACE FUNCTION {repair_queued}(INOUT progress {cursors}, now bigint, action text, selected bigint[], OUT changed bigint) LANGUAGE plpgsql AS $$
+DECLARE
+    gives_up  CONSTANT boolean := action IN ('give_up', 'give_up_in_flight');
+    sequences bigint[];
+    repaired  {queued}[];
+BEGIN
+    SELECT count(*), array_agg(event.sequence),
+           array_agg({queued_row}(
+               progress, event.sequence, event.lane, due => least(event.due, now), attempts => event.attempts, strikes => event.strikes,
+               is_held => event.is_held, is_woken => event.is_held, is_given_up => event.is_given_up,
+               reason => CASE WHEN gives_up AND event.reason = '' THEN 'given up by hand' ELSE event.reason END))
+    INTO changed, sequences, repaired
+    FROM unnest(selected) AS wanted(sequence)
+    CROSS JOIN LATERAL (
+        SELECT * FROM {queued} queued
+        WHERE queued.group_id = progress.group_id AND queued.partition = progress.partition AND queued.sequence = wanted.sequence LIMIT 1
+    ) event
+    WHERE gives_up OR (event.is_held AND NOT event.is_woken) OR (action = 'retry_now' AND event.attempts > 0 AND event.due > now);
+    IF gives_up THEN
+        PERFORM {add_dead_letters}(now, repaired);
+        progress := {change_queued}(progress, now, removed => sequences, added => NULL);
+    ELSE
+        progress := {change_queued}(progress, now, removed => sequences, added => repaired);
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {repair_events}(
+    of_stream bigint, of_group bigint, in_partition integer, test_time bigint, action text, ranges int8multirange, keys text[],
+    OUT changed bigint, OUT through bigint)
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    page_size CONSTANT integer := 1000;
+    progress  {cursors} := {lock_for_repair}(of_group, in_partition);
+    now       CONSTANT bigint := {store_time}(test_time);
+    page      bigint[];
+    selected  bigint[];
+    repaired  record;
+BEGIN
+    IF progress.group_id IS NULL THEN
+        RETURN;
+    END IF;
+    page := {select_for_repair}(of_stream, progress, action, ranges, keys, page_size);
+    through := page[page_size]; -- null unless the page is full
+    selected := ARRAY(SELECT sequence FROM unnest(page) sequence WHERE ranges @> sequence); -- with keys, the page may have others, too
+    CASE
+    WHEN action = 'discard' THEN
+        PERFORM {delete_dead_letters}(of_group, in_partition, selected);
+        changed := cardinality(selected);
+    WHEN action IN ('replay', 'redrive') THEN
+        PERFORM {delete_dead_letters}(of_group, in_partition, selected);
+        DELETE FROM {in_flight} lease WHERE lease.sequence = ANY (selected) AND lease.group_id = of_group AND lease.partition = in_partition;
+        progress := {change_queued}(progress, now, removed => selected, added => {queued_from_log}(of_stream, progress, selected));
+        changed := cardinality(selected);
+    ELSE
+        repaired := {repair_queued}(progress, now, action, selected);
+        progress := repaired.progress;
+        changed := repaired.changed;
+        IF action = 'give_up_in_flight' THEN -- only up to through, because the next step covers the others. A null sets no bound
+            changed := changed + {give_up_leases}(progress, now, ranges * int8multirange(int8range(0, through, '[]')));
+        END IF;
+    END CASE;
+    IF changed > 0 THEN
+        PERFORM {save_cursor}(progress), {write_stand_in}(progress, {lowest_open}(progress));
+    END IF;
+END $$;
+
+CALL {set_search_path}($n${repair_events}$n$);
+
+CREATE OR REPLACE FUNCTION {return_events}(
+    progress {cursors}, now bigint, ended {in_flight}[],
+    sequences bigint[], claims bigint[], outcomes text[], delays bigint[], reasons text[], held_flags boolean[])
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    default_attempts CONSTANT integer := 25;         -- must equal changes.DefaultMaxAttempts in Go
+    largest_count    CONSTANT integer := 2147483646; -- so that attempts + 1 cannot overflow
+    max_attempts     bigint;                         -- negative if there is no limit
+    to_queue         {queued}[];
+    dead             {queued}[];
+BEGIN
+    SELECT coalesce(nullif((g.config ->> 'max_attempts')::bigint, 0), default_attempts) INTO max_attempts FROM {groups} g WHERE g.id = progress.group_id;
+    SELECT array_agg(returned.event) FILTER (WHERE NOT returned.is_dead), array_agg(returned.event) FILTER (WHERE returned.is_dead) INTO to_queue, dead
+    FROM (
+        SELECT lease.is_given_up OR settlement.outcome = 'reject' OR (settlement.outcome = 'retry' AND attempt.is_last) AS is_dead,
+               {queued_row}(
+                   progress, lease.sequence, lease.lane,
+                   due => CASE WHEN settlement.delay > 0 THEN now + settlement.delay ELSE 0 END, -- 0 is at once
+                   attempts => least(lease.attempts + attempt.has_failed::integer, largest_count),
+                   strikes => CASE WHEN settlement.outcome = 'release' THEN lease.strikes ELSE 0 END,
+                   is_held => settlement.is_held AND settlement.delay > 0,
+                   reason => CASE WHEN lease.is_given_up THEN 'given up by hand'
+                                  WHEN settlement.outcome = 'release' THEN lease.reason
+                                  ELSE settlement.reason END) AS event
+        FROM unnest(sequences, claims, outcomes, delays, reasons, held_flags) AS settlement(sequence, claim, outcome, delay, reason, is_held)
+        JOIN unnest(ended) lease ON lease.sequence = settlement.sequence AND lease.claim = settlement.claim
+        CROSS JOIN LATERAL (
+            SELECT lease.is_given_up OR settlement.outcome IN ('retry', 'reject') AS has_failed,
+                   max_attempts > 0 AND lease.attempts + 1 >= max_attempts AS is_last
+        ) attempt
+        WHERE settlement.outcome <> 'acknowledge'
+    ) returned;
+    PERFORM {add_dead_letters}(now, dead);
+    IF to_queue IS NOT NULL THEN
+        PERFORM {save_cursor}({change_queued}(progress, now, removed => NULL, added => to_queue));
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {seek_cursor}(of_stream bigint, of_group bigint, in_partition integer, test_time bigint, after bigint) RETURNS boolean
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    before     CONSTANT {cursors} := {lock_for_repair}(of_group, in_partition);
+    progress   {cursors}; -- the new row. Its times stay null: there is nothing to wait for
+    still_open bigint[];
+BEGIN
+    IF before.group_id IS NULL THEN
+        RETURN false;
+    END IF;
+    progress.group_id := of_group;
+    progress.partition := in_partition;
+    progress.has_key_order := before.has_key_order;
+    progress.missed := 0;
+    progress.queued_count := 0;
+    progress.failed_count := 0;
+    progress.put_off_count := 0;
+    progress.cursor := greatest(after, (SELECT log.first_sequence - 1 FROM {find_partition}(of_stream, in_partition) log));
+
+    still_open := ARRAY(SELECT event.sequence FROM {open_between}(before, after + 1, progress.cursor) event);
+    PERFORM {clear_cursor}(before, with_queued => true);
+    DELETE FROM {rejected} dead WHERE dead.group_id = of_group AND dead.partition = in_partition AND dead.sequence > progress.cursor;
+    progress := {change_queued}(progress, {store_time}(test_time), removed => NULL, added => {queued_from_log}(of_stream, progress, still_open));
+    PERFORM {save_cursor}(progress), {write_stand_in}(progress, progress.first_queued);
+    RETURN true;
+END $$;
+
+CALL {set_search_path}($n${seek_cursor}$n$);
+
+CREATE OR REPLACE FUNCTION {settle_events}(
+    of_group bigint, in_partition integer, test_time bigint, sequences bigint[], claims bigint[], afters bigint[],
+    outcomes text[], delays bigint[], reasons text[], held_flags boolean[])
+RETURNS TABLE (refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    only_acks CONSTANT boolean := outcomes IS NULL;
+    progress  {cursors};
+    early     bigint[] := '{}';
+    ended     {in_flight}[];
+BEGIN
+    IF NOT only_acks THEN
+        progress := {lock_cursor}(of_group, in_partition, may_wait => true);
+        PERFORM set_config('synchronous_commit', 'off', true);
+    END IF;
+    IF afters IS NOT NULL THEN
+        early := {find_early}(of_group, in_partition, sequences, claims, afters, outcomes);
+    END IF;
+    WITH deleted AS (
+        DELETE FROM {in_flight} lease
+        WHERE lease.sequence = ANY (sequences) AND lease.group_id = of_group AND lease.partition = in_partition AND lease.sequence <> ALL (early)
+          -- The claim must match. IS TRUE keeps this test from becoming a join, so that the DELETE walks the primary key in ascending order.
+          AND ((lease.sequence, lease.claim) IN (SELECT * FROM unnest(sequences, claims))) IS TRUE
+          -- An event that an operator has given up cannot be acknowledged.
+          AND (NOT lease.is_given_up OR (lease.sequence, lease.claim) IN (
+              SELECT settlement.sequence, settlement.claim FROM unnest(sequences, claims, outcomes) AS settlement(sequence, claim, outcome)
+              WHERE settlement.outcome <> 'acknowledge'))
+        RETURNING lease
+    )
+    SELECT array_agg(deleted.lease) INTO ended FROM deleted;
+    IF NOT only_acks AND ended IS NOT NULL THEN
+        PERFORM {return_events}(progress, {store_time}(test_time), ended, sequences, claims, outcomes, delays, reasons, held_flags);
+    END IF;
+    IF cardinality(ended) = cardinality(sequences) THEN
+        RETURN;
+    END IF;
+    RETURN QUERY SELECT * FROM {explain_refusals}(of_group, in_partition, sequences, claims, ended);
+END $$;
+
+CALL {set_search_path}($n${settle_events}$n$);
 
 CREATE OR REPLACE FUNCTION {start_rows}(of_group bigint) RETURNS void LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -1,5 +1,5 @@
--- add_expired_lanes adds to lanes, the keys that next_by_lane will serve, up to max_lanes that have events whose lease has expired. A lane is the hash of
--- a key. These events are not in the table queued, so due_lanes does not find them. Progress is the group's row in cursors.
+-- add_expired_lanes adds to lanes, the keys that next_by_lane will serve, up to max_lanes that have events whose lease
+-- has expired. These events are not in the table queued, so due_lanes does not find them.
 --
 -- Such a lane gets the earliest turn, so it is served before the others. A lane that its valid leases block is left out. Each lane is in the result once,
 -- or a fetch would lease its events twice.

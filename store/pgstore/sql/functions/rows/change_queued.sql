@@ -7,7 +7,6 @@
 -- go behind the other lanes, so that keys are served round-robin.
 --
 -- Locks: the caller has locked the cursor, and saves it.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {change_queued}(
     INOUT progress {cursors}, now bigint, removed bigint[], added {queued}[], served_lanes bigint[] DEFAULT '{}')
 LANGUAGE plpgsql AS $$

@@ -15,12 +15,11 @@
 -- Once an event is dead, gone or hidden, no later candidate is leased. That event may have kept an earlier one off the list, so
 -- lease_open asks again.
 --
--- A lane is the hash of a key. If with_delayed is false, keys whose next event had a due time may be left out.
+-- If with_delayed is false, keys whose next event had a due time may be left out.
 --
 -- If is_simple_scan holds, one scan by sequence takes the place of a lookup for each lane. BenchmarkTuning/retries needs that.
 --
 -- Locks: the caller has locked the cursor.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {choose_open}(
     progress {cursors}, expired {queued}[], request {fetch_request}, wanted integer, with_delayed boolean,
     OUT leased {queued}[], OUT hidden {queued}[], OUT dead {queued}[], OUT gone {queued}[])

@@ -1,5 +1,6 @@
--- count_in_queue serves the statistics of count_queued; no fetch depends on it. In the queue of one key, it counts the events that a fetch could lease
--- now, and those that wait for a time. The queue's turn is the time from which a fetch may serve it. Progress is the group's row in cursors.
+-- count_in_queue serves the statistics of count_queued; no fetch depends on it. In the queue of one key, it counts the
+-- events that a fetch could lease now, and those that wait for a time. The queue's turn is the time from which a fetch
+-- may serve it.
 --
 -- It reads up to max_events that are due, and if there are more, as many that are not. If either side ends, the counts
 -- are exact. Otherwise they are partial: it assumes that the queue has the partition's share of delayed events, and

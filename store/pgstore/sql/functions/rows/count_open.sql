@@ -13,7 +13,6 @@
 -- Both rowsCounts in Go and the view lag read the results by name. The view calls it through count_for_view.
 --
 -- Locks: none.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {count_open}(of_group bigint, in_partition integer, config jsonb, now bigint)
 RETURNS TABLE (
     cursor bigint, missed bigint, lowest bigint, in_flight bigint, retrying bigint, behind bigint, put_off bigint,

@@ -1,6 +1,7 @@
--- count_queued serves the statistics of count_open; no fetch depends on it. Of the queued events (unfinished, without a lease), it counts those that a
--- fetch could lease now, and those that wait for a time. The rest wait for earlier events of their key. Max_per_key limits the leases of a key.
--- Progress is the group's row in cursors. Its put_off_count is the number of queued events that have a due time but have not failed.
+-- count_queued serves the statistics of count_open; no fetch depends on it. Of the queued events (unfinished, without a
+-- lease), it counts those that a fetch could lease now, and those that wait for a time. The rest wait for earlier
+-- events of their key. Max_per_key limits the leases of a key. Its put_off_count is the number of queued events that
+-- have a due time but have not failed.
 --
 -- Each key has a queue, whose turn is the time from which a fetch may serve it. A queue is delayed if it was closed or its next event has a due time.
 -- It is due unless it is delayed and its turn is still to come.
@@ -10,7 +11,6 @@
 --   - All that remain count as ready if 100 or more queues of one kind, delayed or not, are due. Otherwise they count as waiting for their key.
 --
 -- Locks: none.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {count_queued}(
     progress {cursors}, now bigint, max_per_key integer, OUT ready bigint, OUT waiting_for_time bigint, OUT is_estimate boolean)
 LANGUAGE plpgsql STABLE AS $$

@@ -1,4 +1,4 @@
--- due_lanes returns the keys whose queued events a fetch may lease now, each as its lane: the hash of the key. Progress is the group's row in cursors.
+-- due_lanes returns the keys whose queued events a fetch may lease now, each as its lane: the hash of the key.
 --
 -- The queue of a lane is delayed if it was closed or its next event had a due time. The function returns up to max_lanes whose queue is not, longest wait
 -- first. With with_delayed, it adds as many whose queue is. So neither kind can crowd out the other.

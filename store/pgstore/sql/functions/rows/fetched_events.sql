@@ -10,7 +10,6 @@
 -- wait was ended early.
 --
 -- Locks: none.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {fetched_events}(of_stream bigint, with_claim bigint)
 RETURNS TABLE (
     sequence bigint, ts timestamptz, partition integer, id text, key text, type text, metadata jsonb, payload jsonb,

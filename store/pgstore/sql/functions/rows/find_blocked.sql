@@ -2,7 +2,7 @@
 -- without order, with a limit of 2 and one lease of alice, all her new events but the first are blocked. With order, all of them are if she has older
 -- events in a queue.
 --
--- Lanes has the hash of each event's key, and is negative if there is no key. Progress is the group's row in cursors.
+-- Lanes has the hash of each event's key, and is negative if there is no key.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {find_blocked}(progress {cursors}, request {fetch_request}, sequences bigint[], lanes bigint[]) RETURNS bigint[]

@@ -11,7 +11,6 @@
 -- acknowledge it, so an acknowledgement leaves it unfinished. Any other outcome makes it a dead letter.
 --
 -- Locks: none.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {find_early}(
     of_group bigint, in_partition integer, sequences bigint[], claims bigint[], afters bigint[], outcomes text[])
 RETURNS bigint[] LANGUAGE plpgsql STABLE AS $$

@@ -16,7 +16,6 @@
 -- the sequence: nothing else gives its lock order. The other two settings save the time to compile (jit) and to plan each statement again.
 --
 -- Locks: the erasure has locked the ledgers; this function locks the cursors, then the leases by ascending sequence.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {finish_erased}() RETURNS trigger LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE

@@ -1,6 +1,7 @@
--- give_up_leases is the part of store.GiveUpInFlight for leased events: an operator wants the sequences in ranges to become dead letters. An event whose
--- lease has expired becomes one at once. Any other is only flagged, and keeps its lease until its handler has stopped, so that no later event of its key
--- begins meanwhile. The result counts both kinds. Progress is the group's row in cursors.
+-- give_up_leases is the part of store.GiveUpInFlight for leased events: an operator wants the sequences in ranges to
+-- become dead letters. An event whose lease has expired becomes one at once. Any other is only flagged, and keeps its
+-- lease until its handler has stopped, so that no later event of its key begins meanwhile. The result counts both
+-- kinds.
 -- Locks: the caller has locked the cursor; this function locks the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {give_up_leases}(progress {cursors}, now bigint, ranges int8multirange) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE

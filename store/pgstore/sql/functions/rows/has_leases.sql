@@ -1,4 +1,4 @@
--- has_leases reports whether a group has a lease in a partition, valid or expired. Progress is the group's row in cursors. Locks: none.
+-- has_leases reports whether a group has a lease in a partition, valid or expired. Locks: none.
 CREATE OR REPLACE FUNCTION {has_leases}(progress {cursors}) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM {leases_in}(progress));

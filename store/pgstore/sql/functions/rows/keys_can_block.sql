@@ -1,5 +1,5 @@
--- keys_can_block reports whether the lease of one event can make other events of its key wait: the group has order per key, or a limit of leases per key.
--- Progress is the group's row in cursors.
+-- keys_can_block reports whether the lease of one event can make other events of its key wait: the group has order per
+-- key, or a limit of leases per key.
 CREATE OR REPLACE FUNCTION {keys_can_block}(progress {cursors}, request {fetch_request}) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
     SELECT progress.has_key_order OR request.max_per_key IS NOT NULL
 $$;

@@ -6,7 +6,6 @@
 -- tries to lock it, and then raises an exception of its own to release the lock.
 --
 -- Locks: none that last.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {lease_problem}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint) RETURNS text
 LANGUAGE plpgsql AS $$
 DECLARE

@@ -1,5 +1,6 @@
--- lowest_open returns the lowest sequence in a partition that the group has reached and not finished, or null. Progress is the group's row in cursors. It
--- must be locked, or come from the same statement, or an event that moves between its queue and a lease could be missed. Locks: none.
+-- lowest_open returns the lowest sequence in a partition that the group has reached and not finished, or null. It must
+-- be locked, or come from the same statement, or an event that moves between its queue and a lease could be missed.
+-- Locks: none.
 CREATE OR REPLACE FUNCTION {lowest_open}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN least(progress.first_queued, (SELECT min(lease.sequence) FROM {leases_in}(progress) lease));

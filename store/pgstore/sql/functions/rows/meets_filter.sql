@@ -10,7 +10,6 @@
 -- fits an integer.
 --
 -- Locks: none.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {meets_filter}(
     conditions jsonb, id text, key text, type text, in_partition integer, sequence bigint, ts timestamptz, metadata jsonb, payload jsonb)
 RETURNS boolean LANGUAGE plpgsql STABLE AS $$

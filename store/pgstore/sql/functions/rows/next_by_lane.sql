@@ -1,7 +1,7 @@
 -- next_by_lane lists waiting events key by key, in the order in which a fetch should lease them. It changes nothing; choose_open decides about each.
 --
--- A lane is the hash of a key. The events that wait in a lane are its rows in the table queued, and those in expired, whose lease has expired. Progress is
--- the group's row in cursors. A lane is ordered if the group has order per key and the events have a key. Wanted is how many events the fetch wants.
+-- The events that wait in a lane are its rows in the table queued, and those in expired, whose lease has expired. A
+-- lane is ordered if the group has order per key and the events have a key. Wanted is how many events the fetch wants.
 -- If with_delayed is false, due_lanes leaves out the lanes whose next event had a due time.
 --
 -- Usually it lists all events that may be leased, by sequence. But with rate limits or more than 64 queued events (is_round_robin), the lanes take
@@ -18,7 +18,6 @@
 --   - It reads no more than per_lane rows of each kind in a lane. TestWaitingEventsCostOthersNoRows checks that long queues cost nothing.
 --
 -- Locks: the caller has locked the cursor.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {next_by_lane}(
     progress {cursors}, request {fetch_request}, expired {queued}[], expired_sequences int8multirange, wanted integer, with_delayed boolean)
 RETURNS {queued}[] LANGUAGE plpgsql STABLE AS $$

@@ -1,6 +1,7 @@
--- next_by_sequence lists up to max_events candidates for choose_open, lowest sequence first: queued events, and those whose lease has expired. It serves
--- groups that keep the order of a partition, and groups without any rule for keys while few of their events are delayed. Only the former also get events
--- that are not due, because these block the later ones. Progress is the group's row in cursors.
+-- next_by_sequence lists up to max_events candidates for choose_open, lowest sequence first: queued events, and those
+-- whose lease has expired. It serves groups that keep the order of a partition, and groups without any rule for keys
+-- while few of their events are delayed. Only the former also get events that are not due, because these block the
+-- later ones.
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {next_by_sequence}(progress {cursors}, request {fetch_request}, expired {queued}[], max_events integer)
 RETURNS SETOF {queued} LANGUAGE plpgsql STABLE AS $$

@@ -1,6 +1,7 @@
--- next_suspects lists the candidates for choose_open if a fetch asks for a suspect: an event with two strikes, which may be a poison message (see
--- store.FetchReport). It returns the queued suspects that are due by the time due_by, and the events whose lease has expired, lowest sequence first. It
--- leaves out those that must wait for their key, whose hash is their lane. Progress is the group's row in cursors.
+-- next_suspects lists the candidates for choose_open if a fetch asks for a suspect: an event with two strikes, which
+-- may be a poison message (see store.FetchReport). It returns the queued suspects that are due by the time due_by, and
+-- the events whose lease has expired, lowest sequence first. It leaves out those that must wait for their key, whose
+-- hash is their lane.
 --
 -- "strikes >= 2", in the WHERE and in the ORDER BY, must stay as the index queued_suspects has it. "+ 0" rules out the index on due times.
 --

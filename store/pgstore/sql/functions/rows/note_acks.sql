@@ -13,7 +13,6 @@
 -- If the trigger would not fire, because the transaction has turned triggers off, it deletes the lease at once.
 --
 -- Locks: none, or without the trigger the lease.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {note_acks}(of_group bigint, items jsonb)
 RETURNS TABLE (refused_partition integer, refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -11,7 +11,6 @@
 -- more strikes (points towards becoming a dead letter). So once a renewal has cleared the flag, no later one with the same claim may set it again.
 --
 -- Locks: the cursor, so that no fetch takes over meanwhile.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {renew_leases}(
     of_group bigint, in_partition integer, test_time bigint, sequences bigint[], claims bigint[], alone_flags boolean[], duration bigint)
 RETURNS TABLE (refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql

@@ -13,7 +13,6 @@
 -- forever, so the next page starts 1 µs later. A postponed queue beyond the page with exactly that last turn is then missed, and waits until its turn.
 --
 -- Locks: the cursor.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {reopen_queues}(
     of_group bigint, in_partition integer, test_time bigint, keys text[], from_turn bigint, OUT changed bigint, OUT next_turn bigint)
 LANGUAGE plpgsql

@@ -1,6 +1,6 @@
--- reorder_queues adapts the queues of a partition after order per key was turned on or off. With it, the next event of a key is its lowest sequence, and
--- without it the event that is due first. One call recomputes one page of queues, by ascending lane (the hash of a key). In progress, the group's row in
--- cursors, reorder_from is the lane at which the next call goes on, or null when all are done.
+-- reorder_queues adapts the queues of a partition after order per key was turned on or off. With it, the next event of
+-- a key is its lowest sequence, and without it the event that is due first. One call recomputes one page of queues, by
+-- ascending lane. In progress, reorder_from is the lane at which the next call goes on, or null when all are done.
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {reorder_queues}(INOUT progress {cursors}, now bigint, has_key_order boolean) LANGUAGE plpgsql AS $$
 DECLARE

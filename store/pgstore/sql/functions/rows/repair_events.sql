@@ -13,7 +13,6 @@
 -- Rheo learn which events they must not remove. See write_stand_in.
 --
 -- Locks: the ledger, the cursor, then the leases by ascending sequence.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {repair_events}(
     of_stream bigint, of_group bigint, in_partition integer, test_time bigint, action text, ranges int8multirange, keys text[],
     OUT changed bigint, OUT through bigint)

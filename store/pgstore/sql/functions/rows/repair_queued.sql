@@ -4,7 +4,7 @@
 --     retry_now                   does that, too, and ends the backoff of failed events
 --     give_up, give_up_in_flight  make dead letters of all
 --
--- Progress is the group's row in cursors. To change an event, it removes its row and adds a new one, so that change_queued keeps the summaries right.
+-- To change an event, it removes its row and adds a new one, so that change_queued keeps the summaries right.
 --
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {repair_queued}(INOUT progress {cursors}, now bigint, action text, selected bigint[], OUT changed bigint) LANGUAGE plpgsql AS $$

@@ -12,7 +12,6 @@
 -- lane: the queue of its key.
 --
 -- Locks: the caller has locked the cursor.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {return_events}(
     progress {cursors}, now bigint, ended {in_flight}[],
     sequences bigint[], claims bigint[], outcomes text[], delays bigint[], reasons text[], held_flags boolean[])

@@ -11,7 +11,6 @@
 -- write_stand_in does that, and takes the lowest unfinished event. No lease is left, so that is the first queued one.
 --
 -- Locks: the ledger, the cursor, then the leases by ascending sequence.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {seek_cursor}(of_stream bigint, of_group bigint, in_partition integer, test_time bigint, after bigint) RETURNS boolean
 LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

@@ -12,7 +12,6 @@
 -- if that is lower.
 --
 -- Locks: the caller has locked the cursor.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {select_for_repair}(of_stream bigint, progress {cursors}, action text, ranges int8multirange, keys text[], page_size integer)
 RETURNS bigint[] LANGUAGE plpgsql STABLE AS $$
 DECLARE

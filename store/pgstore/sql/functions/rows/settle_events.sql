@@ -8,11 +8,11 @@
 -- It refuses a settlement whose lease is lost, or that is early: its earlier event is unfinished. It also refuses to acknowledge an event that an
 -- operator has given up (ordered to become a dead letter) while it was leased.
 --
--- Acknowledgements wait for the disk, but hold no lock that others need. Other outcomes lock the cursor (the group's row in cursors), which fetches
--- need, too. To unlock it soon, their commit is asynchronous. The caller must then commit a second transaction that waits for the disk.
+-- Acknowledgements wait for the disk, but hold no lock that others need. Other outcomes lock the cursor, which fetches
+-- need, too. To unlock it soon, their commit is asynchronous. The caller must then commit a second transaction that
+-- waits for the disk.
 --
 -- Locks: the cursor, unless all are acknowledgements; then the leases by ascending sequence.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {settle_events}(
     of_group bigint, in_partition integer, test_time bigint, sequences bigint[], claims bigint[], afters bigint[],
     outcomes text[], delays bigint[], reasons text[], held_flags boolean[])

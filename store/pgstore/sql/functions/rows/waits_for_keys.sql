@@ -1,6 +1,6 @@
--- waits_for_keys reports whether all that is due in a partition waits for busy keys, so that a fetch would lease nothing. Consumers ask again whenever one
--- of their events is finished, so a fetch finds that out before it locks the cursor. Progress is the group's row in cursors, and last_sequence is the end
--- of the log.
+-- waits_for_keys reports whether all that is due in a partition waits for busy keys, so that a fetch would lease
+-- nothing. Consumers ask again whenever one of their events is finished, so a fetch finds that out before it locks the
+-- cursor. Last_sequence is the end of the log.
 --
 -- If in doubt it must return false, which costs only a needless lock. Locks: none.
 CREATE OR REPLACE FUNCTION {waits_for_keys}(progress {cursors}, last_sequence bigint, request {fetch_request}) RETURNS boolean LANGUAGE plpgsql STABLE AS $$

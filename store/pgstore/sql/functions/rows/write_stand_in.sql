@@ -1,12 +1,12 @@
--- write_stand_in writes a summary of a group's progress for earlier releases of Rheo. They know only ledgers, one encoded value for each partition, and
--- would otherwise remove events that the group still needs. Progress is the group's row in cursors, and lowest_open is its lowest unfinished event, or null.
+-- write_stand_in writes a summary of a group's progress for earlier releases of Rheo. They know only ledgers, one
+-- encoded value for each partition, and would otherwise remove events that the group still needs. Lowest_open is its
+-- lowest unfinished event, or null.
 --
 -- This stand-in ledger shows one range, from lowest_open to the cursor, as unfinished: if only 40 and 90 are, and the cursor is 100, it says 40 to 100. It
 -- may show finished events as unfinished, but never the reverse. Earlier releases decode the bytes, so these must follow store/ledger/encode.go: a list
 -- of numbers as uvarints, and a checksum.
 --
 -- Locks: the caller has locked the ledger.
--- sql/migrations/0024_rows.sql defines the tables and types. A change of the code needs a new migration; see functions.go.
 CREATE OR REPLACE FUNCTION {write_stand_in}(progress {cursors}, lowest_open bigint) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     plain_format  CONSTANT integer := 1;
