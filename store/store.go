@@ -203,6 +203,9 @@ type FetchReport struct {
 	IsShared bool
 	// Others is the number of these processes, if the store knows it. The consumer spaces its calls by it.
 	Others int `json:",omitzero"`
+	// HasHotKeys is true if so many events wait for busy keys that each of these processes probably delays one. The
+	// consumer then acknowledges sooner.
+	HasHotKeys bool `json:",omitzero"`
 	// IsNearEnd is true if the fetch has got events that were delivered before, and no new ones are left. The consumer then prefetches little.
 	// It counts only with IsShared, in a store that reports neither IsCaughtUp nor HasBacklog.
 	IsNearEnd bool

@@ -14,9 +14,9 @@ const ms = time.Millisecond
 func TestPaceFollowsTheReport(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
-		name                                        string
-		report                                      store.FetchReport
-		spacing, prefetch, linger, lingerIfKeyWaits time.Duration
+		name                                         string
+		report                                       store.FetchReport
+		spacing, prefetch, linger, lingerWithHotKeys time.Duration
 	}{
 		{"no contention", store.FetchReport{}, 0, 100 * ms, 0, 0},
 		{"ledger with a backlog", store.FetchReport{IsShared: true, Others: 9, HasBacklog: true}, 0, 360 * ms, 540 * ms, 540 * ms},
@@ -30,8 +30,11 @@ func TestPaceFollowsTheReport(t *testing.T) {
 		for range 2 { // a single call counts half
 			pace.NoteFetch(10, &test.report, 60*ms)
 		}
-		got := [...]time.Duration{pace.PrefetchTime(), pace.LingerTime(false), pace.LingerTime(true)}
-		if want := [...]time.Duration{test.prefetch, test.linger, test.lingerIfKeyWaits}; got != want {
+		linger := pace.LingerTime()
+		test.report.HasHotKeys = true
+		pace.NoteFetch(10, &test.report, 60*ms)
+		got := [...]time.Duration{pace.PrefetchTime(), linger, pace.LingerTime()}
+		if want := [...]time.Duration{test.prefetch, test.linger, test.lingerWithHotKeys}; got != want {
 			t.Errorf("%s: got %v, want %v", test.name, got, want)
 		}
 		if spacing := pace.ChooseSpacing(); spacing < test.spacing/2 || spacing > test.spacing*3/2 {

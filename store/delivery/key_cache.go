@@ -61,14 +61,14 @@ const (
 const keysWorthACheck = 500
 
 // trustFor returns how far the cache is right for a ledger with this version, and the event to check.
-func (k *keyCache) trustFor(version int64) (trust, eventIdentity) {
+func (k *keyCache) trustFor(version int64, isShared bool) (trust, eventIdentity) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	storeHasVersions := version != 0
 	switch {
 	case storeHasVersions && k.version == version:
 		return useAtOnce, k.newest
-	case k.known.Len() >= keysWorthACheck:
+	case k.known.Len() >= keysWorthACheck, isShared && k.newest.sequence > 0: // a shared fetch reads some keys anyway
 		return useAfterCheck, k.newest
 	default:
 		return useNever, k.newest
@@ -142,9 +142,13 @@ func (k *keyCache) clone() *keyCache {
 }
 
 // covers reports whether the cache has the keys of all open events, and of the next new one if a claim can take any.
+// A wrong yes costs another pass, because a claim stops at an unknown key.
 func (k *keyCache) covers(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if l.Cursor() < k.newest.sequence && l.Rows().Count == 0 { // without rows, other fetches open only new events
+		return true
+	}
 	missing := plan.Missing(k.known.Clone(), l, log) // it forgets the keys of new events, and so lists them all
 	return len(missing) == 0 || l.Cursor() < missing[0].From && missing[0].From <= k.newest.sequence
 }

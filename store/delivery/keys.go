@@ -68,7 +68,7 @@ func (f *fetch) assignKeyCaches(claims []claim) (toCheck map[int]eventIdentity) 
 		use := useNever
 		var newest eventIdentity
 		if c.keys != nil {
-			use, newest = c.keys.trustFor(c.Version) // the ledger's version tells whether another process has written it since
+			use, newest = c.keys.trustFor(c.Version, f.isShared()) // the ledger's version tells whether another process has written it since
 		}
 		switch use {
 		case useNever:

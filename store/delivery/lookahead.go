@@ -19,7 +19,7 @@ import (
 //
 // TestReusedKeysAreCheckedAfterAFailover tries both.
 
-// countAhead returns how many new events the fetch looks at beyond those that it wants: what four other fetches may take
+// countAhead returns how many new events the fetch looks at beyond those that it wants: what six other fetches may take
 // meanwhile. It doubles with each pass, so that a slow process does not lose forever.
 func (f *fetch) countAhead() int {
 	const (
@@ -29,7 +29,7 @@ func (f *fetch) countAhead() int {
 	if !f.isShared() {
 		return 0
 	}
-	return min(max(4*f.request.Max, least), most) << min(f.passes, 4)
+	return min(max(6*f.request.Max, least), most) << min(f.passes, 4)
 }
 
 // keepKeys remembers the keys of a claim for the later steps of the fetch.

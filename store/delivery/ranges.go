@@ -104,7 +104,7 @@ func extendRanges(ranges []Range, r Range) []Range {
 // closeSmallGaps joins ranges that nearly touch, in place. A filter leaves hundreds of short ranges, and each costs a
 // server more than the keys of a few more events.
 func closeSmallGaps(ranges []Range) []Range {
-	const smallGap = 8
+	const smallGap = 32
 	joined := ranges[:0]
 	for _, r := range ranges {
 		last := len(joined) - 1

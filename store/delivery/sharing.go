@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -34,8 +35,9 @@ type holder struct {
 
 // sharing is what the ledgers of one step show of other processes.
 type sharing struct {
-	others int
-	left   map[int]int64 // how many events the step leaves for the next fetch, by partition
+	others  int
+	blocked int           // events that wait for a busy key
+	left    map[int]int64 // how many events the step leaves for the next fetch, by partition
 }
 
 // describeSharing looks at ledgers on which a plan has claimed events.
@@ -46,8 +48,12 @@ func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
 	now := plan.Now().UnixMicro()
 	others := make(map[holder]bool)
 	left := make(map[int]int64, len(claims))
+	blocked := 0
 	for i := range claims {
 		c := &claims[i]
+		for _, r := range slices.Concat(c.claimed.Blocked, c.claimed.Behind) {
+			blocked += int(r.To - r.From + 1)
+		}
 		var due int64
 		for run := range c.Ledger.All() {
 			tag := uint16(run.Claim >> storehook.TagShift)
@@ -71,7 +77,7 @@ func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
 			left[c.Partition] += due
 		}
 	}
-	return sharing{others: len(others), left: left}
+	return sharing{others: len(others), blocked: blocked, left: left}
 }
 
 // notePolled notes the new events of all partitions, because the steps may work on only a few.
@@ -97,6 +103,7 @@ func (f *fetch) reportSharing(seen sharing) {
 	r := f.report
 	r.Others = max(r.Others, seen.others)
 	r.IsShared = r.Others > 0
+	r.HasHotKeys = r.IsShared && (r.HasHotKeys || seen.blocked >= r.Others)
 	r.HasBacklog = r.IsShared && left >= backlogEvents
 	r.IsCaughtUp = r.IsShared && !r.HasBacklog
 	f.others.Store(int64(r.Others))

@@ -46,7 +46,7 @@ func TestFetchReportsOthersAndBacklog(t *testing.T) {
 		joinOthers(t, d, p, 5)
 		d.appendEvents(0, c.keys)
 		_, report := mustFetch(t, p, c.max, c.want)
-		if report.Others != 5 || !report.IsShared || report.HasBacklog != c.hasBacklog || report.IsCaughtUp == c.hasBacklog {
+		if report.Others != 5 || !report.IsShared || report.HasBacklog != c.hasBacklog || report.IsCaughtUp == c.hasBacklog || report.HasHotKeys != report.KeyWaits {
 			t.Errorf("%s: the report is %+v", c.name, report)
 		}
 	}

@@ -104,6 +104,25 @@ func TestBusyKeysWriteNoRows(t *testing.T) {
 	}
 }
 
+// A fleet has prefetched 1,200 keys, and each of them gets another event.
+func TestManyLeasesWriteNoRows(t *testing.T) {
+	t.Parallel()
+	const keys = 1200
+	h := newHistory(t, "both", groups["filter"], 1)
+	var events []rune
+	for key := range rune(keys) {
+		events = append(events, 'a'+key, 'X')
+	}
+	h.db.appendEvents(0, strings.Repeat(string(events), 2))
+	mustFetch(t, h.processes[0], keys, keys)
+	for range 3 {
+		mustFetch(t, h.processes[1], keys, 0)
+	}
+	if h.db.rowsAdded > 0 {
+		t.Errorf("%d rows were written", h.db.rowsAdded)
+	}
+}
+
 func TestBusyKeysBesideRowsLeaveASmallLedger(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t, "both", rheo.GroupConfig{Ordering: rheo.OrderingKey}, 1)

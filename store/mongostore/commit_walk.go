@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo/store"
@@ -24,12 +25,23 @@ const allCommits = 0
 // walkCommits calls visit with the commits that have events of the ranges, in order, until it returns false. Unless most is allCommits, it reads only one
 // reply with at most so many commits.
 func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
+	return g.walkCommitsIn(ctx, commitSource{collection: g.collections.log, batchSize: 10 * store.MaxBatch}, log, ranges, most, visit)
+}
+
+// commitSource says how to ask for commits.
+type commitSource struct {
+	collection *mongo.Collection // the log, with a read concern
+	content    bson.D            // a filter that they must also meet
+	batchSize  int64             // the most commits in a reply
+}
+
+func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
 	s := g.group.stream
 	erasedAt := s.erasedAt.Load() // before the read, so that the cache refuses what an Erase has changed meanwhile
 	if most == allCommits {
 		ranges = s.closeCachedGaps(log, ranges)
 	}
-	cached, widened := s.findCachedCommits(log, ranges)
+	cached, widened := s.findCachedCommits(log, ranges, int(from.batchSize))
 	count := int64(0)
 	for _, r := range ranges {
 		count = add(count, add(r.to-r.from, 1))
@@ -42,9 +54,9 @@ func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eve
 	if most != allCommits {
 		o.SetLimit(-min(count, most)) // a negative limit asks for a single reply
 	} else {
-		o.SetBatchSize(int32(min(count, 10*store.MaxBatch)) + 1)
+		o.SetBatchSize(int32(min(count, from.batchSize)) + 1)
 	}
-	cursor, err := g.collections.log.Find(ctx, anyOf(filters), o)
+	cursor, err := from.collection.Find(ctx, append(anyOf(filters), from.content...), o)
 	if err != nil {
 		return g.readError(ctx, err)
 	}
@@ -67,6 +79,10 @@ func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eve
 		}
 		if !visit(c) {
 			return nil
+		}
+		if cursor.RemainingBatchLength() == 0 { // few events have matched, so the caller may need many more
+			from.batchSize = min(8*from.batchSize, 10*store.MaxBatch)
+			cursor.SetBatchSize(int32(from.batchSize))
 		}
 	}
 	return g.readError(ctx, cursor.Err())
@@ -98,13 +114,16 @@ func (s *stream) isInFewCachedCommits(log string, r eventRange) bool {
 	return true
 }
 
-// findCachedCommits returns the cached commits with events of the ranges, by revision. It also widens the ranges to these commits, so that the ranges
+// findCachedCommits returns at most so many cached commits with events of the ranges, by revision. It also widens the ranges to these commits, so that the ranges
 // of one commit join: MongoDB plans each filter by itself.
-func (s *stream) findCachedCommits(log string, ranges []eventRange) (cached map[int64]*commit, widened []eventRange) {
+func (s *stream) findCachedCommits(log string, ranges []eventRange, most int) (cached map[int64]*commit, widened []eventRange) {
 	cached = make(map[int64]*commit)
 	widened = slices.Clone(ranges)
 	for i, r := range ranges {
 		for c := s.commits.findCommit(log, r.partition, r.from); c != nil && c.First <= r.to; c = s.commits.findCommit(log, r.partition, c.Last+1) {
+			if len(cached) == most {
+				break
+			}
 			if c.revision() != 0 {
 				cached[c.revision()] = c
 			}

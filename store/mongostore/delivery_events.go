@@ -7,7 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
@@ -127,27 +128,31 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 // The majority reads of a new primary can be older than those of the old one. But it has all that a majority had, so Select reads its own data.
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
 	s := g.group.stream
-	q := &query{QueryPlan: storekit.PlanQuery(store.QueryRequest{Where: where, Limit: limit + len(ranges)}, len(s.lasts)), store: g.mongoStore, stream: s, isLocal: true}
+	q := &query{QueryPlan: storekit.PlanQuery(store.QueryRequest{Where: where, Limit: limit}, len(s.lasts)), store: g.mongoStore, stream: s}
+	source := commitSource{
+		collection: g.collections.log.Clone(options.Collection().SetReadConcern(readconcern.Local())),
+		content:    q.filterContent(),
+		batchSize:  int64(limit + len(ranges)),
+	}
 	byPartition := make(map[int]store.Range, len(ranges))
 	for _, r := range ranges {
 		byPartition[r.Partition] = store.Range{From: r.From, To: r.To}
 	}
 	return storeparts.SelectTogether(where, byPartition, limit, func(within map[int]store.Range) iter.Seq2[*rheo.Event, error] {
 		return func(yield func(*rheo.Event, error) bool) {
-			var filters bson.A
+			var wanted []eventRange
 			for _, partition := range slices.Sorted(maps.Keys(within)) {
-				filters = append(filters, q.filterRange(partition, within[partition].From, within[partition].To))
+				wanted = append(wanted, eventRange{partition, within[partition].From, within[partition].To})
 			}
-			filter := append(anyOf(filters), q.filterContent()...)
-			// In the order of "first", the server would begin with the commits of MaxBatch earlier events.
-			order := bson.D{{Key: "partition", Value: 1}, {Key: "last", Value: 1}}
-			err := q.eachCommit(withoutSession(ctx), filter, order, func(c *commit) (done bool) {
+			err := g.walkCommitsIn(withoutSession(ctx), source, s.log, wanted, allCommits, func(c *commit) bool {
 				r := within[c.Partition]
-				for sequence := max(r.From, c.First); sequence <= min(r.To, c.Last) && !done; sequence++ {
+				for sequence := max(r.From, c.First); sequence <= min(r.To, c.Last); sequence++ {
 					e := c.eventAt(sequence)
-					done = !yield(&e, nil)
+					if !yield(&e, nil) {
+						return false
+					}
 				}
-				return done
+				return true
 			})
 			if err != nil {
 				yield(nil, err)

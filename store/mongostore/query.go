@@ -9,7 +9,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
-	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -165,7 +164,6 @@ type query struct {
 	store    *mongoStore
 	stream   *stream
 	page     *storekit.Page // nil for the selection of a fetch
-	isLocal  bool           // it also reads what no majority has yet
 	sawOther bool           // see stream.isOther
 }
 
@@ -221,15 +219,11 @@ func (q *query) addMatches(c *commit) (done bool) {
 // eachCommit calls visit for each selected commit in the given order, until visit returns true.
 func (q *query) eachCommit(ctx context.Context, filter, order bson.D, visit func(c *commit) (done bool)) error {
 	const maxBatchSize = 1000
-	log := q.store.collections.log
-	if q.isLocal {
-		log = log.Clone(options.Collection().SetReadConcern(readconcern.Local()))
-	}
 	batchSize := int32(min(q.Request.Limit, maxBatchSize) + 1)
 	if q.Request.ByTime && q.Within != nil { // it needs all commits of the ranges
 		batchSize = maxBatchSize
 	}
-	cursor, err := log.Find(ctx, filter, options.Find().SetSort(order).SetBatchSize(batchSize).SetProjection(withoutHashes))
+	cursor, err := q.store.collections.log.Find(ctx, filter, options.Find().SetSort(order).SetBatchSize(batchSize).SetProjection(withoutHashes))
 	if err != nil {
 		return q.store.readError(ctx, err)
 	}

@@ -24,6 +24,19 @@ const (
 	fewBlockedWithRows = 16
 )
 
+// The more leases a ledger has, the more events wait for a moment, and the less it would shrink without them. So two
+// may wait for each leased run, up to this number (TestManyLeasesWriteNoRows in package delivery).
+const maxBlockedBesideLeases = 4000
+
+func countLeasedRuns(l *ledger.Ledger) (runs int64) {
+	for run := range l.All() {
+		if run.State == ledger.Leased {
+			runs++
+		}
+	}
+	return runs
+}
+
 // claimFromLogAndLanes leases new events and parked ones.
 func (f *fetch) claimFromLogAndLanes(ctx context.Context, claim ledger.Claim) (ledger.Claimed, *Write, error) {
 	if claim.Alone {
@@ -101,6 +114,7 @@ func (f *fetch) chooseBlocked(blocked []ledger.Range, hasRows bool) (runs []ledg
 	if hasRows {
 		few = fewBlockedWithRows
 	}
+	few = max(few, min(2*countLeasedRuns(f.ledger), maxBlockedBesideLeases))
 	if count <= few && !f.hasEventBehindRow {
 		return nil
 	}
