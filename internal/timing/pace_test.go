@@ -19,20 +19,20 @@ func TestPaceFollowsTheReport(t *testing.T) {
 		spacing, prefetch, linger, lingerWithHotKeys time.Duration
 	}{
 		{"no contention", store.FetchReport{}, 0, 100 * ms, 0, 0},
-		{"ledger with a backlog", store.FetchReport{IsShared: true, Others: 9, HasBacklog: true}, 0, 360 * ms, 540 * ms, 540 * ms},
-		{"ledger without one", store.FetchReport{IsShared: true, Others: 9, IsCaughtUp: true}, 180 * ms, 60 * ms, 540 * ms, 180 * ms},
-		{"only shared", store.FetchReport{IsShared: true}, 0, 300 * ms, 180 * ms, 180 * ms},
-		{"only shared, near the end", store.FetchReport{IsShared: true, IsNearEnd: true}, 60 * ms, 60 * ms, 180 * ms, 60 * ms},
+		{"ledger with a backlog", store.FetchReport{IsShared: true, Others: 12, HasBacklog: true}, 0, 540 * ms, 900 * ms, 900 * ms},
+		{"ledger without one", store.FetchReport{IsShared: true, Others: 12, IsCaughtUp: true}, 180 * ms, 60 * ms, 900 * ms, 180 * ms},
+		{"only shared", store.FetchReport{IsShared: true}, 0, 300 * ms, 300 * ms, 300 * ms},
+		{"only shared, near the end", store.FetchReport{IsShared: true, IsNearEnd: true}, 60 * ms, 60 * ms, 300 * ms, 60 * ms},
 		{"rows, far behind", store.FetchReport{HasBacklog: true}, 0, 300 * ms, 0, 0},
 		{"rows, caught up", store.FetchReport{IsCaughtUp: true}, 0, 20 * ms, 0, 0},
 	} {
 		var pace Pace
 		for range 2 { // a single call counts half
-			pace.NoteFetch(10, &test.report, 60*ms)
+			pace.NoteFetch(20, 10, &test.report, 60*ms)
 		}
 		linger := pace.LingerTime()
 		test.report.HasHotKeys = true
-		pace.NoteFetch(10, &test.report, 60*ms)
+		pace.NoteFetch(20, 10, &test.report, 60*ms)
 		got := [...]time.Duration{pace.PrefetchTime(), linger, pace.LingerTime()}
 		if want := [...]time.Duration{test.prefetch, test.linger, test.lingerWithHotKeys}; got != want {
 			t.Errorf("%s: got %v, want %v", test.name, got, want)
@@ -48,7 +48,7 @@ func TestSpacingAfterAStall(t *testing.T) {
 	var pace Pace
 	report := store.FetchReport{IsShared: true, Others: 19, IsCaughtUp: true}
 	for _, fetch := range []struct{ took, mostSpacing time.Duration }{{10 * ms, 100 * ms}, {5000 * ms, 1200 * ms}, {10 * ms, 200 * ms}} {
-		pace.NoteFetch(10, &report, fetch.took)
+		pace.NoteFetch(20, 10, &report, fetch.took)
 		if spacing := pace.ChooseSpacing(); spacing > fetch.mostSpacing {
 			t.Errorf("after a fetch of %v, the spacing is %v", fetch.took, spacing)
 		}
@@ -59,9 +59,9 @@ func TestSpacingEndsWhenTheOthersAreGone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var pace Pace
-		pace.NoteFetch(10, &store.FetchReport{IsShared: true, Others: 19, IsCaughtUp: true}, 60*ms)
+		pace.NoteFetch(20, 10, &store.FetchReport{IsShared: true, Others: 19, IsCaughtUp: true}, 60*ms)
 		time.Sleep(time.Minute)
-		pace.NoteFetch(0, &store.FetchReport{}, ms)
+		pace.NoteFetch(20, 0, &store.FetchReport{}, ms)
 		if spacing := pace.ChooseSpacing(); spacing > 0 {
 			t.Errorf("the spacing is %v", spacing)
 		}

@@ -154,6 +154,20 @@ func TestFleetOnOneLedger(t *testing.T) {
 	}
 }
 
+// The events need 85% of the handlers' time.
+func TestBusyFleetStaysCaughtUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := fleet{processes: 8, partitions: 1, ordering: rheo.OrderingNone, arrivals: 680, latency: time.Millisecond, commitTime: time.Millisecond}
+		latencies, _ := f.runConsumers(t, 100*time.Millisecond, 4*time.Second)
+		median := latencies[len(latencies)/2]
+		t.Logf("the median latency is %v", median)
+		if median > 80*time.Millisecond {
+			t.Error("the fleet does not keep up")
+		}
+	})
+}
+
 // Commits are so slow that the processes ask for many more than a ledger can take.
 func TestOverloadOnlySlowsDown(t *testing.T) {
 	t.Parallel()
