@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strconv"
@@ -15,15 +16,45 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/pgstore"
+	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
 // A service that knows only ledgers shares a stream with a group in rows.
 func TestReleaseBesideRows(t *testing.T) {
-	if !strings.Contains(*storesFlag, "postgres") {
+	if *storesFlag == "" {
 		t.Skip("it builds the last release; run make rolling-deploy")
 	}
-	b := newBeside(t)
+	if strings.Contains(*storesFlag, "postgres") {
+		t.Run("postgres", testBesidePostgres)
+	}
+	if strings.Contains(*storesFlag, "mysql") {
+		t.Run("mysql", testBesideMySQL)
+	}
+}
+
+func testBesideMySQL(t *testing.T) {
+	b := newBeside(t, "mysql", mysqlLedgersRelease)
+	// Only its lease row knows that event 1 is finished, and its lease is over.
+	first, _, err := b.store.Fetch(t.Context(), store.FetchRequest{Stream: "orders", Group: orderedGroup, Max: 1, LeaseDuration: time.Microsecond})
+	noError(t, err)
+	tx, err := b.db.BeginTx(t.Context(), nil)
+	noError(t, err)
+	bound, err := b.joinTx(tx).Bind(b.store)
+	noError(t, err)
+	noError(t, errors.Join(settleOne(t.Context(), bound, first[0], store.Settlement{Outcome: store.Acknowledge}), tx.Commit()))
+
+	b.checkRefusals("fetch", "replay", "seek", "erase")
+	b.call("append", "")
+	b.call("consume its own group", `["e1","e2","e3","e4","e5","e6","e7","e8","late"]`)
+	b.call("unfinished", "9")
+	b.call("trim", "")
+	_, err = b.store.(*mysqlstore.Store).Switch(t.Context(), mysqlstore.Ledgers)
+	noError(t, err)
+	b.call("fetch", `["e2","e3","e4","e5","e6","e7","e8","late"]`)
+}
+
+func testBesidePostgres(t *testing.T) {
+	b := newBeside(t, "postgres", ledgersRelease)
 	b.call("append", "")
 	b.call("consume its own group", `["e1","e2","e3","e4","e5","e6","e7","e8","late"]`)
 
@@ -33,7 +64,7 @@ func TestReleaseBesideRows(t *testing.T) {
 	b.settle(deliveries[1], store.Retry)
 	b.settle(deliveries[2], store.Retry)
 	b.checkDue(`["e7","e8","late"]`)
-	b.checkRefusals()
+	b.checkRefusals("fetch", "replay", "seek")
 	unfinished, err := strconv.Atoi(b.output("unfinished"))
 	if err != nil || unfinished < 5 {
 		t.Errorf("the release counts %d unfinished events, %v; want 5 or more", unfinished, err)
@@ -72,12 +103,12 @@ type beside struct {
 	billing *rheo.Group
 }
 
-func newBeside(t *testing.T) *beside {
+func newBeside(t *testing.T, storeName, release string) *beside {
 	t.Helper()
 	ctx := t.Context()
-	b := &beside{T: t, place: startServers(t, "postgres"), release: buildRelease(t, ledgersRelease)}
+	b := &beside{T: t, place: startServers(t, storeName), release: buildRelease(t, release)}
 	noError(t, b.openStore(ctx, b.place))
-	t.Cleanup(func() { noError(t, errors.Join(b.store.(*pgstore.Store).Close(), b.db.Close())) })
+	t.Cleanup(func() { noError(t, errors.Join(b.store.(io.Closer).Close(), b.db.Close())) })
 	orders, err := rheo.New(b.store, nil).EnsureStream(ctx, "orders", &rheo.StreamConfig{Partitions: 1, MaxEvents: 1})
 	noError(t, err)
 	b.billing, err = orders.EnsureGroup(ctx, orderedGroup, &rheo.GroupConfig{Ordering: rheo.OrderingKey})
@@ -114,8 +145,8 @@ func (b *beside) call(call, want string) {
 	}
 }
 
-func (b *beside) checkRefusals() {
-	for _, call := range []string{"fetch", "replay", "seek"} {
+func (b *beside) checkRefusals(calls ...string) {
+	for _, call := range calls {
 		_, stderr, err := b.run(call)
 		b.Logf("%s: %s", call, stderr)
 		if err == nil || !strings.Contains(stderr, "rheo switch ledgers") || strings.Contains(stderr, "restore") {

@@ -133,7 +133,7 @@ func (d *deploy) run() {
 		d.start(step.replica, step.version)
 		d.waitForLoad()
 	}
-	isSwitched := d.place.Driver == "pgx" && d.place.Redis == ""
+	isSwitched := d.place.Redis == ""
 	if isSwitched {
 		d.checkTransactions()
 		d.switchForthAndBack()
@@ -164,7 +164,7 @@ func (d *deploy) switchForthAndBack() {
 		func() { d.switchGroups("rows") },
 		func() { d.restart(2, "new") },
 	}
-	if d.release == ledgersRelease {
+	if d.release == ledgersRelease || d.place.Driver == "mysql" && d.release == mysqlLedgersRelease {
 		steps = []func(){
 			func() { d.switchGroups("rows") },
 			func() { d.restart(1, "new") },
@@ -236,7 +236,7 @@ func (d *deploy) waitForEach(what string, isMet func(*process, status) bool) {
 	}
 }
 
-// checkTransactions must run before a switch, which takes the leases of open transactions away.
+// checkTransactions must run before a switch, which can make open transactions fail.
 func (d *deploy) checkTransactions() {
 	for _, p := range d.started {
 		last, _ := p.status()

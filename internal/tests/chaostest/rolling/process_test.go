@@ -19,6 +19,9 @@ const root = "../../../.."
 // ledgersRelease is the last release that knows no rows on PostgreSQL.
 const ledgersRelease = "29a07a42"
 
+// mysqlLedgersRelease is the last release that knows no rows on MySQL.
+const mysqlLedgersRelease = "8ec93c85"
+
 // listReleases returns the commits with which a deploy begins.
 func listReleases(t *testing.T) []string {
 	t.Helper()
