@@ -100,7 +100,7 @@ func (g *group) beginAndLock(ctx context.Context, tx *session, form scriptForm, 
 	query := func(read clause) ([]snapshotRow, error) {
 		return beginAndQuery(ctx, tx, form, lock, scanSnapshotRow, read)
 	}
-	s, _, err := g.querySnapshot(m, q, isLocked, sendAllLedgers, query)
+	s, err := g.queryLocked(m, q, isLocked, sendAllLedgers, query)
 	if err == nil && len(s.Rows) < len(q.Partitions) {
 		err = storekit.ErrNoGroup
 	}
@@ -123,7 +123,8 @@ func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue,
 		return s, cmp.Or(err, storekit.ErrNoGroup)
 	}
 	if q.WithConfig || q.WithBounds { // in another statement, because the first read without a lock may make the snapshot of the transaction
-		s, _, err = g.readSnapshot(ctx, tx, q, inPartitions(q), sendNoLedgers)
+		query := func(read clause) ([]snapshotRow, error) { return queryStatement(ctx, tx, scanSnapshotRow, read) }
+		s, err = g.queryLocked(tx.store, q, inPartitions(q), sendNoLedgers, query)
 		if err != nil {
 			return s, err
 		}
@@ -136,7 +137,7 @@ func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue,
 	return s, nil
 }
 
-// copyBounds gives each row the first and last sequence that the source has for its partition. It reports whether the source has all.
+// copyBounds gives each row the first and last sequence and the notes that the source has for its partition. It reports whether the source has all.
 func copyBounds(rows, source []delivery.Row) (hasAll bool) {
 	hasAll = true
 	for i := range rows {
@@ -147,6 +148,7 @@ func copyBounds(rows, source []delivery.Row) (hasAll bool) {
 		}
 		rows[i].First = source[at].First
 		rows[i].Last = source[at].Last
+		rows[i].Notes = source[at].Notes
 	}
 	return hasAll
 }

@@ -88,6 +88,8 @@ func (f *txForecast) expectsTx(events int) bool {
 	return f.hasAckedInTx.Load() || mayGuess
 }
 
+func (f *txForecast) usesRows() bool { return f.hasAckedInTx.Load() && f.writtenRows.Load() > 0 }
+
 // noteSettlements takes the settlements of a call outside a transaction.
 func (f *txForecast) noteSettlements(settlements []store.Settlement) {
 	if slices.ContainsFunc(settlements, func(s store.Settlement) bool { return s.Outcome == store.Acknowledge }) {

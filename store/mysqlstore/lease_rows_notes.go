@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"slices"
 	"time"
 
@@ -26,7 +27,42 @@ func (m *mysqlStore) FinishTx(ctx context.Context, stream, group string, leases 
 	if len(withRows) == 0 {
 		return m.beginCall(ctx)
 	}
-	return m.Engine.FinishTx(ctx, stream, group, withRows)
+	err := m.Engine.FinishTx(ctx, stream, group, withRows)
+	if errors.Is(err, errNoNotes) {
+		return nil
+	}
+	return err
+}
+
+// errNoNotes ends FinishTx before it locks a ledger.
+var errNoNotes = errors.New("no acknowledgement is left to move into a ledger")
+
+// queryLocked is querySnapshot for locked ledgers. If transactions use lease rows, the same statement reads the recent
+// notes of all processes. To finish these events frees their keys sooner, and spares most calls of FinishTx the lock.
+func (g *group) queryLocked(
+	m *mysqlStore, q *delivery.Query, condition clause, maxBytes int, query func(clause) ([]snapshotRow, error),
+) (delivery.Snapshot, error) {
+	var more []clause
+	if g.forecast.usesRows() && len(q.Partitions) <= delivery.MaxDue {
+		for _, partition := range q.Partitions {
+			more = append(more, m.newStatement("recent-acknowledgements", g.id, partition, leaseRowID(partition, 0)))
+		}
+	}
+	var recent []leaseRow
+	s, _, err := g.querySnapshot(m, q, condition, maxBytes, func(read clause) (ledgers []snapshotRow, err error) {
+		rows, err := query(read.followedBy(joinList(" ", more)))
+		for i := range rows {
+			r := &rows[i]
+			if r.Partition < 0 {
+				recent = append(recent, leaseRow{id: r.Cursor, claim: r.Version, state: r.First})
+			} else {
+				ledgers = append(ledgers, *r)
+			}
+		}
+		return ledgers, err
+	})
+	addNotes(s.Rows, recent)
+	return s, err
 }
 
 // readAskedRows returns the rows that FinishTx asks for. An acknowledgement is final, so that needs no lock. But it must
@@ -41,7 +77,11 @@ func (g *group) readAskedRows(ctx context.Context, conn *session, q *delivery.Qu
 			wanted = append(wanted, leaseRow{id: leaseRowID(r.Partition, sequence)})
 		}
 	}
-	return g.readLeaseRows(ctx, conn, wanted)
+	rows, err := g.readLeaseRows(ctx, conn, wanted)
+	if err == nil && !slices.ContainsFunc(rows, leaseRow.isAcknowledged) {
+		return nil, errNoNotes
+	}
+	return rows, err
 }
 
 // planWithNotes is like planLocked, but its write cannot fail with errAcknowledged. It locks the rows of the leases that
@@ -113,7 +153,7 @@ func (g *group) prepareExpired(ctx context.Context, tx *session, r *delivery.Row
 	if err != nil {
 		return err
 	}
-	r.Notes = notesOf(free, r.Partition)
+	r.Notes = append(r.Notes, notesOf(free, r.Partition)...)
 	slices.SortFunc(existing, compareIDs)
 	slices.SortFunc(free, compareIDs)
 	var busy []ledger.Ref

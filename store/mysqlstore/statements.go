@@ -80,6 +80,11 @@ func (m *mysqlStore) newStatement(name string, args ...any) clause {
 	return clause{m.statements[name], args}
 }
 
+// followedBy returns the clause with more text at its end. It still begins with its own text, which addHints needs.
+func (c clause) followedBy(more list) clause {
+	return clause{c.text + " $" + strconv.Itoa(len(c.args)+1), append(slices.Clip(c.args), more)}
+}
+
 // list has arguments with a separator between them.
 type list struct {
 	separator string

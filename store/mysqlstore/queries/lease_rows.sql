@@ -30,6 +30,15 @@ group_id = $1 AND id BETWEEN $2 AND $3;
 -- name: read-lease-rows
 SELECT id, version, expires, group_id FROM {limits} FORCE INDEX (PRIMARY) WHERE $1;
 
+-- name: recent-acknowledgements
+-- It follows due-ledgers and has its columns: the claim as the version, the ID as the cursor, and the partition -1.
+-- $3 is the ID for the sequence 0. The lower bound limits how many deleted rows it passes.
+UNION ALL
+SELECT -1, r.version, r.id, NULL, r.expires, 0, FALSE, 0, '', FALSE, 0
+FROM {ledgers} l STRAIGHT_JOIN {limits} r FORCE INDEX (PRIMARY)
+WHERE l.group_id = $1 AND l.part = $2 AND r.group_id = 0 - $1 AND r.expires > 0
+  AND r.id > $3 + GREATEST(l.frontier, l.cursor_seq - 5000) AND r.id <= $3 + l.cursor_seq;
+
 -- name: lock-all-lease-rows
 SELECT id, version, expires FROM {limits} FORCE INDEX (PRIMARY) WHERE group_id = $1 FOR UPDATE;
 
