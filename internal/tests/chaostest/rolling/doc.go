@@ -5,13 +5,14 @@
 //
 // Three processes of a small shop take orders and handle them. They begin with an earlier release, and are stopped or killed one after
 // the other, until all have the code of the working tree. Many orders fail for a while, so that they wait in rows. Some orders
-// schedule a reminder, and each process calls Repeat. In the end:
+// schedule a reminder, and each process calls Repeat. On PostgreSQL and MariaDB, the groups are then switched forth and
+// back under the same load. In the end:
 //
 //   - Each order and each reminder has had exactly one effect in each group.
 //   - The group with OrderingKey has handled the orders of each customer in order.
 //   - No second has two events of Repeat, and none has been left out since the first new process has started.
 //   - No transaction of the shop has taken more than two seconds, although a backup was running when the migration began.
-//   - No order has failed, and on PostgreSQL and MariaDB no transaction of a handler.
+//   - No order has failed, and on PostgreSQL and MariaDB no transaction of a handler before the first switch.
 //
 // The shop is this test program, which is compiled a second time inside an archive of the release. So these files must compile with the
 // release, too. What needs a newer name belongs into settings_new_test.go.
