@@ -61,18 +61,16 @@ func (d *diagnosis) measureWork() (w work) {
 	sorted := d.sortPending()
 	w.counts = d.splitRetrying(&sorted)
 	w.backlogRetrying = g.Retrying - w.counts[onPurpose]
-	for i := range g.Partitions {
-		kind := d.classifyNotReached(&g.Partitions[i], &sorted)
-		w.counts[kind] += g.Partitions[i].NotReached
-		if kind != onPurpose {
-			w.backlogNotReached += g.Partitions[i].NotReached
-		}
+	passing := d.countPassing()
+	if passing == 0 {
+		d.addNotReached(&w, &sorted)
 	}
-	w.due = g.Unfinished - w.counts[onPurpose] - w.counts[lingering]
+	unfinished := g.Unfinished - passing
+	w.due = unfinished - w.counts[onPurpose] - w.counts[lingering]
 
 	w.age = d.age
 	w.waited = d.age
-	if w.due < g.Unfinished && d.Pending != nil { // the oldest event may not be due
+	if w.due < unfinished && d.Pending != nil { // the oldest event may not be due
 		w.waited = max(sorted.ages[forHandler], sorted.ages[afterFailure], sorted.ages[deferredAgain], d.measureNotReachedAge())
 		if d.MorePending && w.due > fewEvents {
 			w.waited = max(w.waited, d.calls.OldestCall, min(d.age, d.calls.LastCall().Sub(d.lastProgress)))
@@ -81,10 +79,31 @@ func (d *diagnosis) measureWork() (w work) {
 	}
 	w.waited = min(w.waited, d.longestStay)
 	w.failedFor = min(sorted.ages[afterFailure], d.longestStay)
-	if d.Pending == nil && w.counts[afterFailure] > w.counts[forHandler] && w.due == g.Unfinished {
+	if d.Pending == nil && w.counts[afterFailure] > w.counts[forHandler] && w.due == unfinished {
 		w.failedFor = w.waited
 	}
 	return w
+}
+
+func (d *diagnosis) addNotReached(w *work, sorted *sortedEvents) {
+	for i := range d.g.Partitions {
+		p := &d.g.Partitions[i]
+		kind := d.classifyNotReached(p, sorted)
+		w.counts[kind] += p.NotReached
+		if kind != onPurpose {
+			w.backlogNotReached += p.NotReached
+		}
+	}
+}
+
+// countPassing returns how many events are probably of types that the group does not want. A store may pass these only
+// once a second, so a healthy group always has some. They are no work while the cursor keeps up with them.
+func (d *diagnosis) countPassing() int64 {
+	keepsUp := float64(d.g.NotReached) <= d.Trend.perSecond(d.Trend.Finished)*backlogAge.Seconds()
+	if len(d.g.Config.Filter.Types) == 0 || !d.hasConsumer() || !keepsUp {
+		return 0
+	}
+	return d.g.NotReached
 }
 
 // measureLongestStay returns the time since the group last had nothing to do. No event has waited for longer, however
