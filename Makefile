@@ -88,6 +88,11 @@ bench: ## run every module's benchmarks; BENCH=regexp, BENCHTIME=1s
 	@$(EACH) bash -c 'echo "## benchmarks of $$MODULE"; \
 		go test -run "^$$" -bench "$$1" -benchtime $(BENCHTIME) -benchmem ./...' bash '$(BENCH)'
 
+.PHONY: chart
+chart: ## measure the service beside River, and redraw the README's chart; ROUNDS=3
+	cd bench && GOWORK=off go test ./fleet -run '^$$' -bench 'Fleet//^(postgres|river)/single' -benchtime 1x -timeout 0 \
+		-rounds $(or $(ROUNDS),3) -chart ../../docs/images/fleet.svg
+
 .PHONY: fuzz
 fuzz: ## run every fuzz test for FUZZTIME (10s)
 	@$(EACH) bash -o pipefail -c 'go test -list "^Fuzz" ./... | \

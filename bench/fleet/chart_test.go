@@ -3,15 +3,15 @@ package fleet
 import (
 	"bytes"
 	"fmt"
-	"time"
 )
 
 // The layout of the chart, in pixels.
 const (
-	chartWidth, chartHeight  = 800, 250
-	panelLeft, panelDistance = 110, 390
-	panelTop, longestBar     = 84, 210
-	barHeight, barDistance   = 20, 26
+	chartWidth, chartHeight  = 800, 340
+	panelLeft, panelDistance = 210, 196
+	panelTop, longestBar     = 72, 125
+	barHeight, barDistance   = 18, 22
+	shapeDistance            = 58
 )
 
 // The chart has its own background, because a page can be dark although the browser prefers light.
@@ -22,27 +22,29 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328 } .bold { font-weight: 60
 </style>
 `
 
-var chartDelays = []time.Duration{time.Millisecond, 10 * time.Millisecond}
+var chartSystems = []struct{ name, label, class string }{{service, "Rheo", "postgres"}, {riverService, "River", "river"}}
 
-// drawChart returns an SVG of the latency of the service beside River, with a panel for each delay.
+// drawChart returns an SVG of the service beside River, with a row for each shape and a panel for each quantity.
 func drawChart(results map[scene][]result) []byte {
-	const title = "From the append to the handler: 500 events a second, 20 processes, a transaction in each handler"
+	const title = "100 transactions a second publish an order each, and a handler finishes it in a transaction"
 	c := &chart{results: results}
-	for _, delay := range chartDelays {
-		c.longest = max(c.longest, c.readMedian(service, delay, readP99), c.readMedian(riverService, delay, readP99))
-	}
 	fmt.Fprintf(&c.svg, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img">`+"\n",
 		chartWidth, chartHeight)
 	fmt.Fprintf(&c.svg, "<title>%s</title>\n%s", title, chartStyle)
 	fmt.Fprintln(&c.svg, `<rect width="100%" height="100%" rx="6" class="paper"/>`)
 	c.write(16, 26, "bold", title)
-	for i, delay := range chartDelays {
-		left := panelLeft + i*panelDistance
-		c.write(left, panelTop-16, "note", fmt.Sprintf("PostgreSQL is %d ms away", delay.Milliseconds()))
-		c.drawPair(left, panelTop, "median", delay, readValue)
-		c.drawPair(left, panelTop+2*barDistance+14, "p99", delay, readP99)
+	for row, s := range shapes {
+		top := panelTop + row*shapeDistance
+		c.write(16, top+25, "", s.label)
+		for i, system := range chartSystems {
+			c.write(panelLeft-8, top+i*barDistance+14, "note end", system.label)
+		}
 	}
-	c.write(16, chartHeight-16, "note", "Shorter is better. Rheo also keeps the order of each key and applies a filter. River does neither.")
+	c.drawPanel(0, "latency, median", "%.0f ms", readValue)
+	c.drawPanel(1, "latency, p99", "%.0f ms", readP99)
+	c.drawPanel(2, "database CPU for an order", "%.1f ms", readCPU)
+	c.write(16, chartHeight-30, "note", "Shorter is better. Three processes, except in the last row, with 1 ms of network latency each way.")
+	c.write(16, chartHeight-12, "note", "Rheo also keeps the order of each key and applies a filter. River does neither.")
 	fmt.Fprintln(&c.svg, "</svg>")
 	return c.svg.Bytes()
 }
@@ -50,25 +52,29 @@ func drawChart(results map[scene][]result) []byte {
 type chart struct {
 	svg     bytes.Buffer
 	results map[scene][]result
-	longest float64 // in ms
-}
-
-func (c *chart) readMedian(system string, delay time.Duration, read func(result) float64) float64 {
-	return medianOf(c.results[scene{system, live, 20, delay, 1}], read)
 }
 
 func (c *chart) write(x, y int, class, text string) {
 	fmt.Fprintf(&c.svg, `<text x="%d" y="%d" class="%s">%s</text>`+"\n", x, y, class, text)
 }
 
-// drawPair draws a bar for Rheo, and one for River below it.
-func (c *chart) drawPair(left, top int, quantity string, delay time.Duration, read func(result) float64) {
-	for i, system := range []struct{ name, label, class string }{{service, "Rheo", "postgres"}, {riverService, "River", "river"}} {
-		ms := c.readMedian(system.name, delay, read)
-		length := int(ms * longestBar / c.longest)
-		y := top + i*barDistance
-		c.write(left-8, y+15, "end", system.label+", "+quantity)
-		fmt.Fprintf(&c.svg, `<rect x="%d" y="%d" width="%d" height="%d" class="%s"/>`+"\n", left, y, length, barHeight, system.class)
-		c.write(left+length+6, y+15, "", fmt.Sprintf("%.0f ms", ms))
+// drawPanel draws a bar for each shape and system.
+func (c *chart) drawPanel(column int, heading, format string, read func(result) float64) {
+	left := panelLeft + column*panelDistance
+	c.write(left, panelTop-12, "note", heading)
+	longest := 1.0
+	for _, s := range shapes {
+		for _, system := range chartSystems {
+			longest = max(longest, medianOf(c.results[s.sceneOf(system.name)], read))
+		}
+	}
+	for row, s := range shapes {
+		for i, system := range chartSystems {
+			value := medianOf(c.results[s.sceneOf(system.name)], read)
+			length := int(value * longestBar / longest)
+			y := panelTop + row*shapeDistance + i*barDistance
+			fmt.Fprintf(&c.svg, `<rect x="%d" y="%d" width="%d" height="%d" class="%s"/>`+"\n", left, y, length, barHeight, system.class)
+			c.write(left+length+6, y+14, "", fmt.Sprintf(format, value))
+		}
 	}
 }

@@ -41,6 +41,9 @@ const (
 	fewKeys  = "200"    // only 200 keys
 	filtered = "filter" // the group's filter passes one more event for every two that it selects
 	inTx     = "tx"     // each handler runs in a transaction that also finishes its event
+	// The handlers of further groups do nothing. River has a queue for each, and a job for each group that wants an event.
+	fiveGroups = "five" // five groups get each event
+	idleGroups = "idle" // 19 more groups want other types
 )
 
 // The service has all features. River has neither order nor filters.
@@ -53,7 +56,40 @@ func (s scene) has(feature string) bool {
 // kind returns the system without its features.
 func (s scene) kind() string { return strings.Split(s.system, "-")[0] }
 
+// listOtherGroups names the groups that each process runs beside the one that is measured.
+func (s scene) listOtherGroups() (names []string) {
+	count := 0
+	if s.has(fiveGroups) {
+		count = 4
+	} else if s.has(idleGroups) {
+		count = 19
+	}
+	for i := range count {
+		names = append(names, fmt.Sprint("other-", i))
+	}
+	return names
+}
+
+// shape is a case of the load single.
+type shape struct {
+	label, features string
+	processes       int
+}
+
+var shapes = []shape{
+	{"one group", "", 3}, {"five groups", "-" + fiveGroups, 3}, {"one of twenty groups", "-" + idleGroups, 3}, {"twenty processes", "", 20},
+}
+
+func (s shape) sceneOf(system string) scene {
+	return scene{system + s.features, single, s.processes, time.Millisecond, 1}
+}
+
 func listScenes() (all []scene) {
+	for _, s := range shapes {
+		for _, system := range []string{service, riverService, "mariadb-key-filter", "mongodb-key-filter", "redis-key-filter"} {
+			all = append(all, s.sceneOf(system))
+		}
+	}
 	for _, delay := range []time.Duration{time.Millisecond, 10 * time.Millisecond} {
 		for _, system := range []string{service, riverService, "postgres-key-filter", "postgres", "river", service + "-200"} {
 			all = append(all, scene{system, live, 20, delay, 1})
@@ -113,7 +149,7 @@ func BenchmarkFleet(b *testing.B) {
 func printMedians(b *testing.B, results map[scene][]result) {
 	b.Helper()
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "\ncase\tmedian\trange\tp99\tshare\t÷ River\tWAL bytes\ttwice\twarnings")
+	fmt.Fprintln(table, "\ncase\tmedian\trange\tp99\tshare\t÷ River\tWAL bytes\tCPU µs\ttrips\ttwice\twarnings")
 	for _, s := range listScenes() {
 		all := results[s]
 		if len(all) == 0 {
@@ -129,8 +165,9 @@ func printMedians(b *testing.B, results map[scene][]result) {
 			twice += r.twice
 			warnings += r.warnings
 		}
-		fmt.Fprintf(table, "%s\t%.0f %s\t%.0f-%.0f\t%.0f\t%s\t%s\t%.0f\t%d\t%d\n", s, quantile(values, 0.5), all[0].unit,
-			slices.Min(values), slices.Max(values), medianOf(all, readP99), share, ratioToRiver(s, results), medianOf(all, readWAL), twice, warnings)
+		fmt.Fprintf(table, "%s\t%.0f %s\t%.0f-%.0f\t%.0f\t%s\t%s\t%.0f\t%.0f\t%.1f\t%d\t%d\n", s, quantile(values, 0.5), all[0].unit,
+			slices.Min(values), slices.Max(values), medianOf(all, readP99), share, ratioToRiver(s, results), medianOf(all, readWAL),
+			1000*medianOf(all, readCPU), medianOf(all, readTrips), twice, warnings)
 	}
 	if err := table.Flush(); err != nil {
 		b.Fatal(err)
@@ -141,8 +178,10 @@ func printMedians(b *testing.B, results map[scene][]result) {
 func ratioToRiver(s scene, results map[scene][]result) string {
 	peer := s
 	peer.system = "river"
-	if s.has(inTx) {
-		peer.system = riverService
+	for _, feature := range []string{inTx, fiveGroups, idleGroups} {
+		if s.has(feature) {
+			peer.system += "-" + feature
+		}
 	}
 	if s.kind() != "postgres" || len(results[peer]) != len(results[s]) {
 		return ""
@@ -163,6 +202,8 @@ func valuesOf(results []result) (values []float64) {
 
 func readValue(r result) float64 { return r.value }
 func readP99(r result) float64   { return r.p99 }
+func readCPU(r result) float64   { return r.cpuPerEvent }
+func readTrips(r result) float64 { return r.tripsPerEvent }
 func readWAL(r result) float64   { return r.walPerEvent }
 
 func medianOf(results []result, read func(result) float64) float64 {
@@ -180,10 +221,10 @@ func quantile(values []float64, q float64) float64 {
 // The benchmark must count right: each system hands each event to one handler.
 func TestSystemsHandleEachEventOnce(t *testing.T) {
 	running := newServers(t)
-	for _, system := range []string{"postgres", "river", service, riverService} {
+	for _, system := range []string{"postgres", "river", service + "-" + fiveGroups, riverService + "-" + fiveGroups} {
 		t.Run(system, func(t *testing.T) {
 			const events = 60
-			f := startFleet(t, scene{system: system, processes: 3, delay: time.Millisecond, partitions: 1}, running, events)
+			f := startFleet(t, scene{system: system, load: single, processes: 3, delay: time.Millisecond, partitions: 1}, running, events)
 			f.work.waitFor(t, events)
 			if r := f.stop(result{}); r.twice > 0 {
 				t.Errorf("%d events were handled twice", r.twice)

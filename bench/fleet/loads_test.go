@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +17,7 @@ const (
 	trickle = "trickle" // 20 events a second; the result is the median time until a handler begins
 	live    = "live"    // the same with 500 events a second, in appends of 25
 	flow    = "flow"    // the same with 1,000 events a second, in appends of 50
+	single  = "single"  // the same with 100 events a second at random times; on PostgreSQL, each in a transaction
 	rare    = "rare"    // one event a second; the result is the round trips for each, without those of idle time
 	slow    = "slow"    // the last 400 events of a backlog take 2 s each; the result is the time for these, at best 4 s
 )
@@ -34,6 +36,7 @@ type result struct {
 	p99             float64 // of a latency
 	tripsPerEvent   float64
 	walPerEvent     float64 // the bytes that PostgreSQL has logged, also for the append
+	cpuPerEvent     float64 // of PostgreSQL, in ms
 	twice, warnings int
 }
 
@@ -52,13 +55,15 @@ func (s scene) run(tb testing.TB, running *servers) result {
 	case backlog:
 		return s.runBacklog(tb, running)
 	case trickle:
-		return s.runLive(tb, running, 1)
+		return s.runLive(tb, running, 1, spreadAppends())
 	case rare:
 		return s.runRare(tb, running)
 	case live:
-		return s.runLive(tb, running, 25)
+		return s.runLive(tb, running, 25, spreadAppends())
 	case flow:
-		return s.runLive(tb, running, 50)
+		return s.runLive(tb, running, 50, spreadAppends())
+	case single:
+		return s.runLive(tb, running, 1, drawArrivals())
 	}
 	return s.runSlow(tb, running)
 }
@@ -77,18 +82,39 @@ func (s scene) runBacklog(tb testing.TB, running *servers) result {
 	return f.stop(result{value: handled / time.Since(began).Seconds(), unit: "events/s", tripsPerEvent: trips / handled})
 }
 
-// runLive appends 20 times a second, from beside the database.
-func (s scene) runLive(tb testing.TB, running *servers, size int) result {
+// spreadAppends returns the times of 20 appends a second.
+func spreadAppends() (times []time.Duration) {
+	const interval = 50 * time.Millisecond
+	for n := range 180 {
+		times = append(times, time.Duration(n)*interval+rand.N(interval))
+	}
+	return times
+}
+
+// drawArrivals returns the times of 100 appends a second that do not depend on each other.
+func drawArrivals() (times []time.Duration) {
+	for range 900 {
+		times = append(times, rand.N(9*time.Second))
+	}
+	slices.Sort(times)
+	return times
+}
+
+// runLive appends at these times, from beside the database. The first third is not measured.
+func (s scene) runLive(tb testing.TB, running *servers, size int, times []time.Duration) result {
 	tb.Helper()
-	const interval, warmUp, appends = 50 * time.Millisecond, 60, 180
+	appends := len(times)
+	warmUp := appends / 3
 	f := startFleet(tb, s, running, 0)
 	began := time.Now().Add(500 * time.Millisecond)
 	var tripsBefore, walBefore int64
-	for n := range appends {
-		passTime(time.Until(began.Add(time.Duration(n)*interval + rand.N(interval))))
+	var cpuBefore time.Duration
+	for n, at := range times {
+		passTime(time.Until(began.Add(at)))
 		if n == warmUp {
 			tripsBefore = f.proxy.Trips()
 			walBefore = f.countWAL()
+			cpuBefore = f.measureCPU()
 		}
 		if n >= warmUp {
 			f.work.noteAppend(n*size, size)
@@ -102,6 +128,7 @@ func (s scene) runLive(tb testing.TB, running *servers, size int) result {
 	return f.stop(result{
 		value: quantile(waits, 0.5), unit: "ms", p99: quantile(waits, 0.99),
 		tripsPerEvent: trips / events, walPerEvent: float64(f.countWAL()-walBefore) / events,
+		cpuPerEvent: (f.measureCPU() - cpuBefore).Seconds() * 1000 / events,
 	})
 }
 

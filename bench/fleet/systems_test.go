@@ -3,6 +3,7 @@ package fleet
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -38,6 +39,8 @@ type system struct {
 	connect func() process
 	// countWAL returns how many bytes PostgreSQL has logged. It returns 0 for other databases.
 	countWAL func() int64
+	// measureCPU does the same for its CPU time.
+	measureCPU func() time.Duration
 }
 
 // process consumes until ctx ends.
@@ -71,7 +74,7 @@ func (r *servers) prepare(tb testing.TB, s scene, logger *slog.Logger, handle fu
 	g := group{TB: tb, scene: s, logger: logger, handle: handle}
 	switch s.kind() {
 	case "river":
-		return g.addWAL(g.prepareRiver(r.postgres()), r.postgres())
+		return g.addCosts(g.prepareRiver(r.postgres()), r.postgres())
 	case "mariadb":
 		server := testservers.MySQL(tb)
 		return g.prepareRheo(server.Address(), server.DSN(server.CreateDatabase(tb)), g.openMySQL)
@@ -83,7 +86,7 @@ func (r *servers) prepare(tb testing.TB, s scene, logger *slog.Logger, handle fu
 		return g.prepareRheo(server.Address(), server.URL(), g.openRedis)
 	}
 	server := r.postgres()
-	return g.addWAL(g.prepareRheo(server.Address(), server.Database(tb), g.openPostgres), server)
+	return g.addCosts(g.prepareRheo(server.Address(), server.Database(tb), g.openPostgres), server)
 }
 
 // group builds a system.
@@ -101,12 +104,15 @@ func (g group) check(err error) {
 	}
 }
 
-func (g group) addWAL(s system, server *testservers.Cluster) system {
+func (g group) addCosts(s system, server *testservers.Cluster) system {
 	pool := g.openPool(server.URL("postgres"), 1)
 	s.countWAL = func() (bytes int64) {
 		g.check(pool.QueryRow(g.Context(), "SELECT (pg_current_wal_insert_lsn() - '0/0')::bigint").Scan(&bytes))
 		return bytes
 	}
+	var pid string
+	g.check(pool.QueryRow(g.Context(), `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)`).Scan(&pid))
+	s.measureCPU = func() time.Duration { return measureCPU(pid) }
 	return s
 }
 
@@ -137,16 +143,53 @@ func (g group) prepareRheo(address, url string, open func(url string) (rheo.Stor
 	}
 	_, err = orders.EnsureGroup(g.Context(), "billing", &config)
 	g.check(err)
-
-	publish := func(first, count int) {
-		_, err := orders.Append(g.Context(), g.newEvents(first, count)...)
+	for _, name := range g.scene.listOtherGroups() {
+		if g.scene.has(idleGroups) {
+			config.Filter.Types = []string{name}
+		}
+		_, err = orders.EnsureGroup(g.Context(), name, &config)
 		g.check(err)
 	}
 	connect := func() process {
 		client, handler := newClient(strings.Replace(url, address, proxy.Address(), 1))
-		return rheo.NewConsumer(client.Stream("orders").Group("billing"), handler, nil).Run
+		return g.newProcess(client.Stream("orders"), handler)
 	}
-	return system{proxy: proxy, publish: publish, connect: connect, countWAL: func() int64 { return 0 }}
+	return system{
+		proxy: proxy, publish: g.newPublisher(orders, url), connect: connect,
+		countWAL: func() int64 { return 0 }, measureCPU: func() time.Duration { return 0 },
+	}
+}
+
+func (g group) newPublisher(orders *rheo.Stream, url string) func(first, count int) {
+	if g.scene.load != single || g.scene.kind() != "postgres" {
+		return func(first, count int) {
+			_, err := orders.Append(g.Context(), g.newEvents(first, count)...)
+			g.check(err)
+		}
+	}
+	pool := g.openPool(url, 1)
+	return func(first, count int) {
+		g.check(pgx.BeginFunc(g.Context(), pool, func(tx pgx.Tx) error {
+			return orders.AppendTx(g.Context(), pgstore.PgxTx(tx), g.newEvents(first, count)...)
+		}))
+	}
+}
+
+// newProcess returns a process with a consumer for each group.
+func (g group) newProcess(orders *rheo.Stream, handler rheo.Handler) process {
+	consumers := []*rheo.Consumer{rheo.NewConsumer(orders.Group("billing"), handler, nil)}
+	for _, name := range g.scene.listOtherGroups() {
+		consumers = append(consumers, rheo.NewConsumer(orders.Group(name), func(context.Context, *rheo.Delivery) error { return nil }, nil))
+	}
+	return func(ctx context.Context) error {
+		errs := make([]error, len(consumers))
+		var running sync.WaitGroup
+		for i, consumer := range consumers {
+			running.Go(func() { errs[i] = consumer.Run(ctx) })
+		}
+		running.Wait()
+		return errors.Join(errs...)
+	}
 }
 
 // newEvents returns numbered orders, and between them the events that a filter passes.
@@ -177,7 +220,7 @@ func (g group) openPostgres(url string) (rheo.Store, rheo.Handler) {
 	if !g.scene.has(inTx) {
 		return pgstore.New(g.openPool(url, poolSize), nil), g.plainHandler()
 	}
-	pool := g.openPool(url, poolSize+handlers)
+	pool := g.openPool(url, poolSize+handlers+len(g.scene.listOtherGroups()))
 	return pgstore.New(pool, nil), pgstore.HandlePgxTx(pool, func(_ context.Context, _ pgx.Tx, _ *rheo.Delivery, o order) error {
 		g.handle(o.Number)
 		return nil
@@ -207,7 +250,7 @@ func (g group) openMySQL(dsn string) (rheo.Store, rheo.Handler) {
 	db, err := sql.Open("mysql", dsn)
 	g.check(err)
 	g.closeLater(db)
-	size := poolSize
+	size := poolSize + len(g.scene.listOtherGroups())
 	handler := g.plainHandler()
 	if g.scene.has(inTx) {
 		size += handlers
@@ -252,8 +295,14 @@ func (g group) prepareRiver(server *testservers.Cluster) system {
 
 	publish := func(first, count int) {
 		jobs := make([]river.InsertManyParams, count)
-		for i := range jobs {
+		for i := range count {
 			jobs[i].Args = order{first + i, orderText}
+			if !g.scene.has(fiveGroups) {
+				continue
+			}
+			for _, queue := range g.scene.listOtherGroups() {
+				jobs = append(jobs, river.InsertManyParams{Args: jobs[i].Args, InsertOpts: &river.InsertOpts{Queue: queue}})
+			}
 		}
 		_, err := writer.InsertMany(g.Context(), jobs)
 		g.check(err)
@@ -264,7 +313,7 @@ func (g group) prepareRiver(server *testservers.Cluster) system {
 	})
 	connect := func() process {
 		analyze()
-		size := poolSize
+		size := poolSize + len(g.scene.listOtherGroups())
 		if g.scene.has(inTx) {
 			size += handlers
 		}
@@ -276,6 +325,9 @@ func (g group) prepareRiver(server *testservers.Cluster) system {
 func (g group) connectRiver(pool *pgxpool.Pool) process {
 	workers := river.NewWorkers()
 	river.AddWorker(workers, river.WorkFunc(func(ctx context.Context, job *river.Job[order]) error {
+		if job.Queue != river.QueueDefault {
+			return nil
+		}
 		if !g.scene.has(inTx) {
 			g.handle(job.Args.Number)
 			return nil
@@ -286,10 +338,11 @@ func (g group) connectRiver(pool *pgxpool.Pool) process {
 			return err
 		})
 	}))
-	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
-		Logger: g.logger, Workers: workers, FetchCooldown: riverCooldown,
-		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: handlers}},
-	})
+	queues := make(map[string]river.QueueConfig)
+	for _, name := range append(g.scene.listOtherGroups(), river.QueueDefault) {
+		queues[name] = river.QueueConfig{MaxWorkers: handlers}
+	}
+	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{Logger: g.logger, Workers: workers, FetchCooldown: riverCooldown, Queues: queues})
 	g.check(err)
 	return func(ctx context.Context) error {
 		lasting := context.WithoutCancel(ctx)
