@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
@@ -186,6 +187,10 @@ func lookInterval(waiters []*waiter, now time.Time) time.Duration {
 func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
 	if !slices.ContainsFunc(waiters, lacksSequences) { // else the store must first number the events of transactions
 		ctx = store.AllowPending(ctx)
+	}
+	// By its second look, the group has usually reached the events of a waiter, unless its filter excludes them.
+	if slices.ContainsFunc(waiters, func(w *waiter) bool { return w.looks == 1 }) {
+		ctx = storehook.MarkAwaited(ctx)
 	}
 	info, err := g.readInfo(ctx)
 	if err != nil {

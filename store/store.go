@@ -217,8 +217,8 @@ type FetchReport struct {
 	// LeavesNothing is true if the same fetch would find nothing now, and the store is a [Notifier]. The consumer then waits as it does after an
 	// empty fetch, which saves a round trip.
 	LeavesNothing bool `json:",omitzero"`
-	// OthersKeepUp is true if another process has recently fetched the last new event. A consumer whose handlers are mostly busy then fetches
-	// less often, so that those with free handlers get the events in fewer calls.
+	// OthersKeepUp is true if another process has recently fetched the last new event. Consumers do not need it: a
+	// [GroupNotifier] chooses which of them fetch.
 	OthersKeepUp bool `json:",omitzero"`
 	// Limits has the limits of the group. A [LimitKeeper] sets it, even if the fetch finds nothing.
 	Limits Limits `json:",omitzero"`
@@ -401,14 +401,15 @@ type Notifier interface {
 
 // GroupNotifier is a [Notifier] that can keep one event from waking the consumers of a group in all processes.
 type GroupNotifier interface {
-	// NotifyGroup is like Notify, but may leave out values while another process fetches the events for the group.
+	// NotifyGroup is like Notify, but may leave out values while another process fetches the events for the group, and delay
+	// those for events that its filter excludes.
 	NotifyGroup(stream, group string) (hints <-chan struct{}, stop func())
 }
 
 // DueFinder is a store that can look for events of many groups at once. Without it, each consumer that waits for events looks for itself.
 type DueFinder interface {
 	// FindDue returns those of the groups for which a fetch may find something now, also to return an error because the group does not exist.
-	// It may also return others.
+	// It may also return others. A [GroupNotifier] may ignore new events while it wakes some process for them.
 	FindDue(ctx context.Context, groups []GroupName) ([]GroupName, error)
 }
 

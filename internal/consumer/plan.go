@@ -26,7 +26,7 @@ func (l *fetchLoop) fetchIfDue(ctx context.Context, pace breaker.Pace) (*waitFor
 	if pace == breaker.NotNow {
 		return &waitFor{room: true}, nil
 	}
-	if wait := l.schedule.findWait(l.to.isMostlyBusy()); wait != nil {
+	if wait := l.schedule.findWait(); wait != nil {
 		return wait, nil
 	}
 	if !l.hasFoundEvents { // the slots limit how many idle runs of a client call the store at once
@@ -113,8 +113,6 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 	isEmpty := len(batches) == 0 && report.Skipped == 0 // behind skipped events there may be more
 	l.hasFoundEvents = !isEmpty
 	l.schedule.beginSpacing(began)
-	// If other processes keep up with the stream, a run with busy handlers fetches less often.
-	l.schedule.setCooldown(report.OthersKeepUp)
 	if passed := l.breaker.Filter(ctx, batches, wanted); len(passed) > 0 { // the breaker takes care of the others
 		l.schedule.rate.recordFetch(began, passed)
 		l.limits.Admit(passed)

@@ -14,20 +14,14 @@ import (
 //	spacing   a fetch from a ledger that other processes share   its time
 //	rate      events under ConsumerOptions.RateLimit             its time
 //	idle      a fetch that has left nothing                      a notification, a due retry, or the next poll
-//	cooldown  a fetch while other processes keep up with events  its time, or when half of the handlers are free
 //
 // A notification may be lost, so each wait must have a time at which it ends (TestWithoutHints). The schedule has no lock and does no I/O.
 
-// fetchCooldown is the time between the fetches of a process whose handlers are mostly busy. Without it, each handler that becomes free causes a
-// fetch for one event. That costs the database CPU, as postgres-key-filter-tx/live in bench/fleet shows. TestFetchCooldown has examples.
-const fetchCooldown = 100 * time.Millisecond
-
 // schedule knows when a consumer may fetch next. A time in the past, such as the zero time, delays nothing.
 type schedule struct {
-	backoffEnds  time.Time
-	pace         *timing.Pace
-	rate         rateLimit
-	cooldownEnds time.Time
+	backoffEnds time.Time
+	pace        *timing.Pace
+	rate        rateLimit
 
 	isIdle       bool
 	checkedAt    time.Time // when the fetch that made it idle began; that fetch has seen all retries that were due by then
@@ -37,7 +31,7 @@ type schedule struct {
 }
 
 // findWait returns what to wait for, or nil if it is time to fetch. If the wait of an idle loop is over, it ends the idle state.
-func (s *schedule) findWait(areHandlersMostlyBusy bool) *waitFor {
+func (s *schedule) findWait() *waitFor {
 	now := time.Now()
 	if earliest := timing.Later(s.backoffEnds, s.rate.nextFetch); now.Before(earliest) {
 		return &waitFor{until: earliest}
@@ -50,9 +44,6 @@ func (s *schedule) findWait(areHandlersMostlyBusy bool) *waitFor {
 		}
 		s.endIdle()
 	}
-	if now.Before(s.cooldownEnds) && areHandlersMostlyBusy {
-		return &waitFor{room: true, until: s.cooldownEnds} // room: free handlers end the wait early
-	}
 	return nil
 }
 
@@ -62,14 +53,6 @@ func (s *schedule) beginSpacing(fetchBegan time.Time) {
 }
 
 func (s *schedule) backOff(delay time.Duration) { s.backoffEnds = time.Now().Add(delay) }
-
-// setCooldown begins or ends the cooldown after a fetch.
-func (s *schedule) setCooldown(othersKeepUp bool) {
-	s.cooldownEnds = time.Time{}
-	if othersKeepUp {
-		s.cooldownEnds = time.Now().Add(fetchCooldown)
-	}
-}
 
 // becomeIdle lets the loop wait until there may be events that were not there when the last fetch began.
 func (s *schedule) becomeIdle(fetchBegan time.Time) {

@@ -32,7 +32,7 @@ func (p *pgStore) AppendScheduled(ctx context.Context, name string, scheduled []
 	if err != nil || taken == 0 {
 		return 0, err
 	}
-	p.notifyWatchers(name)
+	p.announce(&notice{Stream: name, Types: countTypes(storekit.EventsOf(scheduled))})
 	return taken, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -68,7 +69,7 @@ func (p *pgStore) ensureGroup(ctx context.Context, s *stream, name string, wante
 		if !existing.found {
 			return p.dropStream(s)
 		}
-		if done, err := p.tryEdit(ctx, existing, settings.EnsureGroup(ctx, wanted)); err != nil || done {
+		if done, err := p.tryEdit(ctx, s, existing, settings.EnsureGroup(ctx, wanted)); err != nil || done {
 			return err
 		}
 	}
@@ -79,7 +80,7 @@ func (p *pgStore) queueFindConfig(batch *pgx.Batch, s *stream, name string, conf
 }
 
 // tryEdit changes the settings of a group. If somebody else has changed them meanwhile, done is false.
-func (p *pgStore) tryEdit(ctx context.Context, existing storedConfig, edit settings.GroupEdit) (done bool, err error) {
+func (p *pgStore) tryEdit(ctx context.Context, s *stream, existing storedConfig, edit settings.GroupEdit) (done bool, err error) {
 	stored, err := settings.DecodeGroup(string(existing.encoded))
 	if err != nil {
 		return false, err
@@ -88,7 +89,11 @@ func (p *pgStore) tryEdit(ctx context.Context, existing storedConfig, edit setti
 	if err != nil {
 		return false, err
 	}
-	return p.changeConfig(ctx, p.sql("group_change"), existing, edited.Document())
+	done, err = p.changeConfig(ctx, p.sql("group_change"), existing, edited.Document())
+	if done && !reflect.DeepEqual(stored.Filter, edited.Filter) { // consumers must learn which notices concern them now
+		p.notifyWatchers(s.name)
+	}
+	return done, err
 }
 
 // findGroup returns the group. It asks the database only the first time.
@@ -173,7 +178,7 @@ func (p *pgStore) editGroup(ctx context.Context, streamName, name string, edit s
 			if !existing.found {
 				return p.explainMissing(ctx, s, storekit.ErrNoGroup)
 			}
-			done, err = p.tryEdit(ctx, existing, edit)
+			done, err = p.tryEdit(ctx, s, existing, edit)
 			if err != nil {
 				return err
 			}
@@ -204,9 +209,14 @@ func (p *pgStore) FindDue(ctx context.Context, groups []store.GroupName) (due []
 		return nil, err
 	}
 	streams, names := splitNames(groups)
+	served := make([]bool, len(groups))
+	for i, name := range groups {
+		g := p.watches.findGroup(name.Stream, name.Group)
+		served[i] = g != nil && g.isServed() && !p.options.WithoutNotify
+	}
 	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		due = nil
-		batch.Queue(p.sql("due_groups"), streams, names, p.clock.NowParameter()).Query(func(rows pgx.Rows) (err error) {
+		batch.Queue(p.sql("due_groups"), streams, names, p.clock.NowParameter(), served).Query(func(rows pgx.Rows) (err error) {
 			due, err = pgx.CollectRows(rows, pgx.RowToStructByPos[store.GroupName])
 			return err
 		})
@@ -230,6 +240,9 @@ func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string
 		})
 		return err
 	})
+	if storeparts.IsAwaited(ctx) {
+		p.passOtherTypes(infos)
+	}
 	return infos, err
 }
 

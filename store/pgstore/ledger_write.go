@@ -3,7 +3,6 @@ package pgstore
 import (
 	"context"
 	"math"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -27,22 +26,11 @@ func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	return err
 }
 
-// wakeAfter tells the consumers of this process that a write has made events available, or that a fetch has taken them and they need not try.
+// wakeAfter tells the consumers of the group if a write has made events available.
 func (g *groupStorage) wakeAfter(w *delivery.Write, err error) {
-	if err != nil || w == nil {
-		return
+	if err == nil && w != nil && w.Wakes {
+		g.notifyGroup(g.group.stream.name, g.group.name, 1) // if there are more, the process that is called passes them on
 	}
-	if w.Wakes {
-		g.notifyWatchers(g.group.stream.name)
-	}
-	if len(w.Leased.Ranges) > 0 && slices.ContainsFunc(w.Changes, func(c *delivery.Change) bool { return c.Written }) {
-		g.noteServed(g.group, leavesEvents(w))
-	}
-}
-
-// leavesEvents reports whether a partition of a write has new events that nobody has leased.
-func leavesEvents(w *delivery.Write) bool {
-	return slices.ContainsFunc(w.Changes, func(c *delivery.Change) bool { return c.Ledger.Cursor() < c.Last })
 }
 
 // The statements that write a ledger.
@@ -72,9 +60,6 @@ func (g *groupStorage) queueWrite(batch *pgx.Batch, w *delivery.Write, statement
 		g.queueBesideLedger(batch, g.group.id, c)
 	}
 	g.queueEvents(batch, w.Leased, func(partition int) bool { return *written[partition] })
-	if leasesEvents && !leavesEvents(w) {
-		g.queueServed(batch, w.Changes[0].NewVersion)
-	}
 }
 
 // listUpdateArguments returns the arguments that updatePlain and updateUnlocked share. IsOrdered means the ordering "partition".
@@ -118,12 +103,5 @@ func (p *pgStore) queueBesideLedger(batch *pgx.Batch, group int64, c *delivery.C
 			reasons[i] = d.Reason
 		}
 		batch.Queue(p.sql("ledger/dead_letters_add"), group, c.Partition, c.NewVersion, p.clock.NowParameter(), first, last, attempts, reasons)
-	}
-}
-
-// queueServed queues a notification to other processes that a fetch has left no events for them. It is sent only if the fetch has written this version.
-func (g *groupStorage) queueServed(batch *pgx.Batch, version int64) {
-	if report := g.describeServed(g.group); report != "" {
-		batch.Queue(g.sql("ledger/notify_served"), g.group.stream.id, g.group.id, g.clock.NowParameter(), version, g.names.notifyChannel(), report)
 	}
 }

@@ -33,7 +33,7 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
-	"strconv"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -135,7 +135,8 @@ func NewSQL(db *sql.DB, options *Options) *Store {
 func newStore(p *pgStore, options *Options) *Store {
 	p.ledgers = delivery.New(p.findDelivery)
 	p.EditDocument = p.editDocument
-	p.id = strconv.FormatInt(storekit.RandomVersion(), 36)
+	p.id = rand.Uint64()
+	p.notifier.ticket = uint64(rand.Uint32())
 	if options != nil {
 		p.options = *options
 	}
@@ -189,12 +190,11 @@ type pgStore struct {
 	streams    storeparts.Cache // name → *stream
 	groups     storeparts.Cache // groupKey → *group
 
-	id            string // tells the notifications of this store from those of others
-	groupWatchers groupWatchers
-	watchers      storekit.Hubs
-	listen        sync.Once
-	notifier      notifier
-	traffic       storeparts.Cache // name of a stream → *txTraffic
+	id       uint64 // tells the notifications of this store from those of others
+	watches  watches
+	listen   sync.Once
+	notifier notifier
+	traffic  storeparts.Cache // name of a stream → *txTraffic
 
 	hasLookedForLedgers atomic.Bool // see logDueSwitch
 

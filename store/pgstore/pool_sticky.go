@@ -12,9 +12,10 @@ import (
 // up to 20 ms, mostly while it has the cursor locked. If the fetches of twenty processes wandered through pools of a dozen connections, the
 // group would stand still for seconds. So fetches that follow each other closely stay on one connection.
 //
-// The live loads of bench/fleet with transactions need both limits.
+// The live loads of bench/fleet with transactions need these limits.
 const (
-	maxStickyIdle = 200 * time.Millisecond
+	stickyCheck   = 200 * time.Millisecond // how often it checks that the pool can spare an idle connection
+	maxStickyIdle = 2 * time.Second
 	maxStickyAge  = time.Minute // so that the pool can apply its own limits
 )
 
@@ -28,8 +29,9 @@ type stickySource struct {
 
 type stickyConn struct {
 	borrowedConn
-	since time.Time
-	timer *time.Timer // gives it back
+	since  time.Time
+	usedAt time.Time
+	timer  *time.Timer // gives it back
 }
 
 func (s *stickySource) withConn(ctx context.Context, run func(*pgx.Conn) error) error {
@@ -64,8 +66,21 @@ func (s *stickySource) keepIdle(conn *stickyConn) bool {
 		return false
 	}
 	s.idle = conn
-	conn.timer = time.AfterFunc(maxStickyIdle, func() { s.giveBackIdle(conn) })
+	conn.usedAt = time.Now()
+	conn.timer = time.AfterFunc(stickyCheck, func() { s.checkIdle(conn) })
 	return true
+}
+
+func (s *stickySource) checkIdle(conn *stickyConn) {
+	s.mu.Lock()
+	mayKeep := s.idle == conn && time.Since(conn.usedAt) < maxStickyIdle && s.hasSpare()
+	if mayKeep {
+		conn.timer.Reset(stickyCheck)
+	}
+	s.mu.Unlock()
+	if !mayKeep {
+		s.giveBackIdle(conn)
+	}
 }
 
 // takeIdle returns the connection that is kept, or nil. If wanted is not nil, it takes only that one: a timer that fires late must not

@@ -24,6 +24,7 @@ type probe struct {
 }
 
 const (
+	probeStream   = ""
 	probeInterval = 5 * time.Second
 	probeTimeout  = 2 * probeInterval
 )
@@ -37,7 +38,7 @@ func (p *pgStore) checkProbe() (hasHints, mustSend bool) {
 	probe.mu.Lock()
 	defer probe.mu.Unlock()
 	if probe.hints == nil {
-		probe.hints, _ = p.Notify("") // for as long as the store lives
+		probe.hints, _ = p.Notify(probeStream) // for as long as the store lives
 	}
 	select {
 	case <-probe.hints:
@@ -58,14 +59,14 @@ func (s *Store) FindQuiet(ctx context.Context, groups []store.GroupName) (quiet 
 		return nil, false, err
 	}
 	hasHints, mustSend := p.checkProbe()
-	if len(groups) == 0 && !mustSend {
+	if mustSend {
+		p.sendNotice(&notice{Stream: probeStream, WakesAll: true})
+	}
+	if len(groups) == 0 {
 		return nil, hasHints, nil
 	}
 	streams, names := splitNames(groups)
 	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		if mustSend {
-			batch.Queue(p.sql("notify"), p.names.notifyChannel(), eventsHint)
-		}
 		batch.Queue(p.sql("lookups_begin"))
 		batch.Queue(p.sql("quiet_groups"), streams, names).Query(func(rows pgx.Rows) (err error) {
 			quiet, err = pgx.CollectRows(rows, pgx.RowToStructByPos[store.GroupName])

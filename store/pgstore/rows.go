@@ -66,14 +66,22 @@ func (p *pgStore) changeProgress(ctx context.Context, stream, name string, inRow
 
 // Fetch implements [rheo.Store].
 func (p *pgStore) Fetch(ctx context.Context, r store.FetchRequest) (deliveries []*rheo.Delivery, report store.FetchReport, err error) {
+	var outcome fetchOutcome
+	end := p.watchFetch(&r)
 	err = p.changeProgress(ctx, r.Stream, r.Group, func(g *rowsGroup) (err error) {
-		deliveries, report, err = g.fetch(ctx, r)
+		deliveries, report, err = g.fetch(ctx, r, &outcome)
 		return err
 	}, func() (err error) {
 		p.logDueSwitch(ctx) // may advise the operator to switch to rows
 		deliveries, report, err = p.ledgers.Fetch(ctx, r)
+		outcome = fetchOutcome{}
+		if len(deliveries) >= r.Max { // a ledger does not say how many are left
+			outcome.left = r.Max
+		}
 		return err
 	})
+	outcome.leased = len(deliveries)
+	end(outcome, &report, err)
 	return deliveries, report, err
 }
 

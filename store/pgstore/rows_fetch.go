@@ -58,8 +58,8 @@ type rowsFetch struct {
 	leased    leasedEvents
 }
 
-// fetch implements [rheo.Store.Fetch]. The report is valid also with an error.
-func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+// fetch implements [rheo.Store.Fetch]. It fills outcome. The report is valid also with an error.
+func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fetchOutcome) ([]*rheo.Delivery, store.FetchReport, error) {
 	if err := errors.Join(storekit.CheckGroupID(r.GroupID, g.group.identity), g.group.stream.checkPartitions(r.Partitions)); err != nil {
 		return nil, store.FetchReport{}, err
 	}
@@ -70,23 +70,21 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.De
 	r.Partitions = slices.Compact(slices.Sorted(slices.Values(r.Partitions)))
 	f := &rowsFetch{request: r}
 	err := g.leaseEvents(ctx, f)
+	f.hasStaged = f.hasStaged && !g.isMoverPolling(r.Stream) // its notice will call a process for them
 	if err == nil && f.hasStaged {
 		err = g.moveStaged(ctx, f)
 	}
 	hasBacklog := f.leftOver >= backlogEvents
 	f.report.Limits = g.config.Load().Limits()
-	f.report.OthersKeepUp = !hasBacklog && g.isServedElsewhere(g.group) // another process has recently taken all events, so this one may fetch less often
+	*outcome = fetchOutcome{left: int(f.leftOver), types: g.config.Load().filter.Types}
+	// Only a notification would tell the consumer to ask again.
+	f.report.LeavesNothing = err == nil && f.hasFound() && f.leavesNothing() && !g.options.WithoutNotify
 	if err != nil || len(f.leased.events) == 0 {
 		return nil, f.report, err
 	}
 	f.report.Ordering = string(f.config.Ordering)
 	f.report.HasBacklog = hasBacklog
 	f.report.IsCaughtUp = !hasBacklog
-	f.report.LeavesNothing = f.leavesNothing() && !g.options.WithoutNotify // only a notification would tell the consumer to ask again
-	g.noteServed(g.group, f.leftOver > 0)
-	if f.leftOver == 0 && !g.options.WithoutNotify {
-		g.sendHint(g.describeServed(g.group))
-	}
 	g.sizes.Note(f.leased.withinLimit, f.leased.bytes)
 	deliveries := f.leased.listDeliveries(f.plan, &f.request)
 	g.releaseSurplus(ctx, deliveries[f.leased.withinLimit:]) // gives back the events beyond MaxBytes
@@ -97,7 +95,7 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.De
 func (g *rowsGroup) moveStaged(ctx context.Context, f *rowsFetch) error {
 	s := g.group.stream
 	if f.hasFound() {
-		s.mover.Hint()
+		g.hintMover(s.name)
 		return nil
 	}
 	return s.moveAndRepeat(store.AllowPending(ctx), func() error { return g.leaseEvents(ctx, f) })
@@ -143,6 +141,7 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 			g.noteUnreturned(f.plan)
 			f.leased = leasedEvents{}
 			f.report.Skipped++
+			f.leftOver += int64(f.leases)
 			return nil
 		case !f.isInRows:
 			return errSwitched

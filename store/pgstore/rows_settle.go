@@ -49,7 +49,7 @@ func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) 
 		return nil, errSwitched
 	}
 	if storekit.MakesAvailable(settlements) {
-		g.notifyWatchers(s.name)
+		g.notifyGroup(s.name, g.group.name, len(settlements))
 	}
 	return list.settleResults(), nil
 }

@@ -26,8 +26,7 @@ type stream struct {
 	partitions int
 	indexKeys  bool
 
-	mover        *storekit.Mover
-	moves        standby // passes hints of other processes on to the mover
+	mover        *storekit.Mover // for calls that need the staged events in the log
 	appends      *storekit.Combiner[*appendCall]
 	largeAppends []*storekit.Combiner[*appendCall] // by partition
 	appended     []atomic.Int64                    // see [delivery.Options]
@@ -138,9 +137,8 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 	}
 	s.identity = storekit.Identity(createdAt, s.id)
 	s.indexKeys = config.IndexKeys
-	s.mover = p.newMover(s)
+	s.mover = p.newCallMover(s)
 	s.appends = p.newCombiner(s)
-	s.moves.answer = s.mover.Hint
 	s.appended = make([]atomic.Int64, s.partitions)
 	for range s.partitions {
 		s.largeAppends = append(s.largeAppends, p.newCombiner(s))

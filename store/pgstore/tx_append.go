@@ -153,11 +153,13 @@ func (p *pgStore) trafficOf(stream string) *txTraffic {
 	return found.(*txTraffic)
 }
 
+// busyNoticeInterval is how often a process says that its transactions do not notify.
+const busyNoticeInterval = 100 * time.Millisecond
+
 // announceCommit makes the movers look for the events that a transaction is about to append. In a quiet stream, it returns the channel that
 // the transaction must notify. PostgreSQL commits such transactions one after the other, so in a busy stream it returns "". Then the movers
 // get a hint from outside the transaction from time to time, and keep looking.
 func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (channel string) {
-	const hintInterval = 100 * time.Millisecond
 	now := time.Now()
 	isBusy := traffic.pace.Add(now)
 	hintedAt := traffic.hintedAt.Load()
@@ -166,17 +168,16 @@ func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (channel str
 		p.hintMover(stream)
 	case !isBusy:
 		return p.names.notifyChannel()
-	case (hintedAt == nil || now.Sub(*hintedAt) > hintInterval) && traffic.hintedAt.CompareAndSwap(hintedAt, &now):
-		p.sendHint(stagedHint + stream)
+	case (hintedAt == nil || now.Sub(*hintedAt) > busyNoticeInterval) && traffic.hintedAt.CompareAndSwap(hintedAt, &now):
+		p.announce(&notice{Stream: stream, IsBusy: true})
 	}
 	return ""
 }
 
 // hintMover makes the mover of a stream look for staged events, if this process has watchers.
 func (p *pgStore) hintMover(name string) {
-	if s, ok := p.streams.Load(name); ok {
-		s.(*stream).mover.Hint()
-	} else {
-		p.wakeHere(name) // their next call finds the stream and its events
+	w := p.watches.find(name)
+	if w != nil {
+		w.mover.wake()
 	}
 }

@@ -49,20 +49,35 @@ func (p *pgStore) readStream(ctx context.Context, s *stream, queue func(*pgx.Bat
 	return err
 }
 
-func (p *pgStore) newMover(s *stream) *storekit.Mover {
-	return storekit.NewMover(&p.life, p.watchers.Stream(s.name), func(ctx context.Context, wait bool) (storekit.Moved, error) {
-		return p.moveStaged(ctx, s, wait)
+// newCallMover returns a mover without watchers, which therefore moves only during a call. It leaves the rest to mover.go.
+func (p *pgStore) newCallMover(s *stream) *storekit.Mover {
+	return storekit.NewMover(&p.life, new(storekit.Hub), func(ctx context.Context, wait bool) (storekit.Moved, error) {
+		if !wait && p.isMoverPolling(s.name) {
+			return storekit.Moved{IsBusy: true}, nil
+		}
+		result, err := p.moveStaged(ctx, s, wait)
+		if err == nil && !wait {
+			p.hintMover(s.name)
+		}
+		return result.Moved, err
 	})
 }
 
-// moveStaged is a [storekit.MoveStep]. It is safe to repeat, so an interrupted call counts as reading.
-func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (storekit.Moved, error) {
+// moved is the result of one step of a mover.
+type moved struct {
+	storekit.Moved
+	events int
+}
+
+// moveStaged makes one step. It is safe to repeat, so an interrupted call counts as reading.
+func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (moved, error) {
+	var types []string // of each event
 	var last, newest *int64
 	var dropped []store.DroppedEvent
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
 		batch.Queue(p.sql("pending_move"), s.id, wait, storekit.MaxMovedEvents, storekit.MaxMovedBytes).QueryRow(func(row pgx.Row) error {
 			var encoded []byte
-			if err := row.Scan(&last, &newest, &encoded); err != nil || encoded == nil {
+			if err := row.Scan(&last, &newest, &types, &encoded); err != nil || encoded == nil {
 				dropped = nil
 				return err
 			}
@@ -70,7 +85,7 @@ func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (storeki
 		})
 	})
 	if err != nil || last == nil {
-		return storekit.Moved{IsBusy: true}, err
+		return moved{Moved: storekit.Moved{IsBusy: true}}, err
 	}
 	if report := p.reportDropped.Load(); report != nil {
 		for _, e := range dropped {
@@ -79,13 +94,13 @@ func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (storeki
 		}
 	}
 	if *last > 0 {
-		s.moves.doneHere()
-		if *last == *newest {
-			p.reportMoved(s.name)
+		n := &notice{Stream: s.name, Types: make(map[string]int)}
+		for _, name := range types {
+			n.Types[name]++
 		}
-		p.notifyWatchers(s.name)
+		p.announce(n)
 	}
-	return storekit.Moved{Last: *last, Newest: *newest}, nil
+	return moved{Moved: storekit.Moved{Last: *last, Newest: *newest}, events: len(types)}, nil
 }
 
 // OnDrop implements [store.DropNotifier].

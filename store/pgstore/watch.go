@@ -2,12 +2,10 @@ package pgstore
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,21 +15,11 @@ import (
 )
 
 // Consumers should get a new event at once, and not at their next poll. So a process that appends sends a notification
-// such as "e:orders", and each process with consumers listens on one connection of its own. A notification is only a
+// (notice.go), and each process with consumers listens on one connection of its own. A notification is only a
 // hint. If the connection breaks, consumers poll until it is back.
 
-// The payload of a notification is a kind and the name of a stream. In the last two kinds, the ID of the sender comes before it; see standby.go.
-const (
-	eventsHint = "e:" // there may be something to fetch
-	stagedHint = "p:" // a transaction has appended events, which need their sequences first; the SQL statements have this text, too
-	movedHint  = "m:" // the staged events have their sequences
-	servedHint = "s:" // a group, whose name follows, has nothing left to fetch
-
-	separator = "\t" // no name has it
-)
-
-// Notify implements [store.Notifier]. The first call starts to listen for notifications of other processes.
-func (p *pgStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
+// startListener starts to listen for the notifications of other processes, unless the store does so already.
+func (p *pgStore) startListener() {
 	if p.err == nil && !p.options.WithoutNotify {
 		p.listen.Do(func() {
 			failures := storekit.NewListenerLog(p.options.Logger)
@@ -39,7 +27,6 @@ func (p *pgStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
 			p.life.Go(func() { failures.Reconnect(p.life.Context(), listen) })
 		})
 	}
-	return p.watchers.Stream(stream).Watch()
 }
 
 // callTimeout limits what the store does between calls, so that a silent server does not stop it.
@@ -60,9 +47,8 @@ func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.F
 		return err
 	}
 	failures.NoteSuccess(ctx)
-	p.notifier.sent.Clear()
-	p.watchers.WakeAll() // there may have been notifications before
-	p.groupWatchers.wakeAll()
+	p.watches.wakeAll() // there may have been notifications before
+	var repeats []string
 	for {
 		n, err := waitForNotification(ctx, conn)
 		if err != nil {
@@ -74,7 +60,7 @@ func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.F
 			}
 			continue
 		}
-		p.hear(n.Payload)
+		repeats = p.hear(n.Payload, repeats)
 	}
 }
 
@@ -98,23 +84,37 @@ func (p *pgStore) connectListener(ctx context.Context) (conn *pgx.Conn, closeCon
 	return conn, func() { closeInBackground(&p.life, conn) }, nil
 }
 
-// hear passes a notification on to those whom it concerns.
-func (p *pgStore) hear(payload string) {
-	_, isOwn := p.notifier.sent.LoadAndDelete(payload)
-	kind, rest, _ := strings.Cut(payload, ":")
-	switch kind + ":" {
-	case stagedHint:
-		p.hearStaged(rest)
-	case movedHint:
-		p.hearMoved(rest)
-	case servedHint:
-		p.hearServed(rest)
-	case eventsHint:
-		if !isOwn {
-			p.hintHere(rest)
-		}
-	default: // the name of a stream alone
-		p.hintHere(payload)
+// hear passes a notification on to those whom it concerns. It returns the plain hints that will repeat it, for the next
+// call. PostgreSQL delivers the notifications of a transaction in order, and none of another between them.
+func (p *pgStore) hear(payload string, repeats []string) []string {
+	if len(repeats) > 0 && repeats[0] == payload {
+		return repeats[1:]
+	}
+	var n notice
+	encoded, isNotice := strings.CutPrefix(payload, noticePrefix)
+	if !isNotice || json.Unmarshal([]byte(encoded), &n) != nil {
+		p.hearPlainHint(payload)
+		return nil
+	}
+	w := p.watches.find(n.Stream)
+	if w != nil && n.From != p.id {
+		w.hear(&n)
+	}
+	return n.listPlainHints()
+}
+
+func (p *pgStore) hearPlainHint(payload string) {
+	stream, isStaged := strings.CutPrefix(payload, stagedHint)
+	if !isStaged {
+		stream = strings.TrimPrefix(payload, eventsHint) // the name of a stream alone means the same
+	}
+	w := p.watches.find(stream)
+	switch {
+	case w == nil:
+	case isStaged:
+		w.mover.hearStaged()
+	default:
+		w.hear(&notice{WakesAll: true})
 	}
 }
 
@@ -146,99 +146,4 @@ func waitForNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notificat
 		return nil, nil
 	}
 	return n, err
-}
-
-// notifier notifies other processes. It does so after an append, in a transaction of its own that does not wait for the disk:
-// PostgreSQL commits transactions that notify one after the other.
-type notifier struct {
-	mu    sync.Mutex
-	busy  bool
-	hints map[string]int // that have not been sent yet, and how often each was added
-	// sent has the hints that will come back to this process, whose watchers have had them. If the same hint of another process comes first and
-	// is ignored, the own one takes its place.
-	sent sync.Map
-
-	probe    probe
-	failures *storekit.FailureLog
-}
-
-// notifyWatchers wakes the watchers of the stream in all processes.
-func (p *pgStore) notifyWatchers(stream string) {
-	p.wakeHere(stream)
-	if !p.options.WithoutNotify {
-		p.sendHint(eventsHint + stream)
-	}
-}
-
-// sendHint notifies all processes soon.
-func (p *pgStore) sendHint(hint string) {
-	if p.notifier.add(hint) {
-		p.life.Go(p.notifyOthers)
-	}
-}
-
-// add reports whether the caller has to start notifyOthers.
-func (n *notifier) add(hint string) (start bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.hints == nil {
-		n.hints = make(map[string]int)
-	}
-	n.hints[hint]++
-	start = !n.busy
-	n.busy = true
-	return start
-}
-
-// notifyOthers notifies other processes until there is nothing to notify them of. It does so at most once in 5ms, and once in 20ms
-// while only very busy streams have hints.
-func (p *pgStore) notifyOthers() {
-	const (
-		interval     = 5 * time.Millisecond
-		busyInterval = 20 * time.Millisecond
-		many         = 4
-	)
-	ctx := p.life.Context()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
-		hints := p.notifier.takeHints()
-		if len(hints) == 0 {
-			return
-		}
-		p.notifyChannel(ctx, hints)
-		if slices.Min(slices.Collect(maps.Values(hints))) >= many {
-			timer.Reset(busyInterval)
-		} else {
-			timer.Reset(interval)
-		}
-	}
-}
-
-func (p *pgStore) notifyChannel(ctx context.Context, hints map[string]int) {
-	limited, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	err := p.pool.roundTrip(limited, reading, func(batch *pgx.Batch) {
-		for hint := range hints {
-			p.notifier.sent.Store(hint, nil)
-			batch.Queue(p.sql("notify"), p.names.notifyChannel(), hint)
-		}
-	})
-	if p.notifier.failures.Note(ctx, err) != nil {
-		p.notifier.sent.Clear()
-	}
-}
-
-func (n *notifier) takeHints() map[string]int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	hints := n.hints
-	n.hints = nil
-	n.busy = len(hints) > 0
-	return hints
 }

@@ -1,162 +1,114 @@
 package pgstore
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/pgstore/internal/rotation"
+	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file connects the hints of watch.go with the standby of standby.go. Each consumer gets a watcher with its own
-// standby, and a fetch that leaves nothing behind tells the other processes so.
+// A group should pay only for the events that it wants. So a notice calls its consumers only for the types of its
+// filter. The cursor must pass the other events, too, or the lag would grow and retention would keep them. One process
+// does that for all events of a second, in one fetch.
 
-// groupWatcher sends hints to one consumer or receiver.
-type groupWatcher struct {
-	group   string
-	hints   chan struct{}
-	standby standby
+// groupWatch exists while a group has consumers or receivers in this process.
+type groupWatch struct {
+	name      string
+	watchers  int
+	consumers storekit.Hub
+	member    *rotation.Member
+	passDelay time.Duration // how long events of other types may stay before the cursor
+
+	mu      sync.Mutex
+	types   []string  // of the stored filter, as the last fetch has seen it; nil stands for all
+	heardAt time.Time // of new events
 }
 
-func (w *groupWatcher) wake() {
-	select {
-	case w.hints <- struct{}{}:
-	default:
+func (p *pgStore) newGroupWatch(stream, name string) *groupWatch {
+	g := &groupWatch{name: name, passDelay: min(cmp.Or(p.options.PollInterval, rotation.MaxDelay), rotation.MaxDelay)}
+	g.member = p.joinRotation(stream, name, g.consumers.Wake)
+	return g
+}
+
+func (g *groupWatch) countWanted(n *notice) int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return n.countNew(g.types)
+}
+
+func (g *groupWatch) hear(n *notice) {
+	if n.WakesAll {
+		g.consumers.Wake()
+	}
+	if n.hasNewEvents() {
+		g.mu.Lock()
+		g.heardAt = time.Now()
+		g.mu.Unlock()
+	}
+	wanted := g.countWanted(n) + n.Due[g.name]
+	if wanted > 0 {
+		g.member.Call(n.Ticket, wanted-n.Taken[g.name])
+	} else if n.hasNewEvents() {
+		g.member.CallLater(g.passDelay)
 	}
 }
 
-// groupWatchers has the watchers of groups by stream. The zero value is ready.
-type groupWatchers struct {
-	mu       sync.Mutex
-	byStream map[string][]*groupWatcher // a change replaces the slice
-}
-
-// NotifyGroup implements [store.GroupNotifier].
-func (p *pgStore) NotifyGroup(stream, group string) (hints <-chan struct{}, stop func()) {
-	w := &groupWatcher{group: group, hints: make(chan struct{}, 1)}
-	w.standby.answer = w.wake
-	p.groupWatchers.add(stream, w)
-	_, stopWatching := p.Notify(stream) // starts to listen, and lets the mover run
-	return w.hints, func() {
-		stopWatching()
-		p.groupWatchers.remove(stream, w)
-		w.standby.dropHint()
-	}
-}
-
-func (g *groupWatchers) add(stream string, w *groupWatcher) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.byStream == nil {
-		g.byStream = make(map[string][]*groupWatcher)
-	}
-	g.byStream[stream] = append(slices.Clip(g.byStream[stream]), w)
-}
-
-func (g *groupWatchers) remove(stream string, w *groupWatcher) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.byStream[stream] = slices.DeleteFunc(slices.Clone(g.byStream[stream]), func(other *groupWatcher) bool { return other == w })
-	if len(g.byStream[stream]) == 0 {
-		delete(g.byStream, stream)
-	}
-}
-
-func (g *groupWatchers) inStream(stream string) []*groupWatcher {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.byStream[stream]
-}
-
-func (g *groupWatchers) wakeAll() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, watchers := range g.byStream {
-		for _, w := range watchers {
-			w.wake()
+// passOtherTypes makes the groups pass the events that they do not want now, because somebody waits for that.
+func (p *pgStore) passOtherTypes(groups []rheo.GroupInfo) {
+	for i := range groups {
+		g := &groups[i]
+		if len(g.Config.Filter.Types) > 0 && g.Unfinished > g.InFlight+g.Retrying {
+			p.notifyGroup(g.Stream, g.Name, 1)
 		}
 	}
 }
 
-// wakeHere wakes all watchers of a stream in this process at once.
-func (p *pgStore) wakeHere(stream string) {
-	p.watchers.Stream(stream).Wake()
-	for _, w := range p.groupWatchers.inStream(stream) {
-		w.wake()
-	}
+// isServed reports whether notices call processes for the new events of the group. A poll then leaves these out: in a
+// busy stream it would always find some, and wake each group in each process.
+func (g *groupWatch) isServed() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Since(g.heardAt) < g.passDelay
 }
 
-// hintHere passes on the hint of another process. Consumers that stand by get it later, or not at all.
-func (p *pgStore) hintHere(stream string) {
-	p.watchers.Stream(stream).Wake()
-	for _, w := range p.groupWatchers.inStream(stream) {
-		w.standby.hint()
+// useTypes notes the types of the filter. If they have changed, the old ones may have hidden a notice during the fetch.
+func (g *groupWatch) useTypes(types []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.types != nil && !slices.Equal(g.types, types) {
+		g.consumers.Wake()
 	}
+	g.types = types
 }
 
-// describeServed returns the notification which tells other processes that a fetch has left nothing for them, or "" if the store sends none.
-func (p *pgStore) describeServed(g *group) string {
-	if p.options.WithoutNotify {
-		return ""
-	}
-	return servedHint + p.id + separator + g.stream.name + separator + g.name
+// fetchOutcome is what the watch of a group needs to know about a fetch.
+type fetchOutcome struct {
+	leased int
+	left   int      // about how many events another fetch would find
+	types  []string // of the stored filter
 }
 
-// noteServed notes that this process has fetched events of the group, and whether it has left some for others.
-func (p *pgStore) noteServed(g *group, leavesEvents bool) {
-	for _, w := range p.groupWatchers.inStream(g.stream.name) {
-		if w.group != g.name {
-			continue
+// watchFetch notes that a fetch begins. Call end after it.
+func (p *pgStore) watchFetch(r *store.FetchRequest) (end func(fetchOutcome, *store.FetchReport, error)) {
+	g := p.watches.findGroup(r.Stream, r.Group)
+	if g == nil || r.Alone {
+		return func(fetchOutcome, *store.FetchReport, error) {}
+	}
+	endFetch := g.member.Begin()
+	return func(o fetchOutcome, report *store.FetchReport, err error) {
+		if err != nil {
+			endFetch(rotation.Result{Left: 1})
+			return
 		}
-		if leavesEvents {
-			w.standby.doneInPart()
-		} else {
-			w.standby.doneHere()
-		}
-	}
-}
-
-// isServedElsewhere reports whether another process has recently left nothing for this one.
-func (p *pgStore) isServedElsewhere(g *group) bool {
-	return slices.ContainsFunc(p.groupWatchers.inStream(g.stream.name), func(w *groupWatcher) bool {
-		return w.group == g.name && w.standby.isDoneElsewhere()
-	})
-}
-
-// hearServed reads what follows servedHint in a notification.
-func (p *pgStore) hearServed(report string) {
-	process, names, _ := strings.Cut(report, separator)
-	stream, group, _ := strings.Cut(names, separator)
-	if process == p.id {
-		return
-	}
-	for _, w := range p.groupWatchers.inStream(stream) {
-		if w.group == group {
-			w.standby.doneElsewhere()
-		}
-	}
-}
-
-// reportMoved tells other processes that this one has moved all staged events, if it has consumers and so keeps looking for more.
-func (p *pgStore) reportMoved(stream string) {
-	if !p.options.WithoutNotify && len(p.groupWatchers.inStream(stream)) > 0 {
-		p.sendHint(movedHint + p.id + separator + stream)
-	}
-}
-
-// hearStaged reads what follows stagedHint in a notification.
-func (p *pgStore) hearStaged(name string) {
-	s, isKnown := p.streams.Load(name)
-	if !isKnown {
-		p.wakeHere(name) // their next call finds the stream and its events
-		return
-	}
-	s.(*stream).moves.hint()
-}
-
-// hearMoved reads what follows movedHint in a notification.
-func (p *pgStore) hearMoved(report string) {
-	process, name, _ := strings.Cut(report, separator)
-	s, isKnown := p.streams.Load(name)
-	if isKnown && process != p.id {
-		s.(*stream).moves.doneElsewhere()
+		g.useTypes(o.types)
+		endFetch(rotation.Result{
+			Room: r.Max, Taken: o.leased, Left: o.left, IsBlocked: report.KeyWaits, IsPartial: len(r.Partitions) > 0,
+			IsPaced: r.Turns != nil || report.Limits.MaxConcurrent > 0,
+		})
 	}
 }

@@ -18,7 +18,6 @@ import (
 // reportingStore adds to the report of each fetch what PostgreSQL would say.
 type reportingStore struct {
 	rheo.Store
-	othersKeepUp bool
 }
 
 func (s reportingStore) Notify(stream string) (hints <-chan struct{}, stop func()) {
@@ -29,12 +28,11 @@ func (s reportingStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rhe
 	deliveries, report, err := s.Store.Fetch(ctx, r)
 	report.IsCaughtUp = true
 	report.LeavesNothing = len(deliveries) < r.Max
-	report.OthersKeepUp = s.othersKeepUp
 	return deliveries, report, err
 }
 
-func (b *testbed) startReporting(othersKeepUp bool, handler rheo.Handler) *running {
-	client := rheo.New(reportingStore{b.store, othersKeepUp}, &rheo.Options{Logger: slog.New(b.logs)})
+func (b *testbed) startReporting(handler rheo.Handler) *running {
+	client := rheo.New(reportingStore{b.store}, &rheo.Options{Logger: slog.New(b.logs)})
 	run := b.run(rheo.NewConsumer(groupOf(client), handler, nil))
 	synctest.Wait()
 	return run
@@ -44,7 +42,7 @@ func TestFetchThatLeavesNothingIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		seen := newCalls()
-		run := b.startReporting(false, seen.of(newBlocked(0).handle))
+		run := b.startReporting(seen.of(newBlocked(0).handle))
 		before := b.store.Count(faultstore.Fetch)
 		for _, id := range numbered("e", 3) {
 			b.append(id)
@@ -56,39 +54,6 @@ func TestFetchThatLeavesNothingIsNotRepeated(t *testing.T) {
 		run.stop()
 		expectEqual(b.t, "handled", seen.events(), []string{"e1/1", "e2/1", "e3/1"})
 	})
-}
-
-// The consumer has 10 handlers. It gets some slow events, and 30 ms later one more.
-func TestFetchCooldown(t *testing.T) {
-	t.Parallel()
-	for _, test := range []struct {
-		name         string
-		othersKeepUp bool
-		busy         int
-		work         time.Duration
-		wantBegin    time.Duration
-	}{
-		{"alone", false, 6, time.Second, 30 * time.Millisecond},
-		{"half are free", true, 5, time.Second, 30 * time.Millisecond},
-		{"most are busy", true, 6, time.Second, 100 * time.Millisecond},
-		{"they become free", true, 6, 50 * time.Millisecond, 50 * time.Millisecond},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			withGroup(t, func(b *testbed) {
-				seen := newCalls()
-				run := b.startReporting(test.othersKeepUp, seen.of(newBlocked(test.work).handle))
-				b.append(numbered("slow", test.busy)...)
-				passTime(30 * time.Millisecond)
-				b.append("late")
-				passTime(2 * time.Second)
-				run.stop()
-				if got := seen.list()[test.busy].at; got != test.wantBegin {
-					b.t.Errorf("the late event began after %v, want %v", got, test.wantBegin)
-				}
-			})
-		})
-	}
 }
 
 func TestQuickHandlersCauseNoRenewals(t *testing.T) {

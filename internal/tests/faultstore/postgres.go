@@ -26,8 +26,8 @@ type MemoryStore interface {
 	store.Notifier
 }
 
-// LikePostgres makes a memory store a [store.DueFinder] that reports on each fetch as PostgreSQL does. It
-// never reports OthersKeepUp. To add faults, use New(LikePostgres(memory)).WithOptional().
+// LikePostgres makes a memory store a [store.DueFinder] that reports on each fetch as PostgreSQL does.
+// To add faults, use New(LikePostgres(memory)).WithOptional().
 func LikePostgres(memory MemoryStore) rheo.Store { return postgres{memory} }
 
 type postgres struct{ MemoryStore }

@@ -1,12 +1,14 @@
+-- If a group is_served, notifications call its consumers for new events, so these do not count.
 SELECT n.stream, n.name
-FROM unnest($1::text[], $2::text[]) AS n(stream, name)
+FROM unnest($1::text[], $2::text[], $4::boolean[]) AS n(stream, name, is_served)
 CROSS JOIN (SELECT {store_time}($3::bigint) AS now) t
 LEFT JOIN {streams} s ON s.name = n.stream
 LEFT JOIN {groups} g ON g.stream_id = s.id AND g.name = n.name
 WHERE g.id IS NULL
    OR EXISTS (SELECT FROM {ledgers} WHERE false FOR UPDATE) -- fails on a former primary, where nothing would ever be due
-   OR {has_pending}(s.id)
+   OR NOT n.is_served AND {has_pending}(s.id)
    OR coalesce((g.config ->> 'paused_until')::bigint, 0) <= t.now
-  AND CASE WHEN g.in_rows THEN {is_due}(s.id, g.id, g.config ->> 'ordering', s.partitions, t.now)
+  AND CASE WHEN g.in_rows AND n.is_served THEN {has_due_open}(s.id, g.id, g.config ->> 'ordering', s.partitions, t.now)
+           WHEN g.in_rows THEN {is_due}(s.id, g.id, g.config ->> 'ordering', s.partitions, t.now)
            ELSE EXISTS (SELECT FROM {ledgers} l JOIN {partitions} p ON p.stream_id = s.id AND p.partition = l.partition
                         WHERE l.group_id = g.id AND l.held <= t.now AND (l.due <= t.now OR l.cursor < p.high)) END

@@ -1,4 +1,4 @@
--- has_pending reports whether committed events of the stream have no sequence yet. It ignores a copied mark; see move_pending.
+-- has_pending reports whether committed events of the stream have no sequence yet. It ignores a copied mark; see move_events.
 CREATE OR REPLACE FUNCTION {has_pending}(of_stream bigint) RETURNS boolean LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

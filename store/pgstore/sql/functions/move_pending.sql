@@ -1,95 +1,10 @@
--- move_pending gives sequences to the oldest pending events of the stream. It needs a transaction of its own, at the level READ COMMITTED.
--- It drops events whose ID the partition has already, and returns those of them that have another content. If events are left, newest_serial
--- is that of the newest one. If waits is false and another transaction moves events of the stream, it returns null.
---
--- It finds rows again by their ctid, which is fast even with wrong statistics. In a partitioned table several rows have the same ctid, so it also
--- compares the primary key. "+ 0" keeps PostgreSQL from using an index for that.
---
--- The mark of a stream, its row in "moved", holds only on the server that has written it. Logical replication and dumps copy the row, but not the
--- transaction IDs, and perhaps not the sequence of the serials. A copy has another xmin than its writer. It is ignored, and removed when all events
--- have moved, because until then serials may come from the other server.
+-- move_pending is move_events without the types.
 CREATE OR REPLACE FUNCTION {move_pending}(
     of_stream bigint, waits boolean, max_events integer, max_bytes integer, OUT last_serial bigint, OUT newest_serial bigint, OUT dropped json
-) LANGUAGE plpgsql
-SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
-DECLARE
-    mark      {moved};
-    stored    record;
-    locations tid[];
-    serials   bigint[];
-    touched   integer[];
-    is_cut    boolean;
-    highs     bigint[];
-    indexed   bigint;
-    added     record;
-    missing   integer;
+) LANGUAGE plpgsql AS $$
 BEGIN
-    IF waits THEN
-        PERFORM pg_advisory_xact_lock($n${pending}$n$::regclass::integer, of_stream::integer);
-    ELSIF NOT pg_try_advisory_xact_lock($n${pending}$n$::regclass::integer, of_stream::integer) THEN
-        RETURN;
-    END IF;
-    SELECT m AS mark, m.xmin <> xid(m.writer) AS is_copied INTO stored
-    FROM {moved} m WHERE m.stream_id = of_stream ORDER BY m.candidate DESC LIMIT 1;
-    IF NOT stored.is_copied THEN
-        mark := stored.mark;
-    END IF;
-    SELECT array_agg(w.ctid) FILTER (WHERE w.fits), array_agg(w.serial) FILTER (WHERE w.fits),
-           array_agg(DISTINCT w.partition ORDER BY w.partition) FILTER (WHERE w.fits),
-           coalesce(max(w.serial) FILTER (WHERE w.fits), 0), count(*) = max_events OR NOT bool_and(w.fits)
-    INTO locations, serials, touched, last_serial, is_cut
-    FROM (
-        SELECT w.*, sum(w.bytes) OVER (ORDER BY w.serial ROWS UNBOUNDED PRECEDING) - w.bytes < max_bytes AS fits
-        FROM (
-            SELECT w.ctid, w.partition, w.serial, pg_column_size(w.payload) + coalesce(pg_column_size(w.metadata), 0) AS bytes
-            FROM {pending} w WHERE w.stream_id = of_stream AND w.serial > coalesce(mark.through, 0) ORDER BY w.serial LIMIT max_events
-        ) w
-    ) w;
-    newest_serial := last_serial;
-    IF locations IS NULL THEN
-        RETURN;
-    END IF;
-    IF is_cut THEN
-        SELECT w.serial INTO newest_serial FROM {pending} w WHERE w.stream_id = of_stream ORDER BY w.serial DESC LIMIT 1;
-    END IF;
-    IF stored.is_copied THEN
-        DELETE FROM {moved} m WHERE m.stream_id = of_stream AND NOT is_cut;
-    ELSIF last_serial >= coalesce(mark.candidate, 0) + 16 THEN
-        PERFORM {raise_moved}(of_stream, mark, last_serial, cardinality(locations));
-    END IF;
-    -- An append locks the partitions in the same order. The next statement sees all that it has added.
-    SELECT array_agg(p.high), max(p.indexed_stream) INTO highs, indexed
-    FROM (SELECT * FROM {partitions} p WHERE p.stream_id = of_stream AND p.partition = ANY (touched) ORDER BY p.partition FOR UPDATE) p;
-    IF highs IS NULL THEN -- the stream was deleted
-        last_serial := 0;
-        newest_serial := 0;
-        RETURN;
-    END IF;
-    missing := cardinality(locations);
-    FOR added IN
-        WITH inserted AS (
-            INSERT INTO {events} (stream_id, sequence, ts, partition, id, key, type, metadata, payload, indexed_stream)
-            SELECT of_stream, highs[array_position(touched, f.partition)] + row_number() OVER (PARTITION BY f.partition ORDER BY f.serial),
-                   f.ts, f.partition, f.id, f.key, f.type, f.metadata, f.payload, indexed
-            FROM (SELECT DISTINCT ON (w.partition, w.id) w.* FROM {pending} w
-                  WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND w.serial + 0 = ANY (serials)
-                  ORDER BY w.partition, w.id, w.serial) f
-            WHERE (SELECT e.id FROM {events} e
-                   WHERE e.stream_id = of_stream AND e.partition = f.partition AND e.id BETWEEN f.id AND f.id ORDER BY e.id LIMIT 1) IS NULL
-            RETURNING partition
-        )
-        SELECT i.partition, count(*) AS events FROM inserted i GROUP BY i.partition
-    LOOP
-        UPDATE {partitions} p SET high = p.high + added.events WHERE p.stream_id = of_stream AND p.partition = added.partition;
-        missing := missing - added.events;
-    END LOOP;
-    IF missing > 0 THEN
-        SELECT json_agg(json_build_object('partition', w.partition, 'id', w.id, 'type', w.type) ORDER BY w.serial) INTO dropped
-        FROM {pending} w
-        WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND w.serial + 0 = ANY (serials)
-          AND {has_conflict}(of_stream, w.partition, w.id, w.key, w.type, w.payload);
-    END IF;
-    DELETE FROM {pending} w WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND w.serial + 0 = ANY (serials);
+    SELECT m.last_serial, m.newest_serial, m.dropped INTO last_serial, newest_serial, dropped
+    FROM {move_events}(of_stream, waits, max_events, max_bytes) m;
 END $$;
 
 CALL {set_search_path}($n${move_pending}$n$);

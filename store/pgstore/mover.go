@@ -1,0 +1,172 @@
+package pgstore
+
+import (
+	"context"
+	"hash/crc32"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/store/pgstore/internal/rotation"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// The transactions of a busy stream do not notify (tx_append.go), so somebody must poll for their events. One process
+// is enough: the movers of a stream are a rotation whose ticket never changes. That process also hears first of the
+// events, so its consumers get them without a notification.
+
+const (
+	// busyTime is how long a notice with IsBusy holds.
+	busyTime = 3 * busyNoticeInterval / 2
+	// After that, polls back off from minMoveBackoff to maxMoveBackoff, and end.
+	minMoveBackoff = 20 * time.Millisecond
+	maxMoveBackoff = time.Second
+	longestMove    = 50 * time.Millisecond // see awaitBatch
+)
+
+// mover moves the staged events of a stream that has watchers in this process.
+type mover struct {
+	life   *storekit.Lifetime
+	step   func(context.Context) (moved, error)
+	member *rotation.Member
+	ticket uint64 // differs between streams, so that one process does not move them all
+	hints  chan struct{}
+
+	mu        sync.Mutex
+	isRunning bool
+	isStopped bool
+	hintedAt  time.Time
+	busyUntil time.Time
+}
+
+func (p *pgStore) newMover(name string) *mover {
+	m := &mover{life: &p.life, ticket: uint64(crc32.ChecksumIEEE([]byte(name))), hints: make(chan struct{}, 1)}
+	m.member = p.joinRotation(name, moversName, m.wake)
+	m.step = func(ctx context.Context) (moved, error) {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		s, err := p.findStream(ctx, name)
+		if err != nil {
+			return moved{}, err
+		}
+		return p.moveStaged(ctx, s, false)
+	}
+	return m
+}
+
+// isMoverPolling reports whether this process knows that some mover will soon find the staged events of a stream.
+func (p *pgStore) isMoverPolling(stream string) bool {
+	w := p.watches.find(stream)
+	return w != nil && w.mover.isServed()
+}
+
+func (m *mover) stop() {
+	m.member.Stop()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.isStopped = true
+}
+
+// hearStaged takes a hint that all processes get.
+func (m *mover) hearStaged() {
+	m.mu.Lock()
+	m.hintedAt = time.Now()
+	m.mu.Unlock()
+	m.member.Call(m.ticket, 1)
+}
+
+func (m *mover) hearBusy() {
+	m.mu.Lock()
+	m.busyUntil = time.Now().Add(busyTime)
+	m.mu.Unlock()
+	m.hearStaged()
+}
+
+func (m *mover) hearReport(from uint64, r rotation.Report) {
+	m.member.Hear(from, r)
+	if r.Share == 0 && m.isServed() { // the next one goes on with the polls
+		m.member.Call(m.ticket, 1)
+	}
+}
+
+// isServed reports whether some process polls for staged events.
+func (m *mover) isServed() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Since(m.hintedAt) < maxMoveBackoff/2
+}
+
+// wake makes this process move what is staged. It never blocks.
+func (m *mover) wake() {
+	m.mu.Lock()
+	m.addHint()
+	mustStart := !m.isRunning
+	m.isRunning = true
+	m.mu.Unlock()
+	if mustStart {
+		m.life.Go(m.run)
+	}
+}
+
+func (m *mover) addHint() {
+	select {
+	case m.hints <- struct{}{}:
+	default:
+	}
+}
+
+func (m *mover) run() {
+	ctx := m.life.Context()
+	backoff := minMoveBackoff
+	for mustPoll := true; ctx.Err() == nil && m.keepRunning(mustPoll); {
+		select {
+		case <-m.hints:
+			backoff = minMoveBackoff
+		case <-time.After(m.choosePollDelay(backoff)):
+			backoff *= 2
+		case <-ctx.Done():
+			return
+		}
+		began := time.Now()
+		result, err := m.takeStep(ctx)
+		if result.Last < result.Newest {
+			m.addHint()
+			continue
+		}
+		if result.events > 0 || result.IsBusy || m.isBusy() {
+			backoff = minMoveBackoff
+		}
+		mustPoll = err == nil && backoff <= maxMoveBackoff && m.member.IsFirst(m.ticket) // a fetch reports the error
+		awaitBatch(ctx, began, result.events, longestMove)
+	}
+}
+
+func (m *mover) keepRunning(mustPoll bool) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.isRunning = !m.isStopped && (mustPoll || len(m.hints) > 0)
+	return m.isRunning
+}
+
+func (m *mover) isBusy() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Now().Before(m.busyUntil)
+}
+
+func (m *mover) choosePollDelay(backoff time.Duration) time.Duration {
+	if m.isBusy() {
+		return 0
+	}
+	return backoff
+}
+
+func (m *mover) takeStep(ctx context.Context) (moved, error) {
+	end := m.member.Begin()
+	result, err := m.step(ctx)
+	if err != nil {
+		end(rotation.Result{Left: 1})
+	} else {
+		end(rotation.Result{Room: 1, IsPaced: true})
+	}
+	return result, err
+}

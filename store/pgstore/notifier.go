@@ -1,0 +1,137 @@
+package pgstore
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// PostgreSQL commits transactions that notify one after the other, across all databases of the server. So no call of
+// the store notifies. It leaves a notice for one goroutine, which sends it in a transaction of its own. The consumers of
+// the same process get it at once.
+
+// notifier has the notices that have not been sent yet.
+type notifier struct {
+	mu        sync.Mutex
+	isRunning bool
+	notices   map[string]*notice // by stream
+	merged    int                // how many notices have gone into them
+	ticket    uint64
+
+	probe    probe
+	failures *storekit.FailureLog
+}
+
+// notifyWatchers wakes all watchers of the stream in all processes. It is for rare changes.
+func (p *pgStore) notifyWatchers(stream string) { p.announce(&notice{Stream: stream, WakesAll: true}) }
+
+// notifyGroup says that so many events are due for one group.
+func (p *pgStore) notifyGroup(stream, group string, events int) {
+	p.announce(&notice{Stream: stream, Due: map[string]int{group: events}})
+}
+
+// announce passes a notice to the watchers of all processes.
+func (p *pgStore) announce(n *notice) {
+	w := p.watches.find(n.Stream)
+	if w == nil {
+		p.sendNotice(n)
+		return
+	}
+	n.Taken = w.takeEvents(n)
+	merged := p.sendNotice(n)
+	w.hear(merged) // what the others will hear, so that all agree on who is called
+}
+
+// sendNotice notifies the other processes soon. It returns the notice with the events of those that are sent with it.
+func (p *pgStore) sendNotice(n *notice) (merged *notice) {
+	if p.options.WithoutNotify {
+		return n
+	}
+	merged, mustStart := p.notifier.add(n)
+	if mustStart {
+		p.life.Go(p.notifyOthers)
+	}
+	return merged
+}
+
+func (q *notifier) add(n *notice) (merged *notice, mustStart bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.notices == nil {
+		q.notices = make(map[string]*notice)
+	}
+	waiting := q.notices[n.Stream]
+	if waiting == nil {
+		waiting = &notice{Stream: n.Stream}
+		q.notices[n.Stream] = waiting
+	}
+	if waiting.Ticket == 0 && n.hasWork() {
+		q.ticket++
+		waiting.Ticket = q.ticket
+	}
+	waiting.merge(n)
+	q.merged++
+	mustStart = !q.isRunning
+	q.isRunning = true
+	merged = &notice{Stream: n.Stream, Ticket: waiting.Ticket, WakesAll: n.WakesAll, IsBusy: n.IsBusy}
+	if n.hasWork() {
+		merged.merge(&notice{Types: waiting.Types, Due: waiting.Due, Taken: waiting.Taken})
+	}
+	return merged, mustStart
+}
+
+func (q *notifier) take() (notices map[string]*notice, merged int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	notices = q.notices
+	merged = q.merged
+	q.notices = nil
+	q.merged = 0
+	q.isRunning = merged > 0
+	return notices, merged
+}
+
+// awaitBatch waits after a move or a notification for so many items. The more arrive, the more share a transaction, and
+// the fetches that follow it.
+func awaitBatch(ctx context.Context, began time.Time, items int, longest time.Duration) {
+	const (
+		shortest = 4 * time.Millisecond
+		perItem  = time.Millisecond
+	)
+	interval := min(shortest+time.Duration(items)*perItem, longest)
+	select {
+	case <-time.After(interval - time.Since(began)):
+	case <-ctx.Done():
+	}
+}
+
+// notifyOthers sends notices until there are none.
+func (p *pgStore) notifyOthers() {
+	const longestBatch = 20 * time.Millisecond
+	ctx := p.life.Context()
+	for ctx.Err() == nil {
+		notices, merged := p.notifier.take()
+		if merged == 0 {
+			return
+		}
+		began := time.Now()
+		p.notifyChannel(ctx, notices)
+		awaitBatch(ctx, began, merged, longestBatch)
+	}
+}
+
+func (p *pgStore) notifyChannel(ctx context.Context, notices map[string]*notice) {
+	var payloads []string
+	for _, n := range notices {
+		n.From = p.id
+		payloads = append(payloads, n.listPayloads()...)
+	}
+	limited, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	err := p.pool.roundTrip(limited, reading, func(batch *pgx.Batch) { batch.Queue(p.sql("notify"), p.names.notifyChannel(), payloads) })
+	_ = p.notifier.failures.Note(ctx, err)
+}
