@@ -719,6 +719,19 @@ BEGIN
     progress := {change_queued}(progress, now, removed => NULL, added => to_queue);
 END $$;
 
+CREATE OR REPLACE FUNCTION {has_pending}(of_stream bigint) RETURNS boolean LANGUAGE plpgsql STABLE
+SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    PERFORM FROM {pending} w
+    WHERE w.stream_id = of_stream
+      AND w.serial > coalesce((SELECT CASE WHEN m.xmin = xid(m.writer) THEN m.through END
+                               FROM {moved} m WHERE m.stream_id = of_stream ORDER BY m.candidate DESC LIMIT 1), 0)
+    ORDER BY w.serial LIMIT 1;
+    RETURN FOUND;
+END $$;
+
+CALL {set_search_path}($n${has_pending}$n$);
+
 CREATE OR REPLACE FUNCTION {needs_sweep}(progress {cursors}, now bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
     SELECT (progress.sweep_at <= now) IS TRUE
 $$;
@@ -1639,6 +1652,19 @@ BEGIN
     RETURN EXISTS (SELECT FROM {leases_in}(progress));
 END $$;
 
+CREATE OR REPLACE FUNCTION {has_due_open}(of_stream bigint, of_group bigint, ordering text, partition_count integer, now bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    partitions CONSTANT integer[] := ARRAY(SELECT generate_series(0, partition_count - 1)); -- as an argument, this would make each call plan anew
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM {cursors_with_work}(of_stream, of_group, ordering, partitions, now, until => now) listed
+        WHERE {has_events}(listed.progress, 0, ordering, now) OR ({needs_sweep}(listed.progress, now) AND {has_leases}(listed.progress)));
+END $$;
+
+CALL {set_search_path}($n${has_due_open}$n$);
+
 CREATE OR REPLACE FUNCTION {lease_problem}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint) RETURNS text
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -1662,6 +1688,103 @@ BEGIN
     END IF;
     RETURN NULL;
 END $$;
+
+CREATE OR REPLACE FUNCTION {move_events}(
+    of_stream bigint, waits boolean, max_events integer, max_bytes integer, OUT last_serial bigint, OUT newest_serial bigint, OUT dropped json,
+    OUT types text[]
+) LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    mark      {moved};
+    stored    record;
+    locations tid[];
+    serials   bigint[];
+    touched   integer[];
+    is_cut    boolean;
+    highs     bigint[];
+    indexed   bigint;
+    added     record;
+    missing   integer;
+BEGIN
+    IF waits THEN
+        PERFORM pg_advisory_xact_lock($n${pending}$n$::regclass::integer, of_stream::integer);
+    ELSIF NOT pg_try_advisory_xact_lock($n${pending}$n$::regclass::integer, of_stream::integer) THEN
+        RETURN;
+    END IF;
+    SELECT m AS mark, m.xmin <> xid(m.writer) AS is_copied INTO stored
+    FROM {moved} m WHERE m.stream_id = of_stream ORDER BY m.candidate DESC LIMIT 1;
+    IF NOT stored.is_copied THEN
+        mark := stored.mark;
+    END IF;
+    SELECT array_agg(w.ctid) FILTER (WHERE w.fits), array_agg(w.serial) FILTER (WHERE w.fits),
+           array_agg(DISTINCT w.partition ORDER BY w.partition) FILTER (WHERE w.fits),
+           coalesce(max(w.serial) FILTER (WHERE w.fits), 0), count(*) = max_events OR NOT bool_and(w.fits), array_agg(w.type) FILTER (WHERE w.fits)
+    INTO locations, serials, touched, last_serial, is_cut, types
+    FROM (
+        SELECT w.*, sum(w.bytes) OVER (ORDER BY w.serial ROWS UNBOUNDED PRECEDING) - w.bytes < max_bytes AS fits
+        FROM (
+            SELECT w.ctid, w.partition, w.serial, w.type, pg_column_size(w.payload) + coalesce(pg_column_size(w.metadata), 0) AS bytes
+            FROM {pending} w WHERE w.stream_id = of_stream AND w.serial > coalesce(mark.through, 0) ORDER BY w.serial LIMIT max_events
+        ) w
+    ) w;
+    newest_serial := last_serial;
+    IF locations IS NULL THEN
+        RETURN;
+    END IF;
+    IF is_cut THEN
+        SELECT w.serial INTO newest_serial FROM {pending} w WHERE w.stream_id = of_stream ORDER BY w.serial DESC LIMIT 1;
+    END IF;
+    IF stored.is_copied THEN
+        DELETE FROM {moved} m WHERE m.stream_id = of_stream AND NOT is_cut;
+    ELSIF last_serial >= coalesce(mark.candidate, 0) + 16 THEN
+        PERFORM {raise_moved}(of_stream, mark, last_serial, cardinality(locations));
+    END IF;
+    -- An append locks the partitions in the same order. The next statement sees all that it has added.
+    SELECT array_agg(p.high), max(p.indexed_stream) INTO highs, indexed
+    FROM (SELECT * FROM {partitions} p WHERE p.stream_id = of_stream AND p.partition = ANY (touched) ORDER BY p.partition FOR UPDATE) p;
+    IF highs IS NULL THEN -- the stream was deleted
+        last_serial := 0;
+        newest_serial := 0;
+        RETURN;
+    END IF;
+    missing := cardinality(locations);
+    FOR added IN
+        WITH inserted AS (
+            INSERT INTO {events} (stream_id, sequence, ts, partition, id, key, type, metadata, payload, indexed_stream)
+            SELECT of_stream, highs[array_position(touched, f.partition)] + row_number() OVER (PARTITION BY f.partition ORDER BY f.serial),
+                   f.ts, f.partition, f.id, f.key, f.type, f.metadata, f.payload, indexed
+            FROM (SELECT DISTINCT ON (w.partition, w.id) w.* FROM {pending} w
+                  WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND w.serial + 0 = ANY (serials)
+                  ORDER BY w.partition, w.id, w.serial) f
+            WHERE (SELECT e.id FROM {events} e
+                   WHERE e.stream_id = of_stream AND e.partition = f.partition AND e.id BETWEEN f.id AND f.id ORDER BY e.id LIMIT 1) IS NULL
+            RETURNING partition
+        )
+        SELECT i.partition, count(*) AS events FROM inserted i GROUP BY i.partition
+    LOOP
+        UPDATE {partitions} p SET high = p.high + added.events WHERE p.stream_id = of_stream AND p.partition = added.partition;
+        missing := missing - added.events;
+    END LOOP;
+    IF missing > 0 THEN
+        SELECT json_agg(json_build_object('partition', w.partition, 'id', w.id, 'type', w.type) ORDER BY w.serial) INTO dropped
+        FROM {pending} w
+        WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND w.serial + 0 = ANY (serials)
+          AND {has_conflict}(of_stream, w.partition, w.id, w.key, w.type, w.payload);
+    END IF;
+    DELETE FROM {pending} w WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND w.serial + 0 = ANY (serials);
+END $$;
+
+CALL {set_search_path}($n${move_events}$n$);
+
+CREATE OR REPLACE FUNCTION {move_pending}(
+    of_stream bigint, waits boolean, max_events integer, max_bytes integer, OUT last_serial bigint, OUT newest_serial bigint, OUT dropped json
+) LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT m.last_serial, m.newest_serial, m.dropped INTO last_serial, newest_serial, dropped
+    FROM {move_events}(of_stream, waits, max_events, max_bytes) m;
+END $$;
+
+CALL {set_search_path}($n${move_pending}$n$);
 
 CREATE OR REPLACE FUNCTION {note_acks}(of_group bigint, items jsonb)
 RETURNS TABLE (refused_partition integer, refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
