@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -70,7 +70,7 @@ func listRowIDs(rows []leaseRow) []int64 {
 
 // isMarked reports whether the leases of a claim have rows. In the claims of earlier releases the bit is random, so
 // whoever reads a ledger must accept that a row is missing.
-func isMarked(claim uint64) bool { return claim&storehook.ClaimMark != 0 }
+func isMarked(claim uint64) bool { return claim&storeparts.ClaimMark != 0 }
 
 // maxUnusedRows is about how many lease rows a process writes for a group before it has seen an acknowledgement.
 const maxUnusedRows = 1000
