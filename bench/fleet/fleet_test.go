@@ -99,6 +99,9 @@ func listScenes() (all []scene) {
 			ordered := kind + "-key-filter"
 			all = append(all, scene{kind, live, 20, delay, 1}, scene{ordered, live, 20, delay, 1}, scene{ordered, live, 20, delay, 16})
 		}
+		for _, ordered := range []string{"mariadb-key-filter", "mongodb-key-filter"} {
+			all = append(all, scene{ordered + "-200", live, 20, delay, 1}, scene{ordered, backlog, 20, delay, 1})
+		}
 		for _, processes := range []int{2, 5, 10, 20, 40} {
 			for _, system := range []string{"postgres", "river", "postgres-key", "postgres-tx", "mariadb", "mariadb-tx", "mongodb", "redis"} {
 				all = append(all, scene{system, backlog, processes, delay, 1})

@@ -19,10 +19,11 @@ func TestPaceFollowsTheReport(t *testing.T) {
 		spacing, prefetch, linger, lingerWithHotKeys time.Duration
 	}{
 		{"no contention", store.FetchReport{}, 0, 100 * ms, 0, 0},
-		{"ledger with a backlog", store.FetchReport{IsShared: true, Others: 12, HasBacklog: true}, 0, 540 * ms, 900 * ms, 900 * ms},
-		{"ledger without one", store.FetchReport{IsShared: true, Others: 12, IsCaughtUp: true}, 180 * ms, 60 * ms, 900 * ms, 180 * ms},
-		{"only shared", store.FetchReport{IsShared: true}, 0, 300 * ms, 300 * ms, 300 * ms},
-		{"only shared, near the end", store.FetchReport{IsShared: true, IsNearEnd: true}, 60 * ms, 60 * ms, 300 * ms, 60 * ms},
+		{"ledger with a backlog", store.FetchReport{IsShared: true, Others: 12, HasBacklog: true}, 0, 360 * ms, 720 * ms, 720 * ms},
+		{"ledger without one", store.FetchReport{IsShared: true, Others: 12, IsCaughtUp: true}, 180 * ms, 60 * ms, 720 * ms, 180 * ms},
+		{"order per key", store.FetchReport{IsShared: true, Others: 9, IsCaughtUp: true, Ordering: "key"}, 180 * ms, 60 * ms, 720 * ms, 180 * ms},
+		{"only shared", store.FetchReport{IsShared: true}, 0, 300 * ms, 240 * ms, 240 * ms},
+		{"only shared, near the end", store.FetchReport{IsShared: true, IsNearEnd: true}, 60 * ms, 60 * ms, 240 * ms, 60 * ms},
 		{"rows, far behind", store.FetchReport{HasBacklog: true}, 0, 300 * ms, 0, 0},
 		{"rows, caught up", store.FetchReport{IsCaughtUp: true}, 0, 20 * ms, 0, 0},
 	} {

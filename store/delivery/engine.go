@@ -3,8 +3,6 @@ package delivery
 import (
 	"context"
 	"errors"
-	"math"
-	"math/rand/v2"
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
@@ -125,7 +123,7 @@ func (e *Engine) NewGroup(s Storage, o Options) *Group {
 		o.Clock = storekit.SystemClock()
 	}
 	m := &memory{options: o, eviction: &e.eviction, allPartitions: make([]int, o.Partitions), partitions: make([]partition, o.Partitions)}
-	m.tag = 1 + rand.N[uint16](math.MaxUint16)
+	m.tag = newTag()
 	for p := range m.partitions {
 		m.allPartitions[p] = p
 		m.partitions[p].swapLock = storekit.NewMutex()

@@ -2,7 +2,10 @@ package delivery
 
 import (
 	"maps"
+	"math"
+	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 
 	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -33,6 +36,14 @@ type holder struct {
 	tag  uint16
 }
 
+// Tags count up from a random number, so that the clients of one process get different ones.
+var (
+	firstTag = rand.Uint32()
+	tagCount atomic.Uint32
+)
+
+func newTag() uint16 { return uint16(1 + (firstTag+tagCount.Add(1))%math.MaxUint16) }
+
 // sharing is what the ledgers of one step show of other processes.
 type sharing struct {
 	others  int
@@ -60,10 +71,10 @@ func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
 			switch {
 			case run.At <= now:
 				due += run.To - run.From + 1
-			case run.State != ledger.Leased:
+			case run.State != ledger.Leased || tag == f.tag:
 			case run.Consumer != f.request.Consumer: // by name alone, because earlier releases set no tag
 				others[holder{name: run.Consumer}] = true
-			case tag != f.tag:
+			default:
 				others[holder{tag: tag}] = true
 			}
 		}

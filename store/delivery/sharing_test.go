@@ -109,9 +109,8 @@ func TestReusedKeysAreCheckedAfterAFailover(t *testing.T) {
 			p := h.processes[0]
 			d := h.db
 			d.appendEvents(0, "mnop")
-			for i := range 3 {
-				_, _, err := p.Fetch(t.Context(), store.FetchRequest{Consumer: fmt.Sprint(i), Max: 1, LeaseDuration: leaseDuration})
-				h.must(err)
+			for range 3 {
+				mustFetch(t, newProcess(d, kind), 1, 1)
 			}
 			mustFetch(t, p, 1, 1)
 			d.appendEvents(0, "x") // it would wait for an hour
