@@ -22,8 +22,9 @@ import (
 const (
 	slowCall = time.Second
 	// A slow call begins a grace period of graceFactor times its duration, for each process that it has competed with.
-	graceFactor = 2
-	maxGrace    = 2 * time.Minute
+	graceFactor     = 2
+	gracePartitions = 4
+	maxGrace        = 2 * time.Minute
 )
 
 // knownVersions has the versions of a ledger that are no news to this process.
@@ -47,7 +48,7 @@ func (g *Group) noteVersions(rows []Row) {
 	}
 }
 
-// watchLedgers reads the ledgers once if the call becomes slow, because a call that waits for a lock sees nothing.
+// watchLedgers reads the ledgers regularly while a call is slow, because a call that waits for a lock sees nothing.
 func (g *Group) watchLedgers(ctx context.Context, partitions []int) (stop func()) {
 	if g.swapper == nil || g.locker == nil {
 		return func() {}
@@ -56,9 +57,16 @@ func (g *Group) watchLedgers(ctx context.Context, partitions []int) (stop func()
 	done := make(chan struct{})
 	timer := time.AfterFunc(2*slowCall, func() {
 		defer close(done)
-		s, err := g.storage.Load(ctx, &Query{Partitions: partitions, OnlyReads: true})
-		if err == nil {
+		for ctx.Err() == nil {
+			s, err := g.storage.Load(ctx, &Query{Partitions: partitions, OnlyReads: true})
+			if err != nil {
+				return
+			}
 			g.noteVersions(s.Rows)
+			select {
+			case <-time.After(slowCall):
+			case <-ctx.Done():
+			}
 		}
 	})
 	return func() {
@@ -84,7 +92,9 @@ func (m *memory) noteWait(start callStart) (isBusy bool) {
 	}
 	took := time.Since(start.at)
 	if took >= slowCall {
-		m.grace.extend(m.options.Clock.Now(), min(graceFactor*time.Duration(m.others.Load())*took, maxGrace))
+		// A fetch counts the processes of only some partitions, but a renewal competes in all that have its leases.
+		others := max(m.others.Load(), 1) * int64(min(len(m.partitions), gracePartitions))
+		m.grace.extend(m.options.Clock.Now(), min(graceFactor*time.Duration(others)*took, maxGrace))
 	}
 	return true
 }

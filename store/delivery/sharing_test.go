@@ -174,7 +174,7 @@ func TestGracePeriodEnds(t *testing.T) {
 		if got := deliveries[0]; got.Key != "a" || !got.Lease.ExpiresAt.Equal(d.now.Add(leaseDuration)) {
 			t.Errorf("at %v, the fetch returns %+v", d.now, got)
 		}
-		d.now = d.now.Add(10 * time.Second)
+		d.now = d.now.Add(20 * time.Second)
 		mustFetch(t, p, 10, 6)
 	})
 }
