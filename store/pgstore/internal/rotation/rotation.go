@@ -7,7 +7,7 @@
 // ticket, from which all members compute the same order. So they agree on who is called without a round trip:
 //
 //	ticket 41, 1 event    order B C A    B fetches
-//	ticket 42, 7 events   order A B C    A and B fetch, because each has a share of 5
+//	ticket 42, 5 events   order A B C    A and B fetch, because each has a share of 3
 //	ticket 43, 1 event    order C A B    C has no free handler. It says so, which calls A or B
 //
 // Members know each other from their reports. One that was called sends a report, at most once a second. If that is

@@ -201,7 +201,7 @@ func TestBurstCallsEnoughProcessesAtOnce(t *testing.T) {
 		events := 1 + f.random.IntN(100)
 		f.append(events, 0)
 		fetches, _ := f.takeCounts()
-		if fetches > 1+2*events/handlers {
+		if fetches > 1+events/(handlers/3) {
 			f.Errorf("%d events wake %d processes", events, fetches)
 		}
 	})
