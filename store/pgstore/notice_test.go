@@ -135,7 +135,7 @@ func countMoves(processes, stopped int) int64 {
 			moves.Add(1)
 			return moved{}, nil
 		}
-		m.member = rotation.New(rotation.Config{ID: uint64(i), Wake: m.wake, Send: func(r rotation.Report) {
+		m.member = rotation.New(rotation.Process{ID: uint64(i), Wake: m.wake, Send: func(r rotation.Report) {
 			for _, other := range movers {
 				if other != m {
 					sending.Go(func() { other.hearReport(uint64(i), r) })

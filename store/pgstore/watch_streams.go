@@ -117,7 +117,7 @@ func (p *pgStore) removeWatcher(stream string) {
 
 // joinRotation returns this process as one of those that fetch for a group, or that move staged events.
 func (p *pgStore) joinRotation(stream, group string, wake func()) *rotation.Member {
-	return rotation.New(rotation.Config{ID: p.id, Wake: wake, Send: func(r rotation.Report) {
+	return rotation.New(rotation.Process{ID: p.id, Wake: wake, Send: func(r rotation.Report) {
 		p.sendNotice(&notice{Stream: stream, Reports: map[string]rotation.Report{group: r}})
 	}})
 }

@@ -81,7 +81,7 @@ func (m *Member) passOn() {
 		m.leave()
 		return
 	}
-	m.config.Send(Report{Share: m.share, Left: m.owed, Ticket: m.ticket + 1})
+	m.self.Send(Report{Share: m.share, Left: m.owed, Ticket: m.ticket + 1})
 	m.hasPassed = true
 	m.spare = 0
 	m.owed = 0
@@ -90,7 +90,7 @@ func (m *Member) passOn() {
 
 func (m *Member) leave() {
 	if m.share > 0 || m.owed > 0 {
-		m.config.Send(Report{Left: max(m.owed, m.last.Left), Ticket: m.ticket + 1})
+		m.self.Send(Report{Left: max(m.owed, m.last.Left), Ticket: m.ticket + 1})
 	}
 	m.share = 0
 	m.room = 0
@@ -113,5 +113,5 @@ func (m *Member) reportIfDue() {
 	m.room = 0
 	m.mustReport = false
 	m.reportedAt = time.Now()
-	m.config.Send(Report{Share: m.share})
+	m.self.Send(Report{Share: m.share})
 }

@@ -17,7 +17,7 @@ const (
 
 // sortMembers returns the IDs of this member and its peers, in the order in which the ticket calls them.
 func (m *Member) sortMembers(ticket uint64) []uint64 {
-	ids := slices.AppendSeq([]uint64{m.config.ID}, maps.Keys(m.peers))
+	ids := slices.AppendSeq([]uint64{m.self.ID}, maps.Keys(m.peers))
 	slices.SortFunc(ids, func(a, b uint64) int { return cmp.Compare(measureDistance(ticket, a), measureDistance(ticket, b)) })
 	return ids
 }

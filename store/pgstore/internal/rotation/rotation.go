@@ -39,8 +39,8 @@ type Report struct {
 	Ticket uint64 `json:"ticket,omitempty"` // calls others for these
 }
 
-// Config describes a member. The functions must neither block nor call the member.
-type Config struct {
+// Process describes a member. The functions must neither block nor call the member.
+type Process struct {
 	ID   uint64 // random
 	Wake func()
 	Send func(Report)
@@ -48,7 +48,7 @@ type Config struct {
 
 // Member is this process in one rotation. It is safe for concurrent use.
 type Member struct {
-	config Config
+	self Process
 
 	mu        sync.Mutex
 	peers     map[uint64]*peer
@@ -79,8 +79,8 @@ type peer struct {
 }
 
 // New returns a member that knows no others, and so answers each call.
-func New(config Config) *Member {
-	m := &Member{config: config, peers: make(map[uint64]*peer)}
+func New(self Process) *Member {
+	m := &Member{self: self, peers: make(map[uint64]*peer)}
 	m.wakeAlarm = alarm{member: m, ring: m.wake}
 	m.passAlarm = alarm{member: m, ring: m.passOn}
 	m.leaveAlarm = alarm{member: m, ring: m.leave}
@@ -120,7 +120,7 @@ func (m *Member) call(ticket uint64, events int) {
 		if events <= 0 {
 			return
 		}
-		if id == m.config.ID {
+		if id == m.self.ID {
 			m.accept(min(events, m.share))
 			events -= m.share
 		} else {
@@ -135,7 +135,7 @@ func (m *Member) CallLater(delay time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	first := m.sortMembers(0)[0]
-	if first == m.config.ID || m.last.IsPartial {
+	if first == m.self.ID || m.last.IsPartial {
 		m.wakeAlarm.ringBy(time.Now().Add(min(delay, MaxDelay)))
 	} else {
 		m.expectReport(m.peers[first], MaxDelay)
@@ -146,7 +146,7 @@ func (m *Member) CallLater(delay time.Duration) {
 func (m *Member) IsFirst(ticket uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.sortMembers(ticket)[0] == m.config.ID
+	return m.sortMembers(ticket)[0] == m.self.ID
 }
 
 // Take is for events of which this process knows first. It wakes for as many as it has room for, and returns that
@@ -172,7 +172,7 @@ func (m *Member) accept(events int) {
 
 func (m *Member) wake() {
 	m.mustReport = true
-	m.config.Wake()
+	m.self.Wake()
 }
 
 // Hear takes the report of another member.

@@ -102,7 +102,7 @@ func (f *fleet) start() {
 		default:
 		}
 	}
-	p.Member = New(Config{ID: f.random.Uint64(), Wake: wake, Send: func(r Report) { f.send(p, r) }})
+	p.Member = New(Process{ID: f.random.Uint64(), Wake: wake, Send: func(r Report) { f.send(p, r) }})
 	f.locked(func() { f.processes = append(f.processes, p) })
 	f.running.Go(func() {
 		defer p.Stop()
@@ -125,7 +125,7 @@ func (f *fleet) send(from *process, r Report) {
 	f.reports++
 	f.notifications <- func(p *process) {
 		if p != from {
-			p.Hear(from.config.ID, r)
+			p.Hear(from.self.ID, r)
 		}
 	}
 }
