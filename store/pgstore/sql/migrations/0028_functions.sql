@@ -1392,7 +1392,7 @@ DECLARE
     may_wait      boolean;
     has_waited    boolean := false;
     deadline      timestamptz; -- for passing events that the filter excludes
-    live          record;
+    shortcut      record;
     part          record;
     dead_events   {queued}[];
     ignored       text;        -- an assignment costs less than PERFORM
@@ -1470,10 +1470,10 @@ BEGIN
             deadline := CASE WHEN test_time IS NULL THEN clock_timestamp() + interval '100 ms' END;
             ignored := set_config('synchronous_commit', 'off', true); -- a lost lease costs only another delivery
         END IF;
-        live := {lease_live}(progress, last_sequence, request, request.max_events - leased);
-        IF live.leased IS NOT NULL THEN
-            leased := leased + live.leased;
-            skipped := skipped + live.skipped;
+        shortcut := {lease_live}(progress, last_sequence, request, request.max_events - leased);
+        IF shortcut.leased IS NOT NULL THEN
+            leased := leased + shortcut.leased;
+            skipped := skipped + shortcut.skipped;
             CONTINUE;
         END IF;
         part := {lease_in_partition}(progress, last_sequence, request, request.max_events - leased, deadline);
