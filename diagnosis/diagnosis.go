@@ -222,6 +222,7 @@ type diagnosis struct {
 	callLimit    time.Duration
 	lastProgress time.Time
 	longestStay  time.Duration
+	oldestStay   time.Duration
 	work         work
 	isRising     bool
 	badProcesses []rheo.ProcessInfo
@@ -235,6 +236,7 @@ func newDiagnosis(s *State) *diagnosis {
 	d := &diagnosis{State: s, g: &s.Group, age: s.measureAge(), samples: s.listSamples()}
 	d.readEvidence()
 	d.longestStay = d.measureLongestStay()
+	d.oldestStay = d.estimateOldestStay()
 	d.work = d.measureWork()
 	d.isRising = d.doLowPointsRise()
 	d.badProcesses = d.findBadProcesses()

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -69,11 +70,17 @@ func (d *diagnosis) hasFruitlessDrain() bool {
 	return d.isRunByDrains() && hasTried && left > nextToNone*last.Done
 }
 
+// mayLastDrainGoOn is false while only the processes of a later run are there. A run is stored after its first minutes.
+func (d *diagnosis) mayLastDrainGoOn() bool {
+	wasThere := func(p rheo.ProcessInfo) bool { return !p.StartedAt.After(d.lastDrain().Ended) }
+	return d.hasConsumer() && (!d.hasEvidence || slices.ContainsFunc(d.g.Processes, wasThere))
+}
+
 // doDrainsFallBehind reports whether each run of a quarter of an hour, and at least each of two, has left more than the
 // one before.
 func (d *diagnosis) doDrainsFallBehind() bool {
 	runs := d.Timeline.Drains
-	if d.hasConsumer() { // the last one may go on
+	if d.mayLastDrainGoOn() {
 		runs = runs[:len(runs)-1]
 	}
 	first := len(runs) - 1

@@ -390,3 +390,40 @@ func TestTimeline(t *testing.T) {
 		}
 	})
 }
+
+func TestVerdictOnGrowth(t *testing.T) {
+	t.Parallel()
+	simulate(t, "first waits of events with old timestamps", plain, func(s *service) {
+		s.running.Go(func() {
+			for take(5*time.Second, nil)(s.Context(), nil) == nil {
+				_, err := s.group.Stream().Append(s.Context(), rheo.Event{Timestamp: time.Now().Add(-2 * time.Hour)})
+				s.must(err)
+			}
+		})
+		var released sync.Map
+		s.start(func(_ context.Context, d *rheo.Delivery) error {
+			if _, ok := released.Swap(d.ID, true); ok {
+				return nil
+			}
+			return rheo.Release(17 * time.Minute)
+		}, nil)
+		for range 30 {
+			s.expect(time.Minute, "")
+		}
+	})
+	simulate(t, "a job that falls behind begins its next run", plain, func(s *service) {
+		for range 3 {
+			s.add(20, "")
+			ctx, cancel := context.WithCancel(s.Context())
+			time.AfterFunc(45*time.Second, cancel)
+			_, err := s.newConsumer(take(10*time.Second, nil), &rheo.ConsumerOptions{Concurrency: 1}).Drain(ctx)
+			s.must(err)
+			time.Sleep(9 * time.Minute)
+		}
+		s.expect(0, diagnosis.Warning, "falling_behind")
+		s.running.Go(func() { s.drain(take(5*time.Minute, nil)) })
+		for range 20 {
+			s.expect(5*time.Second, diagnosis.Warning, "falling_behind")
+		}
+	})
+}

@@ -123,6 +123,23 @@ func (d *diagnosis) measureLongestStay() time.Duration {
 	return d.age
 }
 
+// estimateOldestStay returns about how long ago the oldest unfinished event was appended, whatever its timestamp is. It
+// assumes that each partition keeps its share of the events.
+func (d *diagnosis) estimateOldestStay() time.Duration {
+	appended := d.samples[len(d.samples)-1].Appended
+	before := appended // how many events the stream had then
+	for i := range d.g.Partitions {
+		p := &d.g.Partitions[i]
+		before = min(before, takeShare(appended, p.Frontier, p.Last))
+	}
+	for i := len(d.samples) - 2; i >= 0; i-- {
+		if d.samples[i].Appended <= before {
+			return d.Now.Sub(d.samples[i].At)
+		}
+	}
+	return d.Now.Sub(d.g.CreatedAt)
+}
+
 func (d *diagnosis) measureNotReachedAge() (age time.Duration) {
 	for i := range d.NotReached {
 		age = max(age, d.Now.Sub(d.NotReached[i].Timestamp))
@@ -210,7 +227,7 @@ func (d *diagnosis) classifyWait(age time.Duration) waitKind {
 	switch {
 	case d.waitsAgain():
 		return deferredAgain
-	case min(age, d.longestStay) > longest+overdueAge:
+	case min(age, d.longestStay, d.oldestStay) > longest+overdueAge:
 		return lingering
 	}
 	return onPurpose
