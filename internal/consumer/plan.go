@@ -10,8 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file is one step of the fetch loop (loop.go): an ordinary fetch, as opposed to that of a suspect (a possible poison message; suspects.go).
-// A run is one running consumer or receiver. Its loop fetches from the store (l.from) for a dispatcher (l.to). Each part has its say, in this order:
+// This file is one step of the fetch loop (loop.go): an ordinary fetch, as opposed to that of a suspect (suspects.go).
+// The loop fetches from the store (l.from) for a dispatcher (l.to). Each part has its say, in this order:
 //
 //  1. The schedule says whether it is time.
 //  2. The dispatcher says how many events the handlers can take.
