@@ -123,7 +123,7 @@ func (d *diagnosis) measureLongestStay() time.Duration {
 	return d.age
 }
 
-// estimateOldestStay returns about how long ago the oldest unfinished event was appended, whatever its timestamp is. It
+// estimateOldestStay returns about how long ago the oldest unfinished event was appended, by its position. It
 // assumes that each partition keeps its share of the events.
 func (d *diagnosis) estimateOldestStay() time.Duration {
 	appended := d.samples[len(d.samples)-1].Appended
