@@ -23,7 +23,7 @@ const (
 
 // backoff belongs to one call. The zero value is ready.
 type backoff struct {
-	isUrgent  bool // the call never waits, and so gets ahead of those that do
+	isUrgent  bool // the call never waits, and so gets ahead of calls that back off
 	conflicts int
 	tryBegan  time.Time // set from the second try on
 }

@@ -44,7 +44,7 @@ var (
 
 func newTag() uint16 { return uint16(1 + (firstTag+tagCount.Add(1))%math.MaxUint16) }
 
-// sharing is what the ledgers of one step show of other processes.
+// sharing describes the other processes, from the ledgers of one step.
 type sharing struct {
 	others  int
 	blocked int           // events that wait for a busy key

@@ -14,7 +14,7 @@ import (
 // ledger and its swap lets another process win. So the fetch asks for the ends once, while it reads the ledgers.
 // TestSharedFetchSeesTheBacklog needs that.
 
-// fetchState is what the loads of one fetch know of each other. Its context carries it through package delivery.
+// fetchState is shared by the loads of one fetch. Its context carries it through package delivery.
 type fetchState struct {
 	storage  *groupStorage
 	isShared bool

@@ -20,7 +20,7 @@ import (
 //	FinishTx     passes the acknowledged rows to package delivery as notes, which finishes their events in the ledger
 //	any write    deletes the rows of the leases that it ends. If one is acknowledged, it plans again with that note
 //
-// So a transaction and whoever takes its lease away write the same row. That conflicts at each isolation level, and
+// So a transaction and a call that takes its lease away write the same row. That conflicts at each isolation level, and
 // between the nodes of Galera, which do not see each other's locks.
 //
 // Only transactions gain from these rows, so not every fetch writes them; see txForecast. A bit of the claim says
@@ -69,7 +69,7 @@ func listRowIDs(rows []leaseRow) []int64 {
 }
 
 // isMarked reports whether the leases of a claim have rows. In the claims of earlier releases the bit is random, so
-// whoever reads a ledger must accept that a row is missing.
+// a call that reads a ledger must accept that a row is missing.
 func isMarked(claim uint64) bool { return claim&storeparts.ClaimMark != 0 }
 
 // maxUnusedRows is about how many lease rows a process writes for a group before it has seen an acknowledgement.

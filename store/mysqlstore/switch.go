@@ -17,7 +17,7 @@ import (
 // must not write the ledgers of a group in the layout Rows. They must still read them, or their retention and their
 // metrics would fail for all groups.
 //
-// Such ledgers have negative versions, so whoever reads or swaps one knows its layout. Earlier releases write positive
+// Such ledgers have negative versions, so a call that reads or swaps one knows its layout. Earlier releases write positive
 // versions. The guard refuses that: a CHECK constraint with the column uses_rows, which only the creation and the switch
 // of a group write. A new database is created with the guard. An older one gets it with its first switch, so that no
 // migration needs the privilege ALTER, or waits for a backup.

@@ -46,7 +46,7 @@ func (p *pgStore) announce(n *notice) {
 	w.hear(merged) // what the others will hear, so that all agree on who is called
 }
 
-// sendNotice notifies the other processes soon. It returns the notice with the events of those that are sent with it.
+// sendNotice notifies the other processes soon. It returns the notice with the events of its whole batch.
 func (p *pgStore) sendNotice(n *notice) (merged *notice) {
 	if p.options.WithoutNotify {
 		return n

@@ -86,7 +86,7 @@ func (g *groupWatch) useTypes(types []string) {
 	g.types = types
 }
 
-// fetchOutcome is what the watch of a group needs to know about a fetch.
+// fetchOutcome describes a fetch for the watch of its group.
 type fetchOutcome struct {
 	leased int
 	left   int      // about how many events another fetch would find

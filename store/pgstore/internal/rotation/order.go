@@ -7,7 +7,7 @@ import (
 )
 
 // This file is consistent hashing. Each member has a place on a ring, and a ticket chooses where to begin. Consecutive
-// tickets begin far from each other, so a burst does not call those who are busy with the one before.
+// tickets begin far from each other, so a burst does not call members that are busy with the one before.
 
 const (
 	goldenRatio = 0x9e3779b97f4a7c15 // as a fraction of the ring

@@ -32,7 +32,7 @@ const (
 	MaxDelay = time.Second
 )
 
-// Report is what a member tells the others.
+// Report describes a member to the others.
 type Report struct {
 	Share  int    `json:"share,omitempty"`  // for how many events of a notification to call it; 0 if it leaves
 	Left   int    `json:"left,omitempty"`   // how many events it passes on
@@ -181,7 +181,7 @@ func (m *Member) Hear(from uint64, r Report) {
 	defer m.mu.Unlock()
 	known := m.peers[from]
 	switch {
-	case known == nil && r.Share > 0: // the calls may have gone to the stranger, and not to those who are expected
+	case known == nil && r.Share > 0: // the calls may have gone to the stranger, and not to the expected members
 		for _, p := range m.peers {
 			p.dueAt = time.Time{}
 		}
