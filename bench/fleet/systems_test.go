@@ -294,14 +294,15 @@ func (g group) prepareRiver(server *testservers.Cluster) system {
 	g.check(err)
 
 	publish := func(first, count int) {
-		jobs := make([]river.InsertManyParams, count)
+		jobs := make([]river.InsertManyParams, 0, count)
 		for i := range count {
-			jobs[i].Args = order{first + i, orderText}
+			args := order{first + i, orderText}
+			jobs = append(jobs, river.InsertManyParams{Args: args})
 			if !g.scene.has(fiveGroups) {
 				continue
 			}
 			for _, queue := range g.scene.listOtherGroups() {
-				jobs = append(jobs, river.InsertManyParams{Args: jobs[i].Args, InsertOpts: &river.InsertOpts{Queue: queue}})
+				jobs = append(jobs, river.InsertManyParams{Args: args, InsertOpts: &river.InsertOpts{Queue: queue}})
 			}
 		}
 		_, err := writer.InsertMany(g.Context(), jobs)
