@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/mattn/go-sqlite3 v1.14.53
-	github.com/rheo-go/rheo v0.0.0-20261230024720-e2f541540a4f
+	github.com/rheo-go/rheo v0.0.0-20261230031335-c75fadf2e0fa
 	go.uber.org/goleak v1.3.0
 	modernc.org/sqlite v1.62.0
 )
