@@ -20,10 +20,18 @@ import (
 //go:embed sql
 var sqlFiles embed.FS
 
+// sqlHead matches the comment that begins a file, if an empty line follows it.
+var sqlHead = regexp.MustCompile(`^(?:--.*\n)+\r?\n`)
+
+// readSQL returns the text of a file without its head, which a pool without prepared statements would send with each
+// call. A migration stays whole, because users read it.
 func readSQL(file string) string {
 	text, err := sqlFiles.ReadFile("sql/" + file + ".sql")
 	if err != nil {
 		panic(err) // a test checks that the files exist
+	}
+	if !strings.HasPrefix(file, "migrations/") {
+		text = text[len(sqlHead.Find(text)):]
 	}
 	return strings.TrimSpace(string(text))
 }
