@@ -84,7 +84,7 @@ func (c *conversion) addToLedger(ctx context.Context, row delivery.Row, events [
 	return c.send(ctx, func(batch *pgx.Batch) { c.queueWaiting(batch, c.group.id, change) })
 }
 
-// describeOpen returns an event as a run, the ledger's entry for a range of events. Strikes are its score as a possible poison message.
+// describeOpen returns an event as a run, the ledger's entry for a range of events.
 func describeOpen(e *openEvent) ledger.Run {
 	const givenUpStrikes = 15 // how a ledger stores that an operator wants the event to become a dead letter; see [ledger.Run.IsGivenUp]
 	run := ledger.Run{From: e.Sequence, To: e.Sequence, State: ledger.Available, Attempt: e.Attempts, Strikes: e.Strikes, Reason: e.Reason}

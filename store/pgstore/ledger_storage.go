@@ -70,8 +70,7 @@ func hasFewPartitions(q *delivery.Query) bool {
 // queueLoad queues the statements that read ledgers without locks. A query with Due is a fetch; [delivery.Due] explains its fields.
 // hasStaged is set if appended events have no sequence yet. readLog may then move them into the log, and send the statements again.
 //
-// A note records that a user's transaction has acknowledged an event (ledger_notes.go). Notes must be read before the ledgers: if a note is gone,
-// its ledger has the acknowledgement.
+// Notes must be read before the ledgers: if a note is gone, its ledger has the acknowledgement.
 func (g *groupStorage) queueLoad(batch *pgx.Batch, q *delivery.Query, r *reply, hasStaged *bool) {
 	g.queueGroup(batch, r, hasStaged)
 	switch {

@@ -77,8 +77,7 @@ func listUpdateArguments(group int64, c *delivery.Change, isOrdered bool, leases
 // queueBesideLedger queues the statements for the other tables of a change. They must follow the one for its ledger, because those for waiting rows
 // and new dead letters check its new version. Notes and revived dead letters come only with locked ledgers.
 //
-// Waiting rows keep events that wait outside the ledger. A note is an acknowledgement from a user's transaction, and is removed once the ledger
-// has it. Revived events are no longer dead letters.
+// Revived events are no longer dead letters.
 func (p *pgStore) queueBesideLedger(batch *pgx.Batch, group int64, c *delivery.Change) {
 	p.queueRemoveNotes(batch, group, c.Partition, c.Notes)
 	p.queueWaiting(batch, group, c)

@@ -25,6 +25,44 @@
 //   - A claim is the fencing token of a lease.
 //   - A note is a row with which a handler's transaction acknowledges an event.
 //   - To take a lease away is to end it without its handler, as a seek or the fetch of an expired lease does.
+//   - A stand-in is the ledger of a group in rows: a summary, from which earlier releases learn what they must keep.
+//   - A staged event waits in the table pending, under a serial, until a mover gives it a sequence in the log.
+//   - A kept event is the copy of a trimmed event that a group still needs. The table rejected has the dead letters.
+//   - A document is the column config of a stream or a group. Only a migration edits it without package settings.
+//   - A deleted stream or group has a null name until its rows are removed. An erased event has a null payload.
+//   - A lane is the hash of a key. Its waiting events are a queue, whose first row is its head. Fetches serve the
+//     queues by their turns. The waiting rows of one ledger are a set.
+//   - In rows, an open event is leased (the table in_flight) or queued. The argument progress is the group's row in
+//     cursors. A sweep cleans up after ended leases. docs/design/postgres.md has the tables and the steps of a fetch.
+//   - An event gets strikes when its lease expires. With two it is a suspect: a possible poison message.
+//
+// # Changing the source
+//
+// Each subject has its files, such as trim.go and sql/trim_*.sql. rows.go routes the calls of a group to rows_*.go or
+// ledger_*.go. The files tx*.go serve your transactions, and watch*.go pass notifications on, which only save polls.
+// Processes of the last release use the same tables. TestConformance checks the promises, TestCutOff interrupted calls,
+// and TestPairs concurrent ones.
+//
+// Locks come in this order: the advisory trim lock of a stream (trim.go), the group, its ledgers, its cursors, its
+// leases. Partitions and sequences are locked in ascending order; lease_events explains the exception. An append locks
+// only its rows in partitions, whose columns first and high are the bounds of the log.
+//
+// A statement is a file in sql, sql/rows or sql/ledger: p.sql("append") is sql/append.sql, and {events} in it is a name
+// with the prefix. Its head names its callers, and is not sent. You can change a statement without a migration:
+//
+//   - Go passes parameters and scans columns by position. Each list of events has the columns of readEvents.
+//   - The statements of one batch are one round trip, and one transaction at READ COMMITTED (conn.go). It runs again
+//     after a deadlock. A statement in your transaction takes JSON in place of arrays, so that each driver can send it.
+//   - Times in a bigint are microseconds since 1970. The test time, a parameter that replaces the clock, is null
+//     outside tests.
+//   - Plans must not depend on statistics. OFFSET 0, or BETWEEN x AND x with ORDER BY, forces a lookup in an index.
+//     "+ 0" rules an index out, and a condition that is always true selects a partial one. A search by ctid also
+//     compares the key, because a partitioned table repeats ctids.
+//
+// A function is a file in sql/functions. To find its callers, search for its name in braces, and in quotes in Go. A
+// change below its head needs a new migration (functions.go). Earlier releases call the functions, too, so their
+// signatures and meanings must stay. A rule of delivery also exists in Go and Lua; docs/design/rules.md lists the
+// files.
 package pgstore
 
 import (
@@ -49,9 +87,8 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file has the Store and its options. A good order to read the package is conn.go, append.go, rows.go, and
-// then tx*.go for your transactions. All SQL is in the folder sql, one statement in a file: p.sql("append") is
-// sql/append.sql.
+// This file has the Store and its options. A good order to read the package is conn.go, append.go, rows.go, and then
+// tx*.go for your transactions.
 //
 // The files ledger_*.go, sql/ledger and sql/functions/ledger serve only the groups of earlier releases that nobody has switched yet.
 

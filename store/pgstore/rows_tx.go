@@ -31,8 +31,8 @@ type noteAckRow struct {
 	After int64 `json:"after"`
 }
 
-// noteInRows notes acknowledgements in your transaction. Results has nil or an error for each. If the group has ledgers (the older layout of
-// progress), it notes nothing, and inRows is false.
+// noteInRows notes acknowledgements in your transaction. Results has nil or an error for each. If the group has
+// ledgers, it notes nothing, and inRows is false.
 func (t *txStore) noteInRows(ctx context.Context, r store.SettleRequest) (results []error, inRows bool, err error) {
 	// The stream is not looked up here, so any partition below MaxPartitions passes.
 	list := sortLeases(len(r.Settlements), store.MaxPartitions, func(i int) *store.Lease { return &r.Settlements[i].Lease })

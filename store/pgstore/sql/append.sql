@@ -1,3 +1,8 @@
+-- Appends events to several partitions, after append_lock.sql. $3 has the number of events for each partition in $2,
+-- and $12 numbers the events within their partition. Returns the former last sequences. With $4, it stores and returns
+-- nothing while the stream has staged events. A duplicate ID must fail at the unique index.
+-- Callers: queueWrite in append_write.go.
+
 WITH counted AS (
     UPDATE {partitions} p SET high = p.high + c.events
     FROM unnest($2::integer[], $3::bigint[]) AS c(partition, events)

@@ -1,5 +1,8 @@
--- This is append.sql with two more abilities. The events can be staged in the table of pending events, under the serials $13. And it stores
--- nothing if a partition has events after its expected sequence in $14, unless none of them has the key $15.
+-- Like append.sql, with two additions. It can take the events from append_stage.sql, by their serials $13. And it
+-- stores nothing if a partition has events after its expected sequence in $14 (-1 for any), unless none of them has the
+-- key $15. It must follow append_lock.sql, so that it sees the events of all earlier writers.
+-- Callers: queueCheckedWrite in append_write.go.
+
 WITH wanted AS (
     SELECT * FROM unnest($2::integer[], $3::bigint[], $14::bigint[]) AS c(partition, events, expected)
 ), unexpected AS (

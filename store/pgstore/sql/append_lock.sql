@@ -1,3 +1,7 @@
+-- Locks partitions until the commit of an append, so that their sequences have no gaps. Returns their last sequences. A
+-- missing row means that the stream was deleted.
+-- Callers: append.go, append_scheduled.go, append_write.go.
+
 SELECT p.partition, p.high FROM {partitions} p
 WHERE p.stream_id = $1::bigint AND p.partition = ANY ($2::integer[])
 ORDER BY p.partition FOR UPDATE

@@ -1,4 +1,9 @@
+-- Locks one partition, appends one event, and returns the former last sequence, as append.sql does for many. It stores
+-- and returns nothing while the stream has staged events. A duplicate ID must fail at the unique index.
+--
 -- The last condition is has_pending. To call the function would make the statement a fifth slower.
+-- Callers: queueWrite in append_write.go.
+
 WITH counted AS (
     UPDATE {partitions} p SET high = p.high + 1
     WHERE p.stream_id = $1::bigint AND p.partition = $2::integer AND (

@@ -1,3 +1,8 @@
+-- Locks one partition, appends $3 events, and returns the former last sequence. With $4, it stores and returns nothing
+-- while the stream has staged events. If all events have the same key or type, that comes once, in $8 or $10. A
+-- duplicate ID must fail at the unique index.
+-- Callers: queueWrite in append_write.go.
+
 WITH counted AS (
     UPDATE {partitions} p SET high = p.high + $3::bigint
     WHERE p.stream_id = $1::bigint AND p.partition = $2::integer AND NOT ($4::boolean AND {has_pending}($1::bigint))

@@ -1,5 +1,10 @@
--- It removes those of the scheduled events that still wait, and appends them unless the log has their ID. It reads the rows from the first event
--- to the last one, which costs less than a search for each of them. About ctid, see dead_letters_remove.
+-- Moves the scheduled events with the versions $7 into the log, after append_lock.sql. It appends only what it has
+-- deleted, so no two processes append the same event. is_new is false if the log has the ID already. With $2, it yields
+-- to staged events, and changes nothing. Returns whether it has yielded, and how many events it has deleted.
+--
+-- $3 to $6 name the first and the last event. To read all rows between them costs less than a search for each.
+-- Callers: writeScheduled in append_scheduled.go.
+
 WITH stream AS MATERIALIZED (
     SELECT $2::boolean AND {has_pending}($1::bigint) AS yields
 ), taken AS (

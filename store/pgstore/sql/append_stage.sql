@@ -1,4 +1,7 @@
--- It returns the serials in the order of the events.
+-- Stages one piece of an append that is too large for one statement, and returns the serials in the order of the
+-- events. append_checked.sql and append_unstage.sql follow in the same transaction, so no mover ever sees these rows.
+-- Callers: stageEvents in append_write.go.
+
 WITH staged AS (
     INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload, new_id)
     SELECT $1::bigint, i.ts, i.partition, i.id, i.key, i.type, i.metadata::jsonb, i.payload::jsonb, true

@@ -1,4 +1,8 @@
--- One lookup for each event, as in read_each.sql. With a join and old statistics, PostgreSQL reads the whole partition for each page.
+-- Returns a page of a group's dead letters, each with its event from the log or from kept. A dead letter whose event is
+-- gone has empty fields. It follows dead_letters_begin.sql. Each event must stay one lookup, or a page reads the whole
+-- partition (TestScatteredEventsAreLookedUp).
+-- Callers: DeadLetters in deadletters.go.
+
 SELECT d.sequence, coalesce(e.ts, k.ts, '0001-01-01 00:00:00+00'), d.partition, coalesce(e.id, k.id, ''), coalesce(e.key, k.key, ''),
        coalesce(e.type, k.type, ''), coalesce(e.metadata, k.metadata), coalesce(e.payload, k.payload), d.attempts, d.reason, d.rejected_at
 FROM (

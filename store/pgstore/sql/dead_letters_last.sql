@@ -1,3 +1,7 @@
+-- Returns the last $3 dead letters of a group in each partition, without their events, for Group.RecentDeadLetters. It
+-- follows dead_letters_begin.sql. The table ledgers only lists the partitions, in both layouts.
+-- Callers: LastDeadLetters in deadletters.go.
+
 SELECT l.partition, d.sequence, d.attempts, d.reason, d.rejected_at
 FROM {groups} g
 JOIN {ledgers} l ON l.group_id = g.id

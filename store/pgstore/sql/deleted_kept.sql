@@ -1,4 +1,7 @@
--- See deleted_events.
+-- Removes a page of the kept events of a deleted stream. runPage gives each page a transaction, and needs these four
+-- parameters, and the last place of the page as the result.
+-- Callers: removeDeleted in deletion.go.
+
 WITH page AS MATERIALIZED (
     SELECT e.ctid AS location, e.partition, e.sequence FROM {kept} e
     WHERE e.stream_id = $1::bigint AND (e.partition, e.sequence) > ($2::integer, $3::bigint)

@@ -1,3 +1,8 @@
+-- Removes the ledgers of all deleted groups, in the transaction that takes their names away. For a group in rows, the
+-- trigger drop_cursor then removes its cursors and leases. So no handler can commit afterwards. The advisory lock is
+-- that of ledger/take.sql, and $1 is the name of the table acked.
+-- Callers: queueDisable in deletion.go.
+
 WITH locked AS MATERIALIZED (
     SELECT l.group_id, l.partition FROM {groups} g JOIN {ledgers} l ON l.group_id = g.id
     WHERE g.name IS NULL

@@ -1,3 +1,7 @@
+-- Removes the partitions of all deleted streams, in the transaction that takes their names away. A process that has
+-- cached the ID of such a stream then finds no row to lock, and cannot append.
+-- Callers: queueDisable in deletion.go.
+
 WITH locked AS MATERIALIZED (
     SELECT p.stream_id, p.partition FROM {streams} s JOIN {partitions} p ON p.stream_id = s.id
     WHERE s.name IS NULL

@@ -1,4 +1,10 @@
+-- The poll of all idle groups of a process: returns the groups for which a fetch may find something. A needless row
+-- costs one fetch, but a missing one leaves events waiting. A deleted group counts, so that its fetch reports the
+-- error.
+--
 -- If a group is_served, notifications call its consumers for new events, so these do not count.
+-- Callers: FindDue in groups.go.
+
 SELECT n.stream, n.name
 FROM unnest($1::text[], $2::text[], $4::boolean[]) AS n(stream, name, is_served)
 CROSS JOIN (SELECT {store_time}($3::bigint) AS now) t

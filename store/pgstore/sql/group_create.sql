@@ -1,3 +1,8 @@
+-- Creates the group with the random ID $7, and a ledger for each partition. $6 has the sequences after which it begins.
+-- The caller counts the inserted rows: none means that the group exists or the stream is gone. In its transaction,
+-- trim_await_new_group.sql comes before it, and rows/start.sql after it.
+-- Callers: ensureGroup in groups.go.
+
 WITH created AS (
     INSERT INTO {groups} (id, stream_id, name, config, created_at, seen_at) OVERRIDING SYSTEM VALUE
     SELECT $7::bigint, s.id, $3::text, $4::text::jsonb, t.now, t.now

@@ -1,6 +1,12 @@
--- $2 has the names of the groups, or is NULL for all. $4 is the number of dead letters that count for the time of the last one.
+-- Describes the groups of the streams $1, in both layouts, with a row for each partition. readGroupInfos relies on the
+-- order of the rows. Dashboards and metrics run it all the time, so it must lock nothing, and must not read a whole
+-- backlog.
 --
--- The server plans this once for a connection, perhaps while the tables are still small. OFFSET 0 makes each join a lookup even then.
+-- $2 has the names of the groups, or is NULL for all. $4 is the number of dead letters that count for the time of the
+-- last one.  The server plans this once for a connection, perhaps while the tables are still small. OFFSET 0 makes each
+-- join a lookup even then.
+-- Callers: readGroups in groups.go.
+
 SELECT g.stream_id, g.id, g.name, g.config, g.created_at, g.seen_at, l.partition, l.cursor, l.ledger, p.first, p.high,
        t.now,
        e.ts,
@@ -33,7 +39,7 @@ CROSS JOIN LATERAL (
 LEFT JOIN LATERAL (
     (SELECT e.ts FROM {events} e
      WHERE e.stream_id = g.stream_id AND e.partition = l.partition AND e.sequence BETWEEN oldest.sequence AND oldest.sequence
-     ORDER BY e.sequence LIMIT 1) -- see read_each.sql
+     ORDER BY e.sequence LIMIT 1)
     UNION ALL
     (SELECT k.ts FROM {kept} k
      WHERE oldest.sequence < p.first AND k.stream_id = g.stream_id AND k.partition = l.partition AND k.sequence BETWEEN oldest.sequence AND oldest.sequence

@@ -1,6 +1,9 @@
 -- Finds the roles that may write both the log and the progress of groups, but may not execute all functions that this
 -- needs. The detail grants them. $1 is the table of streams, and $2 has the names of the functions. $3 and $4 are the
--- tables of events and of ledgers. If $5 is true, it looks only at the present role, and otherwise at all that can log in.
+-- tables of events and of ledgers. If $5 is true, it looks only at the present role, and otherwise at all that can log
+-- in. Each row is a defectRow, whose first column chooses the text and the repair in describeDefect.
+-- Callers: queryMissingGrants in schema_inspect.go.
+
 SELECT 'no execute', r.rolname::text,
        format(E'GRANT EXECUTE ON FUNCTION %s\nTO %I;', string_agg(p.oid::regproc::text, ', ' ORDER BY p.proname), r.rolname)
 FROM pg_roles r, pg_class streams

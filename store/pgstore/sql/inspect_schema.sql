@@ -1,5 +1,11 @@
--- Each row is a defect: its kind, the object that has it, and a detail. schema_inspect.go has the texts and the repairs.
--- $1 is the table of streams, and $2 the prefix without its schema. $3, $4 and $5 are the names of the tables, views and functions.
+-- Compares the catalog with what the migrations have created, for Inspect and EnsureSchema. It only reads. A new kind
+-- of defect needs a case in describeDefect.
+--
+-- Each row is a defect: its kind, the object that has it, and a detail. schema_inspect.go has the texts and the
+-- repairs. $1 is the table of streams, and $2 the prefix without its schema. $3, $4 and $5 are the names of the tables,
+-- views and functions.
+-- Callers: queryDefects in schema_inspect.go.
+
 WITH home AS MATERIALIZED (
     SELECT n.oid, n.nspname, n.nspowner, n.nspacl
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1::text::regclass

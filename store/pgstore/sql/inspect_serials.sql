@@ -1,4 +1,7 @@
--- Returns a row if the sequence of the table $1 is behind a serial that a mark or a pending event has.
+-- Returns a row if the sequence of the table pending ($1) is behind a serial that is in use. repair_serials.sql repairs
+-- that. Each row is a defectRow, whose first column chooses the text and the repair in describeDefect.
+-- Callers: queryDefects in schema_inspect.go.
+
 WITH sequence AS MATERIALIZED (
     SELECT name, coalesce(pg_sequence_last_value(name::regclass), 0) AS last
     FROM pg_get_serial_sequence($1::text, 'serial') AS name

@@ -1,5 +1,8 @@
--- Finds the rights of the roles of web requests: their own, and those of PUBLIC and of roles that they inherit from. The detail revokes them.
--- $1 is the table of streams. $2 and $3 are the names of the relations and of the functions.
+-- Finds the rights of the roles of web requests: their own, and those of PUBLIC and of roles that they inherit from.
+-- The detail revokes them. $1 is the table of streams. $2 and $3 are the names of the relations and of the functions.
+-- Each row is a defectRow, whose first column chooses the text and the repair in describeDefect.
+-- Callers: queryDefects in schema_inspect.go.
+
 WITH home AS (
     SELECT c.relnamespace AS oid FROM pg_class c WHERE c.oid = $1::text::regclass
 ), relations AS (

@@ -1,3 +1,7 @@
+-- Creates the index of Options.PayloadIndex in a transaction: at an installation, or as the last item of Migrations.
+-- payload_index_concurrently.sql must create the same index. It serves the conditions with @> in query_where.go.
+-- Callers: Migrations and planInstallation in schema.go.
+
 -- Appends wait while the index is built, so this is only for a small table.
 DO $do$ BEGIN
     IF to_regclass($n${events_payload}$n$) IS NULL THEN

@@ -1,4 +1,7 @@
--- $1 is the index, and $2 its table. An index is invalid while it is built, and after that has failed. Who builds it holds this lock.
+-- Returns the indexState of the payload index $1 on the table $2. EnsureSchema builds the index if it is missing or
+-- abandoned. An index is invalid both during its build and after that has failed. Only a running build has the lock.
+-- Callers: queryIndexState in schema_index.go.
+
 SELECT CASE WHEN i.indisvalid THEN 'valid'
             WHEN i.indexrelid IS NULL THEN 'missing'
             WHEN pg_has_role(t.relowner, 'USAGE') AND NOT EXISTS (

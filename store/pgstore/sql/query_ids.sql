@@ -1,5 +1,8 @@
--- Like query.sql, for some IDs in one partition. Rheo gives the arguments their numbers.
--- With "id = ANY" and old statistics, PostgreSQL reads the whole partition in the order of the result.
+-- The beginning of a query for some IDs in one partition. With "id = ANY" and old statistics, PostgreSQL would read the
+-- whole partition. The caller numbers the named parameters. queueStatement adds WHERE, ORDER BY and LIMIT, whose
+-- conditions (query_where.go) need the alias e.
+-- Callers: chooseSpanSource in query.go.
+
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload
 FROM unnest($ids::text[]) AS wanted(id)
 CROSS JOIN LATERAL (

@@ -1,4 +1,7 @@
--- OFFSET 0 makes PostgreSQL look each group up, in place of reading all of them.
+-- Returns the groups that have finished all events, in both layouts. The poller then asks about them only rarely, so if
+-- in doubt, leave a group out. It follows lookups_begin.sql.
+-- Callers: FindQuiet in quiet.go.
+
 SELECT n.stream, n.name
 FROM unnest($1::text[], $2::text[]) AS n(stream, name)
 CROSS JOIN LATERAL (

@@ -1,3 +1,7 @@
+-- Returns a page of a partition, with its kept events and without the erased ones. It must stay one statement, so that
+-- it cannot miss an event that a trim moves to kept.
+-- Callers: Read in query.go.
+
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload
 FROM (
     (SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload FROM {events} e

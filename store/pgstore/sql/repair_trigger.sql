@@ -1,3 +1,8 @@
+-- Restores the triggers that fence the commits of groups in ledgers (ledger_notes.go). EnsureSchema runs it in one
+-- transaction, if inspect_schema.sql finds one missing or disabled. The definitions must be those of the migrations.
+-- prependLocks finds the tables to lock by the lines with CREATE.
+-- Callers: describeDefect in schema_inspect.go.
+
 -- DROP TRIGGER would wait for a dump.
 DO $do$
 DECLARE

@@ -1,3 +1,7 @@
+-- A template for the end of each migration that creates objects. The caller replaces CREATED with their names. Users
+-- get the text below from Migrations, too.
+-- Callers: revokeFromWebRoles in schema_objects.go.
+
 -- Default privileges may have given the new objects to the roles of web requests, as on Supabase and with PostgREST.
 DO $revoke$ DECLARE command text; BEGIN
     FOR command IN

@@ -1,4 +1,10 @@
--- It jumps through the index from one stream to the next, so streams without scheduled events cost nothing. A deleted stream has no name.
+-- Returns the first due time of up to $1 streams that have scheduled events. If it reaches that limit, the caller falls
+-- back on scheduled_next.sql.
+--
+-- It jumps through the index from one stream to the next, so streams without scheduled events cost nothing. A deleted
+-- stream has no name.
+-- Callers: findAllScheduled in quiet.go.
+
 WITH RECURSIVE firsts AS (
     (SELECT w.stream_id, w.due FROM {scheduled} w WHERE w.due > '-infinity' ORDER BY w.stream_id, w.due LIMIT 1)
     UNION ALL

@@ -1,3 +1,7 @@
+-- Returns the scheduled events after ($2, $3) that are due by $4: up to $5, and up to the event that reaches $6 bytes.
+-- $7 is Go's zero time. It follows scheduled_begin.sql. append_scheduled.sql relies on the order.
+-- Callers: Scheduled in schedule.go.
+
 SELECT 0::bigint, coalesce(w.ts, $7::timestamptz), w.partition, w.id, w.key, w.type, w.metadata, w.payload, w.name, w.due, w.version
 FROM (
     SELECT w.*, sum(w.bytes) OVER (ORDER BY w.due, w.version ROWS UNBOUNDED PRECEDING) - w.bytes AS before

@@ -1,3 +1,8 @@
+-- A template for the end of each upgrade from firstArranged on. The caller replaces OLDER and CREATED with the names of
+-- the objects of earlier migrations, and of this one. TestUpgradeKeepsRights checks it. Users get the text below from
+-- Migrations, too.
+-- Callers: grantFunctions in schema_objects.go.
+
 -- Default privileges may keep new functions from PUBLIC. So each role that has a right on an older table, view or
 -- function gets the functions that it lacks, except those that write as their owner. The others give no access to data.
 -- PUBLIC gets the new ones only if it has all older ones.

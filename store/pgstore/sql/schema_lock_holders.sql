@@ -1,4 +1,8 @@
--- The other transactions that have locked one of the tables or views in $2, the oldest first. $1 is the table of streams.
+-- The other transactions that have locked one of the tables or views in $2, the oldest first. $1 is the table of
+-- streams. Each row is a lockHolder. A migration that has not got its locks logs the descriptions, and tries again when
+-- one of these transactions has ended.
+-- Callers: readLockHolders in schema_change.go.
+
 SELECT l.virtualtransaction,
        concat_ws(' ', coalesce('session ' || l.pid, 'a prepared transaction'),
                  'of ' || coalesce(nullif(a.application_name, ''), a.usename, a.backend_type),

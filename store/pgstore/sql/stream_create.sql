@@ -1,3 +1,7 @@
+-- Creates the stream with the random ID $5, and its partitions. The caller counts the inserted rows: none means that
+-- the name or the ID is taken. Appends copy indexed_stream to each event, which puts it into the index by key.
+-- Callers: EnsureStream in streams.go.
+
 WITH created AS (
     INSERT INTO {streams} (id, name, partitions, config, created_at) OVERRIDING SYSTEM VALUE
     VALUES ($5::bigint, $1::text, $2::integer, $3::text::jsonb,

@@ -1,4 +1,7 @@
--- OFFSET 0 makes it one lookup for each block, whatever the statistics say.
+-- Returns the stored time marks of some blocks (store.TimeMark). A block without a mark has no row, and the search
+-- measures it. queryMarks runs time_marks_measure.sql with the same parameters and columns.
+-- Callers: ReadMarks in search.go.
+
 SELECT b.partition, b.first, b.last, m.oldest, m.newest
 FROM unnest($2::integer[], $3::bigint[], $4::bigint[]) AS b(partition, first, last)
 CROSS JOIN LATERAL (

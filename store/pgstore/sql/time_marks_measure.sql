@@ -1,4 +1,8 @@
--- ORDER BY and LIMIT keep PostgreSQL on the primary key; see keys.sql. For the 256, see store.Block.CountsErased.
+-- Computes the time marks of some blocks (store.TimeMark), with the parameters and columns of time_marks.sql. A mark
+-- that is too narrow hides events from searches, so a block beyond the end of the log gets none. For the 256, see
+-- store.Block.CountsErased.
+-- Callers: MeasureMarks in search.go.
+
 SELECT b.partition, b.first, b.last,
        coalesce((extract(epoch FROM t.oldest) * 1000000)::bigint, 9223372036854775807),
        coalesce((extract(epoch FROM t.newest) * 1000000)::bigint, -9223372036854775807 - 1)

@@ -1,3 +1,7 @@
+-- Records that the partitions $2 begin after the sequences $3, and returns how many events each has lost. It is the
+-- last statement of a trim's transaction, because appends wait for its locks.
+-- Callers: queueTrim in trim.go.
+
 WITH before AS MATERIALIZED (
     SELECT p.partition, p.first FROM {partitions} p
     WHERE p.stream_id = $1::bigint AND p.partition = ANY ($2::integer[])

@@ -1,3 +1,8 @@
+-- Copies the events that a group still needs to kept, under the trim lock, before trim_events.sql removes the ranges.
+-- These are dead letters, and the open events of both layouts. It must stay one statement, or it could miss an event
+-- that changes its state. kept_remove.sql must look in the same places.
+-- Callers: queueTrim in trim.go.
+
 WITH ranges AS MATERIALIZED (
     SELECT * FROM unnest($2::integer[], $3::bigint[], $4::bigint[]) AS r(partition, first, last)
 ), needed AS (

@@ -1,4 +1,10 @@
+-- Stages events in your transaction. $1 is a txAppend as JSON. If an ID exists with different content, it stages
+-- nothing, and returns that ID. No row means that the stream is missing. The process keeps the location for
+-- tx_append_one.sql. It must lock no row that others need.
+--
 -- The transaction must have its ID before the events get their serials; see raise_moved.
+-- Callers: appendAll in tx_append.go.
+
 WITH request AS MATERIALIZED (
     SELECT s.id AS stream_id, s.ctid::text AS location, r.*
     FROM jsonb_to_record($1::text::jsonb) AS r(stream text, partitions integer, new_ids boolean, channel text, events jsonb)

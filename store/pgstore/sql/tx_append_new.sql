@@ -1,4 +1,10 @@
--- This is tx_append_one for an ID that Rheo has just made. PostgreSQL prepares a call of has_conflict even if it is never reached.
+-- Like tx_append_one.sql, with the same parameters, for an ID that Rheo has just made: stages one event in your
+-- transaction. It is a statement of its own, because PostgreSQL prepares a call of has_conflict even if it is never
+-- reached. If it inserts nothing, the caller falls back on tx_append.sql.
+--
+-- The transaction must have its ID before the event gets its serial; see raise_moved.
+-- Callers: appendOne in tx_append.go.
+
 INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload, new_id)
 SELECT s.id, $4::timestamptz, $5::integer, $6::text, $7::text, $8::text, $9::text::jsonb, $10::jsonb, true
 FROM {streams} s

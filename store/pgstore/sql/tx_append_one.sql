@@ -1,4 +1,9 @@
+-- Stages one event in your transaction, without a notification. $1 is where tx_append.sql has last found the row of the
+-- stream. If it inserts nothing, the caller falls back on that statement. tx_append_new.sql has the same parameters.
+--
 -- The transaction must have its ID before the event gets its serial; see raise_moved.
+-- Callers: appendOne in tx_append.go.
+
 INSERT INTO {pending} (stream_id, ts, partition, id, key, type, metadata, payload)
 SELECT s.id, $4::timestamptz, $5::integer, $6::text, $7::text, $8::text, $9::text::jsonb, $10::jsonb
 FROM {streams} s

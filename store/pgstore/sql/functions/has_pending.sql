@@ -1,4 +1,6 @@
--- has_pending reports whether committed events of the stream have no sequence yet. It ignores a copied mark; see move_events.
+-- has_pending reports whether committed events of the stream have no sequence yet. It ignores a copied mark; see
+-- move_events. Appends, fetches and reads call it, so it must stay one lookup. After a wrong "false", they overtake or
+-- miss these events. sql/append_one.sql has a copy of the condition.
 CREATE OR REPLACE FUNCTION {has_pending}(of_stream bigint) RETURNS boolean LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

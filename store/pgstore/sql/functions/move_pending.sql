@@ -1,4 +1,4 @@
--- move_pending is move_events without the types.
+-- move_pending is move_events without the types. Only earlier releases call it, directly or through sequence_pending.
 CREATE OR REPLACE FUNCTION {move_pending}(
     of_stream bigint, waits boolean, max_events integer, max_bytes integer, OUT last_serial bigint, OUT newest_serial bigint, OUT dropped json
 ) LANGUAGE plpgsql AS $$

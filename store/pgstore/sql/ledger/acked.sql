@@ -1,3 +1,8 @@
+-- Returns the notes of a group in some ranges, so that package delivery finishes their events. A call that takes leases
+-- away must run it after take.sql. A call without locks must run it before it reads the ledgers. The location is for
+-- acked_remove.sql.
+-- Callers: queueNotes in ledger_notes.go.
+
 SELECT a.partition, a.sequence, a.claim, a.location
 FROM unnest($2::integer[], $3::bigint[], $4::bigint[]) AS r(partition, first, last)
 CROSS JOIN LATERAL (

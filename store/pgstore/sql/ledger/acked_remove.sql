@@ -1,4 +1,7 @@
--- The setting keeps the trigger take_with_note from running. "+ 0" keeps PostgreSQL from using an index, because the ctid is faster.
+-- Removes notes, in the transaction that has locked their ledger and finished their events. $1 has their locations from
+-- acked.sql. The setting keeps the trigger take_with_note from running.
+-- Callers: queueRemoveNotes in ledger_notes.go.
+
 DELETE FROM {acked} a
 WHERE a.ctid = ANY ($1::text[]::tid[]) AND a.group_id + 0 = $2::bigint AND a.partition + 0 = $3::integer AND a.sequence + 0 = ANY ($4::bigint[])
   AND (SELECT {set_local}('rheo.knows_survivors', 'on')) IS NOT NULL

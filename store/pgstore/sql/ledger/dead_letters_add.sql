@@ -1,3 +1,7 @@
+-- Writes a dead letter for each event in some ranges. It follows the write of their ledger in the same round trip. So
+-- it must do nothing unless that compare-and-swap has won, and the ledger has the new version $3.
+-- Callers: queueBesideLedger in ledger_write.go.
+
 INSERT INTO {rejected} (group_id, partition, sequence, attempts, reason, rejected_at)
 SELECT $1::bigint, $2::integer, n, d.attempts, d.reason,
        coalesce(to_timestamp($4::bigint / 1000000) + ($4::bigint % 1000000) * interval '1 microsecond', clock_timestamp())

@@ -1,4 +1,7 @@
--- In a partitioned table, other rows have the same ctid. "+ 0" and IS TRUE keep PostgreSQL from using an index to tell them apart.
+-- Removes the dead letters in some ranges (delivery.Change.Revived), as for a redrive. It checks no version, so the
+-- transaction must have locked their ledger. IS TRUE rules out an index, as "+ 0" does.
+-- Callers: queueBesideLedger in ledger_write.go.
+
 WITH found AS MATERIALIZED (
     SELECT d.location, d.sequence
     FROM unnest($3::bigint[], $4::bigint[]) AS r(first, last)

@@ -1,3 +1,10 @@
+-- Locks and returns the ledgers that have work and that no other process has locked, for a fetch. If there are none,
+-- fetch_wait.sql follows. $5 is delivery.Due.Ahead.
+--
+-- The statements fetch_due, fetch_due_few, fetch_unlocked and fetch_wait must agree in their first five parameters,
+-- their columns (reply.readRows), and their condition for work.
+-- Callers: lockLedgers in ledger_lock.go.
+
 SELECT l.partition, l.version, l.cursor, p.first, p.high, l.ledger
 FROM {ledgers} l
 JOIN {partitions} p ON p.stream_id = $1::bigint AND p.partition = l.partition

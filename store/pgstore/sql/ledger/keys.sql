@@ -1,4 +1,10 @@
--- Without ORDER BY and with old statistics, PostgreSQL reads the whole partition through the index of IDs, once for each range.
+-- Returns the events of some ranges without their type and content, so that package delivery can keep the order of
+-- their keys. It must read the log and kept in one statement, because a trim moves events between them.
+--
+-- Without ORDER BY and with old statistics, PostgreSQL reads the whole partition through the index of IDs, once for
+-- each range.
+-- Callers: Read in ledger_events.go.
+
 SELECT e.sequence, e.ts, r.partition, e.id, e.key, ''::text, NULL::jsonb, NULL::jsonb
 FROM unnest($2::integer[], $3::bigint[], $4::bigint[]) AS r(partition, first, last)
 CROSS JOIN LATERAL (

@@ -1,3 +1,8 @@
+-- Locks and returns the ledgers of a group in the partitions $3, with the bounds of their logs. Other processes wait
+-- until the commit. It must not lock the partitions, or appends would wait, too. reply.readRows scans the columns, for
+-- several statements.
+-- Callers: queueLocks in ledger_convert.go; lockLedgers in ledger_lock.go.
+
 SELECT l.partition, l.version, l.cursor, p.first, p.high, l.ledger
 FROM {ledgers} l
 JOIN {partitions} p ON p.stream_id = $1::bigint AND p.partition = l.partition

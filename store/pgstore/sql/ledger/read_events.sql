@@ -1,4 +1,8 @@
--- The events of some ranges, up to the one that reaches $5 bytes. keys.sql explains ORDER BY, and rows/fetched.sql the size.
+-- Returns the events that a fetch has leased, up to the event that reaches $5 bytes. Package delivery may finish an
+-- event that it cannot find, so this must read the log and kept in one statement. "#>" makes pg_column_size measure a
+-- value uncompressed.
+-- Callers: queueEvents in ledger_events.go.
+
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, e.metadata, e.payload
 FROM (
     SELECT e.*, coalesce(sum(pg_column_size(e.payload #> '{}') + coalesce(pg_column_size(e.metadata #> '{}'), 0))

@@ -1,3 +1,7 @@
+-- Notes acknowledgements in your transaction. $1 is a txAck as JSON. Returns the earlier events that may have a note,
+-- and a txAcked with the ledgers. The notes must be read first: once a note is gone, its ledger has finished the event.
+-- Callers: noteAll in ledger_tx.go.
+
 SELECT (
     SELECT coalesce(json_agg(e), '[]') FROM jsonb_to_recordset(r.earlier) AS e(partition integer, sequence bigint, claim bigint)
     WHERE {may_have_note}(

@@ -1,3 +1,7 @@
+-- Lists the leases that remain after take.sql, in the same transaction. A handler with an old snapshot may commit only
+-- if its lease is listed. A missing row costs another delivery, but a row too many lets two handlers commit.
+-- Callers: queueSurvivors in ledger_survivors.go.
+
 INSERT INTO {survivors} (group_id, partition, sequence, claim)
 SELECT $1::bigint, $2::integer, generate_series(r.first, r.last), r.claim
 FROM unnest($3::bigint[], $4::bigint[], $5::bigint[]) AS r(first, last, claim)

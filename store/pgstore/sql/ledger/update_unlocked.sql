@@ -1,6 +1,11 @@
+-- Like update.sql, and with the same columns: writes a ledger if it still has the version $3. It never waits for a
+-- lock, and checks what the caller has assumed: the group's document is $11, and the log reaches the sequence $12. No
+-- row means a conflict. Only earlier releases use the column tail.
+-- Callers: Swap in ledger_write.go.
+
 UPDATE {ledgers} SET version = $4::bigint, cursor = $5::bigint, frontier = $6::bigint, due = $7::bigint, held = $8::bigint,
                      ledger = $9::bytea, leases = nullif($10::text, '')::int8multirange, tail = NULL
-WHERE version = $3::bigint AND group_id + 0 = $1::bigint AND partition + 0 = $2::integer -- see deleted_events
+WHERE version = $3::bigint AND group_id + 0 = $1::bigint AND partition + 0 = $2::integer
   AND ctid = ( -- from the end of the index; see fetch_due_few
     SELECT l.ctid FROM {ledgers} l
     WHERE l.group_id = $1::bigint AND l.partition BETWEEN $2::integer AND $2::integer AND l.version = $3::bigint

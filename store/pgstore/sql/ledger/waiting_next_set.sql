@@ -1,2 +1,6 @@
+-- Returns the next set of waiting rows after $1, and its ledger or null. waiting.Orphans removes the set unless that
+-- ledger names it, so both must come from one snapshot.
+-- Callers: NextSet in ledger_waiting.go.
+
 SELECT w.set_id, (SELECT l.ledger FROM {ledgers} l WHERE l.group_id = w.group_id AND l.partition = w.partition)
 FROM {waiting} w WHERE w.set_id > $1::bigint ORDER BY w.set_id, w.last LIMIT 1

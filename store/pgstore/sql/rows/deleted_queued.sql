@@ -1,4 +1,7 @@
--- See deleted_events. The queue of each event goes with it.
+-- Removes a page of the queued events of a deleted group, with their queues. runPage gives each page a transaction, and
+-- needs these four parameters, and the last place of the page as the result.
+-- Callers: removeDeleted in deletion.go.
+
 WITH page AS MATERIALIZED (
     SELECT e.ctid AS location, e.partition, e.sequence, e.lane FROM {queued} e
     WHERE e.group_id = $1::bigint AND (e.partition, e.sequence) > ($2::integer, $3::bigint)

@@ -1,4 +1,11 @@
--- The events after the first $3 bytes come without their content. "#>" makes pg_column_size measure a value uncompressed.
+-- Returns the events of the stream $1 that fetch.sql has just leased with the claim $2, in a second transaction.
+-- rows_leased.go relies on their order, and releases each that has no payload. If a row is missing, the fetch delivers
+-- nothing.
+--
+-- The events after the first $3 bytes come without their content. "#>" makes pg_column_size measure a value
+-- uncompressed.
+-- Callers: queueReadLeased in rows_fetch.go.
+
 SELECT e.sequence, e.ts, e.partition, e.id, e.key, e.type, CASE WHEN e.fits THEN e.metadata END, CASE WHEN e.fits THEN e.payload END,
        e.attempts, e.reason, e.expires, e.is_held, e.is_woken
 FROM (

@@ -1,4 +1,8 @@
--- The events of the group $1 after the sequence $3 of the partition $2, up to the partition $4.
+-- Returns up to $5 open events of the group $1, after the sequence $3 of the partition $2, and up to the partition $4.
+-- Each row is an openEvent. Pending and a switch to ledgers page through them, and so rely on the order by partition
+-- and sequence.
+-- Callers: queueOpenEvents in rows_open.go.
+
 SELECT n, o.*, (SELECT {store_time}($6::bigint))
 FROM generate_series($2::integer, $4::integer) AS n
 CROSS JOIN LATERAL {open_events}($1::bigint, n, CASE WHEN n = $2::integer THEN $3::bigint ELSE 0 END, $5::bigint) o

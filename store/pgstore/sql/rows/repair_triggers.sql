@@ -1,3 +1,8 @@
+-- Restores the triggers of groups in rows. EnsureSchema runs it in one transaction, if inspect_schema.sql finds one
+-- missing or disabled. The definitions must be those of the migrations. prependLocks finds the tables to lock by the
+-- lines with CREATE.
+-- Callers: describeDefect in schema_inspect.go.
+
 -- OR REPLACE also enables a trigger. A constraint trigger cannot be replaced, and DROP TRIGGER would wait for a dump.
 CREATE OR REPLACE TRIGGER {=finish_erased} AFTER UPDATE ON {events} REFERENCING NEW TABLE AS changed
 EXECUTE FUNCTION {finish_erased}();

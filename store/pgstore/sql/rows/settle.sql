@@ -1,2 +1,7 @@
+-- Ends leases of the group $1 in the partition $2. $3 is the test time. The arrays have each store.Settlement's
+-- sequence, claim, After, outcome, delay, reason and Held, by ascending sequence. It returns only the refusals, for
+-- readRefused. Unless all are acknowledgements, its commit is asynchronous, and confirm.sql must follow.
+-- Callers: settle in rows_settle.go.
+
 SELECT * FROM {settle_events}(
     $1::bigint, $2::integer, $3::bigint, $4::bigint[], $5::bigint[], $6::bigint[], $7::text[], $8::bigint[], $9::text[], $10::boolean[])

@@ -1,3 +1,7 @@
+-- Cleans up after the ended leases of some groups, once a minute. Fetches do the same, but an idle group has none. It
+-- has a transaction of its own, because sweep_group makes the commit asynchronous. Nobody reads the result.
+-- Callers: KeepAlive in groups.go.
+
 SELECT {sweep_group}(g.id, {store_time}($3::bigint))
 FROM unnest($1::text[], $2::text[]) AS n(stream, name)
 CROSS JOIN LATERAL (

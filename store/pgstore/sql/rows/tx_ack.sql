@@ -1,4 +1,10 @@
--- Returns no row if the group is missing, and otherwise at least one: whether the group is in rows, and a lease that was refused.
+-- Notes acknowledgements in your transaction. $1 is a rowsAck as JSON, and functions/rows/note_acks.sql has the rules.
+-- For a group with ledgers it notes nothing, and Settle goes on in ledger_tx.go.
+--
+-- Returns no row if the group is missing, and otherwise at least one: whether the group is in rows, and a lease that
+-- was refused.
+-- Callers: noteInRows in rows_tx.go.
+
 SELECT g.in_rows, coalesce(n.refused_partition, 0), coalesce(n.refused, 0), coalesce(n.refused_claim, 0), coalesce(n.problem, '')
 FROM jsonb_to_record($1::text::jsonb) AS r(stream text, "group" text, items jsonb)
 CROSS JOIN LATERAL (

@@ -1,5 +1,6 @@
--- count_ledger counts the open events of a ledger as storekit.PartitionInfo does. It reads none of its waiting rows: if the first one has just
--- become due, one counts as ready, and if it has been due for ten seconds, all do.
+-- count_ledger counts the open events of a ledger as storekit.PartitionInfo does. It reads none of its waiting rows: if
+-- the first one has just become due, one counts as ready, and if it has been due for ten seconds, all do. Only the view
+-- lag calls it. TestLagViewHasTheCountsOfInfo compares the counts with those of Go.
 CREATE OR REPLACE FUNCTION {count_ledger}(
     ledger bytea, now bigint, OUT in_flight bigint, OUT retrying bigint, OUT behind bigint, OUT waiting_for_time bigint,
     OUT waiting_for_key bigint, OUT estimated boolean)

@@ -1,4 +1,5 @@
 -- add_cursors copies the cursor of each ledger of a group into the table cursors, unless that has it already.
+-- start_rows calls it, and a switch to rows does so earlier in the same transaction. So it must stay idempotent.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {add_cursors}(of_group bigint) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN

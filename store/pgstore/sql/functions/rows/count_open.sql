@@ -1,6 +1,6 @@
--- count_open returns the numbers behind rheo.PartitionInfo for a group in one partition, or no row if the group has no cursor there. An open event is one
--- that the group has reached and not finished. It is either leased or queued, which means that it waits in the table queued, as for a retry. Config has
--- the group's settings. An event whose lease has expired counts as ready, because the next fetch may take it over.
+-- count_open returns the numbers behind rheo.PartitionInfo for a group in one partition, or no row if the group has no
+-- cursor there. Config has the group's settings. An event whose lease has expired counts as ready, because the next
+-- fetch may take it over.
 --
 --     cursor     the last event that the group has reached
 --     missed     events that the log lost before the group had them

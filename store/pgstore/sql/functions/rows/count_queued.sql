@@ -1,7 +1,7 @@
--- count_queued serves the statistics of count_open; no fetch depends on it. Of the queued events (unfinished, without a
--- lease), it counts those that a fetch could lease now, and those that wait for a time. The rest wait for earlier
--- events of their key. Max_per_key limits the leases of a key. Its put_off_count is the number of queued events that
--- have a due time but have not failed.
+-- count_queued serves the statistics of count_open; no fetch depends on it. Of the queued events, it counts those that
+-- a fetch could lease now, and those that wait for a time. The rest wait for earlier events of their key. Max_per_key
+-- limits the leases of a key. Its put_off_count is the number of queued events that have a due time but have not
+-- failed.
 --
 -- Each key has a queue, whose turn is the time from which a fetch may serve it. A queue is delayed if it was closed or its next event has a due time.
 -- It is due unless it is delayed and its turn is still to come.

@@ -4,8 +4,8 @@
 --
 -- For example, 6 follows 5. If the request acknowledges both, nothing is early. If it retries 5 and acknowledges 6, event 6 is early.
 --
--- The arrays have one element for each settlement, by ascending sequence, so one pass meets each earlier event first. Outcomes is null if all are
--- acknowledgements. A claim is the fencing token of a lease; settlements of lost leases are ignored.
+-- The arrays have one element for each settlement, by ascending sequence, so one pass meets each earlier event first.
+-- Outcomes is null if all are acknowledgements. Settlements of lost leases are ignored.
 --
 -- An operator can give up a leased event: order it to become a dead letter when its lease ends. Such an event is never early. settle_events refuses to
 -- acknowledge it, so an acknowledgement leaves it unfinished. Any other outcome makes it a dead letter.

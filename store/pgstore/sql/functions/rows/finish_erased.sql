@@ -1,16 +1,16 @@
 -- finish_erased is a trigger function. When events are erased (their payloads are cleared on request), it finishes them so that nobody gets them again:
 -- it deletes their leases, and their rows in queued (events that wait, as for a retry).
 --
--- A group keeps its progress either in such rows (in_rows), or in ledgers: one encoded value for each partition. This function handles the groups in_rows,
--- and the code that erases handles the ledgers. It is a trigger so that it also runs if an earlier release erases, which knows only ledgers.
+-- This function handles the groups in_rows, and the code that erases handles the ledgers. It is a trigger so that it
+-- also runs if an earlier release erases, which knows only ledgers.
 --
 -- Two triggers call it, with the affected rows in the transition table changed. An erasure fires them in this order:
 --   1. UPDATE of events. The function sets rheo.is_erasing for the transaction.
 --   2. DELETE from kept (copies of events that outlive retention). This trigger needs that setting, so other deletions from kept finish nothing.
 -- The setting also turns off guard_stand_in, the trigger that refuses changes to the ledgers of a group in_rows.
 --
--- A cursor is a group's row for a partition. The fixed order of the loop keeps two erasures from locking cursors in opposite orders. OFFSET 0 makes
--- PostgreSQL look up the groups by their stream, whatever the statistics say.
+-- The fixed order of the loop keeps two erasures from locking cursors in opposite orders. OFFSET 0 makes PostgreSQL
+-- look up the groups by their stream, even with old statistics.
 --
 -- The three enable settings force index scans, here and in the called functions. The DELETE thus follows the primary key of in_flight, which begins with
 -- the sequence: nothing else gives its lock order. The other two settings save the time to compile (jit) and to plan each statement again.

@@ -1,4 +1,6 @@
--- has_due_open is is_due without the events beyond the cursor, for a group that notifications tell of these.
+-- has_due_open is is_due without the events beyond the cursor, for a group that notifications tell of these. The poll
+-- sql/due_groups.sql calls it. A wrong "true" costs a fetch, but a wrong "false" leaves retries and expired leases
+-- waiting.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {has_due_open}(of_stream bigint, of_group bigint, ordering text, partition_count integer, now bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE

@@ -1,5 +1,6 @@
 -- has_due_queue reports whether the queue of any key may be served by the time until. It reads no table: update_queues
--- keeps the earliest of these times in progress.
+-- keeps the earliest of these times in progress. A fetch looks at queued events only if it is true, so a wrong "false"
+-- leaves them waiting.
 CREATE OR REPLACE FUNCTION {has_due_queue}(progress {cursors}, until bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
     SELECT progress.first_ready_turn IS NOT NULL OR (progress.first_delayed_turn <= until) IS TRUE
 $$;

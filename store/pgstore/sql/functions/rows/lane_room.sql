@@ -1,6 +1,5 @@
 -- lane_room returns how many more events of a lane a fetch may lease. It subtracts the lane's leases from the limits
--- per key, but not those in expired_sequences. Events without a key have a negative lane and no such limit. The claim
--- is the token that the leases of one fetch share.
+-- per key, but not those in expired_sequences. Events without a key have a negative lane and no such limit.
 --
 -- With order per key, the room is 0 if another fetch has leased an event of the lane. It is also 0 if a leased event was deferred by the circuit breaker
 -- (is_held) and not woken: that will probably fail again, so those behind it would be leased in vain.

@@ -1,5 +1,5 @@
--- open_between returns the sequences from low to high that a group has reached and not finished, in any order: those
--- that are leased, and those that are queued. "+ 0" keeps the leases on the index that leases_in chooses. Locks: none.
+-- open_between returns the sequences from low to high that a group has reached and not finished, in any order: the
+-- leased and the queued events. "+ 0" keeps the leases on the index that leases_in chooses. Locks: none.
 CREATE OR REPLACE FUNCTION {open_between}(progress {cursors}, low bigint, high bigint) RETURNS TABLE (sequence bigint) LANGUAGE sql STABLE AS $$
     SELECT lease.sequence FROM {leases_in}(progress) lease WHERE lease.sequence + 0 BETWEEN low AND high
     UNION ALL

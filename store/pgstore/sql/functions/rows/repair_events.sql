@@ -1,5 +1,6 @@
--- repair_events is one step of an operator's store.RepairAction in a partition; rows_repair.go repeats it. It locks the cursor, the group's row
--- for this partition (progress), which fetches need, too. So it works on only one page of the sequences in ranges. Queued means unfinished and not leased.
+-- repair_events is one step of an operator's store.RepairAction in a partition; rows_repair.go repeats it. It locks the
+-- cursor, the group's row for this partition (progress), which fetches need, too. So it works on only one page of the
+-- sequences in ranges.
 --
 --     discard            deletes their dead letters
 --     replay, redrive    delete their dead letters and leases, and queue them as before their first attempt. Redrive selects only dead letters

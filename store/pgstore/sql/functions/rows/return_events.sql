@@ -6,10 +6,9 @@
 --     release   counts no attempt, and keeps the strikes and the last error
 --     continue  is a release that stores its reason (the handler's checkpoint), and clears the strikes
 --
--- Strikes count the crashes that an event may have caused; see store.FetchReport. The argument progress is the group's state in the partition: its row in
--- the table cursors. The argument ended has the leases that the caller has deleted. The other arrays have one element for each settlement. A claim is
--- the random token of the fetch that made the lease. A held flag marks a delay that the circuit breaker has chosen, and may end early. An event keeps its
--- lane: the queue of its key.
+-- Strikes count the crashes that an event may have caused; see store.FetchReport. The argument ended has the leases
+-- that the caller has deleted. The other arrays have one element for each settlement. A held flag marks a delay that
+-- the circuit breaker has chosen, and may end early. An event keeps its lane: the queue of its key.
 --
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {return_events}(

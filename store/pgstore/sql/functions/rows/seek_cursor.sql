@@ -1,8 +1,8 @@
 -- seek_cursor is Seek in one partition: the group goes on with the sequence after + 1, or with the first event that the log still has. The group's row in
 -- cursors has its cursor, the sequence after which events are new to it. The function returns false if that row is missing.
 --
--- The group forgets its leases, its queued events (unfinished, without a lease), and the dead letters (table rejected) beyond the new cursor, whose events
--- it will get again. Its count of missed events (removed before it read them) restarts at 0.
+-- The group forgets its leases, its queued events, and the dead letters (table rejected) beyond the new cursor, whose
+-- events it will get again. Its count of missed events (removed before it read them) restarts at 0.
 --
 -- Unfinished (open) events from after + 1 to just before the log's start are queued anew, because the cursor cannot go back to them. Say that the log
 -- begins at 100, and 40 is unfinished, so retention has kept a copy. A seek to 0 sets the cursor to 99, and queues 40.

@@ -1,9 +1,9 @@
 -- settle_events ends leases of one partition; rows_settle.go calls it. It deletes their rows in in_flight, which is all that an acknowledgement needs.
 -- return_events deals with the other outcomes, such as a retry. It returns only the settlements that it refuses; see explain_refusals.
 --
--- The arrays have one element for each store.Settlement, by ascending sequence and without repeats. A claim is the fencing token of the lease. Outcomes is
--- null if all are acknowledgements. Afters names for each an earlier event that must be finished first, and is null if none has one. Delays, reasons
--- and held_flags (a circuit breaker chose the delay) are only for return_events.
+-- The arrays have one element for each store.Settlement, by ascending sequence and without repeats. Outcomes is null if
+-- all are acknowledgements. Afters names for each an earlier event that must be finished first, and is null if none has
+-- one. Delays, reasons and held_flags (a circuit breaker chose the delay) are only for return_events.
 --
 -- It refuses a settlement whose lease is lost, or that is early: its earlier event is unfinished. It also refuses to acknowledge an event that an
 -- operator has given up (ordered to become a dead letter) while it was leased.

@@ -1,4 +1,6 @@
--- undelayed_in_lane is events_in_lane for the events without a due time. Locks: none.
+-- undelayed_in_lane is events_in_lane for the events without a due time. next_by_lane, update_queues and count_in_queue
+-- read the front of a queue with it, and so rely on its order.
+-- Locks: none.
 CREATE OR REPLACE FUNCTION {undelayed_in_lane}(progress {cursors}, in_lane bigint, from_sequence bigint) RETURNS SETOF {queued}
 LANGUAGE sql STABLE AS $$
     SELECT * FROM {queued} queued

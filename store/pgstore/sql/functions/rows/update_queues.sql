@@ -6,12 +6,12 @@
 --     first_due        its earliest due time, or null
 --     waits_since      until when the lane is closed (see close_queues), or 0
 --     is_delayed       whether it is closed, or its next event has a due time; if not, the lane is "ready"
---     turn             for a delayed lane, from when a fetch may serve it. A ready lane is always due, whatever the clock
---                      says: its turn only sorts it among the others
+--     turn             for a delayed lane, from when a fetch may serve it. A ready lane is always due, even if the clock
+--                      is set back: its turn only sorts it among the others
 --     version          counts down, so that an index has the new row before the dead ones of the same turn
 --
--- The next event (head) is the lowest one in an ordered lane, and otherwise the one that is due first. A change with a
--- waits_since puts the lane behind the others, and closes it if that time is in the future. For each change,
+-- The next event (head) is the lowest one in an ordered lane, and otherwise the event that is due first. A change with
+-- a waits_since puts the lane behind the others, and closes it if that time is in the future. For each change,
 -- added_undelayed and added_due have the first_undelayed and the first_due of the events that it has added.
 --
 -- Then it updates the low-water marks in progress. A mark that is too high would hide events from all fetches.
