@@ -7,6 +7,17 @@
 // By default people can only look. If [Options.User] names them, they can also pause groups, and redrive, discard, retry and replay events.
 //
 // The pages ask your store only while somebody looks at them, and once a minute for the charts. Many open pages cost as much as one.
+//
+// # Changing the source
+//
+// A view is one request for a page. A function such as loadGroup returns the data of a page, and a template such as
+// group.html shows it; pages.go lists them. Templates use fields and methods by name, so search the HTML files before
+// you rename one. An action is a change that a person makes, an offer is its button, and a selection says which events
+// it concerns (actions.go).
+//
+// A live page is rendered each second, so it must share its reads of the store (reads.go). Texts from events pass
+// formatLine or showControls. Routes must keep working, because people link to them. Verdicts about groups belong in
+// package diagnosis. internal/tests/browsertest checks the pages in a browser.
 package dashboard
 
 import (

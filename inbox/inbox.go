@@ -19,6 +19,18 @@
 // Add a condition on event_id or handled_at to select events. Events that are not delivered again are not affected.
 //
 // It works with PostgreSQL, MySQL and MariaDB, and with SQLite 3.35 or later.
+//
+// # Changing the source
+//
+// A note is a row of the table rheo_inbox. The folder sql has the statements, and statements.go passes their parameters
+// by position, with a list of them in place of {rows}. PostgreSQL and SQLite share theirs.
+//
+//	dialect            tells the databases apart: 0 is SQLite, 1 PostgreSQL, and 2 MySQL
+//	table*             create the table. Nothing migrates it, so all statements must work on existing tables
+//	note               inserts notes in your transaction, and must return only the new ones
+//	note_mysql         inserts them with a random token, and must leave existing notes unchanged
+//	noted_mysql        follows it in your transaction, and finds the new notes by that token
+//	remove_old         serves RemoveOld in a transaction of its own; $1 is in seconds, and becomes ? on MySQL
 package inbox
 
 import (

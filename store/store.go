@@ -2,6 +2,9 @@
 // need it only to write a store of your own. Start with the guide docs/guides/own-store.md.
 //
 // To use Rheo, import one of the packages below this one, such as filestore or pgstore.
+//
+// Stores of other people compile against these types. So no name may go, no interface may get a method, and a new field
+// must be safe to ignore. Package storetest checks what the comments promise.
 package store
 
 import (

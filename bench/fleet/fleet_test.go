@@ -56,7 +56,7 @@ func (s scene) has(feature string) bool {
 // kind returns the system without its features.
 func (s scene) kind() string { return strings.Split(s.system, "-")[0] }
 
-// listOtherGroups names the groups that each process runs beside the one that is measured.
+// listOtherGroups names the groups that each process runs beside the measured group.
 func (s scene) listOtherGroups() (names []string) {
 	count := 0
 	if s.has(fiveGroups) {

@@ -2,6 +2,9 @@ package changes
 
 import "context"
 
+// The client passes the start of a new group to package settings, which writes it into the history of the group. A
+// trace then knows that the group has never had the earlier events.
+
 type startKey struct{}
 
 // WithStart returns a context for EnsureGroup of a store. If the call creates the group, its document then has the sequences after which it begins.

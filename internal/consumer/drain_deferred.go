@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A drain is a run of a consumer that ends by itself. It owes one attempt to each event that was due at its start: its backlog (drain.go).
-// But after 20 failures in a row, the circuit breaker defers events without an attempt: it gives them back to the store with a delay.
-// When one of them succeeds, the breaker wakes the others, that is, makes them due.
+// A drain owes one attempt to each event of its backlog. But after 20 failures in a row, the circuit breaker defers
+// events without an attempt: it gives them back to the store with a delay. When one of them succeeds, the breaker wakes
+// the others, that is, makes them due.
 //
 // If bad events among them open the circuit again, the breaker's next wake-up may be minutes away. A drain would have
 // ended by then, so it wakes the events that it owes itself.

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// A drain is a run of a consumer that ends by itself when it has worked off the backlog (drain.go). It owes one attempt to each event that was due at
-// its start. Later events and further attempts are "other work". If that keeps coming, no fetch is ever empty. This file lets the drain end all the
-// same: it stops fetching from (closes) each partition that has only other work, and the drain is over when all are closed.
+// A drain owes one attempt to each event of its backlog. Later events and further attempts are "other work". If that
+// keeps coming, no fetch is ever empty. This file lets the drain end all the same: it stops fetching from (closes) each
+// partition that has only other work, and the drain is over when all are closed.
 //
 // A partition that closes too early leaves events without their attempt, and one that never closes keeps a cron job running.
 // TestDrainFinishesItsEventsAmongNewOnes guards both.

@@ -17,8 +17,8 @@ import (
 // Health tells a health endpoint whether a consumer or a receiver (a pull consumer) works. It has an error while the last store call of some
 // kind has failed, or while the consumer does not run. One Health serves all runs, each from a start to a stop, and any goroutine may use it.
 //
-// Only a later call of the same kind clears an error. So a new kind of call needs a way to be cleared in a consumer that has become idle, as in
-// recordPoll (TestHealthOfIdleConsumer). A drain (a run that ends when the backlog is worked off) does not end while Health has an error.
+// Only a later call of the same kind clears an error. So a new kind of call needs a way to be cleared in a consumer
+// that has become idle, as in recordPoll (TestHealthOfIdleConsumer). A drain does not end while Health has an error.
 
 var (
 	errNotRunning = fmt.Errorf("%w: it does not run", errkind.ErrClosed)

@@ -10,6 +10,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file turns the records of all processes into the processes of each group, for rheo.GroupInfo. It does no I/O. A
+// record names its groups by digests, and its times are relative to its save (record.go). It may come from another
+// release, so any field can be missing.
+
 // clockError allows for a store that estimates the time of its database.
 const clockError = 500 * time.Millisecond
 

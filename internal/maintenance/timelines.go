@@ -10,6 +10,9 @@ import (
 	"github.com/rheo-go/rheo/internal/timeline"
 )
 
+// This task decides when the timeline of a group gets a sample, from which tools show its trend. Package timeline has
+// the format, and the client saves it. No delivery depends on it, and an idle group should cost no write.
+
 // TimelineFailure is the message for the log.
 const TimelineFailure = "cannot save the timeline of a group, so tools may lack its trend and its last drain"
 

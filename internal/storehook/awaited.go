@@ -2,6 +2,9 @@ package storehook
 
 import "context"
 
+// wait_poll.go of package rheo sets this mark, and pgstore reads it. A store that ignores it only makes the wait
+// longer.
+
 type awaitedKey struct{}
 
 // MarkAwaited marks a call of Store.Groups whose caller waits for events that the groups have not reached. A store that

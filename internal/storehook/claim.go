@@ -1,5 +1,9 @@
 package storehook
 
+// A claim is the random fencing token of a fetch. Package delivery sets some of its bits through these hooks, so that
+// storekit need not export a way. With the mark, mysqlstore says that a lease has a row. With the tag, package delivery
+// counts the processes of a group. Claims are stored in ledgers, so the positions of the bits must stay.
+
 // ClaimMark is the bit of a fencing token that a store may choose. So both a lease and a ledger can tell the store that
 // it keeps something else for the lease.
 const ClaimMark uint64 = 1 << 63

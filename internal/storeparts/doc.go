@@ -2,4 +2,7 @@
 // is promised forever, so new shared code goes here. For example, the stores on MySQL and MongoDB both compute time marks with a [Measurement].
 //
 // A user may have an older store with a newer root module. So a name that a released store calls must stay; "make api" checks that.
+//
+// Each file stands alone, and its callers are the stores. Some only pass on a name of another internal package, so that
+// the stores need not import that one.
 package storeparts

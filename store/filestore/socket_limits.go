@@ -7,6 +7,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
+// This file passes the calls of store.LimitKeeper through the socket. Each method appears twice: the tool turns it into
+// a request, and the owner turns that back into the call. limits.go does the work.
+
 // limitRequest has the arguments of the methods of [store.LimitKeeper].
 type limitRequest struct {
 	store.ReadLimitsRequest

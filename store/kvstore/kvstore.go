@@ -7,6 +7,15 @@
 // The guide docs/guides/own-store.md shows both interfaces for bbolt.
 //
 // The other stores are faster, and kvstore cannot append or acknowledge events in your own transactions.
+//
+// # Changing the source
+//
+// Each file implements one subject of [rheo.Store]. format.go lists the keys. They and their values are in the
+// databases of users, so they must stay readable. A transaction is the only lock. It may run again, and it remembers
+// its first error, so single reads and writes return none (tx.go).
+//
+// The progress of a group in a partition is a ledger: its cursor and its open (unfinished) events. Package delivery
+// changes it, and has the rules of fetching and settling.
 package kvstore
 
 import (

@@ -1,7 +1,7 @@
 package ledger
 
-// A claim chooses up to Max events, and leases them. It has Max "places" to fill. This file has the steps, and the
-// other claim_*.go files have the rules of each:
+// A claim chooses up to Max events, and leases them. This file has the steps, and the other claim_*.go files have the
+// rules of each:
 //
 //  1. Lease open events that are due: unfinished events up to the ledger's cursor. They come first, because they have waited longest.
 //  2. Fill the remaining places with new events: those after the cursor.

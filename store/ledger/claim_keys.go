@@ -1,8 +1,8 @@
 package ledger
 
 // A claim first leases open events, such as retries, and then new ones. This file has the first step for a group with
-// OrderingKey or MaxPerKey. It walks through the unfinished events, and leases those that are due and whose key is
-// free. With OrderingKey:
+// OrderingKey or MaxPerKey. It walks through the unfinished events, and leases each if it is due and its key is free.
+// With OrderingKey:
 //
 //	sequence  key    before the claim   the claim
 //	1         alice  leased to another  passes it: alice is busy
@@ -22,9 +22,10 @@ package ledger
 //   - If the claim leases or hides an event of an ordered key (c.keys.taken), it ends the expired leases of that key's later events.
 //     Otherwise the consumer that had leased them could still renew or finish one, out of order.
 
-// takeByKey walks through the runs, and reports whether it got to their end. A claim has one place for each event that it may lease, and may
-// reserve some for new events. If only those are left, the walk goes on, because of the first rule. It stops if no place is left, if the caller
-// does not know an event's key (a ledger stores none), or if it has passed MaxBehind (10,000) waiting events, which bounds its work.
+// takeByKey walks through the runs, and reports whether it got to their end. A claim may reserve places for new events.
+// If only those are left, the walk goes on, because of the first rule. It stops if no place is left, if the caller does
+// not know an event's key (a ledger stores none), or if it has passed MaxBehind (10,000) waiting events, which bounds
+// its work.
 func (c *claimer) takeByKey(e *editor) (isAtEnd bool) {
 	for e.more() {
 		if e.current.inFlight(c.request.Now) {

@@ -5,12 +5,12 @@ import (
 	"math"
 )
 
-// This file is the redelivery in a claim (claim.go). It walks through the open events. A run is due at its time At,
-// when its delay is over or its lease has expired.
+// This file is the redelivery in a claim (claim.go). It walks through the open events.
 //
-// The group's ordering chooses the walk: takeInOrder if the whole partition is in order (Ordered), takeByKey in claim_keys.go if the events in
-// flight are limited per key (hasKeys), or else takeDue. A place is room for one event in the claim. A walk says which runs may be taken, and
-// chooseAction says what then happens to them. So a new reason to reject an event belongs in chooseAction alone.
+// The group's ordering chooses the walk: takeInOrder if the whole partition is in order (Ordered), takeByKey in
+// claim_keys.go if the events in flight are limited per key (hasKeys), or else takeDue. A walk says which runs may be
+// taken, and chooseAction says what then happens to them. So a new reason to reject an event belongs in chooseAction
+// alone.
 //
 // Each round of a walk must move the editor (edit.go) on, by keeping, replacing or dropping events of its current run.
 // TestOperationsAgainstModel checks all three walks.

@@ -1,7 +1,7 @@
 package ledger
 
-// A claim leases up to Max events of a partition for one fetch: it has Max "places". If very many events wait for a retry, they could fill
-// each claim. This file says how many places they must leave to two other kinds of events:
+// If very many events wait for a retry, they could fill each claim. This file says how many places they must leave to
+// two other kinds of events:
 //
 //   - New events, which come after the ledger's cursor.
 //   - Ready events, which are unfinished and have no delay: those that were given back or replayed, and those whose lease has expired.

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// This file keeps retries from starving other events. A claim leases up to Max events of a partition for one fetch: it has Max "places".
-// Normally it takes due retries by sequence, and new events after them. That is unfair if very many events fail: the lowest sequences are
-// due again before the claim gets to the higher ones, and new events never get a place. To "take turns" is to share the places instead.
+// This file keeps retries from starving other events. Normally a claim takes due retries by sequence, and new events
+// after them. That is unfair if very many events fail: the lowest sequences are due again before the claim gets to the
+// higher ones, and new events never get a place. To "take turns" is to share the places instead.
 //
 // An event is "delayed" if it was retried or released with a delay, even if that is over. It is "ready" if it is due
 // and not delayed, such as a replayed event.

@@ -35,6 +35,13 @@
 // its fencing token. Settling and renewing name the claim. If an event is no longer leased under it, they report the
 // lease as lost, and do not change it. Reopening an event ends its lease.
 //
+// # Terms in the source
+//
+//   - A place is room for one event in a claim: a claim with Max 100 has 100 places.
+//   - A run is due at its time At, when its delay is over or its lease expires.
+//   - A suspect is an event with so many strikes that it may be a poison message. It is leased alone.
+//   - The editor (edit.go) is the iterator that splits and joins runs.
+//
 // # Invariants
 //
 // These are true after every method, with any arguments:

@@ -9,8 +9,8 @@ import (
 // ledger in a time, which a store keeps in a column beside it. For example, if the only open event is a retry at 09:05,
 // Due returns 09:05, and until then the store skips the partition unless it has new events.
 //
-// Open events are in runs, which are ranges in the same state, or in l.rows, outside the ledger (rows.go). A run's At is when its lease
-// expires or its delay ends. Runs are grouped in chunks, and each chunk caches its earliest At and its latest expiry (runs.go).
+// Open events are in runs, which are ranges in the same state, or in l.rows, outside the ledger (rows.go). Runs are
+// grouped in chunks, and each chunk caches its earliest At and its latest expiry (runs.go).
 //
 // A time that is too early costs only a read. One that is too late leaves events waiting, so a change must err on the early side.
 // TestDueAndHeld has examples.

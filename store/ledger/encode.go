@@ -6,7 +6,7 @@ import (
 )
 
 // This file encodes a ledger. A store calls it with each fetch and each settlement, so the format is compact. format.go
-// describes it. A run is leased, or waits to be. Its field At is the expiry of the lease, or the time when it is due.
+// describes it.
 //
 // The bytes are stored, and processes of the last release read them. So a change here must give the same bytes for each state that exists
 // today; TestEncodingIsPinned checks that. decode.go must read the fields in the order in which they are written here.

@@ -9,8 +9,8 @@ import (
 // the cursor at 4500, a replay of 1..1000 adds the single run 1..1000, and 1001..4500 stay as they are. Scattered
 // events need a run each, so ReopenEach has a limit.
 //
-// A replay ends the leases in its range, so that a handler that began before it cannot finish the event. And it never reopens an
-// event beyond the cursor, which would then come twice. replay_test.go checks both. The editor (edit.go) splits and merges the runs.
+// A replay ends the leases in its range, so that a handler that began before it cannot finish the event. And it never
+// reopens an event beyond the cursor, which would then come twice. replay_test.go checks both.
 
 // ErrTooManyRuns is returned by ReopenEach if the ranges lie too far apart.
 var ErrTooManyRuns = errors.New("ledger: too many runs")

@@ -7,9 +7,9 @@ import (
 )
 
 // This file is crash recovery for a store with a write-ahead log. Such a store does not write the whole ledger for each
-// fetch. It logs a Record of the claim, which is what the fetch did to the ledger: which ranges of events it has leased
-// (spans), and how far it has moved the cursor, after which all events are new. After a restart the store reads the
-// last ledger, applies the later records with Restore, and ends all leases with ExpireAll.
+// fetch. It logs a Record of the claim: which ranges of events it has leased (spans), and how far it has moved the
+// cursor, after which all events are new. After a restart the store reads the last ledger, applies the later records
+// with Restore, and ends all leases with ExpireAll.
 //
 // Records are stored, so Restore trusts none, and applying one twice must give the same ledger. If a claim gets a new effect,
 // Record needs a field for it. TestRestoreRepeatsAClaim compares the result with that of the claim itself.

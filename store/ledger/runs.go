@@ -7,8 +7,7 @@ import (
 	"sort"
 )
 
-// This file is the container for the runs of a ledger. A run is due at its time At: when its lease expires or its delay
-// ends.
+// This file is the container for the runs of a ledger.
 //
 // A ledger may have 10,000 runs. In one slice, each change would move half of them, and each fetch would scan all to find the due
 // ones. So the sorted list is cut into chunks of at most 64 runs, and each chunk knows its earliest due time. A change rewrites one

@@ -3,6 +3,15 @@
 //
 //	client := rheo.New(memstore.New(nil), nil)
 //	orders, err := client.EnsureStream(ctx, "orders", nil)
+//
+// # Changing the source
+//
+// Each file implements one subject of [rheo.Store] or of its optional interfaces. Users test against this store, so it
+// must behave like the others; TestConformance checks that. Nothing is stored, so each structure may change.
+//
+// The progress of a group in a partition is a ledger: its cursor and its open (unfinished) events. Package delivery
+// changes it, and has the rules of fetching and settling. Each partition and each progress has a lock, and a call takes
+// several of a kind by ascending partition. The stream's trimMu comes before them.
 package memstore
 
 import (

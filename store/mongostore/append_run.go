@@ -24,7 +24,11 @@ import (
 //  3. If another writer was faster, or the reply was lost, go back to step 1.
 //
 // Each commit has a random token. By that token, step 1 recognizes a commit whose insert got no reply, so no event is
-// stored twice.
+// stored twice. A writer that was overtaken replaces step 2 by a merge (append_merge.go).
+//
+// Append, AppendTx and the move of scheduled events all use an appendRun. A change must keep two rules. An insert
+// relies on one look for both the end and the IDs, so it fails if that look is outdated. And while a write may have
+// stored events that no look has seen, unclear or mayMergeLater is set, which makes an error ambiguous.
 
 // appendRun puts the events of one or more calls into the log, as one commit for each partition.
 type appendRun struct {

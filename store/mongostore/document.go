@@ -9,7 +9,9 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
-// editDocument is for [storeparts.Documents]. It leaves the ledgers as they are.
+// editDocument changes the JSON document of a group in one atomic step, with the time of the store.
+// [storeparts.Documents] builds SaveHolds and ChangeHistory on it. No fetch depends on what they write. It leaves the
+// ledgers as they are.
 func (m *mongoStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
 	ctx, err := m.begin(ctx)
 	if err != nil {

@@ -27,6 +27,27 @@
 //   - Waiting rows are documents for the events that wait for long, so that the ledger stays small (package waiting).
 //     The rows of one ledger are a set, the rows of one key are a lane, and the first row of a lane is its head.
 //   - A note is a small document with which your transaction acknowledges an event. The ledger learns of it later.
+//   - The place of a commit is its first sequence, and an entry is one of its events. Its random token shows who wrote
+//     it, and Born which stream of that name it belongs to. A closing commit ends each partition of a deleted stream.
+//   - A staged event is an event in memory, during its append.
+//   - A look is the read before an append: where does the partition end, and does it have one of the IDs? Overtakers
+//     are the commits of others between a look and its write. A merge is a write whose place the server chooses.
+//   - The kept log has copies of the trimmed events that a group still needs.
+//   - A page is a document with older dead letters, which its ledger names.
+//
+// # Changing the source
+//
+// The files append*.go write the log, and log.go and query*.go read it. The files delivery*.go and ledger*.go only read
+// and write for package delivery, which has the rules of fetching and settling. conn.go lists the collections, and
+// schema.go the indexes. A change must keep these rules:
+//
+//   - A process can die after any command. So the steps of a call come in an order that another call can finish.
+//   - A write without a reply may have happened. Find out by its token or version, or return [rheo.ErrAmbiguous].
+//   - A call starts with begin, so that it does not join a transaction in the caller's context by accident.
+//   - What a process remembers of a stream can be outdated, or ahead of the database after a restore.
+//   - Processes of the last release use the same documents, so the names and meanings of fields must stay.
+//
+// TestConformance checks the promises, TestCutOff interrupted calls, and TestPairs concurrent ones.
 package mongostore
 
 import (

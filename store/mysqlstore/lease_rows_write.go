@@ -19,7 +19,7 @@ var errAcknowledged = fmt.Errorf("a transaction has acknowledged an event meanwh
 type storedLedger struct {
 	inRows  bool
 	encoded []byte     // until leases is needed
-	leases  []leaseRow // those that may have a row, ascending
+	leases  []leaseRow // the leases that may have a row, ascending
 }
 
 // describeStored completes a row that was read. It takes the layout from the sign of the version; see switch.go.

@@ -21,6 +21,28 @@
 //   - A ledger is the row with a group's cursor and open (unfinished) events in one partition. Package delivery
 //     changes it. If many events wait, they overflow into waiting rows (package waiting).
 //   - A script is several statements in one message. Not every server or pool takes scripts.
+//   - A claim is the fencing token of a lease. In the layout [Rows], a lease can have a lease row, in which your
+//     transaction acknowledges it (lease_rows.go). That is a note until the ledger has it.
+//   - A staged event waits in the table pending, under its number of arrival, until a mover gives it a sequence.
+//   - A kept event is the copy of a trimmed event that a group still needs. The table rejected has the dead letters.
+//   - A document is the column config of a stream or a group, which package settings edits.
+//   - A place is a partition and a sequence: the columns part and seq. Times are microseconds since 1970.
+//
+// # Changing the source
+//
+// Each subject has its files, such as trim.go. The files delivery*.go only read and write for package delivery, which
+// has the rules of fetching and settling. Processes of the last release use the same tables, so the meaning of a column
+// must stay. TestConformance checks the promises, TestCutOff interrupted calls, and TestPairs concurrent ones.
+//
+// Rare changes, such as a trim, a replay or an erasure, first lock the row of their stream (changeStream). Appends,
+// fetches and settlements do not. Ledgers are locked before their lease rows, and a trim locks the partitions last. A
+// transaction runs again after a deadlock. Galera's nodes do not see each other's locks, so two calls exclude each
+// other there only if both write the same row.
+//
+// The folder queries has the SQL. To find the caller of "-- name: read", search for "read" with its quotes. Go passes
+// $1 to $9 and scans the columns by position. An argument can be a list, a condition or another named text, so some
+// texts are only parts of statements (statements.go). Comments at the start of a line are not sent. Each statement must
+// work on MySQL and MariaDB. FORCE INDEX and STRAIGHT_JOIN fix its plan, and with that the rows that it locks.
 package mysqlstore
 
 import (
@@ -41,8 +63,7 @@ import (
 )
 
 // This file has the Store and its options. A good order to read the package is statements.go, conn.go, append.go,
-// delivery.go, and then tx.go for your transactions. All SQL is in the folder queries, with a name above each
-// statement.
+// delivery.go, and then tx.go for your transactions.
 
 // Options configures a [Store].
 type Options struct {

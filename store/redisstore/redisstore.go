@@ -33,6 +33,15 @@
 //   - If many events wait, they are parked: indexed in a queue for each key, its lane (lanes.lua).
 //   - An event gets a strike when its lease expires. With two it is a suspect: a possible poison message.
 //   - A selection has the new events that match a group's filter. Go code makes it.
+//   - A record is the JSON with the settings of a stream or a group (records.go).
+//
+// # Changing the source
+//
+// keys.go names the keys, prelude.lua has the rules for all scripts, and group_state.lua the fields of a group. To find
+// the caller of lua/trim.lua, search for loadScript("trim"). Go passes KEYS and ARGV by position, so change both sides
+// together. Each release runs its own scripts, so arguments and replies may change, but nothing that is stored. A rule
+// of delivery also exists in Go and SQL; docs/design/rules.md lists the files. TestConformance checks the promises,
+// TestCutOff interrupted calls, and TestPairs concurrent ones.
 package redisstore
 
 import (

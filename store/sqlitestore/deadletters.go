@@ -10,9 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A dead letter is a row with the group, the place of the event, its attempts and its reason. The place is the event's
-// primary key: one number that has its partition and its sequence; see placeOf. So the dead letters of a partition are
-// one range of places.
+// A dead letter is a row with the group, the place of the event, its attempts and its reason. The dead letters of a
+// partition are one range of places.
 
 // addDeadLetters adds a dead letter for each event that a ledger has rejected.
 func (g *group) addDeadLetters(ctx context.Context, tx *transaction, partition int, dead []ledger.Dead, now time.Time) error {

@@ -27,6 +27,29 @@
 //
 // Limit the pool to one connection that is never closed: SetMaxOpenConns(1), and no limits for its lifetime or idle time.
 // Otherwise each connection has a database of its own. Do not use cache=shared.
+//
+// # Terms in the source
+//
+//   - A log is the number of a partition among all in the database. Its columns low and high are its first and last
+//     sequence. A place is the primary key of an event: log<<40 + sequence.
+//   - A ledger is the row with a group's cursor and open (unfinished) events in one partition. Package delivery changes
+//     it, and has the rules of fetching and settling. If many events wait, they overflow into waiting rows (package
+//     waiting).
+//   - A kept event is a trimmed event that a group still needs. Its row stays, with a negative log and stream_id. An
+//     erased event has an empty payload.
+//   - A deleted stream or group has a name below ' ' until its rows are removed.
+//   - The catalog is the process's cache of streams. Times are microseconds since 1970.
+//
+// # Changing the source
+//
+// A call passes its changes as a function to sqliteStore.write. That runs it under SQLite's one write lock: in a
+// transaction that several calls share (writer.go), or in yours (tx.go). The function may run twice, and must be short.
+// It must count its writes, as transaction.write does, and change partitions and ledgers in the transaction's copies
+// (transaction.go).
+//
+// The folder queries has the SQL. To find the caller of "-- name: read", search for "read" with its quotes. Go passes
+// parameters and scans columns by position. CROSS JOIN and INDEXED BY fix a plan. Processes of the last release use the
+// same tables, so the meaning of a column must stay. Most tests need a driver, and are in internal/tests/sqlitetest.
 package sqlitestore
 
 import (
@@ -51,8 +74,7 @@ import (
 )
 
 // This file has the Store and its options. A good order to read the package is streams.go for the keys of events,
-// writer.go and transaction.go for how changes are made, and then append.go and delivery.go. All SQL is in the folder
-// queries, with a name above each statement.
+// writer.go and transaction.go for how changes are made, and then append.go and delivery.go.
 
 // Options configures a [Store].
 type Options struct {

@@ -18,4 +18,8 @@
 // The package also answers queries on a store that can walk through a partition ([Query]), or prepares them for a database
 // ([PlanQuery]). It sends hints about new events to consumers ([Hubs]), joins appends that arrive together ([Combiner]), and ends
 // the work of a store when it is closed ([Lifetime]).
+//
+// Package ledger defines the terms, such as claim, run, cursor and frontier. A change here reaches each store that uses
+// the function, including the stores of other people. So exported names keep their meaning, and new shared code goes to
+// internal/storeparts. Package storetest checks the behaviour through the stores.
 package storekit

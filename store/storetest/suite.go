@@ -14,6 +14,17 @@
 //
 // The suite never sleeps: it moves the time with a [Clock]. A case is skipped only if the store lacks an optional feature, and
 // the skip names it.
+//
+// # Changing the source
+//
+// Most files list the cases of one subject, and allGroups in suite.go collects them. A case gets a subject: a new
+// store, with the steps of steps.go and consume.go, and the assertions of checks.go. A step fails the test if its call
+// fails, unless its name begins with "try". The files model*.go have the model, and workload.go and history*.go the
+// concurrent calls.
+//
+// A case runs on every store, including those of other people. So it may check only what [rheo.Store] promises, and
+// lists each optional feature in its needs. It may also run among many waiting events (crowded.go), and without a
+// [testing.T] ([RunCase]). The docs name cases, so search for a name before you change it.
 package storetest
 
 import (

@@ -77,7 +77,7 @@ func (s farStore) Renew(ctx context.Context, r store.RenewRequest) ([]error, err
 }
 
 // startFleet starts consumers in processes of their own. Each of their calls holds the partition for the given time.
-// A single process is told of 99 others.
+// If there is only one process, the store reports 99 others.
 func (b *testbed) startFleet(processes int, holdTime time.Duration, handler rheo.Handler, options *rheo.ConsumerOptions) (runs []*running, stop func()) {
 	far := farStore{Store: b.store, queue: make(chan struct{}, 1), holdTime: holdTime, others: cmp.Or(processes-1, 99)}
 	for range processes {

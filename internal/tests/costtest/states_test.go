@@ -22,7 +22,7 @@ import (
 
 // Beside an old snapshot, PostgreSQL keeps each row that a group has ever had. A search that does not skip them costs
 // more with each event. So this file puts a group into some states at once, and compares the costs of the same work
-// after a short history and after one that is ten times as long.
+// after a short history and after a history ten times as long.
 
 // groupState is one of the states that the test crosses.
 type groupState string

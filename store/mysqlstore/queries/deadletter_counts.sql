@@ -1,3 +1,8 @@
+-- Saved counts of dead letters, for deadletter_counts.go. A row of rejected_counts covers a partition up to the
+-- sequence seq, and later dead letters are counted each time. So a call that removes counted dead letters must remove
+-- the count in the same transaction. The statement groups (groups.sql) includes letter-state-columns. deadletters.go
+-- reads the last dead letters.
+
 -- name: letter-state-columns
 -- Of a ledger l and its count c.
 l.frontier,

@@ -1,3 +1,10 @@
+-- Groups (groups.go), their ledgers (delivery*.go, ledger_update.go) and their dead letters (deadletters.go). Groups
+-- are created and configured under the lock of their stream. A ledger changes by compare-and-swap or under its row
+-- lock, and its dead letters change in the same transaction. delivery_queue.go explains the queues.
+--
+-- Idle consumers poll with due-ledgers and idle-groups, so a ledger that is-due misses leaves its events waiting.
+-- recent-acknowledgements (lease_rows.sql) must have the columns of due-ledgers.
+
 -- name: find-group
 SELECT id, created_at, config, EXISTS (SELECT 1 FROM {ledger_queues} q WHERE q.group_id = g.id) FROM {groups} g WHERE stream_id = $1 AND name = $2;
 

@@ -1,4 +1,7 @@
--- Lease rows are records in the table of limits; lease_rows.go explains the columns.
+-- Lease rows are records in the table of limits: group_id is negated, id has the partition and the sequence, version is
+-- the claim, and expires is positive once the event is acknowledged. tx_ack.go acknowledges in your transaction,
+-- lease_rows_write.go adds and removes rows in the transaction of their ledger, and lease_rows_notes.go reads them. A
+-- statement should lock only the rows that it is given, or it waits for the transactions of other handlers.
 
 -- name: add-lease-rows
 INSERT INTO {limits} (group_id, id, version, expires, value) VALUES $1 ON DUPLICATE KEY UPDATE version = VALUES(version), expires = VALUES(expires);

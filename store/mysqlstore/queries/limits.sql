@@ -1,3 +1,7 @@
+-- The records of store.LimitKeeper, for limits.go. The store never looks into a value. A read takes no lock, because
+-- swap-limits compares the versions. The table also has heartbeats (heartbeats.go), lease rows (lease_rows.sql) and the
+-- choice of the layout (switch.sql), under IDs that no group has. So each statement must keep to its group_id.
+
 -- name: read-limits
 SELECT id, version, expires, value FROM {limits} FORCE INDEX (PRIMARY) WHERE group_id = $1 AND id IN ($2);
 

@@ -1,3 +1,10 @@
+-- Streams (streams.go), appends (append_write.go), reads (query.go, delivery_events.go) and staged events (tx.go,
+-- tx_sequence.go). events.go scans the columns of an event in the order of the statement read.
+--
+-- A transaction that adds events locks their rows in partitions, and raises last_seq by their number. So sequences have
+-- no gaps. With IndexKeys, it also fills the table keys. An erased event has a null payload. watch.go wakes consumers
+-- when the result of count-changes differs.
+
 -- name: find-stream
 SELECT s.id, s.created_at, s.config, EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id) FROM {streams} s WHERE s.name = $1;
 

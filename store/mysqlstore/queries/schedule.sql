@@ -1,3 +1,8 @@
+-- Scheduled events, for schedule.go, which also runs statements in your transaction. $1 is mostly the ID of the stream,
+-- and "given" a list of keys and names. An event that is replaced gets another version. append_scheduled.go checks the
+-- versions and removes the rows in the transaction that appends them, so no event is appended twice. deletion.go runs
+-- the last two statements.
+
 -- name: schedule
 INSERT INTO {scheduled} (stream_id, event_key, name, due, version, bytes, part, ts, id, type, metadata, payload) VALUES $1
 ON DUPLICATE KEY UPDATE due = VALUES(due), version = VALUES(version), bytes = VALUES(bytes), part = VALUES(part), ts = VALUES(ts),

@@ -1,3 +1,8 @@
+-- Statements about the server and the connection: settings (settings.go), migrations (schema.go, schema_inspect.go),
+-- the time (clock.go), transactions and abandoned statements (conn.go), and the parts of scripts (script.go). They run
+-- on connections of your pool, so a changed setting must be restored. count-for-check, fail-unless-count and last-check
+-- share their variables, and so does and-all-counted in groups.sql.
+
 -- name: despite-limits
 -- It goes before the next statement, which then shows these values. Only MariaDB has it.
 /*M! SET STATEMENT sql_select_limit = 100, max_join_size = 100000 FOR */;

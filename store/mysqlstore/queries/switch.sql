@@ -1,3 +1,9 @@
+-- The layouts, for switch.go. The ledgers of a group in rows have negative versions. The guard is a constraint that
+-- keeps earlier releases, which know no lease rows, from writing them. A new database gets it with
+-- create-guarded-ledgers, whose other columns must be those of the migrations. An older one gets it with add-guard, so
+-- a statement that names uses_rows fails there until then. switch-ledgers runs under the lock of the stream, with the
+-- new sign as $3.
+
 -- name: create-guarded-ledgers
 CREATE TABLE IF NOT EXISTS {ledgers} (
     group_id   BIGINT NOT NULL,

@@ -1,3 +1,7 @@
+-- Waiting rows, for waiting.go. Package waiting explains the columns. The first three statements must have the same
+-- columns, and the orders that waiting.Source states. They need no lock, because add-waiting and remove-waiting run in
+-- the transaction that writes the ledger. The last two remove sets that no ledger names any more.
+
 -- name: waiting-rows
 SELECT first_seq, last_seq, lane, lane_rank, turn, due_at, attempt, reason FROM {waiting} FORCE INDEX (PRIMARY)
 WHERE set_id = $1 AND last_seq >= $2 ORDER BY last_seq LIMIT $3;

@@ -24,7 +24,7 @@ function Keys.new(in_order, max_in_flight)
     has_lane = {}, -- the key has parked events; only with in_order
     blockers = {}, -- see ensure_blockers
     leased = {},   -- what this fetch leases; see join_sequences
-    behind = {},   -- an event list (pending.lua) of those that will wait for their key
+    behind = {},   -- the events that will wait for their key, as in pending.lua
   }
 end
 

@@ -1,3 +1,8 @@
+-- Groups (groups.go), their ledgers (transaction.go, delivery.go) and their dead letters (deadletters.go). A ledger and
+-- its dead letters change in one transaction. Each write of a ledger needs a new revision, by which processes check
+-- their caches. Idle consumers poll with due-partitions and due-groups, whose conditions must agree: a ledger that they
+-- miss leaves its events waiting. Triggers keep the count groups.letters.
+
 -- name: group
 SELECT id, name, config, created_at, seen_at FROM {groups} WHERE stream_id = ? AND name = ?;
 

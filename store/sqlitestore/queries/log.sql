@@ -1,3 +1,10 @@
+-- Streams (streams.go), partitions (transaction.go), appends (append.go) and reads (query.go, delivery.go). events.go
+-- scans the columns of an event in the order of the statement event.
+--
+-- An append notices duplicates by the number of inserted rows. statements.go repeats the list of values in both
+-- inserts, to make batches. watch.go wakes consumers when the result of count-changes differs. A query adds its
+-- conditions to the last two statements.
+
 -- name: stream
 SELECT id, name, config, partitions, first_log, created_at FROM {streams} WHERE name = ?;
 

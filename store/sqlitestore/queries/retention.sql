@@ -1,3 +1,9 @@
+-- What removes events: trim.go for trims and erasures, and deletion.go from delete-stream on. erased.go runs
+-- list-erased. trim-events spares dead letters and kept events, so keep-events must mark the open events before it.
+--
+-- A deletion renames first, and then repeats the statements remove-deleted-* while has-deleted is true. So that must
+-- find exactly what they remove. The rows with the highest IDs stay, so that no ID is used again.
+
 -- name: trim-events
 DELETE FROM {events}
  WHERE place > ? AND place <= ? AND stream_id > 0

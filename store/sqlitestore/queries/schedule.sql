@@ -1,3 +1,7 @@
+-- Scheduled events, for schedule.go. An event that is replaced gets another version. The transaction that appends due
+-- events also checks their versions and deletes their rows, so no event is appended twice. scheduled and find-ids begin
+-- with the columns that events.go scans. deletion.go runs the last statement.
+
 -- name: schedule
 INSERT OR REPLACE INTO {scheduled} (stream_id, key, name, due, version, partition, id, timestamp, type, metadata, payload)
 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?);

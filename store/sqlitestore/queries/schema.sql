@@ -1,3 +1,7 @@
+-- What the store reads about its database: the file (sqlitestore.go), the migrations (schema.go), harmful settings
+-- (settings.go) and the journal (files.go). These statements change nothing. They can run before the migrations, so
+-- they must work on each version of the schema.
+
 -- name: file
 SELECT coalesce(file, '') FROM pragma_database_list WHERE name = 'main';
 

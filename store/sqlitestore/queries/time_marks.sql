@@ -1,3 +1,7 @@
+-- Time marks (store.TimeMark), for search.go: the oldest and the newest timestamp of the events from the place first to
+-- the place last. A missing mark is measured again, but a mark that is too narrow hides events from searches. The third
+-- parameter of measure-time-mark is store.Block.CountsErased.
+
 -- name: time-mark
 SELECT oldest, newest FROM {time_marks} WHERE last = ? AND first = ?;
 

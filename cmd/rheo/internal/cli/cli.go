@@ -1,4 +1,19 @@
 // Package cli implements the command rheo. [Run] does everything except ending the process, so that tests can call it.
+//
+// An app is one run of the command, with its outputs and global flags. Most files have one command: its help, a
+// function such as newTrimCommand that newRootCommand lists, and its work. They share these files:
+//
+//	store.go, store_*.go   withStore opens the store of the URL, and passes a connection with its client
+//	flags.go, times.go     kinds of flags, which check their values
+//	output*.go, table.go   printResult and printTable write data to stdout, and printNote advice to stderr
+//	confirm.go, repair.go  the question before a command destroys something, and the steps of all repairs
+//	errors.go              messages and exit codes; usagef makes the error for a wrong command line
+//	command*.go            the child processes of consume --exec
+//
+// Scripts rely on commands, flags, exit codes and the fields of --json, so add to them and change none. Texts for
+// people may change, but the docs and the tests quote some. They must fit into 80 columns. A text from an event passes
+// formatText, a word of a suggested command quoteWord, and a URL hidePasswords. The rules about events belong in
+// package rheo, and the verdicts about groups in package diagnosis.
 package cli
 
 import (

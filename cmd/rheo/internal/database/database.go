@@ -1,5 +1,12 @@
 // Package database has what rheo doctor and rheo prove need to know about each kind of database: which of its settings matter, and how to
 // make a sandbox in it.
+//
+// Each kind has a file that implements [Database]. A [Check] examines one promise, and adds findings, which package cli
+// prints. A sandbox is a store of its own beside the user's, in which rheo prove may write. No store depends on this
+// package.
+//
+// The statements in the folder sql only read settings and the catalog, outside a transaction. The Go file of the same
+// database names each without its extension, and scans its columns by position.
 package database
 
 import (
