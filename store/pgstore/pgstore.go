@@ -51,8 +51,9 @@
 // with the prefix. Its head names its callers, and is not sent. You can change a statement without a migration:
 //
 //   - Go passes parameters and scans columns by position. Each list of events has the columns of readEvents.
-//   - The statements of one batch are one round trip, and one transaction at READ COMMITTED (conn.go). It runs again
-//     after a deadlock. A statement in your transaction takes JSON in place of arrays, so that each driver can send it.
+//   - The statements of one batch are one round trip (conn.go). They share a transaction at READ COMMITTED, unless the
+//     caller commits in between, and run again after a deadlock. A statement in your transaction takes JSON in place of
+//     arrays, so that each driver can send it.
 //   - Times in a bigint are microseconds since 1970. The test time, a parameter that replaces the clock, is null
 //     outside tests.
 //   - Plans must not depend on statistics. OFFSET 0, or BETWEEN x AND x with ORDER BY, forces a lookup in an index.

@@ -1,5 +1,9 @@
--- append adds an event to a stream when the present transaction commits, as AppendTx does, and returns its ID. It runs with the rights of its
--- owner, so the caller needs only the right to call it. With a time, it schedules the event, as ScheduleTx does.
+-- append adds an event to a stream when the present transaction commits, as AppendTx does, and returns its ID. It runs
+-- with the rights of its owner, so the caller needs only the right to call it. With a time, it schedules the event, as
+-- ScheduleTx does.
+--
+-- Users call it from SQL and from triggers, so its parameters are public. It must check events and choose partitions as
+-- Go does (sql_append_test.go).
 CREATE OR REPLACE FUNCTION {append}(
     stream text, type text DEFAULT NULL, key text DEFAULT NULL, payload jsonb DEFAULT NULL, id text DEFAULT NULL, metadata jsonb DEFAULT NULL,
     at timestamptz DEFAULT '-infinity', name text DEFAULT NULL

@@ -1,5 +1,8 @@
--- has_conflict reports whether the partition has the ID with another content: in the log, or pending, or in the present transaction. Nobody
--- knows what the content of an erased event was. BETWEEN and ORDER BY leave only the index of IDs, even with old statistics.
+-- has_conflict reports whether the partition has the ID with another content: in the log, or pending, or in the present
+-- transaction. Nobody knows what the content of an erased event was. BETWEEN and ORDER BY leave only the index of IDs,
+-- even with old statistics.
+--
+-- Appends in your transaction call it, so it must lock nothing. move_events uses it to report the events that it drops.
 CREATE OR REPLACE FUNCTION {has_conflict}(of_stream bigint, in_partition integer, with_id text, with_key text, with_type text, with_payload jsonb)
 RETURNS boolean LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

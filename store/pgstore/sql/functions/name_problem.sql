@@ -1,5 +1,6 @@
--- name_problem says what is wrong with an ID, a type or the name of a metadata entry, or returns null. Go has the same list of
--- characters, in validation.go.
+-- name_problem says what is wrong with an ID, a type or the name of a metadata entry, or returns null. Go has the same
+-- list of characters, in validation.go. The functions append, cancel and event_problem call it.
+-- TestSQLAndGoAcceptTheSameNames compares both.
 CREATE OR REPLACE FUNCTION {name_problem}(field text, name text) RETURNS text LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     hidden text;

@@ -1,4 +1,6 @@
--- partition_of returns the partition of a key in UTF-8, as Go chooses it: Erlang's phash2, which is Bob Jenkins' lookup2.
+-- partition_of returns the partition of a key in UTF-8, as Go chooses it: Erlang's phash2, which is Bob Jenkins'
+-- lookup2. The functions append and cancel call it. It must agree with internal/phash2, or the events of a key lose
+-- their order (TestSQLChoosesThePartitionsOfErlang).
 CREATE OR REPLACE FUNCTION {partition_of}(bytes bytea, partitions bigint) RETURNS bigint LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     mask  constant bigint := 4294967295;

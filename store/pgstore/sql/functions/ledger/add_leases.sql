@@ -1,7 +1,11 @@
--- add_leases adds first attempts behind the last run of a ledger, and moves its cursor to the end of the last one. The result is the encoding that
--- package ledger would write. Its file encode.go has the format, and ledger.Tail explains the tail.
+-- add_leases adds first attempts behind the last run of a ledger, and moves its cursor to the end of the last one. The
+-- result is the encoding that package ledger would write. Its file encode.go has the format, and ledger.Tail explains
+-- the tail.
 --
--- Each lease is an object such as {"from": 21, "to": 30, "expires": 1700000000000000, "claim": "HEX", "consumer": "HEX"}.
+-- Each lease is an object such as {"from": 21, "to": 30, "expires": 1700000000000000, "claim": "HEX", "consumer":
+-- "HEX"}.
+--
+-- Only earlier releases reach it, through lease_new and merge_ledger.
 CREATE OR REPLACE FUNCTION {add_leases}(INOUT ledger bytea, INOUT tail jsonb, leases jsonb) LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     format      CONSTANT integer := get_byte(ledger, 0);

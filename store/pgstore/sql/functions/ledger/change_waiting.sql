@@ -1,4 +1,6 @@
--- change_waiting removes and adds rows, if the ledger has got this version.
+-- change_waiting removes and adds rows, if the ledger has got this version. queueWaiting sends it after the write of
+-- the ledger, in the same transaction. So waiting rows change only if that compare-and-swap has won. Removed has the
+-- last sequence of each row to remove.
 CREATE OR REPLACE FUNCTION {change_waiting}(
     of_group bigint, in_partition integer, with_version bigint, of_set bigint, removed bigint[],
     firsts bigint[], lasts bigint[], lanes bigint[], ranks bigint[], turns bigint[], dues bigint[], attempts integer[], reasons text[]

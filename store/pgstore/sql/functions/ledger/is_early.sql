@@ -1,5 +1,6 @@
--- is_early reports whether an event follows one that the same fetch has leased, and that is neither finished nor noted. It reads the ledger
--- last, because a note is deleted only when the ledger has finished its event.
+-- is_early reports whether an event follows one that the same fetch has leased, and that is neither finished nor noted.
+-- It reads the ledger last, because a note is deleted only when the ledger has finished its event. commitWithNote calls
+-- it in the commit of HandlePgxTx, which then fails, so that the events keep their order.
 CREATE OR REPLACE FUNCTION {is_early}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint, after_sequence bigint)
 RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE

@@ -1,7 +1,11 @@
--- lease_new leases the events after the cursor, in one partition after the other, until it has as many as are wanted. It is the usual fetch, and
--- stops if a partition needs a decision in Go: something is due, events are missed, or the ledger has no tail. See delivery.Leaser.
+-- lease_new leases the events after the cursor, in one partition after the other, until it has as many as are wanted.
+-- It is the usual fetch, and stops if a partition needs a decision in Go: something is due, events are missed, or the
+-- ledger has no tail. See delivery.Leaser.
 --
--- The holder is a lease for add_leases, without the numbers. The setting rheo.leased gets the ranges, so that the next statement can read the events.
+-- The holder is a lease for add_leases, without the numbers. The setting rheo.leased gets the ranges, so that the next
+-- statement can read the events.
+--
+-- Only earlier releases call it, so its behaviour must stay.
 CREATE OR REPLACE FUNCTION {lease_new}(
     of_stream bigint, of_group bigint, in_partitions integer[], with_config text, test_time bigint,
     wanted bigint, holder jsonb, duration bigint, new_version bigint, passes_due boolean

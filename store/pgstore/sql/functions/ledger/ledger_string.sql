@@ -1,5 +1,6 @@
--- ledger_string reads a string of a ledger. The number 0 is the empty string, and a known number stands for an earlier string. After a new
--- number, the size and the bytes follow.
+-- ledger_string reads a string of a ledger. The number 0 is the empty string, and a known number stands for an earlier
+-- string. After a new number, the size and the bytes follow. Only ledger_runs calls it. It must follow
+-- store/ledger/format.go.
 CREATE OR REPLACE FUNCTION {ledger_string}(ledger bytea, INOUT pos integer, INOUT strings text[], OUT value text) LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     place bigint;

@@ -1,5 +1,7 @@
--- may_have_note reports whether a transaction has acknowledged an event, and its note is still there. At SERIALIZABLE it returns true
--- without looking: if handlers read the table that they all write, they would make each other fail.
+-- may_have_note reports whether a transaction has acknowledged an event, and its note is still there. At SERIALIZABLE
+-- it returns true without looking: if handlers read the table that they all write, they would make each other fail.
+-- is_early and the statements ledger/tx_ack*.sql ask it whether the event before an acknowledged one counts as
+-- finished.
 CREATE OR REPLACE FUNCTION {may_have_note}(of_group bigint, in_partition integer, with_sequence bigint, with_claim bigint)
 RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN

@@ -1,5 +1,8 @@
--- merge_ledger is for a settlement or renewal whose ledger no longer has the version that the process has read. If lease_new has made all changes since,
--- it adds these leases to the new ledger, and writes that. In any case it returns the ledger that the row has now.
+-- merge_ledger is for a settlement or renewal whose ledger no longer has the version that the process has read. If
+-- lease_new has made all changes since, it adds these leases to the new ledger, and writes that. In any case it returns
+-- the ledger that the row has now.
+--
+-- Only earlier releases call it, so its behaviour must stay.
 CREATE OR REPLACE FUNCTION {merge_ledger}(
     of_group bigint, in_partition integer, old_version bigint, new_version bigint, new_frontier bigint, new_due bigint, new_ledger bytea, new_tail jsonb,
     OUT version bigint, OUT cursor bigint, OUT ledger bytea

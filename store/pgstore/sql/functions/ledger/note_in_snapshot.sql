@@ -1,7 +1,11 @@
--- note_in_snapshot notes events for a transaction at REPEATABLE READ or SERIALIZABLE. If one was noted before, or has lost its lease since the
--- snapshot, it notes none and returns false. The caller checks that the leases are in the snapshot.
+-- note_in_snapshot notes events for a transaction at REPEATABLE READ or SERIALIZABLE. If one was noted before, or has
+-- lost its lease since the snapshot, it notes none and returns false. The caller checks that the leases are in the
+-- snapshot.
 --
--- It does not read the notes: at SERIALIZABLE, transactions that read and write the same page of an index make each other fail.
+-- It does not read the notes: at SERIALIZABLE, transactions that read and write the same page of an index make each
+-- other fail.
+--
+-- ack_event and ack_events call it, and check_acked checks its notes again at the commit.
 CREATE OR REPLACE FUNCTION {note_in_snapshot}(of_group bigint, events jsonb) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
     IF EXISTS (SELECT FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)

@@ -1,5 +1,6 @@
--- split_ledger returns the set of a ledger's rows, the number of their events, and the rest of the ledger for ledger_runs. That function still
--- refuses a whole ledger with rows, so an older release cannot overlook them.
+-- split_ledger returns the set of a ledger's rows, the number of their events, and the rest of the ledger for
+-- ledger_runs. That function still refuses a whole ledger with rows, so an older release cannot overlook them. It must
+-- follow store/ledger/format.go. Trims, has_lease and count_ledger call it.
 CREATE OR REPLACE FUNCTION {split_ledger}(ledger bytea, OUT set_id bigint, OUT events bigint, OUT runs bytea) LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     pos    integer := 1;

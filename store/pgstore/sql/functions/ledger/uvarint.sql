@@ -1,4 +1,5 @@
--- uvarint reads a number in base 128, low groups first, and moves pos behind it.
+-- uvarint reads a number in base 128, low groups first, and moves pos behind it. The functions that decode a ledger
+-- call it, so it must follow store/ledger/format.go. Pos counts from 0.
 CREATE OR REPLACE FUNCTION {uvarint}(data bytea, INOUT pos integer, OUT value bigint) LANGUAGE plpgsql IMMUTABLE STRICT AS $$
 DECLARE
     byte  integer;
