@@ -105,7 +105,7 @@ func (all *Circuits) listBlamed(call *Call, explains State, now time.Time) (blam
 		}
 		c.usedAt = now
 		c.Took = call.Took
-		isOutdated := call.IsSlow && !now.Add(-call.Took).After(c.workedAt) // a call that began later has worked
+		isOutdated := call.IsSlow && !all.findTroubleStart(call, c, now).After(c.workedAt) // a later call has worked
 		if !isOutdated {
 			blamed = append(blamed, c)
 		}
@@ -114,6 +114,18 @@ func (all *Circuits) listBlamed(call *Call, explains State, now time.Time) (blam
 		}
 	}
 	return blamed
+}
+
+// findTroubleStart returns when a bad call began, or earlier if it only continues the failures of its key. These
+// are no news for a circuit of new events.
+func (all *Circuits) findTroubleStart(call *Call, c *Circuit, now time.Time) time.Time {
+	began := now.Add(-call.Took)
+	key := all.byScope[Scope{Key, call.Key}]
+	isForNewEvents := c.Field == Type || c.Field == Everything
+	if isForNewEvents && key != nil && key.streak.failures > 0 && key.streak.began.Before(began) {
+		return key.streak.began
+	}
+	return began
 }
 
 // NoteSlow counts a call that has become slow. It may still run.

@@ -48,6 +48,28 @@ func TestOutageEndsAfterTwelveHours(t *testing.T) {
 	}
 }
 
+// Otherwise the next burst of healthy events would be deferred, and be lost in the backlog of these keys until a pass.
+func TestKeysThatGoOnHangingOpenNoWiderCircuit(t *testing.T) {
+	for keys := 1; keys <= 2*Threshold; keys++ {
+		all := NewCircuits()
+		hangAll := func(now time.Time) {
+			for key := range keys {
+				call := Call{Event: Event{Key: fmt.Sprint(key), Type: "order", Attempt: 1}, Took: 2 * time.Second, IsSlow: true}
+				all.NoteSlow(&call, now)
+				all.NoteFailure(&call, &Group{}, now)
+			}
+		}
+		healthy := Event{Key: "healthy", Type: "order", Attempt: 1}
+		hangAll(start)
+		all.NoteSuccess(&Call{Event: healthy}, start.Add(time.Second))
+		hangAll(start.Add(time.Minute))
+		state, cause := all.Find(&healthy, start.Add(time.Minute))
+		if state != Closed {
+			t.Fatalf("with %d keys, a healthy event waits for %v", keys, cause.Scope)
+		}
+	}
+}
+
 func TestHoldsNameWhatFailuresHaveInCommon(t *testing.T) {
 	for want, test := range map[Field]struct{ keys, types int }{Key: {1, 1}, Type: {20, 1}, Everything: {20, 5}} {
 		all := NewCircuits()
