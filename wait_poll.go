@@ -112,6 +112,12 @@ func (ws *groupWatches) noteSettled(g *Group, leases ...*lease.Lease) {
 	}
 }
 
+func (ws *groupWatches) hasWaiters(g *Group) bool {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	return ws.byGroup[g.storeName()] != nil
+}
+
 // listWaiters returns the waiters that have no result yet. Only the goroutine of the watch calls it.
 func (ws *groupWatches) listWaiters(watch *groupWatch) []*waiter {
 	ws.mu.Lock()

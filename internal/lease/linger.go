@@ -11,15 +11,21 @@ import (
 // partition, their calls only queue up in the database. So it may linger between two calls, and settle more events in
 // each.
 //
-// The consumer (Owner) says for how long, and timing.Pace has the numbers. A release, which gives an event back, ends the wait, because other
-// processes may wait for that event. Lingering trades latency for throughput, and changes no outcome.
+// The consumer (Owner) says for how long, and timing.Pace has the numbers. A settlement that other work
+// depends on ends the wait. Lingering trades latency for throughput, and changes no outcome.
+
+// SettledBatch describes the last call of the settler.
+type SettledBatch struct {
+	Events  int
+	WasInTx bool // handlers have acknowledged them in their own transactions
+}
 
 // linger waits after a call, so that the next batch can grow. It asks for the delay again after each wake-up, because the consumer may now need the
-// settlements. WasInTx is true if handlers have acknowledged the last batch in their own transactions.
-func (s *settler) linger(wasInTx bool) {
+// settlements.
+func (s *settler) linger(last SettledBatch) {
 	began := time.Now()
 	for {
-		left := s.Owner.SettleDelay(wasInTx) - time.Since(began)
+		left := s.Owner.SettleDelay(last) - time.Since(began)
 		if left <= 0 || s.isAwaited() {
 			return
 		}
@@ -33,12 +39,13 @@ func (s *settler) linger(wasInTx bool) {
 	}
 }
 
-// isAwaited reports whether a worker waits for a settlement, or other processes for an event that is to be given back
-// (TestReleaseEndsLingering).
+// isAwaited reports whether somebody may wait for a settlement: its caller, other processes for a released event
+// (TestReleaseEndsLingering), the next event of a key for a rejection, or the whole process for a suspect.
 func (s *settler) isAwaited() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.waiting, func(item Settlement) bool {
-		return item.Caller != nil || item.Decision.Outcome == store.Release
+		outcome := item.Decision.Outcome
+		return item.Caller != nil || outcome == store.Release || outcome == store.Reject || item.Lease.Token.Alone
 	})
 }

@@ -56,6 +56,61 @@ func TestFetchThatLeavesNothingIsNotRepeated(t *testing.T) {
 	})
 }
 
+// startLingering starts a consumer whose last call has settled several events.
+func (b *testbed) startLingering(handler rheo.Handler) *running {
+	b.store.Inject(faultstore.Delay(time.Millisecond), faultstore.Settle)
+	run := b.start(handler, nil)
+	b.append("first")
+	synctest.Wait()
+	b.append("second", "third")
+	b.pass(5 * time.Millisecond)
+	return run
+}
+
+func TestLiveEventsShareAcknowledgements(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		run := b.startLingering(succeed)
+		for _, id := range numbered("e", 100) {
+			b.append(id)
+			passTime(10 * time.Millisecond)
+		}
+		calls := b.store.Count(faultstore.Settle)
+		if calls < 15 || calls > 25 {
+			b.t.Errorf("%d calls for the 100 events of a second, want about 20", calls)
+		}
+		run.stop()
+	})
+}
+
+func TestWaitEndsLingering(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		run := b.startLingering(succeed)
+		b.store.Inject(faultstore.Delay(time.Millisecond), faultstore.Fetch)
+		b.append("awaited")
+		ctx, cancel := context.WithTimeout(b.t.Context(), 10*time.Millisecond)
+		defer cancel()
+		if err := b.group.Wait(ctx, rheo.Event{ID: "awaited"}); err != nil {
+			b.t.Error(err)
+		}
+		run.stop()
+	})
+}
+
+func TestBusyKeyEndsLingering(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
+		run := b.startLingering(succeed)
+		for _, id := range numbered("e", 3) {
+			b.appendWithKey("a", id)
+			b.pass(5 * time.Millisecond)
+		}
+		b.expectLag(0)
+		run.stop()
+	})
+}
+
 func TestQuickHandlersCauseNoRenewals(t *testing.T) {
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
