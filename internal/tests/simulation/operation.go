@@ -9,7 +9,8 @@ import (
 )
 
 // This file draws services of all shapes for the tests of alerts. Two in five are healthy. The others get one or two
-// mishaps, which last until the end.
+// mishaps, which last until the end. operator.go plays them, and internal/tests/prometheustest compares their Causes
+// with the names of findings in package diagnosis. A new draw changes what each seed means, so run make alerts then.
 
 // Operation says how a service is run, beyond consumers that handle each event once. The zero value is such a service.
 type Operation struct {

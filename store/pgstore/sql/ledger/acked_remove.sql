@@ -1,5 +1,6 @@
 -- Removes notes, in the transaction that has locked their ledger and finished their events. $1 has their locations from
--- acked.sql. The setting keeps the trigger take_with_note from running.
+-- acked.sql. Only the trigger take_with_note reads the setting. It is for older processes, and would make the commits
+-- of other handlers fail under a snapshot.
 -- Callers: queueRemoveNotes in ledger_notes.go.
 
 DELETE FROM {acked} a
