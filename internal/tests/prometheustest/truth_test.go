@@ -69,6 +69,11 @@ func checkSeed(t *testing.T, seed uint64, s score) {
 			t.Errorf("not true: %s\n%s", claim, describe)
 		}
 	}
+	if len(incident.Causes) == 0 && truth.DrainsFallBehind {
+		isOther := func(a alert) bool { return a.Name != "RheoGroupFallsBehind" }
+		check("a job that falls behind without a mishap gets no other alert", !slices.ContainsFunc(alerts, isOther))
+		return
+	}
 	if len(incident.Causes) == 0 {
 		check("a healthy service fires no alert", len(alerts) == 0)
 		return

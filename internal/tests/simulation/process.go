@@ -100,6 +100,13 @@ func (c *connection) SwapLimits(ctx context.Context, g store.LimitGroup, swaps [
 	return c.Store.SwapLimits(ctx, g, swaps)
 }
 
+func (c *connection) KeepAlive(ctx context.Context, groups []store.GroupName) error {
+	if err := c.checkAlive(); err != nil {
+		return err
+	}
+	return c.Store.KeepAlive(ctx, groups)
+}
+
 func (c *connection) SaveHeartbeat(ctx context.Context, id int64, value string) error {
 	if err := c.checkAlive(); err != nil {
 		return err

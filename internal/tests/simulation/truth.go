@@ -20,6 +20,9 @@ type Truth struct {
 	Overload time.Duration
 	// GetsWorkDone is true if, in any two minutes with late work, the progress was at least a fifth of the arrivals.
 	GetsWorkDone bool
+	// DrainsFallBehind is true if each run of a quarter of an hour has left more events untried, and ten more in all.
+	// That needs no mishap: with order per key, a single failure can stop a busy key until the next run.
+	DrainsFallBehind bool
 }
 
 // moment is the state of the service at one time.
@@ -27,6 +30,7 @@ type moment struct {
 	at                time.Duration
 	arrived, progress int
 	owed              int // events that wait, but not on purpose
+	untried           int // events that were there at the start of the last drain, and have had no call
 	isOverdue, isLate bool
 	hasLongCall       bool // one runs that counts as progress
 }
@@ -65,6 +69,9 @@ func (s *service) describeMoment() moment {
 			break
 		}
 		m.arrived++
+		if e.Calls == 0 && e.Appended < m.at.Truncate(in.DrainInterval) {
+			m.untried++
+		}
 		m.hasLongCall = m.hasLongCall || m.at < e.progressUntil
 		due := max(e.Appended, e.waitEnds, s.waitEnds)
 		if in.Pause.From <= m.at && in.Pause.concerns(e) {
@@ -85,11 +92,31 @@ func (s *service) describeMoment() moment {
 
 func (p Pause) concerns(e *Event) bool { return !p.IsOfKey || e.Key == 0 }
 
+func (in *Incident) doDrainsFallBehind(moments []moment) bool {
+	if in.DrainInterval == 0 {
+		return false
+	}
+	left := make([]int, moments[len(moments)-1].at/in.DrainInterval+1) // by each run
+	for _, m := range moments {
+		left[m.at/in.DrainInterval] = m.untried
+	}
+	first := 0 // of the rise
+	for i := 1; i < len(left); i++ {
+		if left[i] <= left[i-1] {
+			first = i
+		}
+		if time.Duration(i-first)*in.DrainInterval >= 15*time.Minute && left[i]-left[first] >= 10 {
+			return true
+		}
+	}
+	return false
+}
+
 func (in *Incident) findTruth(moments []moment, interval time.Duration) Truth {
 	during := func(from, length time.Duration) []moment {
 		return moments[min(int(from/interval), len(moments)-1):min(int((from+length)/interval)+1, len(moments))]
 	}
-	truth := Truth{GetsWorkDone: in.StopAt == 0}
+	truth := Truth{GetsWorkDone: in.StopAt == 0, DrainsFallBehind: in.doDrainsFallBehind(moments)}
 	for _, m := range moments {
 		lastRun := during(max(0, m.at-in.DrainInterval-interval), 0)[0] // without drains, that is m
 		goesOn := func(later moment) bool {
