@@ -49,13 +49,16 @@ type Sample struct {
 // DrainRun describes a run of [Consumer.Drain].
 type DrainRun struct {
 	Began time.Time `json:"began"`
-	// Ended is the time of the last sample if the run goes on, or was killed.
 	Ended time.Time `json:"ended"`
+	// WasRunning is true if the run goes on, or was killed. Ended and the counts are then those of its last sample.
+	WasRunning bool `json:"was_running,omitempty"`
 	// Done counts successes and steps of [Continue]. Failed includes calls that the end of the run has cut off.
 	Done   int64 `json:"done"`
 	Failed int64 `json:"failed"`
 	// Left is the number of events that were unfinished at the end.
 	Left int64 `json:"left"`
+	// Arrived counts the events that were appended during the run. It may leave these to the next run.
+	Arrived int64 `json:"arrived"`
 }
 
 // Timelines returns the timeline of each of the groups, which you have just got from the client. It needs one round
@@ -120,8 +123,10 @@ func describeTimeline(t *timeline.Timeline, offset time.Duration) Timeline {
 		})
 	}
 	for _, d := range t.Drains {
-		run := DrainRun{Began: convert(d.Began), Ended: convert(d.Ended), Done: d.Done, Failed: d.Failed, Left: d.Left}
-		described.Drains = append(described.Drains, run)
+		described.Drains = append(described.Drains, DrainRun{
+			Began: convert(d.Began), Ended: convert(d.Ended), WasRunning: d.WasRunning,
+			Done: d.Done, Failed: d.Failed, Left: d.Left, Arrived: d.Arrived,
+		})
 	}
 	return described
 }

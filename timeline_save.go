@@ -56,7 +56,7 @@ func (c *Client) saveSamples(
 	for i := range infos {
 		info := &infos[i]
 		r := due[store.GroupName{Stream: info.Stream, Group: info.Name}]
-		if r != nil && addSample(stored.Find(r.Name, info.ID), info, r, now) {
+		if r != nil && c.addSample(stored.Find(r.Name, info.ID), info, r, now) {
 			changed[r.Name] = stored[r.Name]
 		}
 	}
@@ -84,7 +84,7 @@ func (c *Client) describeNamedGroups(ctx context.Context, names []store.GroupNam
 }
 
 // addSample reports whether the group has news. Now is the time of the store.
-func addSample(t *timeline.Timeline, info *GroupInfo, r *consumer.Run, now time.Time) bool {
+func (c *Client) addSample(t *timeline.Timeline, info *GroupInfo, r *consumer.Run, now time.Time) bool {
 	report := info.sumActivity()
 	report.Add(r.ReportActivity().Encode(time.Now()).Decode(now)) // it is newer than the heartbeat of this process
 	s := info.Sample(now)
@@ -98,11 +98,22 @@ func addSample(t *timeline.Timeline, info *GroupInfo, r *consumer.Run, now time.
 	t.AddSample(sample)
 	t.AddActivity(report)
 	if r.IsDrain() {
-		t.AddDrain(describeDrain(r, now, info.Unfinished))
+		drain := describeDrain(r, now, info.Unfinished)
+		drain.WasRunning = slices.Contains(c.listRuns(), r)
+		drain.Arrived = countArrivals(info, r.LogEndsAtStart())
+		t.AddDrain(drain)
 	} else {
 		t.LastRun = sample.At
 	}
 	return true
+}
+
+// countArrivals returns how many events lie after the given end of each partition.
+func countArrivals(info *GroupInfo, ends []int64) (events int64) {
+	for i := range min(len(ends), len(info.Partitions)) {
+		events += max(0, info.Partitions[i].Last-ends[i])
+	}
+	return events
 }
 
 func describeDrain(r *consumer.Run, now time.Time, left int64) timeline.Drain {

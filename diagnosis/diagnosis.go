@@ -221,8 +221,9 @@ type diagnosis struct {
 	hasEvidence  bool            // there are processes, and all report their calls
 	callLimit    time.Duration
 	lastProgress time.Time
-	longestStay  time.Duration
-	oldestStay   time.Duration
+	failed       int64         // unfinished events that have failed
+	longestStay  time.Duration // an upper bound on how long an event has been unfinished
+	likelyStay   time.Duration // an estimate of that time
 	work         work
 	isRising     bool
 	badProcesses []rheo.ProcessInfo
@@ -233,10 +234,10 @@ type diagnosis struct {
 }
 
 func newDiagnosis(s *State) *diagnosis {
-	d := &diagnosis{State: s, g: &s.Group, age: s.measureAge(), samples: s.listSamples()}
+	d := &diagnosis{State: s, g: &s.Group, age: s.measureAge(), samples: s.listSamples(), failed: s.countFailed()}
 	d.readEvidence()
 	d.longestStay = d.measureLongestStay()
-	d.oldestStay = d.estimateOldestStay()
+	d.likelyStay = min(d.longestStay, d.estimateOldestStay())
 	d.work = d.measureWork()
 	d.isRising = d.doLowPointsRise()
 	d.badProcesses = d.findBadProcesses()

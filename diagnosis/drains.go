@@ -1,10 +1,10 @@
 package diagnosis
 
 import (
-	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/timeline"
 )
 
 // A group that Drain runs has no consumer most of the time, and its events wait for the next run. Nobody tells Rheo the
@@ -62,7 +62,7 @@ func (d *diagnosis) countLeftByDrain() int64 {
 // hasFruitlessDrain reports whether the last run has tried, and has done next to none of its work.
 func (d *diagnosis) hasFruitlessDrain() bool {
 	last := d.lastDrain()
-	hasTried := last.Failed > last.Done || last.Done == 0 && (countFailed(d.g) > 0 || d.waitsAgain())
+	hasTried := last.Failed > last.Done || last.Done == 0 && (d.failed > 0 || d.waitsAgain())
 	left := d.countLeftByDrain()
 	if runs := d.Timeline.Drains; last.Done > 0 && len(runs) > 1 { // the events of one failing key pile up over many runs
 		left = min(left, last.Left-runs[len(runs)-2].Left)
@@ -70,14 +70,14 @@ func (d *diagnosis) hasFruitlessDrain() bool {
 	return d.isRunByDrains() && hasTried && left > nextToNone*last.Done
 }
 
-// mayLastDrainGoOn is false while only the processes of a later run are there. A run is stored after its first minutes.
+// mayLastDrainGoOn is false for a run that was killed, once it has missed a sample.
 func (d *diagnosis) mayLastDrainGoOn() bool {
-	wasThere := func(p rheo.ProcessInfo) bool { return !p.StartedAt.After(d.lastDrain().Ended) }
-	return d.hasConsumer() && (!d.hasEvidence || slices.ContainsFunc(d.g.Processes, wasThere))
+	last := d.lastDrain()
+	return last.WasRunning && d.hasConsumer() && d.Now.Sub(last.Ended) < 2*timeline.Interval
 }
 
 // doDrainsFallBehind reports whether each run of a quarter of an hour, and at least each of two, has left more than the
-// one before.
+// one before. If the stored runs cover less time, the samples must show the growth.
 func (d *diagnosis) doDrainsFallBehind() bool {
 	runs := d.Timeline.Drains
 	if d.mayLastDrainGoOn() {
@@ -91,6 +91,8 @@ func (d *diagnosis) doDrainsFallBehind() bool {
 		return false
 	}
 	last := runs[len(runs)-1]
-	isLasting := last.Ended.Sub(runs[first].Ended) >= risingTime || first == 0 && len(runs) > 5
-	return isLasting && min(last.Left-runs[first].Left, d.countLeftByDrain()) >= fewEvents && d.work.age > d.Now.Sub(last.Began)
+	isLasting := last.Ended.Sub(runs[first].Ended) >= risingTime || first == 0 && len(runs) > 5 && d.trendOver(risingTime).grows()
+	// A healthy run leaves events, too: those that arrive meanwhile, and a few retries.
+	fallsShort := last.Left-last.Arrived >= max(fewEvents, last.Done/20)
+	return isLasting && fallsShort && min(last.Left-runs[first].Left, d.countLeftByDrain()) >= fewEvents && d.work.age > d.Now.Sub(last.Began)
 }

@@ -35,14 +35,7 @@ func (d *diagnosis) mayGiveUp() bool {
 	if d.hasFinding(AllFailing) || d.hasFinding(ProcessFailing) {
 		return false
 	}
-	failing := countFailed(d.g)
-	for i := range d.Pending {
-		isInRetry := d.Pending[i].Consumer != "" && d.Pending[i].LastError != "" // the counts have it as in flight
-		if isInRetry {
-			failing++
-		}
-	}
-	return d.doOthersGoOn() || len(d.g.Holds) == 0 && failing <= fewEvents && d.verdict != Critical
+	return d.doOthersGoOn() || len(d.g.Holds) == 0 && d.failed <= fewEvents && d.verdict != Critical
 }
 
 // listHolds leaves out those for slow calls, and those of a bad process, which say nothing about keys and types.
@@ -64,9 +57,9 @@ func (d *diagnosis) isOutage() bool {
 	case d.hasFruitlessDrain():
 		return d.lastDrain().Failed > 0 && d.countLeftByDrain() > fewEvents
 	case d.verdict == Critical:
-		return d.calls.FailedInRow >= activity.SeveralFailures && countFailed(d.g) > 1 && (d.calls.Failed > 0 || d.calls.Running > 0)
+		return d.calls.FailedInRow >= activity.SeveralFailures && d.failed > 1 && (d.calls.Failed > 0 || d.calls.Running > 0)
 	}
-	return d.calls.FailedInRow >= 2*fewEvents && countFailed(d.g) > fewEvents && !hasHold(rheo.HoldKey)
+	return d.calls.FailedInRow >= 2*fewEvents && d.failed > fewEvents && !hasHold(rheo.HoldKey)
 }
 
 func (d *diagnosis) checkOutage() {
@@ -147,7 +140,7 @@ func (d *diagnosis) checkRetries() {
 	}
 	count := int64(len(failing))
 	if !d.hasFinding(SomeFailing) && (d.MorePending && count > 0 || d.countsShowRetries()) {
-		count = max(count, countFailed(d.g))
+		count = max(count, d.failed)
 	}
 	if count <= 0 || d.hasFinding(AllFailing) {
 		return
@@ -170,7 +163,7 @@ func (d *diagnosis) checkRetries() {
 
 // countsShowRetries is the rule for failed events that were not read.
 func (d *diagnosis) countsShowRetries() bool {
-	return d.Pending == nil && countFailed(d.g) > 0 && d.g.WaitingForTime > d.g.PutOff && d.work.failedFor >= 2*normalAge
+	return d.Pending == nil && d.failed > 0 && d.g.WaitingForTime > d.g.PutOff && d.work.failedFor >= 2*normalAge
 }
 
 // describeBehindRetries says how many events the ordering keeps behind a retry. It returns "" if there are none.

@@ -57,6 +57,9 @@ func (d *diagnosis) doLowPointsRise() bool {
 	if d.work.age < overdueAge && float64(points[0].backlog) < trend.perSecond(trend.Finished)*time.Minute.Seconds() {
 		return false
 	}
+	if d.risesSinceCreation(points) {
+		points = append(points, lowPoint{at: d.g.CreatedAt})
+	}
 	for i := range points {
 		if d.isSteadyRise(points[:i+1]) {
 			return true
@@ -65,13 +68,22 @@ func (d *diagnosis) doLowPointsRise() bool {
 	return false
 }
 
-// isSteadyRise reports whether the points rise for long enough, in more than one jump, and up to the present.
+// risesSinceCreation reports whether the creation of the group counts as a low point, with no backlog. What a group
+// finds at its start is no rise, so the later points must rise by themselves.
+func (d *diagnosis) risesSinceCreation(points []lowPoint) bool {
+	last := points[0]
+	first := points[len(points)-1]
+	isNew := d.samples[0].At.Sub(d.g.CreatedAt) < 2*time.Minute
+	return isNew && first.backlog > 0 && last.backlog-first.backlog >= fewEvents
+}
+
+// isSteadyRise reports whether the points rise in more than one jump, from risingTime ago up to the present.
 func (d *diagnosis) isSteadyRise(points []lowPoint) bool {
 	last := points[0]
 	first := points[len(points)-1]
 	span := last.at.Sub(first.at)
 	rise := last.backlog - first.backlog
-	if span < risingTime || rise < fewEvents {
+	if d.Now.Sub(first.at) < risingTime || rise < fewEvents {
 		return false
 	}
 	hasMiddle := slices.ContainsFunc(points, func(p lowPoint) bool {
@@ -81,5 +93,18 @@ func (d *diagnosis) isSteadyRise(points []lowPoint) bool {
 	for i := 1; i < len(points); i++ {
 		period = max(period, points[i-1].at.Sub(points[i].at))
 	}
-	return hasMiddle && d.Now.Sub(last.at) <= period+2*time.Minute
+	// Long calls that begin together also end together. The backlog climbs in between, even while the group catches up.
+	doPeaksRise := d.findPeak(last.at.Add(-span/3), d.Now) > d.findPeak(first.at, first.at.Add(span/2))
+	return hasMiddle && doPeaksRise && d.Now.Sub(last.at) <= period+2*time.Minute
+}
+
+// findPeak returns the largest backlog between two times.
+func (d *diagnosis) findPeak(from, until time.Time) (peak int64) {
+	for i := range d.samples {
+		s := &d.samples[i]
+		if !s.At.Before(from) && !s.At.After(until) {
+			peak = max(peak, d.countBacklog(s))
+		}
+	}
+	return peak
 }

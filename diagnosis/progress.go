@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"time"
@@ -61,7 +62,7 @@ func (d *diagnosis) isNextToNone() bool {
 	recent := d.trendOver(quietTime - time.Minute)
 	growth := recent.Arrived - recent.Finished
 	if !d.hasEvidence {
-		return countFailed(d.g) > max(recent.Finished, fewEvents) && growth > nextToNone*recent.Finished
+		return d.failed > max(recent.Finished, fewEvents) && growth > nextToNone*recent.Finished
 	}
 	if d.calls.Span < quietTime-time.Minute {
 		return false
@@ -93,8 +94,23 @@ func (d *diagnosis) hasProgressingCall() bool {
 // outlastsSetbacks is false if calls keep failing or releasing their events, and none runs clearly longer than these.
 // A process applies this rule to its own failures, but with 20 processes, some have not had any yet.
 func (d *diagnosis) outlastsSetbacks() bool {
-	hasSetbacks := d.calls.FailedInRow >= activity.SeveralFailures || d.waitsAgain()
-	return !hasSetbacks || d.calls.OldestCall > 2*d.calls.HandlerTime+time.Second
+	earlier := d.findEarlierFailureTime()
+	hasSetbacks := d.calls.FailedInRow >= activity.SeveralFailures || d.waitsAgain() || earlier > 0
+	return !hasSetbacks || d.calls.OldestCall > 2*cmp.Or(d.calls.HandlerTime, earlier)+time.Second
+}
+
+// findEarlierFailureTime returns how long calls took to fail before the processes were restarted, or 0. New processes
+// know nothing of an outage, but the timeline has calls that have ended long after the last progress.
+func (d *diagnosis) findEarlierFailureTime() time.Duration {
+	if !d.calls.LastProgress.IsZero() || d.failed < activity.SeveralFailures {
+		return 0
+	}
+	for _, s := range slices.Backward(d.samples) {
+		if s.HandlerTime > 0 && s.At.Sub(d.lastProgress) >= quietTime {
+			return s.HandlerTime
+		}
+	}
+	return 0
 }
 
 // measureBusyTime returns for how long events are known to have been in flight since the last progress.

@@ -155,7 +155,7 @@ func (r Reader) readEvents(ctx context.Context, s *State, left *budget) (err err
 	needsKeys := !r.SkipNames && d.hasBacklog() && d.hasConsumer()
 	mayWaitOnPurpose := g.PutOff > 0 || slices.ContainsFunc(s.Limits, func(l rheo.Limit) bool { return l.Kind != rheo.LimitRate })
 	switch {
-	case countFailed(g)+d.calls.Failed > 0 && take(&left.pending):
+	case d.failed+d.calls.Failed > 0 && take(&left.pending):
 		err = s.readPending(ctx, group, maxPending)
 	case g.Retrying > 0 && (needsKeys || mayWaitOnPurpose) && take(&left.waiting):
 		err = s.readPending(ctx, group, sampledEvents)

@@ -68,7 +68,7 @@ func (d *diagnosis) hasFewFailing() bool {
 	if d.isBetweenDrains() {
 		return !d.isDrainLate() && d.countLeftByDrain() <= fewEvents
 	}
-	isTried := countFailed(d.g)+d.g.PutOff > 0 || d.g.InFlight == d.work.due || d.calls.CountResults() > 0 || d.waitsAgain()
+	isTried := d.failed+d.g.PutOff > 0 || d.g.InFlight == d.work.due || d.calls.CountResults() > 0 || d.waitsAgain()
 	return d.hasConsumer() && isTried && d.work.due <= fewEvents && d.work.late < overdueAge
 }
 

@@ -427,3 +427,120 @@ func TestVerdictOnGrowth(t *testing.T) {
 		}
 	})
 }
+
+var oneHandler = &rheo.ConsumerOptions{Concurrency: 1}
+
+func TestOverloadInBursts(t *testing.T) {
+	t.Parallel()
+	for _, period := range []time.Duration{6 * time.Minute, 7 * time.Minute, 10 * time.Minute} {
+		for _, groupAge := range []time.Duration{0, 5 * time.Minute} {
+			simulate(t, fmt.Sprint("every ", period, " after ", groupAge), plain, func(s *service) {
+				s.start(take(period/15, nil), oneHandler)
+				for range groupAge / time.Minute {
+					s.add(1, "")
+					time.Sleep(time.Minute)
+				}
+				s.running.Go(func() {
+					for s.Context().Err() == nil {
+						s.add(40, "")
+						_ = take(period, nil)(s.Context(), nil)
+					}
+				})
+				s.expect(10*time.Minute, "")
+				s.expect(12*time.Minute+30*time.Second, diagnosis.Warning, "falling_behind")
+			})
+		}
+	}
+}
+
+func TestLongCallsThatEndTogether(t *testing.T) {
+	t.Parallel()
+	simulate(t, "an import that shrinks in steps is no growth", plain, func(s *service) {
+		s.add(50, "")
+		s.start(take(9*time.Minute, nil), &rheo.ConsumerOptions{Concurrency: 30})
+		for range 20 {
+			s.add(2, "")
+			s.expect(time.Minute, "")
+		}
+	})
+}
+
+func TestGrowthBetweenDrains(t *testing.T) {
+	t.Parallel()
+	simulate(t, "old events that arrive during the runs are no growth", plain, func(s *service) {
+		old := []rheo.Event{{Timestamp: time.Now().Add(-2 * time.Hour)}}
+		for run := range 4 {
+			s.add(1, "")
+			time.AfterFunc(time.Millisecond, func() {
+				_, err := s.group.Stream().Append(s.Context(), slices.Repeat(old, 20+20*run)...)
+				s.must(err)
+			})
+			_, err := s.newConsumer(take(time.Second, nil), oneHandler).Drain(s.Context())
+			s.must(err)
+			s.expect(9*time.Minute, "")
+		}
+	})
+	simulate(t, "one process makes all the runs", plain, func(s *service) {
+		group := s.newClient().Stream("orders").Group("billing")
+		drain := func(length time.Duration) {
+			s.add(60, "")
+			ctx, cancel := context.WithCancel(s.Context())
+			time.AfterFunc(length, cancel)
+			_, err := rheo.NewConsumer(group, take(10*time.Second, nil), oneHandler).Drain(ctx)
+			s.must(err)
+		}
+		for range 3 {
+			drain(45 * time.Second)
+			time.Sleep(9 * time.Minute)
+		}
+		s.running.Go(func() { drain(4 * time.Minute) })
+		s.expect(time.Minute, diagnosis.Warning, "falling_behind")
+		for _, isRunning := range []bool{true, false} {
+			s.expect(2*time.Minute, diagnosis.Warning, "falling_behind")
+			if runs := s.read(nil).Timeline.Drains; len(runs) != 4 || runs[3].WasRunning != isRunning {
+				s.Errorf("the drains are %+v", runs)
+			}
+		}
+	})
+}
+
+func TestVerdictIsSteady(t *testing.T) {
+	t.Parallel()
+	failSlowly := take(20*time.Second, errors.New("the service is down"))
+	simulate(t, "a restart does not end an outage", plain, func(s *service) {
+		s.add(50, "")
+		stop := s.start(failSlowly, oneHandler)
+		s.expect(6*time.Minute, diagnosis.Critical)
+		stop()
+		stop = s.start(failSlowly, oneHandler)
+		for range 12 {
+			s.expect(10*time.Second, diagnosis.Critical)
+		}
+		stop()
+		s.start(take(9*time.Minute, nil), oneHandler)
+		s.expect(3*time.Minute, diagnosis.Warning) // the call has outlasted the failures
+	})
+	simulate(t, "retries in flight do not change the cause", rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(s *service) {
+		s.add(10, "ann")
+		s.add(10, "bob")
+		s.start(failSlowly, &rheo.ConsumerOptions{IgnoreOutages: true})
+		time.Sleep(5 * time.Minute)
+		for range 18 {
+			s.expect(10*time.Second, diagnosis.Critical, `[{"cause":"all_failing"`)
+		}
+	})
+	simulate(t, "a success at the start of a wait does not make the next wait a first", plain, func(s *service) {
+		s.add(1, "acme")
+		s.add(20, "")
+		s.start(forAcme(take(time.Minute, nil), take(0, rheo.Release(9*time.Minute))), nil)
+		s.expect(8*time.Minute, "")
+		s.expect(4*time.Minute, diagnosis.Critical, "released")
+	})
+	simulate(t, "a first throttle outlasts the process that has asked for it", plain, func(s *service) {
+		s.feed("acme", "other")
+		time.AfterFunc(10*time.Second, s.start(forAcme(take(0, rheo.Throttle(30*time.Minute)), succeed), nil))
+		time.Sleep(11 * time.Second)
+		s.start(succeed, nil)
+		s.expect(20*time.Minute, "")
+	})
+}

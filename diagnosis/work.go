@@ -47,8 +47,20 @@ func takeShare(n, part, whole int64) int64 {
 	return int64(float64(n)*float64(part)/float64(whole) + 0.5)
 }
 
-// countFailed also counts expired leases.
-func countFailed(g *rheo.GroupInfo) int64 { return g.Retrying - g.Behind - g.PutOff }
+// countAwaitingRetry also counts expired leases.
+func countAwaitingRetry(g *rheo.GroupInfo) int64 { return g.Retrying - g.Behind - g.PutOff }
+
+// countFailed includes the retries in flight, as far as they were read, so that it does not drop with each attempt.
+func (s *State) countFailed() int64 {
+	failed := countAwaitingRetry(&s.Group)
+	for i := range s.Pending {
+		e := &s.Pending[i]
+		if e.Consumer != "" && e.LastError != "" {
+			failed++
+		}
+	}
+	return failed
+}
 
 func (d *diagnosis) measureWork() (w work) {
 	g := d.g
@@ -124,7 +136,8 @@ func (d *diagnosis) measureLongestStay() time.Duration {
 }
 
 // estimateOldestStay returns about how long ago the oldest unfinished event was appended, by its position. It
-// assumes that each partition keeps its share of the events.
+// assumes that each partition keeps its share of the events. The result can be far too short for a partition that gets
+// no more events, so it must not decide whether work is overdue.
 func (d *diagnosis) estimateOldestStay() time.Duration {
 	appended := d.samples[len(d.samples)-1].Appended
 	before := appended // how many events the stream had then
@@ -221,13 +234,14 @@ func (d *diagnosis) isThrottled() bool {
 // classifyWait is for an event of this age whose wait a handler has asked for.
 func (d *diagnosis) classifyWait(age time.Duration) waitKind {
 	longest := d.Timeline.LongestWait
-	if !d.hasEvidence {
+	// A process that ends before its next sample leaves no record of the waits that it has asked for.
+	if !d.hasEvidence || longest == 0 && len(d.g.Holds) == 0 {
 		longest = max(longest, oldAge)
 	}
 	switch {
 	case d.waitsAgain():
 		return deferredAgain
-	case min(age, d.longestStay, d.oldestStay) > longest+overdueAge:
+	case min(age, d.likelyStay) > longest+overdueAge:
 		return lingering
 	}
 	return onPurpose
@@ -236,7 +250,7 @@ func (d *diagnosis) classifyWait(age time.Duration) waitKind {
 // classifyDelay is for an event that was released with a delay: by its handler, or by a consumer because others fail
 // or are slow.
 func (d *diagnosis) classifyDelay(age time.Duration) waitKind {
-	if d.Timeline.LongestWait == 0 && countFailed(d.g) > 0 || d.calls.FailedInRow > 2*fewEvents && d.calls.Failed > fewEvents {
+	if d.Timeline.LongestWait == 0 && d.failed > 0 || d.calls.FailedInRow > 2*fewEvents && d.calls.Failed > fewEvents {
 		return afterFailure
 	}
 	if d.Timeline.LongestWait == 0 && d.calls.OldestCall >= time.Second && d.calls.Progressing > 0 {
@@ -271,7 +285,7 @@ func (d *diagnosis) guessBehind() waitKind {
 		return kind
 	case d.g.PutOff > 0:
 		return d.classifyDelay(d.age)
-	case countFailed(d.g) > 0:
+	case d.failed > 0:
 		return afterFailure
 	}
 	return forHandler
@@ -281,14 +295,14 @@ func (d *diagnosis) guessBehind() waitKind {
 func (d *diagnosis) splitRetrying(sorted *sortedEvents) (counts [waitKinds]int64) {
 	g := d.g
 	if sorted.total == 0 {
-		counts[afterFailure] = countFailed(g)
+		counts[afterFailure] = countAwaitingRetry(g)
 		counts[d.classifyDelay(d.age)] += g.PutOff
 		counts[d.guessBehind()] += g.Behind
 		return counts
 	}
 	rest := g.Retrying
 	if d.MorePending && sorted.counts[afterFailure] == 0 { // the failed events may lie behind those that were read
-		counts[afterFailure] = max(0, min(countFailed(g), g.WaitingForTime-g.PutOff))
+		counts[afterFailure] = max(0, min(countAwaitingRetry(g), g.WaitingForTime-g.PutOff))
 		rest -= counts[afterFailure]
 	}
 	left := rest

@@ -10,32 +10,36 @@ groups:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has stopped ({{ $labels.rheo_cause }})"
           description: "Work is overdue, and no consumer fetches it. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoHandlersStuck
-        expr: max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="handlers_stuck", rheo_severity="critical"})
-        for: 1m
+        expr: |
+          max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="handlers_stuck", rheo_severity="critical"})
+            and on (rheo_stream, rheo_group) rheo_group_finding{rheo_cause!="no_consumer", rheo_severity="critical"} offset 1m
         keep_firing_for: 3m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} finishes no events"
           description: "Handlers have events, and do not return. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoEverythingHeld
-        expr: max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="all_failing", rheo_severity="critical"})
-        for: 1m
+        expr: |
+          max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="all_failing", rheo_severity="critical"})
+            and on (rheo_stream, rheo_group) rheo_group_finding{rheo_cause!="no_consumer", rheo_severity="critical"} offset 1m
         keep_firing_for: 3m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} fails at all events"
           description: "Often a service that the handler needs is down. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoEventsRetrying
-        expr: max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"retrying|some_failing", rheo_severity="critical"})
-        for: 1m
+        expr: |
+          max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"retrying|some_failing", rheo_severity="critical"})
+            and on (rheo_stream, rheo_group) rheo_group_finding{rheo_cause!="no_consumer", rheo_severity="critical"} offset 1m
         keep_firing_for: 3m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} keeps failing ({{ $labels.rheo_cause }})"
           description: "More than 10 events fail or wait behind a failing event, and next to none gets done. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoNoProgress
-        expr: max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"released|throttled|schedule_late|no_progress", rheo_severity="critical"})
-        for: 1m
+        expr: |
+          max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"released|throttled|schedule_late|no_progress", rheo_severity="critical"})
+            and on (rheo_stream, rheo_group) rheo_group_finding{rheo_cause!="no_consumer", rheo_severity="critical"} offset 1m
         keep_firing_for: 3m
         labels: {severity: critical}
         annotations:
@@ -89,22 +93,28 @@ groups:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} has a bad process ({{ $labels.rheo_cause }})"
           description: "It fails while others work, or is too old for a setting. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoGroupFallsBehind
-        expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause="falling_behind", rheo_severity="warning"}[2m]))
-        for: 5m
+        expr: |
+          max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="falling_behind", rheo_severity="warning"})
+            and on (rheo_stream, rheo_group) rheo_group_finding{rheo_cause=~"falling_behind|pool_full|rate_limited|concurrency_limited|throttled", rheo_severity="warning"} offset 1m
+        keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} falls behind"
           description: "Its backlog has grown for a quarter of an hour. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoPoolFull
-        expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause="pool_full", rheo_severity="warning"}[2m]))
-        for: 5m
+        expr: |
+          max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause="pool_full", rheo_severity="warning"})
+            and on (rheo_stream, rheo_group) rheo_group_finding{rheo_cause=~"falling_behind|pool_full|rate_limited|concurrency_limited|throttled", rheo_severity="warning"} offset 1m
+        keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} falls behind, because its connection pool is full"
           description: "Its handlers wait for connections. Run: rheo group info {{ $labels.rheo_stream }} {{ $labels.rheo_group }}"
       - alert: RheoRateTooLow
-        expr: max by (rheo_stream, rheo_group, rheo_cause) (max_over_time(rheo_group_finding{rheo_cause=~"rate_limited|concurrency_limited|throttled", rheo_severity="warning"}[2m]))
-        for: 5m
+        expr: |
+          max by (rheo_stream, rheo_group, rheo_cause) (rheo_group_finding{rheo_cause=~"rate_limited|concurrency_limited|throttled", rheo_severity="warning"})
+            and on (rheo_stream, rheo_group) rheo_group_finding{rheo_cause=~"falling_behind|pool_full|rate_limited|concurrency_limited|throttled", rheo_severity="warning"} offset 1m
+        keep_firing_for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.rheo_stream }}/{{ $labels.rheo_group }} falls behind because of a limit ({{ $labels.rheo_cause }})"

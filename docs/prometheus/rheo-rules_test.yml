@@ -37,3 +37,23 @@ tests:
       - expr: *firing
         eval_time: 21m
         exp_samples: [{labels: '{alertname="RheoHandlersStuck", rheo_group="billing"}', value: 1}]
+  - name: a change of the cause does not delay an alert, and a single reading fires none
+    interval: 1m
+    input_series:
+      - {series: 'rheo_group_unfinished{rheo_stream="orders", rheo_group="billing"}', values: 99x5}
+      - series: 'rheo_group_finding{rheo_stream="orders", rheo_group="billing", rheo_cause="retrying", rheo_severity="critical"}'
+        values: _ 1 stale
+      - series: 'rheo_group_finding{rheo_stream="orders", rheo_group="billing", rheo_cause="all_failing", rheo_severity="critical"}'
+        values: _ _ 1
+      - series: 'rheo_group_finding{rheo_stream="mails", rheo_group="mailer", rheo_cause="falling_behind", rheo_severity="warning"}'
+        values: _ 1 stale
+      - series: 'rheo_group_finding{rheo_stream="mails", rheo_group="mailer", rheo_cause="rate_limited", rheo_severity="warning"}'
+        values: _ _ 1
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="RheoEverythingHeld", rheo_group="billing"}', value: 1}
+          - {labels: '{alertname="RheoRateTooLow", rheo_group="mailer"}', value: 1}

@@ -89,7 +89,9 @@ func (r *Run) beginDrain(ctx context.Context) error {
 	if errkind.Reason(err) == "canceled" { // a shutdown is no failure
 		return nil
 	}
+	d.mu.Lock() // for LogEndsAtStart
 	d.ends = backlog.Ends
+	d.mu.Unlock()
 	for p := range d.ends {
 		if len(r.partitions) == 0 || slices.Contains(r.partitions, p) {
 			d.open[p] = true

@@ -51,11 +51,13 @@ type Sample struct {
 
 // Drain is a stored rheo.DrainRun.
 type Drain struct {
-	Began  int64 `json:"began"`
-	Ended  int64 `json:"ended"`
-	Done   int64 `json:"done,omitempty"`
-	Failed int64 `json:"failed,omitempty"`
-	Left   int64 `json:"left,omitempty"`
+	Began      int64 `json:"began"`
+	Ended      int64 `json:"ended"`
+	Done       int64 `json:"done,omitempty"`
+	Failed     int64 `json:"failed,omitempty"`
+	Left       int64 `json:"left,omitempty"`
+	Arrived    int64 `json:"arrived,omitempty"`
+	WasRunning bool  `json:"running,omitempty"`
 }
 
 // Wait is a delay that a handler has asked for.
@@ -128,7 +130,9 @@ func (t *Timeline) AddActivity(r *activity.Report) {
 	if released := r.LastRelease.UnixMilli(); released > t.LastRelease {
 		t.LastRelease = released
 		last := Wait{Began: released, Ends: released + r.LastWait.Milliseconds()}
-		if t.FirstWait.Began <= t.LastProgress || last.Ends < t.FirstWait.Ends {
+		if t.renewsFirstWait(released) {
+			t.FirstWait.Began = max(t.FirstWait.Began, t.LastProgress+1)
+		} else if t.FirstWait.Began <= t.LastProgress || last.Ends < t.FirstWait.Ends {
 			t.FirstWait = last
 		}
 		longest := max(r.LongestWait, r.LastWait)
@@ -136,6 +140,13 @@ func (t *Timeline) AddActivity(r *activity.Report) {
 			t.LongestWait = Wait{Began: released, Ends: released + longest.Milliseconds()}
 		}
 	}
+}
+
+// renewsFirstWait reports whether a release has come right after the end of the first wait, with no progress since that
+// end. The rest of the wait then counts, even if calls that were still running have succeeded at its start.
+func (t *Timeline) renewsFirstWait(released int64) bool {
+	ends := t.FirstWait.Ends - clockError
+	return t.LastProgress < ends && ends <= released && released < ends+2*Interval.Milliseconds()
 }
 
 // WaitsAgain reports whether a wait has ended, and handlers have asked for another one without any progress.

@@ -40,6 +40,9 @@ func TestIncidents(t *testing.T) {
 			if incident.Alert != "" {
 				want = []string{incident.Alert + " " + incident.Cause}
 			}
+			if incident.Alert == "RheoSomeEventsHeld" { // by then, the failing events have piled up for a quarter of an hour
+				want = slices.Insert(want, 0, "RheoGroupFallsBehind falling_behind")
+			}
 			if !slices.Equal(got, want) {
 				t.Errorf("fired %q, want %q", got, want)
 			}

@@ -46,6 +46,16 @@ func TestAlertsTellTheTruth(t *testing.T) {
 	}
 }
 
+func TestAlertsOfRareDrains(t *testing.T) {
+	t.Parallel()
+	for name, seed := range map[string]uint64{"the rate is too low": 50440, "rare failures stop a busy key": 50348} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkSeed(t, seed, make(score))
+		})
+	}
+}
+
 func checkSeed(t *testing.T, seed uint64, s score) {
 	t.Helper()
 	incident := simulation.GenerateOperation(seed)
