@@ -235,6 +235,9 @@ func (m *mongoStore) appendMarked(ctx context.Context, s *stream, marked []rheo.
 	}
 	events := storekit.EventsOf(marked)
 	for i := range events {
+		if now.Before(marked[i].At) { // the server has found it due, so this estimate of its clock is behind
+			now = marked[i].At
+		}
 		if events[i].Timestamp.IsZero() {
 			events[i].Timestamp = now
 		}

@@ -154,3 +154,23 @@ func TestStalledProcessDoesNotAppendAgain(t *testing.T) {
 		}
 	}
 }
+
+// The server has found an event due, while this process's estimate of its clock is behind.
+func TestTimestampIsNotBeforeTheDueTime(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "orders", 1)
+	orders := s.client.Stream("orders")
+	due := time.Now().Add(time.Hour).Truncate(time.Second)
+	_, err := orders.Schedule(t.Context(), rheo.ScheduledEvent{At: due})
+	noError(t, err)
+	waiting, err := s.Scheduled(t.Context(), store.ScheduledRequest{Stream: "orders", Until: due, Limit: 1, Bytes: 1 << 10})
+	noError(t, err)
+	_, err = s.AppendScheduled(t.Context(), "orders", waiting)
+	noError(t, err)
+	events, err := rheo.Collect(orders.Query(t.Context(), rheo.Filter{}, nil))
+	noError(t, err)
+	if len(events) != 1 || events[0].Timestamp.Before(due) {
+		t.Errorf("the log has %v for an event that was due at %v", events, due)
+	}
+}
