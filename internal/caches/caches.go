@@ -127,7 +127,7 @@ func (e weakEntry[V]) remove() {
 	}
 }
 
-// All yields all values.
+// All yields all values. Call it only rarely: during a garbage collection, it keeps all values alive until the next one.
 func (m *Weak[V]) All(yield func(*V) bool) {
 	for _, pointer := range m.pointers.Range {
 		value := pointer.(weak.Pointer[V]).Value()

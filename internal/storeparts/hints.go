@@ -3,6 +3,7 @@ package storeparts
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/caches"
@@ -14,10 +15,17 @@ import (
 // get those about the events of other processes only as standby.go says.
 
 // Hints has the hints of all streams that somebody watches. The zero value is ready. It is safe for concurrent use.
-type Hints struct{ byStream caches.Weak[StreamHints] }
+type Hints struct {
+	byStream caches.Weak[StreamHints]
+	channels channelSet
+}
 
 // Stream returns the hints of a stream.
-func (h *Hints) Stream(name string) *StreamHints { return h.byStream.Get(name) }
+func (h *Hints) Stream(name string) *StreamHints {
+	hints := h.byStream.Get(name)
+	hints.channels.Store(&h.channels)
+	return hints
+}
 
 // WakeAll wakes the watchers of all streams. Call it when hints may have been missed.
 func (h *Hints) WakeAll() {
@@ -34,10 +42,8 @@ func (h *Hints) WaitUntilNeeded(ctx context.Context) {
 		checks   = 50
 	)
 	for range checks {
-		for hints := range h.byStream.All {
-			if hints.needsHint() {
-				return
-			}
+		if h.channels.hasEmpty() {
+			return
 		}
 		select {
 		case <-ctx.Done():
@@ -62,12 +68,12 @@ func (h *Hints) NoteCursors(stream, group string, sum int64) {
 
 // StreamHints has the hints of one stream.
 type StreamHints struct {
-	all storekit.Hub // consumers watch it, too, but do not read from it
+	all      storekit.Hub               // consumers watch it, too, but do not read from it
+	channels atomic.Pointer[channelSet] // shared by all streams
 
-	mu       sync.Mutex
-	readers  int
-	channels map[<-chan struct{}]bool // of all readers and consumers
-	groups   map[string]*groupHints   // only groups with consumers
+	mu      sync.Mutex
+	readers int
+	groups  map[string]*groupHints // only groups with consumers
 }
 
 type groupHints struct {
@@ -85,13 +91,13 @@ func (h *StreamHints) Watch() (hints <-chan struct{}, stop func()) {
 	defer h.mu.Unlock()
 	h.readers++
 	hints, unwatch := h.all.Watch()
-	h.addChannel(hints)
+	h.channels.Load().add(hints)
 	return hints, sync.OnceFunc(func() {
 		unwatch()
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.readers--
-		delete(h.channels, hints)
+		h.channels.Load().remove(hints)
 	})
 }
 
@@ -114,7 +120,7 @@ func (h *StreamHints) WatchGroup(group string, poll time.Duration) (hints <-chan
 	}
 	g.consumers++
 	hints, unwatchGroup := g.hub.Watch()
-	h.addChannel(hints)
+	h.channels.Load().add(hints)
 	_, unwatchStream := h.all.Watch()
 	return hints, sync.OnceFunc(func() {
 		unwatchGroup()
@@ -122,31 +128,11 @@ func (h *StreamHints) WatchGroup(group string, poll time.Duration) (hints <-chan
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		g.consumers--
-		delete(h.channels, hints)
+		h.channels.Load().remove(hints)
 		if g.consumers == 0 {
 			delete(h.groups, group)
 		}
 	})
-}
-
-// addChannel adds the channel of a watcher. The caller holds the lock.
-func (h *StreamHints) addChannel(hints <-chan struct{}) {
-	if h.channels == nil {
-		h.channels = make(map[<-chan struct{}]bool)
-	}
-	h.channels[hints] = true
-}
-
-// needsHint reports whether a watcher has taken its last hint.
-func (h *StreamHints) needsHint() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for hints := range h.channels {
-		if len(hints) == 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // Wake sends a hint to every watcher. It is for what this process has done, and for changes other than new events.
@@ -190,4 +176,37 @@ func (h *StreamHints) changeStandby(group string, change func(*standby)) {
 	if g != nil {
 		change(&g.standby)
 	}
+}
+
+// channelSet has the channels of all readers and consumers.
+type channelSet struct {
+	mu       sync.Mutex
+	channels map[<-chan struct{}]bool
+}
+
+func (s *channelSet) add(hints <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.channels == nil {
+		s.channels = make(map[<-chan struct{}]bool)
+	}
+	s.channels[hints] = true
+}
+
+func (s *channelSet) remove(hints <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.channels, hints)
+}
+
+// hasEmpty reports whether a watcher has taken its last hint.
+func (s *channelSet) hasEmpty() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for hints := range s.channels {
+		if len(hints) == 0 {
+			return true
+		}
+	}
+	return false
 }

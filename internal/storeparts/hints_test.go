@@ -1,10 +1,15 @@
 package storeparts
 
 import (
+	"context"
 	"math/rand/v2"
+	"runtime"
+	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/rheo-go/rheo/store"
 )
@@ -193,4 +198,38 @@ func TestStoreWaitsWhileNoHintIsNeeded(t *testing.T) {
 		time.AfterFunc(18*time.Millisecond, func() { <-hints })
 		expectWait("a consumer that takes its hint", 20*time.Millisecond)
 	})
+}
+
+// A weak pointer that is read during a garbage collection keeps its value alive. A store waits nearly all the time.
+func TestWaitingStoreKeepsNoStreamAlive(t *testing.T) {
+	var all Hints
+	var streams []weak.Pointer[StreamHints]
+	for i := range 100 {
+		stream := all.Stream(strconv.Itoa(i))
+		_, stop := stream.WatchGroup("worker", 0)
+		stop()
+		streams = append(streams, weak.Make(stream))
+	}
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	var waiter sync.WaitGroup
+	t.Cleanup(waiter.Wait)
+	started := make(chan struct{})
+	waiter.Go(func() {
+		close(started)
+		for t.Context().Err() == nil {
+			all.WaitUntilNeeded(canceled)
+		}
+	})
+	<-started
+	runtime.GC()
+	alive := 0
+	for _, stream := range streams {
+		if stream.Value() != nil {
+			alive++
+		}
+	}
+	if alive > len(streams)/2 { // a register may still point to one
+		t.Errorf("%d of %d streams without a watcher are alive", alive, len(streams))
+	}
 }
