@@ -88,7 +88,8 @@ func findAllocator(stack []uintptr) string {
 		frame, more := frames.Next()
 		first, _, hasPath := strings.Cut(frame.Function, "/")
 		isModule := hasPath && strings.Contains(first, ".")
-		if isModule || first == "database" || strings.HasPrefix(first, "net.") || !more {
+		isRuntimeCache := frame.Function == "runtime.acquireSudog" // up to 14 KB for each core, from goroutines that have waited
+		if isModule || isRuntimeCache || first == "database" || strings.HasPrefix(first, "net.") || !more {
 			return frame.Function
 		}
 	}
