@@ -3,7 +3,11 @@ package mongostore_test
 import (
 	"errors"
 	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -128,6 +132,41 @@ func (s *process) expectCommands(t *testing.T, name string, limit int, call func
 	t.Logf("%s: %d commands %v", name, sum, counts)
 	if sum > limit {
 		t.Errorf("%s took %d commands, the limit is %d: %v", name, sum, limit, counts)
+	}
+}
+
+// The backlog is larger than the cache of commits, so whatever a fetch reads in vain, the next one reads again.
+func TestFilterDoesNotReadTheBacklog(t *testing.T) {
+	t.Parallel()
+	const (
+		appends   = 30
+		perAppend = 100
+		size      = 4000
+	)
+	s := newProcess(t, mongostore.Options{WithoutChangeStream: true})
+	s.create(t, "orders", 1, "g")
+	for range appends {
+		batch := make([]rheo.Event, perAppend)
+		for i := range batch {
+			batch[i] = rheo.Event{Type: "placed", Payload: rheo.JSON(strings.Repeat("x", size))}
+		}
+		_, err := s.client.Stream("orders").Append(t.Context(), batch...)
+		noError(t, err)
+	}
+	consumer := s.newNeighbor(t)
+	var received atomic.Int64
+	consumer.proxy.watchReplies(func(body bson.Raw) { received.Add(int64(len(body))) })
+	for fetch := range 3 {
+		deliveries, _, err := consumer.Fetch(t.Context(), store.FetchRequest{
+			Stream: "orders", Group: "g", Consumer: "c", Max: perAppend, LeaseDuration: leaseDuration,
+			Where: []store.Predicate{{Field: "type", Op: "=", Values: []any{"placed"}}},
+		})
+		noError(t, err)
+		read := received.Swap(0) / size
+		knowsSizeOfCommits := fetch > 0
+		if len(deliveries) != perAppend || knowsSizeOfCommits && read > 5*perAppend {
+			t.Errorf("fetch %d has read about %d events to deliver %d", fetch, read, len(deliveries))
+		}
 	}
 }
 

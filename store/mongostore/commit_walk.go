@@ -22,6 +22,9 @@ import (
 // allCommits tells walkCommits to read as many replies as it takes.
 const allCommits = 0
 
+// A walk may name fewRevisions cached commits however small its first reply is, because more replies can follow.
+const fewRevisions = 100
+
 // walkCommits calls visit with the commits that have events of the ranges, in order, until it returns false. Unless most is allCommits, it reads only one
 // reply with at most so many commits.
 func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
@@ -41,7 +44,7 @@ func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log
 	if most == allCommits {
 		ranges = s.closeCachedGaps(log, ranges)
 	}
-	cached, widened := s.findCachedCommits(log, ranges, int(from.batchSize))
+	cached, widened := s.findCachedCommits(log, ranges, max(int(from.batchSize)+1, fewRevisions))
 	count := int64(0)
 	for _, r := range ranges {
 		count = add(count, add(r.to-r.from, 1))

@@ -30,6 +30,8 @@ type groupStorage struct {
 	config   atomic.Pointer[string] // as it was read last
 	isShared atomic.Bool            // the last fetch that found events has met other processes
 	delivery *delivery.Group
+
+	eventsPerCommit atomic.Int64 // the mean of the commits that the last Select has read
 }
 
 func (m *mongoStore) newStorage(g *group) *groupStorage {

@@ -132,7 +132,7 @@ func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, rang
 	source := commitSource{
 		collection: g.collections.log.Clone(options.Collection().SetReadConcern(readconcern.Local())),
 		content:    q.filterContent(),
-		batchSize:  int64(limit + len(ranges)),
+		batchSize:  g.estimateCommits(limit) + int64(len(ranges)),
 	}
 	byPartition := make(map[int]store.Range, len(ranges))
 	for _, r := range ranges {
@@ -144,7 +144,11 @@ func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, rang
 			for _, partition := range slices.Sorted(maps.Keys(within)) {
 				wanted = append(wanted, eventRange{partition, within[partition].From, within[partition].To})
 			}
+			var commits, events int64
 			err := g.walkCommitsIn(withoutSession(ctx), source, s.log, wanted, allCommits, func(c *commit) bool {
+				commits++
+				events += int64(len(c.Events))
+				g.eventsPerCommit.Store(events / commits)
 				r := within[c.Partition]
 				for sequence := max(r.From, c.First); sequence <= min(r.To, c.Last); sequence++ {
 					e := c.eventAt(sequence)
@@ -159,4 +163,10 @@ func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, rang
 			}
 		}
 	})
+}
+
+// estimateCommits returns how many commits probably have so many events. The server counts a reply in commits, and one
+// commit can have a thousand events.
+func (g *groupStorage) estimateCommits(events int) int64 {
+	return int64(events) / max(g.eventsPerCommit.Load(), 1)
 }
