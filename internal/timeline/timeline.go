@@ -34,6 +34,7 @@ type Timeline struct {
 	// FirstWait is the wait that ends first, of those since the last progress. LongestWait is the longest recent one.
 	FirstWait   Wait `json:"first_wait,omitzero"`
 	LongestWait Wait `json:"longest_wait,omitzero"`
+	LastWait    Wait `json:"last_wait,omitzero"` // of the last release
 
 	version int64 // of the record that it was read from
 }
@@ -130,11 +131,8 @@ func (t *Timeline) AddActivity(r *activity.Report) {
 	if released := r.LastRelease.UnixMilli(); released > t.LastRelease {
 		t.LastRelease = released
 		last := Wait{Began: released, Ends: released + r.LastWait.Milliseconds()}
-		if t.renewsFirstWait(released) {
-			t.FirstWait.Began = max(t.FirstWait.Began, t.LastProgress+1)
-		} else if t.FirstWait.Began <= t.LastProgress || last.Ends < t.FirstWait.Ends {
-			t.FirstWait = last
-		}
+		t.FirstWait = t.chooseFirstWait(last)
+		t.LastWait = last
 		longest := max(r.LongestWait, r.LastWait)
 		if longest >= t.LongestWait.Length() || t.LongestWait.Ends < released {
 			t.LongestWait = Wait{Began: released, Ends: released + longest.Milliseconds()}
@@ -142,11 +140,19 @@ func (t *Timeline) AddActivity(r *activity.Report) {
 	}
 }
 
-// renewsFirstWait reports whether a release has come right after the end of the first wait, with no progress since that
-// end. The rest of the wait then counts, even if calls that were still running have succeeded at its start.
-func (t *Timeline) renewsFirstWait(released int64) bool {
-	ends := t.FirstWait.Ends - clockError
-	return t.LastProgress < ends && ends <= released && released < ends+2*Interval.Milliseconds()
+// chooseFirstWait returns FirstWait after another release. A wait that outlasts the last progress counts from then on,
+// because a success of a call that was still running says nothing about the events that wait. That does not apply if
+// it has ended long before this release: its event was not released again.
+func (t *Timeline) chooseFirstWait(latest Wait) Wait {
+	first := latest
+	for _, w := range []Wait{t.LastWait, t.FirstWait} {
+		ends := w.Ends - clockError
+		outlastsProgress := t.LastProgress < ends && latest.Began < ends+2*Interval.Milliseconds()
+		if (w.Began > t.LastProgress || outlastsProgress) && w.Ends <= first.Ends {
+			first = Wait{Began: max(w.Began, t.LastProgress+1), Ends: w.Ends}
+		}
+	}
+	return first
 }
 
 // WaitsAgain reports whether a wait has ended, and handlers have asked for another one without any progress.

@@ -56,6 +56,11 @@ func TestAlertsOfRareDrains(t *testing.T) {
 	}
 }
 
+func TestLateSuccessDoesNotDelayThePageForReleases(t *testing.T) {
+	t.Parallel()
+	checkSeed(t, 60032, make(score))
+}
+
 func checkSeed(t *testing.T, seed uint64, s score) {
 	t.Helper()
 	incident := simulation.GenerateOperation(seed)
