@@ -25,6 +25,7 @@ import (
 // fetchRequest is the SQL type fetch_request, as JSON. A field that is left out is null there, which means no limit.
 type fetchRequest struct {
 	rowsFilter
+	StreamID    int64         `json:"stream_id"`
 	Claim       int64         `json:"claim"`
 	Consumer    string        `json:"consumer"`
 	Now         *int64        `json:"now,omitempty"` // only in tests
@@ -70,7 +71,6 @@ func (g *rowsGroup) fetch(ctx context.Context, r store.FetchRequest, outcome *fe
 	r.Partitions = slices.Compact(slices.Sorted(slices.Values(r.Partitions)))
 	f := &rowsFetch{request: r}
 	err := g.leaseEvents(ctx, f)
-	f.hasStaged = f.hasStaged && !g.isMoverPolling(r.Stream) // its notice will call a process for them
 	if err == nil && f.hasStaged {
 		err = g.moveStaged(ctx, f)
 	}
@@ -161,9 +161,14 @@ func (g *rowsGroup) queueLease(batch *pgx.Batch, f *rowsFetch) {
 	for _, partition := range partitions {
 		knownEnds[partition] = g.ends[partition].Load()
 	}
-	request := encodeJSON(f.newRequest(g.clock.NowParameter()))
+	s := g.group.stream
+	request := encodeJSON(f.newRequest(s.id, g.clock.NowParameter()))
+	stagedIn := &s.id
+	if g.isMoverPolling(s.name) { // its notice will call a process for staged events
+		stagedIn = nil
+	}
 	batch.Queue(g.sql("rows/fetch"), g.group.id, partitions, f.config.hash, request,
-		f.request.LeaseDuration.Microseconds(),
+		f.request.LeaseDuration.Microseconds(), stagedIn,
 	).QueryRow(func(row pgx.Row) error {
 		var dead *string // JSON
 		var visited []int
@@ -195,11 +200,11 @@ func (g *rowsGroup) queueReadLeased(batch *pgx.Batch, f *rowsFetch) {
 	}, &state.attempts, &state.reason, &state.expires, &state.isHeld, &state.isWoken))
 }
 
-func (f *rowsFetch) newRequest(now *int64) fetchRequest {
+func (f *rowsFetch) newRequest(streamID int64, now *int64) fetchRequest {
 	r := &f.request
 	c := f.config
 	request := fetchRequest{
-		rowsFilter: c.filter, Claim: int64(f.plan.Claim()), Consumer: r.Consumer, Now: now, MaxEvents: min(r.Max, store.MaxBatch),
+		rowsFilter: c.filter, StreamID: streamID, Claim: int64(f.plan.Claim()), Consumer: r.Consumer, Now: now, MaxEvents: min(r.Max, store.MaxBatch),
 		ForSuspect: r.Alone, IsOpenFirst: r.OpenFirst, Ordering: c.Ordering, MaxPerKey: c.MaxPerKey, MaxAttempts: max(c.MaxAttempts, 0),
 	}
 	if len(c.where) == 0 { // the group has no filter of its own, so that of the request may count

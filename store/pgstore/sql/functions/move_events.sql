@@ -17,6 +17,7 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET j
 DECLARE
     mark      {moved};
     stored    record;
+    staged    record;
     locations tid[];
     serials   bigint[];
     touched   integer[];
@@ -36,21 +37,24 @@ BEGIN
     IF NOT stored.is_copied THEN
         mark := stored.mark;
     END IF;
-    SELECT array_agg(w.ctid) FILTER (WHERE w.fits), array_agg(w.serial) FILTER (WHERE w.fits),
-           array_agg(DISTINCT w.partition ORDER BY w.partition) FILTER (WHERE w.fits),
-           coalesce(max(w.serial) FILTER (WHERE w.fits), 0), count(*) = max_events OR NOT bool_and(w.fits), array_agg(w.type) FILTER (WHERE w.fits)
-    INTO locations, serials, touched, last_serial, is_cut, types
-    FROM (
-        SELECT w.*, sum(w.bytes) OVER (ORDER BY w.serial ROWS UNBOUNDED PRECEDING) - w.bytes < max_bytes AS fits
-        FROM (
-            SELECT w.ctid, w.partition, w.serial, w.type, pg_column_size(w.payload) + coalesce(pg_column_size(w.metadata), 0) AS bytes
-            FROM {pending} w WHERE w.stream_id = of_stream AND w.serial > coalesce(mark.through, 0) ORDER BY w.serial LIMIT max_events
-        ) w
-    ) w;
+    last_serial := 0;
+    FOR staged IN -- most polls find nothing, and aggregates would cost more to prepare than the search
+        SELECT w.ctid, w.partition, w.serial, w.type, pg_column_size(w.payload) + coalesce(pg_column_size(w.metadata), 0) AS bytes
+        FROM {pending} w WHERE w.stream_id = of_stream AND w.serial > coalesce(mark.through, 0) ORDER BY w.serial LIMIT max_events
+    LOOP
+        locations := locations || staged.ctid;
+        serials := serials || staged.serial;
+        touched := touched || staged.partition;
+        types := types || staged.type;
+        last_serial := staged.serial;
+        max_bytes := max_bytes - staged.bytes;
+        EXIT WHEN max_bytes <= 0;
+    END LOOP;
     newest_serial := last_serial;
     IF locations IS NULL THEN
         RETURN;
     END IF;
+    is_cut := cardinality(locations) = max_events OR max_bytes <= 0;
     IF is_cut THEN
         SELECT w.serial INTO newest_serial FROM {pending} w WHERE w.stream_id = of_stream ORDER BY w.serial DESC LIMIT 1;
     END IF;
@@ -60,7 +64,7 @@ BEGIN
         PERFORM {raise_moved}(of_stream, mark, last_serial, cardinality(locations));
     END IF;
     -- An append locks the partitions in the same order. The next statement sees all that it has added.
-    SELECT array_agg(p.high), max(p.indexed_stream) INTO highs, indexed
+    SELECT array_agg(p.partition), array_agg(p.high), max(p.indexed_stream) INTO touched, highs, indexed
     FROM (SELECT * FROM {partitions} p WHERE p.stream_id = of_stream AND p.partition = ANY (touched) ORDER BY p.partition FOR UPDATE) p;
     IF highs IS NULL THEN -- the stream was deleted
         last_serial := 0;

@@ -732,25 +732,16 @@ END $$;
 
 CALL {set_search_path}($n${has_pending}$n$);
 
-CREATE OR REPLACE FUNCTION {needs_sweep}(progress {cursors}, now bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
-    SELECT (progress.sweep_at <= now) IS TRUE
-$$;
-
 CREATE OR REPLACE FUNCTION {needs_reorder}(progress {cursors}, ordering text) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
     SELECT progress.has_key_order <> (ordering = 'key') OR progress.reorder_from IS NOT NULL
 $$;
 
-CREATE OR REPLACE FUNCTION {waits_for_keys}(progress {cursors}, last_sequence bigint, request {fetch_request}) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF NOT {keys_can_block}(progress, request)
-       OR progress.cursor < last_sequence -- there are new events
-       OR request.for_suspect             -- it also takes events whose queue is not due
-       OR {needs_sweep}(progress, request.now)
-       OR {needs_reorder}(progress, request.ordering) THEN
-        RETURN false;
-    END IF;
-    RETURN cardinality({due_lanes}(progress, request, expired_sequences => '{}', with_delayed => true, max_lanes => 1)) = 0;
-END $$;
+CREATE OR REPLACE FUNCTION {is_live}(progress {cursors}, log_end bigint, request {fetch_request}, wanted integer)
+RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT progress.queued_count = 0 AND log_end - progress.cursor BETWEEN 1 AND least(wanted, 16)
+       AND NOT ({needs_reorder}(progress, request.ordering) OR request.for_suspect OR {has_rate_limits}(request)
+                OR request.ordering = 'partition' OR request.max_per_key IS NOT NULL OR request.conditions IS NOT NULL)
+$$;
 
 CREATE OR REPLACE FUNCTION {find_expiry_floor}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -762,49 +753,63 @@ BEGIN
         ORDER BY lease.expires LIMIT 1);
 END $$;
 
+CREATE OR REPLACE FUNCTION {needs_sweep}(progress {cursors}, now bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+    SELECT (progress.sweep_at <= now) IS TRUE
+$$;
+
 CREATE OR REPLACE FUNCTION {lease_live}(
-    progress {cursors}, log_end bigint, request {fetch_request}, wanted integer, OUT leased integer, OUT skipped bigint)
+    progress {cursors}, log_end bigint, request {fetch_request}, expiry bigint, OUT leased integer, OUT skipped bigint)
 LANGUAGE plpgsql AS $$
+DECLARE
+    lanes bigint[]; -- of the new events that need no special care; null for one that the filter excludes
 BEGIN
-    IF progress.queued_count > 0 OR log_end - progress.cursor NOT BETWEEN 1 AND least(wanted, 16)
-       OR {needs_sweep}(progress, request.now) OR {needs_reorder}(progress, request.ordering)
-       OR request.for_suspect OR {has_rate_limits}(request) OR request.ordering = 'partition'
-       OR request.max_per_key IS NOT NULL OR request.conditions IS NOT NULL THEN
-        RETURN;
-    END IF;
     IF log_end / 16 > progress.cursor / 16 THEN -- once in 16 events; see raise_marks
         progress.expiry_floor := {find_expiry_floor}(progress);
     END IF;
-    -- Page has the events that need no special care. It must have each new sequence, or the cursor stays. For the
-    -- conditions on lanes, see leases_in_lane, and for those on the cursor save_cursor.
-    WITH page AS MATERIALIZED (
-        SELECT event.sequence, key.lane, request.types IS NULL OR event.type = ANY (request.types) AS is_selected
-        FROM {events} event
-        CROSS JOIN LATERAL (SELECT {lane_of}(progress.group_id, progress.partition, event.key) AS lane OFFSET 0) key
-        WHERE event.stream_id = request.stream_id AND event.partition = progress.partition
-          AND event.sequence > progress.cursor AND event.sequence <= log_end AND event.payload IS NOT NULL
-          AND (NOT progress.has_key_order OR event.type <> ALL (request.types) OR coalesce(
-              (SELECT false FROM {in_flight} lease WHERE lease.lane = key.lane AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor LIMIT 1),
-              (SELECT false FROM {renewals} renewal WHERE renewal.lane = key.lane AND renewal.lane >= 0 AND renewal.expires >= progress.sweep_at LIMIT 1),
-              true))
-        ORDER BY event.sequence
-    ), moved AS (
-        UPDATE {cursors}
-        SET cursor = log_end, expiry_floor = least(progress.expiry_floor, request.expires), sweep_at = least(sweep_at, request.expires)
-        FROM (SELECT count(*) AS events, count(*) FILTER (WHERE is_selected) AS selected FROM page) counted,
-             {find_partition}(request.stream_id, progress.partition) log
-        WHERE counted.events = log_end - progress.cursor AND log.first_sequence <= progress.cursor + 1 AND log.last_sequence = log_end
-          AND group_id + 0 = progress.group_id AND partition + 0 = progress.partition AND ctid = (
-              SELECT stored.ctid FROM {cursors} stored
-              WHERE stored.group_id = progress.group_id AND stored.partition BETWEEN progress.partition AND progress.partition
-              ORDER BY stored.partition DESC LIMIT 1)
-        RETURNING counted.*
-    ), inserted AS (
+    lanes := ARRAY(
+        SELECT page.lane
+        FROM (
+            SELECT CASE WHEN request.types IS NULL OR event.type = ANY (request.types)
+                        THEN {lane_of}(progress.group_id, progress.partition, event.key) END AS lane
+            FROM {events} event
+            WHERE event.stream_id = request.stream_id AND event.partition = progress.partition
+              AND event.sequence > progress.cursor AND event.sequence <= log_end AND event.payload IS NOT NULL
+            ORDER BY event.sequence OFFSET 0
+        ) page
+        WHERE NOT progress.has_key_order OR coalesce( -- see leases_in_lane
+            (SELECT false FROM {in_flight} lease WHERE lease.lane = page.lane AND lease.lane >= 0 AND lease.expires >= progress.expiry_floor LIMIT 1),
+            (SELECT false FROM {renewals} renewal WHERE renewal.lane = page.lane AND renewal.lane >= 0 AND renewal.expires >= progress.sweep_at LIMIT 1),
+            true));
+    IF cardinality(lanes) < log_end - progress.cursor OR {needs_sweep}(progress, request.now) THEN
+        RETURN;
+    END IF;
+    UPDATE {cursors}
+    SET cursor = log_end, expiry_floor = least(progress.expiry_floor, expiry), sweep_at = least(sweep_at, expiry)
+    WHERE group_id + 0 = progress.group_id AND partition + 0 = progress.partition AND ctid = ( -- see save_cursor
+        SELECT stored.ctid FROM {cursors} stored
+        WHERE stored.group_id = progress.group_id AND stored.partition BETWEEN progress.partition AND progress.partition
+        ORDER BY stored.partition DESC LIMIT 1)
+      AND (SELECT log.first_sequence <= progress.cursor + 1 AND log.last_sequence = log_end
+           FROM {find_partition}(request.stream_id, progress.partition) log);
+    IF FOUND THEN
         INSERT INTO {in_flight} (group_id, partition, sequence, lane, claim, consumer, expires, run_end)
-        SELECT progress.group_id, progress.partition, sequence, lane, request.claim, request.consumer, request.expires, sequence
-        FROM page WHERE is_selected AND EXISTS (SELECT FROM moved)
-    )
-    SELECT selected, events - selected INTO leased, skipped FROM moved;
+        SELECT progress.group_id, progress.partition, progress.cursor + number, lane, request.claim, request.consumer, expiry, progress.cursor + number
+        FROM unnest(lanes) WITH ORDINALITY AS page (lane, number) WHERE lane IS NOT NULL;
+        GET DIAGNOSTICS leased = ROW_COUNT;
+        skipped := cardinality(lanes) - leased;
+    END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION {waits_for_keys}(progress {cursors}, last_sequence bigint, request {fetch_request}) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF NOT {keys_can_block}(progress, request)
+       OR progress.cursor < last_sequence -- there are new events
+       OR request.for_suspect             -- it also takes events whose queue is not due
+       OR {needs_sweep}(progress, request.now)
+       OR {needs_reorder}(progress, request.ordering) THEN
+        RETURN false;
+    END IF;
+    RETURN cardinality({due_lanes}(progress, request, expired_sequences => '{}', with_delayed => true, max_lanes => 1)) = 0;
 END $$;
 
 CREATE OR REPLACE FUNCTION {reorder_queues}(INOUT progress {cursors}, now bigint, has_key_order boolean) LANGUAGE plpgsql AS $$
@@ -1377,7 +1382,7 @@ END $$;
 
 CREATE OR REPLACE FUNCTION {lease_events}(
     of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint,
-    OUT is_in_rows boolean, OUT new_config text, OUT new_hash bigint, OUT has_staged boolean,
+    OUT is_in_rows boolean, OUT new_config text, OUT new_hash bigint,
     OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[],
     OUT skipped bigint, OUT missed bigint, OUT deleted bigint, OUT key_waits boolean, OUT suspect_due boolean, OUT dead text)
 LANGUAGE plpgsql
@@ -1409,11 +1414,28 @@ BEGIN
         PERFORM FROM {cursors} WHERE false FOR UPDATE;
     END IF;
 
+    -- The usual fetch has one partition with a few new events, and nobody else at its cursor. It locks that first, so
+    -- one look at the settings suffices: they are newer than the lock and than each event that it passes.
+    IF cardinality(partitions) = 1 THEN
+        SELECT stored AS progress, log.last_sequence INTO work
+        FROM {cursors} stored, {find_partition}(request.stream_id, partitions[1]) log
+        WHERE stored.group_id + 0 = of_group AND stored.partition + 0 = partitions[1] AND stored.ctid = ( -- see save_cursor
+            SELECT newest.ctid FROM {cursors} newest
+            WHERE newest.group_id = of_group AND newest.partition BETWEEN partitions[1] AND partitions[1]
+            ORDER BY newest.partition DESC LIMIT 1)
+          AND CASE WHEN {is_live}(stored, log.last_sequence, request, request.max_events)
+                   THEN pg_try_advisory_xact_lock(hashint8extended(of_group, stored.partition + 1)) END
+        FOR UPDATE OF stored SKIP LOCKED;
+        IF FOUND THEN
+            last_sequence := work.last_sequence;
+            ignored := set_config('synchronous_commit', 'off', true);
+        END IF;
+    END IF;
+
     -- A group that is being deleted has no name. "|| ''" keeps that test from using the index on names.
     SELECT g.config, g.stream_id INTO settings, request.stream_id FROM {groups} g
     WHERE g.id = of_group AND g.name || '' IS NOT NULL AND g.in_rows;
     is_in_rows := FOUND;
-    has_staged := is_in_rows AND {has_pending}(request.stream_id);
     new_hash := jsonb_hash_extended(settings, 0);
     IF NOT is_in_rows OR new_hash IS DISTINCT FROM config_hash THEN
         new_config := settings;
@@ -1422,6 +1444,16 @@ BEGIN
     request.now := {store_time}(test_time);
     IF (settings ->> 'paused_until')::bigint > request.now THEN
         RETURN;
+    END IF;
+    IF last_sequence IS NOT NULL THEN
+        shortcut := {lease_live}(work.progress, last_sequence, request, request.now + duration);
+        IF shortcut.leased IS NOT NULL THEN
+            leased := shortcut.leased;
+            skipped := shortcut.skipped;
+            visited := partitions;
+            last_sequences := ARRAY[last_sequence];
+            RETURN;
+        END IF;
     END IF;
 
     FOR work IN
@@ -1470,11 +1502,13 @@ BEGIN
             deadline := CASE WHEN test_time IS NULL THEN clock_timestamp() + interval '100 ms' END;
             ignored := set_config('synchronous_commit', 'off', true); -- a lost lease costs only another delivery
         END IF;
-        shortcut := {lease_live}(progress, last_sequence, request, request.max_events - leased);
-        IF shortcut.leased IS NOT NULL THEN
-            leased := leased + shortcut.leased;
-            skipped := skipped + shortcut.skipped;
-            CONTINUE;
+        IF {is_live}(progress, last_sequence, request, request.max_events - leased) THEN
+            shortcut := {lease_live}(progress, last_sequence, request, request.expires);
+            IF shortcut.leased IS NOT NULL THEN
+                leased := leased + shortcut.leased;
+                skipped := skipped + shortcut.skipped;
+                CONTINUE;
+            END IF;
         END IF;
         part := {lease_in_partition}(progress, last_sequence, request, request.max_events - leased, deadline);
         leased := leased + part.leased;
@@ -1511,14 +1545,15 @@ CREATE OR REPLACE FUNCTION {fetch_events}(
     OUT key_waits boolean, OUT suspect_due boolean, OUT dead text, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[])
 LANGUAGE plpgsql AS $$
 DECLARE
-    report CONSTANT record := {lease_events}(of_group, partitions, config_hash, request_json, duration);
+    report record;
 BEGIN
+    has_staged := {has_pending}((SELECT g.stream_id FROM {groups} g WHERE g.id = of_group));
+    report := {lease_events}(of_group, partitions, config_hash, request_json, duration);
     IF report.is_in_rows THEN
         now := {store_time}((request_json ->> 'now')::bigint);
     END IF;
     config := report.new_config;
     new_hash := report.new_hash;
-    has_staged := report.has_staged;
     skipped := report.skipped + report.must_repeat::integer;
     missed := report.missed;
     deleted := report.deleted;
@@ -1697,6 +1732,7 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET j
 DECLARE
     mark      {moved};
     stored    record;
+    staged    record;
     locations tid[];
     serials   bigint[];
     touched   integer[];
@@ -1716,21 +1752,24 @@ BEGIN
     IF NOT stored.is_copied THEN
         mark := stored.mark;
     END IF;
-    SELECT array_agg(w.ctid) FILTER (WHERE w.fits), array_agg(w.serial) FILTER (WHERE w.fits),
-           array_agg(DISTINCT w.partition ORDER BY w.partition) FILTER (WHERE w.fits),
-           coalesce(max(w.serial) FILTER (WHERE w.fits), 0), count(*) = max_events OR NOT bool_and(w.fits), array_agg(w.type) FILTER (WHERE w.fits)
-    INTO locations, serials, touched, last_serial, is_cut, types
-    FROM (
-        SELECT w.*, sum(w.bytes) OVER (ORDER BY w.serial ROWS UNBOUNDED PRECEDING) - w.bytes < max_bytes AS fits
-        FROM (
-            SELECT w.ctid, w.partition, w.serial, w.type, pg_column_size(w.payload) + coalesce(pg_column_size(w.metadata), 0) AS bytes
-            FROM {pending} w WHERE w.stream_id = of_stream AND w.serial > coalesce(mark.through, 0) ORDER BY w.serial LIMIT max_events
-        ) w
-    ) w;
+    last_serial := 0;
+    FOR staged IN -- most polls find nothing, and aggregates would cost more to prepare than the search
+        SELECT w.ctid, w.partition, w.serial, w.type, pg_column_size(w.payload) + coalesce(pg_column_size(w.metadata), 0) AS bytes
+        FROM {pending} w WHERE w.stream_id = of_stream AND w.serial > coalesce(mark.through, 0) ORDER BY w.serial LIMIT max_events
+    LOOP
+        locations := locations || staged.ctid;
+        serials := serials || staged.serial;
+        touched := touched || staged.partition;
+        types := types || staged.type;
+        last_serial := staged.serial;
+        max_bytes := max_bytes - staged.bytes;
+        EXIT WHEN max_bytes <= 0;
+    END LOOP;
     newest_serial := last_serial;
     IF locations IS NULL THEN
         RETURN;
     END IF;
+    is_cut := cardinality(locations) = max_events OR max_bytes <= 0;
     IF is_cut THEN
         SELECT w.serial INTO newest_serial FROM {pending} w WHERE w.stream_id = of_stream ORDER BY w.serial DESC LIMIT 1;
     END IF;
@@ -1740,7 +1779,7 @@ BEGIN
         PERFORM {raise_moved}(of_stream, mark, last_serial, cardinality(locations));
     END IF;
     -- An append locks the partitions in the same order. The next statement sees all that it has added.
-    SELECT array_agg(p.high), max(p.indexed_stream) INTO highs, indexed
+    SELECT array_agg(p.partition), array_agg(p.high), max(p.indexed_stream) INTO touched, highs, indexed
     FROM (SELECT * FROM {partitions} p WHERE p.stream_id = of_stream AND p.partition = ANY (touched) ORDER BY p.partition FOR UPDATE) p;
     IF highs IS NULL THEN -- the stream was deleted
         last_serial := 0;

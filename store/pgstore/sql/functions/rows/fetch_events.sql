@@ -7,14 +7,15 @@ CREATE OR REPLACE FUNCTION {fetch_events}(
     OUT key_waits boolean, OUT suspect_due boolean, OUT dead text, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[])
 LANGUAGE plpgsql AS $$
 DECLARE
-    report CONSTANT record := {lease_events}(of_group, partitions, config_hash, request_json, duration);
+    report record;
 BEGIN
+    has_staged := {has_pending}((SELECT g.stream_id FROM {groups} g WHERE g.id = of_group));
+    report := {lease_events}(of_group, partitions, config_hash, request_json, duration);
     IF report.is_in_rows THEN
         now := {store_time}((request_json ->> 'now')::bigint);
     END IF;
     config := report.new_config;
     new_hash := report.new_hash;
-    has_staged := report.has_staged;
     skipped := report.skipped + report.must_repeat::integer;
     missed := report.missed;
     deleted := report.deleted;

@@ -4,7 +4,6 @@
 --
 --     is_in_rows      the group exists, and keeps its progress in rows
 --     new_config      the group's settings, if their hash (new_hash) is not config_hash. Then nothing is leased
---     has_staged      appended events still wait to be moved into the log
 --     leased          the number of new leases
 --     must_repeat     it has stopped before it has seen all that is due, so the consumer must fetch again at once
 --     left_over       about how many events are left; 0 only if another fetch would find nothing
@@ -15,7 +14,7 @@
 -- Locks: an advisory lock, then cursors in any order. So it waits only in one partition, or two fetches could deadlock.
 CREATE OR REPLACE FUNCTION {lease_events}(
     of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint,
-    OUT is_in_rows boolean, OUT new_config text, OUT new_hash bigint, OUT has_staged boolean,
+    OUT is_in_rows boolean, OUT new_config text, OUT new_hash bigint,
     OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[],
     OUT skipped bigint, OUT missed bigint, OUT deleted bigint, OUT key_waits boolean, OUT suspect_due boolean, OUT dead text)
 LANGUAGE plpgsql
@@ -47,11 +46,28 @@ BEGIN
         PERFORM FROM {cursors} WHERE false FOR UPDATE;
     END IF;
 
+    -- The usual fetch has one partition with a few new events, and nobody else at its cursor. It locks that first, so
+    -- one look at the settings suffices: they are newer than the lock and than each event that it passes.
+    IF cardinality(partitions) = 1 THEN
+        SELECT stored AS progress, log.last_sequence INTO work
+        FROM {cursors} stored, {find_partition}(request.stream_id, partitions[1]) log
+        WHERE stored.group_id + 0 = of_group AND stored.partition + 0 = partitions[1] AND stored.ctid = ( -- see save_cursor
+            SELECT newest.ctid FROM {cursors} newest
+            WHERE newest.group_id = of_group AND newest.partition BETWEEN partitions[1] AND partitions[1]
+            ORDER BY newest.partition DESC LIMIT 1)
+          AND CASE WHEN {is_live}(stored, log.last_sequence, request, request.max_events)
+                   THEN pg_try_advisory_xact_lock(hashint8extended(of_group, stored.partition + 1)) END
+        FOR UPDATE OF stored SKIP LOCKED;
+        IF FOUND THEN
+            last_sequence := work.last_sequence;
+            ignored := set_config('synchronous_commit', 'off', true);
+        END IF;
+    END IF;
+
     -- A group that is being deleted has no name. "|| ''" keeps that test from using the index on names.
     SELECT g.config, g.stream_id INTO settings, request.stream_id FROM {groups} g
     WHERE g.id = of_group AND g.name || '' IS NOT NULL AND g.in_rows;
     is_in_rows := FOUND;
-    has_staged := is_in_rows AND {has_pending}(request.stream_id);
     new_hash := jsonb_hash_extended(settings, 0);
     IF NOT is_in_rows OR new_hash IS DISTINCT FROM config_hash THEN
         new_config := settings;
@@ -60,6 +76,16 @@ BEGIN
     request.now := {store_time}(test_time);
     IF (settings ->> 'paused_until')::bigint > request.now THEN
         RETURN;
+    END IF;
+    IF last_sequence IS NOT NULL THEN
+        shortcut := {lease_live}(work.progress, last_sequence, request, request.now + duration);
+        IF shortcut.leased IS NOT NULL THEN
+            leased := shortcut.leased;
+            skipped := shortcut.skipped;
+            visited := partitions;
+            last_sequences := ARRAY[last_sequence];
+            RETURN;
+        END IF;
     END IF;
 
     FOR work IN
@@ -108,11 +134,13 @@ BEGIN
             deadline := CASE WHEN test_time IS NULL THEN clock_timestamp() + interval '100 ms' END;
             ignored := set_config('synchronous_commit', 'off', true); -- a lost lease costs only another delivery
         END IF;
-        shortcut := {lease_live}(progress, last_sequence, request, request.max_events - leased);
-        IF shortcut.leased IS NOT NULL THEN
-            leased := leased + shortcut.leased;
-            skipped := skipped + shortcut.skipped;
-            CONTINUE;
+        IF {is_live}(progress, last_sequence, request, request.max_events - leased) THEN
+            shortcut := {lease_live}(progress, last_sequence, request, request.expires);
+            IF shortcut.leased IS NOT NULL THEN
+                leased := leased + shortcut.leased;
+                skipped := skipped + shortcut.skipped;
+                CONTINUE;
+            END IF;
         END IF;
         part := {lease_in_partition}(progress, last_sequence, request, request.max_events - leased, deadline);
         leased := leased + part.leased;
