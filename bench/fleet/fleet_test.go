@@ -102,6 +102,7 @@ func listScenes() (all []scene) {
 		for _, ordered := range []string{"mariadb-key-filter", "mongodb-key-filter"} {
 			all = append(all, scene{ordered + "-200", live, 20, delay, 1}, scene{ordered, backlog, 20, delay, 1})
 		}
+		all = append(all, scene{"mariadb-key-filter-tx", live, 20, delay, 1})
 		for _, processes := range []int{2, 5, 10, 20, 40} {
 			for _, system := range []string{"postgres", "river", "postgres-key", "postgres-tx", "mariadb", "mariadb-tx", "mongodb", "redis"} {
 				all = append(all, scene{system, backlog, processes, delay, 1})
