@@ -135,7 +135,7 @@ func (s *process) expectCommands(t *testing.T, name string, limit int, call func
 	}
 }
 
-// The backlog is larger than the cache of commits, so whatever a fetch reads in vain, the next one reads again.
+// The backlog is larger than the cache of commits, so each fetch would read it again.
 func TestFilterDoesNotReadTheBacklog(t *testing.T) {
 	t.Parallel()
 	const (

@@ -121,7 +121,7 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 	for {
 		err := g.fetchPool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 			if f.leases > 0 { // the try before has failed after it had leased events
-				g.noteUnreturned(f.plan)
+				g.noteUnreturned(f.plan, nil)
 			}
 			*f = rowsFetch{request: f.request, config: g.config.Load(), leased: leasedEvents{maxBytes: f.request.MaxBytes}}
 			f.plan = storekit.NewFetch(f.request, storekit.Group{Partitions: g.group.stream.partitions}, time.Time{})
@@ -132,16 +132,11 @@ func (g *rowsGroup) leaseEvents(ctx context.Context, f *rowsFetch) error {
 		switch {
 		case err != nil:
 			if f.leases > 0 || f.plan != nil && errors.Is(err, rheo.ErrAmbiguous) {
-				g.noteUnreturned(f.plan)
+				g.noteUnreturned(f.plan, nil)
 			}
 			return err
 		case len(f.leased.events) < f.leases:
-			// An erasure or a replay between the transactions has ended a lease, which can hide its whole run from
-			// fetched_events. The remaining events could overtake that run, so all come again with the next fetch.
-			g.noteUnreturned(f.plan)
-			f.leased = leasedEvents{}
-			f.report.Skipped++
-			f.leftOver += int64(f.leases)
+			g.leaveHidden(f)
 			return nil
 		case !f.isInRows:
 			return errSwitched

@@ -111,12 +111,31 @@ func (g *rowsGroup) releaseSurplus(ctx context.Context, surplus []*rheo.Delivery
 	}
 }
 
-// noteUnreturned lets the next fetch release all leases of this one.
-func (g *rowsGroup) noteUnreturned(plan *storekit.Fetch) {
+// leaveHidden is for a fetch that has read fewer events than it has leased. An erasure or a replay between its
+// transactions has ended a lease, which can hide its whole run from fetched_events. That comes with the next fetch.
+func (g *rowsGroup) leaveHidden(f *rowsFetch) {
+	if f.config.Ordering == rheo.OrderingKey || f.config.Ordering == rheo.OrderingPartition {
+		f.leased = leasedEvents{} // they could overtake that run
+	}
+	g.noteUnreturned(f.plan, f.leased.events)
+	f.report.Skipped++
+	f.leftOver += int64(f.leases - len(f.leased.events))
+}
+
+// noteUnreturned lets the next fetch release all leases of this one, except those of the returned events.
+func (g *rowsGroup) noteUnreturned(plan *storekit.Fetch, returned []leasedEvent) {
+	isReturned := make(map[leaseKey]bool, len(returned))
+	for i := range returned {
+		e := &returned[i].event
+		isReturned[leaseKey{Partition: e.Partition, Sequence: e.Sequence}] = true
+	}
 	g.unreturned.Add(func(ctx context.Context) (leases []store.Lease, _ error) {
 		var partition int
 		var sequence int64
 		addLease := func() error { //nolint:unparam // pgx.ForEachRow needs this signature
+			if isReturned[leaseKey{Partition: partition, Sequence: sequence}] {
+				return nil
+			}
 			d := plan.Deliveries(nil, partition, []ledger.Span{{From: sequence, To: sequence}}, func(int64, *rheo.Event) {})
 			leases = append(leases, d[0].Lease)
 			return nil
