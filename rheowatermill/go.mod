@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/rheo-go/rheo v0.0.0-20261230092944-11593c1a2766
+	github.com/rheo-go/rheo v0.0.0-20261230094623-be6c0b6257c5
 	go.uber.org/goleak v1.3.0
 )
 
