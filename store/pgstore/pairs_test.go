@@ -4,7 +4,11 @@ import (
 	"context"
 	_ "embed"
 	"errors"
+	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -47,6 +51,54 @@ func TestPairsAtLocks(t *testing.T) {
 		config.Stopper = lockStopper{d, conn}
 		cutoff.RunPairs(t, config)
 	})
+}
+
+// The pairs have two partitions, and a fetch of only one takes its locks in another way. At each of its stops, the
+// filter gets another type, and an event of that type is appended.
+func TestPairsInOnePartition(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	d := newDatabaseIn(t, pgstore.Rows)
+	first := openDatabase(t, d.url, pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) {
+		c.ConnConfig.RuntimeParams["application_name"] = firstProcess
+	})
+	conn, err := d.pool.Acquire(ctx)
+	failOn(t, err)
+	defer conn.Release()
+	failOn(t, errorOf(conn.Exec(ctx, addStops)))
+	stopper := lockStopper{d, conn}
+	var fetching sync.WaitGroup
+	t.Cleanup(fetching.Wait)
+	for stop, wasStopped := 1, true; wasStopped; stop++ {
+		stream := d.createStream(t, "orders-"+strconv.Itoa(stop), 1)
+		subscribeAndAppend := func(types ...string) {
+			failOn(t, errorOf(stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Filter: rheo.Filter{Types: types}})))
+			failOn(t, errorOf(stream.Append(ctx, rheo.Event{Type: types[0]})))
+		}
+		subscribeAndAppend("placed")
+		failOn(t, stopper.StopAt(ctx, stop))
+		var early []*rheo.Delivery
+		var fetchErr error
+		var hasEnded atomic.Bool
+		fetching.Go(func() {
+			early, fetchErr = first.fetch(ctx, stream.Name(), "g", 10, time.Hour)
+			hasEnded.Store(true)
+		})
+		waitUntil(t, "the fetch stops or ends", func() bool {
+			wasStopped, err = stopper.IsStopped(ctx)
+			failOn(t, err)
+			return wasStopped || hasEnded.Load()
+		})
+		subscribeAndAppend("refunded", "placed")
+		failOn(t, stopper.Resume(ctx))
+		fetching.Wait()
+		failOn(t, fetchErr)
+		late, err := d.fetch(ctx, stream.Name(), "g", 10, time.Hour)
+		failOn(t, err)
+		if len(early)+len(late) != 2 {
+			t.Errorf("stop %d: the fetches have %d and %d events, want 2 together", stop, len(early), len(late))
+		}
+	}
 }
 
 func newPairConfig(t *testing.T, d *database, layout pgstore.Layout, cutter *cutoff.Cutter) cutoff.PairConfig {
