@@ -21,11 +21,20 @@ func TestFirstEventIsErasedDuringFetch(t *testing.T) {
 		CREATE CONSTRAINT TRIGGER erase_first AFTER INSERT ON rheo_in_flight INITIALLY DEFERRED
 		FOR EACH ROW WHEN (NEW.sequence = 1) EXECUTE FUNCTION erase_first()`)
 	failOn(t, err)
-	_, report, err := e.store.Fetch(t.Context(), store.FetchRequest{Stream: "orders", Group: "g", Max: 10, LeaseDuration: time.Hour})
+	rest, report, err := e.store.Fetch(t.Context(), store.FetchRequest{Stream: "orders", Group: "g", Max: 10, LeaseDuration: time.Hour})
 	if err != nil || report.Skipped == 0 {
 		t.Errorf("the fetch does not ask for another one: %+v, %v", report, err)
 	}
-	e.mustFetch(t, "orders", "g", 9)
+	if len(rest) != 9 {
+		t.Fatalf("the fetch has %d events, want the other 9", len(rest))
+	}
+	again, err := e.fetch(t.Context(), "orders", "g", 10, time.Hour)
+	failOn(t, err)
+	failOn(t, e.acknowledge(t.Context(), rest...))
+	lag, err := e.lag(t.Context(), "orders", "g")
+	if err != nil || len(again) > 0 || lag > 0 {
+		t.Errorf("%d events have come again, and %d are unfinished: %v", len(again), lag, err)
+	}
 }
 
 // A view imitates large payloads: each read of one takes 5 ms, and the server cancels a statement that reads more
