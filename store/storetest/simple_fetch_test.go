@@ -119,8 +119,12 @@ func (f *simpleFetch) dueSequences(p int) []int64 {
 			return due
 		}
 	}
-	due = f.takeTurns(p, due)
+	allDue := due
+	due = f.takeTurns(p, allDue, !f.OpenFirst)
 	fresh := keys.choose(f.findNew(p, len(due)), f.Max-len(f.deliveries)-len(due))
+	if len(fresh) == 0 { // no new event can use the room, for example because their keys are busy
+		due = f.takeTurns(p, allDue, false)
+	}
 	switch {
 	case f.Alone && !f.has("a fetch of suspects returns new events"):
 		return due
@@ -133,7 +137,7 @@ func (f *simpleFetch) dueSequences(p int) []int64 {
 }
 
 // takeTurns returns the due events for which the fetch has room, if many events wait for a time.
-func (f *simpleFetch) takeTurns(p int, due []int64) []int64 {
+func (f *simpleFetch) takeTurns(p int, due []int64, sparesRoom bool) []int64 {
 	turns, latest := make(map[int64]time.Time), make(map[string]time.Time)
 	for _, sequence := range due {
 		at, key := f.group.events[place{p, sequence}].at, f.findEvent(f.stream, place{p, sequence}).Key
@@ -149,7 +153,7 @@ func (f *simpleFetch) takeTurns(p int, due []int64) []int64 {
 		return due
 	}
 	room := f.Max - len(f.deliveries)
-	if !f.OpenFirst && !f.has("delayed events starve new ones") {
+	if sparesRoom && !f.has("delayed events starve new ones") {
 		room -= min((room+f.group.turn%2)/2, len(f.stream.log[p])-int(f.group.cursor[p]))
 	}
 	chosen := slices.Clone(due)
