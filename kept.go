@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/retention"
 	"github.com/rheo-go/rheo/internal/search"
 	"github.com/rheo-go/rheo/store"
 )
 
-// If a trim removes an event that is open or a dead letter in a group, the store keeps a copy beside the log. Store.Read returns it, and
-// Store.Query does not. This file finds these copies for the calls that must not miss them, and has them removed when they are finished.
+// If a trim removes an event that is open or a dead letter in a group, the store keeps a copy beside the log.
+// Store.Read returns it, and Store.Query does not. This file finds these copies for the calls that must not miss them.
+// trim.go has them removed when they are finished.
 
 // countKept returns the number of copies. IsKnown is false if the store cannot count them.
 func (s *Stream) countKept(ctx context.Context) (n int64, isKnown bool, err error) {
@@ -165,21 +165,4 @@ func (s *Stream) moveBeforeKept(ctx context.Context, info *StreamInfo, after []i
 		}
 	}
 	return nil
-}
-
-// checkSomeKept lets the store check the next copies, and remove those that are finished.
-func (s *Stream) checkSomeKept(ctx context.Context, info *StreamInfo) error {
-	_, err := s.client.store.Trim(ctx, store.TrimRequest{Stream: s.name, StreamID: info.ID, Limit: retention.Step, Through: make([]int64, len(info.Last))})
-	return err
-}
-
-// checkAllKept follows a trim, which has checked some copies.
-func (s *Stream) checkAllKept(ctx context.Context, info *StreamInfo) error {
-	n, _, err := s.countKept(ctx)
-	for range retention.CountChecks(n) {
-		if err == nil {
-			err = s.checkSomeKept(ctx, info)
-		}
-	}
-	return err
 }

@@ -138,3 +138,24 @@ func (s *Stream) readAt(ctx context.Context, at place) (*Event, error) {
 	}
 	return &events[0], nil
 }
+
+// findLogged returns the events of the log that have the same IDs.
+func (s *Stream) findLogged(ctx context.Context, in *backend, events []ScheduledEvent) (map[eventID]Event, error) {
+	if len(events) == 0 {
+		return nil, nil //nolint:nilnil // a nil map can be read
+	}
+	ids := make(map[int][]string)
+	for i := range events {
+		ids[events[i].Partition] = append(ids[events[i].Partition], events[i].ID)
+	}
+	for partition, list := range ids {
+		slices.Sort(list)
+		ids[partition] = slices.Compact(list)
+	}
+	found, err := in.FindIDs(ctx, s.name, ids)
+	logged := make(map[eventID]Event, len(found))
+	for i := range found {
+		logged[idOf(&found[i])] = found[i]
+	}
+	return logged, err
+}

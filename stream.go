@@ -78,6 +78,9 @@ type StreamInfo struct {
 	Removable int64 `json:"removable,omitempty"`
 }
 
+// Client returns the client that the stream belongs to.
+func (s *Stream) Client() *Client { return s.client }
+
 // Name returns the name of the stream.
 func (s *Stream) Name() string { return s.name }
 

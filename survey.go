@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/rheo-go/rheo/internal/storehook"
 )
 
 // A service with a stream for each tenant has thousands of streams. If the dashboard asked for each of them, a database with 10 ms of latency
@@ -22,9 +20,6 @@ type Surveyor interface {
 	// CountScheduledOf returns the number of scheduled events of each named stream. It may leave out streams that have none, or do not exist.
 	CountScheduledOf(ctx context.Context, streams ...string) (map[string]int64, error)
 }
-
-// Client returns the client that the stream belongs to.
-func (s *Stream) Client() *Client { return s.client }
 
 // Groups describes all groups of the named streams, or of all streams if there are no names, sorted by stream and name. It leaves out
 // streams that do not exist. Use it in place of a loop over [Stream.Groups]: it needs the same few round trips for any number of streams,
@@ -82,10 +77,6 @@ func (c *Client) describeSchedules(ctx context.Context, names []string) (map[str
 		infos[name] = ScheduleInfo{Waiting: counts[name], Next: first, Late: max(0, now.Sub(first))}
 	}
 	return infos, nil
-}
-
-func init() {
-	storehook.NextScheduled = (*Client).findNextScheduled
 }
 
 // findNextScheduled leaves Waiting zero, because a count reads all scheduled events.

@@ -154,3 +154,15 @@ func checkRange(field string, n, low, high int64) error {
 func storedTime(t time.Time) time.Time {
 	return t.UTC().Truncate(time.Microsecond)
 }
+
+// checkLeaseDuration accepts 0 for the default.
+func checkLeaseDuration(field string, d time.Duration) error {
+	const (
+		least = 10 * time.Millisecond
+		most  = 24 * time.Hour
+	)
+	if d != 0 && (d < least || d > most) {
+		return invalidf(field, "is %v, must be %v to %v", d, least, most)
+	}
+	return nil
+}

@@ -1,0 +1,103 @@
+package rheo
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file says whether the consumers and receivers of this process work. It does not ask the store.
+
+// Health describes a consumer or receiver of this process.
+type Health struct {
+	Stream string `json:"stream"`
+	Group  string `json:"group"`
+	// Err is nil if the consumer runs and the store does what it asks. It is [ErrClosed] if the consumer does not run.
+	Err error `json:"-"`
+	// ErrText is the message of Err, for JSON.
+	ErrText string `json:"error,omitempty"`
+	// Since is the time since which Err has been nil, or not nil.
+	Since time.Time `json:"since"`
+	// InFlight is the number of events that this process has leased.
+	InFlight int `json:"in_flight"`
+	// HandlerTime is how long the handler works on one event, on average over the last few hundred. Handlers that still work add to it.
+	// It is 0 until the handler has returned once, and for a receiver.
+	HandlerTime time.Duration `json:"handler_time,omitempty"`
+}
+
+// failedRuns has the error of each group whose last consumer has ended with one.
+type failedRuns map[store.GroupName]error
+
+// Ready returns nil if all consumers and receivers of the client run and reach the store. Use it for a readiness
+// probe; package rheohttp has a handler for that. Otherwise the error names each group that does not work, and why.
+//
+// It returns [ErrClosed] while none runs, and after [Consumer.Run] has ended with an error, until that group runs
+// again. A consumer that you have stopped does not count, nor one whose group was deleted while it ran.
+func (c *Client) Ready() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var errs []error
+	for _, err := range c.failedRuns {
+		errs = append(errs, err)
+	}
+	for r := range c.running {
+		if err := checkHealth(r); err != nil {
+			errs = append(errs, err)
+		}
+	}
+	if len(errs) == 0 && len(c.running) == 0 {
+		return fmt.Errorf("rheo: %w: no consumer or receiver runs", ErrClosed)
+	}
+	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
+	return errors.Join(errs...)
+}
+
+func checkHealth(r *consumer.Run) error {
+	return groupOf(r).wrapError("consume", r.Health.Status(r).Err)
+}
+
+// noteEnd remembers for Ready that a run has ended with an error.
+func (c *Client) noteEnd(r *consumer.Run, err error) {
+	wasDeleted := errors.Is(err, ErrNotFound) && r.HasFoundGroup()
+	if err == nil || wasDeleted || r.IsDrain() {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failedRuns[r.Name] = checkHealth(r)
+}
+
+// Consumers describes the consumers and receivers that run in this process, sorted by stream and group. Use it for a health
+// endpoint that shows all of them. For a readiness probe, use [Client.Ready].
+func (c *Client) Consumers() []Health {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := make([]Health, 0, len(c.running))
+	for r := range c.running {
+		all = append(all, describeHealth(groupOf(r), r.Health, r))
+	}
+	slices.SortFunc(all, func(a, b Health) int {
+		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Group, b.Group))
+	})
+	return all
+}
+
+// describeHealth returns the health of a consumer or receiver of the group. Its run is nil while it does not run.
+func describeHealth(g *Group, h *consumer.Health, r *consumer.Run) Health {
+	s := h.Status(r)
+	described := Health{Err: s.Err, Since: s.Since, InFlight: s.InFlight, HandlerTime: s.HandlerTime}
+	if s.Err != nil {
+		described.ErrText = s.Err.Error()
+	}
+	if g != nil {
+		described.Stream = g.stream.name
+		described.Group = g.name
+	}
+	return described
+}

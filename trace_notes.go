@@ -1,0 +1,87 @@
+package rheo
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rheo-go/rheo/internal/excerpt"
+	"github.com/rheo-go/rheo/internal/wording"
+)
+
+// This file writes the notes of a trace, which tell people what it has left out or could not find. It does not ask the
+// store.
+
+func (t *tracer) addNote(format string, args ...any) {
+	t.trace.Notes = append(t.trace.Notes, fmt.Sprintf(format, args...))
+}
+
+func (t *tracer) noteCuts(l *lineage) {
+	if l.hasMoreEvents {
+		t.trace.IsCut = true
+		t.addNote("There are more events than the %d that a trace can have.", maxTraced)
+	}
+	if l.hasMoreCauses {
+		t.trace.IsCut = true
+		t.addNote("There are more than %d generations of causes. To see earlier ones, trace a cause.", maxTraceSteps)
+	}
+}
+
+func (t *tracer) noteGaps() {
+	for _, subject := range []string{forIDs, forKey, forEffects, forScheduled} {
+		var streams []string
+		var events int64
+		for _, gap := range t.trace.NotSearched {
+			if gap.For == subject {
+				streams = append(streams, gap.Stream)
+				events += gap.Events
+			}
+		}
+		if len(streams) > 0 {
+			t.addNote("Not searched for %s: %s events of %s.", subject, wording.Number(events), listSome(streams))
+		}
+	}
+}
+
+// noteMissing names the causes that were not found, and what retention may have hidden.
+func (t *tracer) noteMissing() {
+	var missing, trimmed []string
+	for _, e := range t.trace.Events {
+		id := e.Metadata[causationID]
+		isCycle := slices.ContainsFunc(t.foundByID[id], func(c *TracedEvent) bool { return c != e && c.followsFrom(e) })
+		if id != "" && e.cause == nil && !isCycle {
+			missing = append(missing, quoteExcerpt(id))
+		}
+	}
+	if len(missing) > 0 {
+		t.addNote("Causes that were not found: %s.", listSome(missing))
+	}
+	for i := range t.streams {
+		if hasLostEvents(&t.streams[i]) {
+			trimmed = append(trimmed, t.streams[i].Name)
+		}
+		if sample := t.kept[t.streams[i].Name]; sample != nil && sample.isCut {
+			t.addNote("Of the events that retention keeps beside the log of %s, only the first %s were fully searched.",
+				t.streams[i].Name, wording.Number(int64(len(sample.events))))
+		}
+	}
+	if len(trimmed) > 0 && (len(t.trace.Events) == 0 || len(missing) > 0) {
+		t.addNote("Retention has removed old events of %s.", listSome(trimmed))
+	}
+}
+
+func hasLostEvents(s *StreamInfo) bool {
+	return slices.ContainsFunc(s.First, func(first int64) bool { return first > 1 })
+}
+
+// listSome returns up to five different names, and says how many more there are.
+func listSome(names []string) string {
+	const most = 5
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+func quoteExcerpt(text string) string { return fmt.Sprintf("%q", excerpt.Of(text)) }
