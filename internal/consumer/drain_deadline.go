@@ -76,7 +76,7 @@ func (d *Drain) hasOutlasted(l *lease.Lease, stopTimeout time.Duration) bool {
 }
 
 // postponeOverruns gives back the batches that must wait for other work, and returns the rest.
-func (d *Drain) postponeOverruns(batches [][]*lease.Lease, report *store.FetchReport) (kept [][]*lease.Lease) {
+func (d *Drain) postponeOverruns(batches [][]*lease.Lease) (kept [][]*lease.Lease) {
 	if d == nil {
 		return batches
 	}
@@ -96,7 +96,6 @@ func (d *Drain) postponeOverruns(batches [][]*lease.Lease, report *store.FetchRe
 		state.postponed[attempt] = append(state.postponed[attempt], first.Place())
 		d.leases.ReleaseLater(first, max(time.Until(state.at), 0))
 		d.leases.ReleaseUnstarted(batch[1:])
-		report.Skipped += int64(len(batch)) // so the fetch does not look empty
 	}
 	if len(kept) > 0 {
 		state.hasWork = true

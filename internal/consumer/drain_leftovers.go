@@ -31,14 +31,14 @@ func (d *Drain) preferLeftovers(request *store.FetchRequest) {
 }
 
 // releaseNew follows each fetch, also an empty one. It gives back new events if another partition may still have
-// leftovers, and returns the rest.
-func (d *Drain) releaseNew(batches [][]*lease.Lease, kind fetchKind, report *store.FetchReport) (kept [][]*lease.Lease) {
+// leftovers, and returns the rest. A partial fetch has left out some partitions, and says nothing about them.
+func (d *Drain) releaseNew(batches [][]*lease.Lease, kind fetchKind) (kept [][]*lease.Lease, isPartial bool) {
 	if d == nil || kind == suspectFetch || len(d.leftovers) == 0 {
-		return batches
+		return batches, false
 	}
-	if len(d.leftovers) < len(d.ends) { // the fetch says nothing about the other partitions
+	isPartial = len(d.leftovers) < len(d.ends)
+	if isPartial {
 		d.isEmpty = false
-		report.Skipped++
 	}
 	if len(batches) == 0 {
 		clear(d.leftovers)
@@ -56,9 +56,8 @@ func (d *Drain) releaseNew(batches [][]*lease.Lease, kind fetchKind, report *sto
 		delete(d.leftovers, l.Event.Partition)
 	}
 	if len(d.leftovers) == 0 {
-		return batches
+		return batches, isPartial
 	}
 	d.leases.ReleaseUnstarted(fresh)
-	report.Skipped += int64(len(fresh)) // so the fetch does not look empty
-	return kept
+	return kept, isPartial
 }

@@ -94,9 +94,9 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 	plan.Max = l.breaker.ChooseFetchSize(wanted, pace)
 	began := time.Now()
 	l.wakeups.forgetEvents(l.notifications) // before the fetch, so that a notification during it causes another (TestHintDuringFetch)
-	batches, report, err := l.from.leaseEvents(ctx, plan, ordinaryFetch)
+	fetched, err := l.from.leaseEvents(ctx, plan, ordinaryFetch)
 	isolatesNow := false
-	if report.SuspectDue {
+	if fetched.report.SuspectDue {
 		isolatesNow = l.isolation.noteFound()
 	}
 	switch {
@@ -106,26 +106,25 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 		l.schedule.backOff(l.from.chooseBackoff(ctx, err))
 		return nil
 	case isolatesNow: // a suspect is handled with nothing else in flight in the process, and must not wait for these events
-		l.leases.ReleaseUnstarted(slices.Concat(batches...))
+		l.leases.ReleaseUnstarted(slices.Concat(fetched.batches...))
 		return nil
 	}
 
-	isEmpty := len(batches) == 0 && report.Skipped == 0 // behind skipped events there may be more
-	l.hasFoundEvents = !isEmpty
+	l.hasFoundEvents = !fetched.isEmpty
 	l.schedule.beginSpacing(began)
-	if passed := l.breaker.Filter(ctx, batches, wanted); len(passed) > 0 { // the breaker takes care of the others
+	if passed := l.breaker.Filter(ctx, fetched.batches, wanted); len(passed) > 0 { // the breaker takes care of the others
 		l.schedule.rate.recordFetch(began, passed)
 		l.limits.Admit(passed)
 	}
 
-	letsOthersGoFirst := pace == breaker.OneInRound || (pace == breaker.InRounds && isEmpty) // the handlers of other processes may succeed
+	letsOthersGoFirst := pace == breaker.OneInRound || (pace == breaker.InRounds && fetched.isEmpty) // the handlers of other processes may succeed
 	switch {
 	case letsOthersGoFirst:
 		l.schedule.backOff(breaker.ChooseRoundDelay())
-	case isEmpty:
+	case fetched.isEmpty:
 		l.schedule.becomeIdle(began)
 		l.isolation.noteIdle()
-	case report.LeavesNothing && l.drain == nil: // a drain (a run that ends by itself) needs the empty fetch
+	case fetched.report.LeavesNothing && l.drain == nil: // a drain (a run that ends by itself) needs the empty fetch
 		// Without this, a live event costs two fetches (TestFetchThatLeavesNothingIsNotRepeated).
 		l.schedule.becomeIdle(began)
 	}
