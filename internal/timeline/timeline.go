@@ -30,11 +30,10 @@ type Timeline struct {
 	LastRun      int64 `json:"run,omitempty"`
 	LastCall     int64 `json:"call,omitempty"`
 	LastProgress int64 `json:"progress,omitempty"`
-	LastRelease  int64 `json:"release,omitempty"`
 	// FirstWait is the wait that ends first, of those since the last progress. LongestWait is the longest recent one.
 	FirstWait   Wait `json:"first_wait,omitzero"`
 	LongestWait Wait `json:"longest_wait,omitzero"`
-	LastWait    Wait `json:"last_wait,omitzero"` // of the last release
+	LastWait    Wait `json:"last_wait,omitzero"` // began when a handler last released an event
 
 	version int64 // of the record that it was read from
 }
@@ -128,8 +127,7 @@ func keepLast[T any](list []T, n int) []T { return list[max(0, len(list)-n):] }
 func (t *Timeline) AddActivity(r *activity.Report) {
 	t.LastCall = max(t.LastCall, r.LastCall().UnixMilli())
 	t.LastProgress = max(t.LastProgress, r.LastProgress.UnixMilli())
-	if released := r.LastRelease.UnixMilli(); released > t.LastRelease {
-		t.LastRelease = released
+	if released := r.LastRelease.UnixMilli(); released > t.LastWait.Began {
 		last := Wait{Began: released, Ends: released + r.LastWait.Milliseconds()}
 		t.FirstWait = t.chooseFirstWait(last)
 		t.LastWait = last
@@ -157,5 +155,5 @@ func (t *Timeline) chooseFirstWait(latest Wait) Wait {
 
 // WaitsAgain reports whether a wait has ended, and handlers have asked for another one without any progress.
 func (t *Timeline) WaitsAgain() bool {
-	return t.FirstWait.Began > t.LastProgress && t.LastRelease >= t.FirstWait.Ends-clockError
+	return t.FirstWait.Began > t.LastProgress && t.LastWait.Began >= t.FirstWait.Ends-clockError
 }
