@@ -110,14 +110,7 @@ func formatTimeOfDay(t time.Time, today string) string {
 func formatExactTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05.000000 MST") }
 
 // formatLine returns a text that fits into one line and cannot change the direction of what follows.
-func formatLine(s string) string {
-	return strings.Map(func(r rune) rune {
-		if !strconv.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, s)
-}
+func formatLine(s string) string { return wording.JoinLines(s) }
 
 // showControls makes characters visible that change the direction of text, so that code reads as it is. They stay valid JSON.
 func showControls(s string) string {

@@ -251,14 +251,5 @@ func formatText(s string) string {
 	if s == "" {
 		return "-"
 	}
-	return replaceUnprintable(s)
-}
-
-func replaceUnprintable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if !strconv.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, s)
+	return wording.JoinLines(s)
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // table aligns columns. If a heading starts with ">", its column has numbers, and is aligned to the right.
@@ -26,7 +28,7 @@ func newTable(headings ...string) *table {
 func (t *table) add(cells ...string) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {
-		row[i] = replaceUnprintable(cell)
+		row[i] = wording.JoinLines(cell)
 	}
 	t.rows = append(t.rows, row)
 }
