@@ -13,7 +13,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// An action is a change that a person makes with a button, such as a redrive. It takes three requests:
+// An action, such as a redrive, takes three requests:
 //
 //  1. A page offers the button. Its URL says which events it concerns; see selection.go.
 //  2. The button leads to a question that says what will happen; see confirm.go.

@@ -12,9 +12,9 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A drain is a consumer's run that ends by itself when it has worked off the backlog. This file decides when. The drain
-// owes one attempt to each event that was in the log at its start, if that event is due or becomes due because the
-// drain has finished another. It must not end before that, and must not be kept alive by new events or retries.
+// This file decides when a drain has worked off its backlog, and ends. The drain owes one attempt to each event that
+// was in the log at its start, if that event is due or becomes due because the drain has finished another. It must not
+// end before that, and must not be kept alive by new events or retries.
 //
 // The ordinary fetch loop (loop.go) does the work. It reports each fetch and outcome to the note methods, and asks takeStep whether to go on. The
 // drain ends at the first of these:

@@ -118,7 +118,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 }
 
 // newClaims returns a claim for each ledger. LacksMatches is true if one of them has new events that were not compared with the filter.
-// A fetch that wants a suspect (a possible poison message) takes no new events, so it needs no matches.
+// A fetch that wants a suspect takes no new events, so it needs no matches.
 // With LateKeys, a claim leases new events before it knows their keys, which saves a round trip; batch.go then releases those whose key is busy.
 // leasesBeforeKeys allows that if the store has asked for it, and the group is not shared.
 func (f *fetch) newClaims(s *step, plan *storekit.Fetch) (claims []claim, lacksMatches bool) {

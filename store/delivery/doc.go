@@ -18,6 +18,7 @@
 //   - A swap is a compare-and-swap on the version of a row.
 //   - A poll reads, without locks, which partitions have work.
 //   - A claim is the part of a fetch that leases events in one partition.
+//   - A suspect is a possible poison message, which is leased alone; see [ledger.MaxStrikes].
 //   - A note is an acknowledgement that a user's transaction has stored, and that is not yet in the ledger.
 //   - Waiting rows have the events that were moved out of a ledger while they wait. The rows of one key are a lane.
 //

@@ -88,8 +88,8 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		}
 		return deliveries, err
 	})
-	// Suspects (possible poison messages), dead letters and skipped events are stored already, so no later fetch would report them. An error
-	// would make the caller discard the report.
+	// Suspects, dead letters and skipped events are stored already, so no later fetch would report them. An error would
+	// make the caller discard the report.
 	hasStoredFindings := report.SuspectDue || len(report.Dead) > 0 || report.Skipped > 0
 	if hasStoredFindings {
 		return deliveries, report, nil // if an error lasts, the next fetch returns it
@@ -181,7 +181,7 @@ func (f *fetch) runPass(ctx context.Context, s strategy, partitions []int) (foun
 	}
 }
 
-// wantsSuspect reports whether the fetch asks for one suspect (a possible poison message), and for no new events.
+// wantsSuspect reports whether the fetch asks for one suspect, and for no new events.
 func (f *fetch) wantsSuspect() bool { return f.request.Alone }
 
 func (f *fetch) newQuery(partitions []int) *Query {

@@ -27,7 +27,7 @@ func (f *fetch) hasFilter(c *config) bool { return len(storekit.FilterOf(f.reque
 // matchFilter compares the new events of the polled partitions with the filter, if the group has one, and adds the result to f.matches. If the cursor
 // is 40 and the partition has 61 to 90, it compares 61 to 90. That selection has After 60, and Through at most 90.
 func (f *fetch) matchFilter(ctx context.Context, config *config, rows []Row) error {
-	if !f.hasFilter(config) || f.wantsSuspect() { // a fetch for a suspect (a possible poison message) leases no new events
+	if !f.hasFilter(config) || f.wantsSuspect() { // a fetch for a suspect leases no new events
 		return nil
 	}
 	var ranges []Range

@@ -126,8 +126,8 @@ type Query struct {
 type Due struct {
 	Start int // the partition to begin with; the lower ones come last
 	Max   int // how many events the fetch wants
-	// Ahead is 0, unless the fetch asks for a suspect: a possible poison message. Then it wants no new events, only open ones that are
-	// due within Ahead microseconds, because an earlier fetch has delayed the suspect to hide it from other processes.
+	// Ahead is 0, unless the fetch asks for a suspect. Then it wants no new events, only open ones that are due within
+	// Ahead microseconds, because an earlier fetch has delayed the suspect to hide it from other processes.
 	Ahead int64
 	// HasFilter says that the group has a filter, so the fetch may skip events without reading them.
 	HasFilter bool

@@ -93,7 +93,7 @@ func (g *Group) waitForOwnCalls(ctx context.Context, c *leaseChange) (isLocked b
 	return err == nil, nil
 }
 
-// swapLeases edits cached ledgers and swaps them. It returns the partitions that were written. A step is one try to edit and write ledgers.
+// swapLeases edits cached ledgers and swaps them. It returns the partitions that were written.
 func (g *Group) swapLeases(ctx context.Context, c *leaseChange) (written []int, err error) {
 	s := &step{config: g.config.Load(), ledgers: g.takeCachedLedgers(c)}
 	if len(s.ledgers) == 0 {

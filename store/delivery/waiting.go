@@ -21,7 +21,7 @@ import (
 
 var errNoRows = fmt.Errorf("%w: events of the group wait in rows that this store cannot read; upgrade it", rheo.ErrRefused)
 
-// rowsOf returns the waiting rows of a ledger, or nil if the storage does not support them. A step is one try to read, edit and write ledgers.
+// rowsOf returns the waiting rows of a ledger, or nil if the storage does not support them.
 func (s *step) rowsOf(c *Change) (waiting.Source, error) {
 	if reader, ok := s.reader.(WaitingReader); ok {
 		return reader.Waiting(c.Partition), nil

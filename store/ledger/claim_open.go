@@ -51,7 +51,7 @@ func (c *claimer) claimOpenEvents(l *Ledger) (mayNewFollow bool) {
 	return isAtEnd && !isBehindRows
 }
 
-// dueBy returns the latest due time that the claim accepts. A claim with Alone looks for the suspect (a possible poison message) that
+// dueBy returns the latest due time that the claim accepts. A claim with Alone looks for the suspect that
 // an earlier claim has hidden by a delay.
 func (c *Claim) dueBy() int64 {
 	if c.Alone {
@@ -108,8 +108,7 @@ const (
 	actionHide                 // delay a suspect, so that no other process takes it before this one fetches it alone
 )
 
-// chooseAction decides about an available run. The first case that fits counts. A strike is an expired lease, and repeated strikes make an event
-// a suspect.
+// chooseAction decides about an available run. The first case that fits counts.
 func (c *Claim) chooseAction(run *Run) (chosen action, rejectReason string) {
 	switch {
 	case run.IsGivenUp(): // by an operator, while it was leased

@@ -34,8 +34,7 @@ type Claim struct {
 	// not due. All later events wait for it. Events that have used up their attempts are rejected on the way.
 	Ordered bool
 
-	// Alone makes Claim return one suspect (a possible poison message; see [MaxStrikes]) and nothing else. Without it, Claim returns
-	// no suspects.
+	// Alone makes Claim return one suspect (see [MaxStrikes]) and nothing else. Without it, Claim returns no suspects.
 	Alone bool
 
 	// TakesTurns keeps retries from starving other events. While more than [FewDelayed] events have a delay, they come in the order in

@@ -47,7 +47,7 @@ func (l *Ledger) countNew(c *Claim) (count int64) {
 	return count
 }
 
-// countReady counts the ready events that do not wait for their key. A run is a range of unfinished events that are due at its time At.
+// countReady counts the ready events that do not wait for their key.
 func (l *Ledger) countReady(c *Claim) (count int64) {
 	isReady := func(run *Run) bool { return run.At <= c.Now && !c.isDelayed(run) }
 	if c.Keys != nil { // the group has an order or a limit per key

@@ -39,8 +39,8 @@ func (p *turnPlan) allowsThrough(c *Claim, run *Run) (last int64, isAllowed bool
 	return min(run.To, chosen.To), isChosen
 }
 
-// isDelayed reports whether a run (a range of unfinished events) is delayed. It is false for suspects
-// (possible poison messages) and for events without attempts left, because a claim does not lease them.
+// isDelayed reports whether a run is delayed. It is false for suspects and for events without attempts left, because a
+// claim does not lease them.
 func (c *Claim) isDelayed(run *Run) bool {
 	hasDelay := run.State == Available && run.At > dueAtOnce
 	return hasDelay && !run.isSuspect() && hasAttemptsLeft(run, c.MaxAttempts)

@@ -17,7 +17,7 @@ import (
 
 var (
 	// ErrCorrupt is returned for data that is not the encoding of a ledger, and
-	// for a record of a claim (the leases of one fetch) that no claim can have made.
+	// for a record of a claim that no claim can have made.
 	ErrCorrupt = errors.New("ledger: corrupt")
 
 	// ErrVersion is returned for data in an encoding that this version of the

@@ -14,7 +14,8 @@
 //   - An event up to the cursor that is in no run is finished: acknowledged or rejected. The ledger does not keep which. It
 //     returns rejected events once, as [Dead], and the store writes their dead letters.
 //   - The exception is an open event that package waiting has moved into a row of the store; see [Rows].
-//   - All events up to the frontier are finished. The frontier is not stored, because it is just before the first run.
+//   - All events up to the frontier are finished: it is the committed offset. It is not stored, because it is just
+//     before the first run.
 //
 // So the size of a ledger depends only on its runs. A million acknowledged events cost nothing. A hundred events that one fetch
 // has leased are one run, and settling them removes it.

@@ -125,7 +125,7 @@ func (e *encoder) chooseFlags(run *Run) (flags uint64) {
 	return flags
 }
 
-// leaseOf returns the lease of a leased run. Its claim is the fencing token of the fetch.
+// leaseOf returns the lease of a leased run.
 func leaseOf(run *Run) lease { return lease{claim: run.Claim, expires: run.At, consumer: run.Consumer} }
 
 // writeLease refers back to a recent lease, or writes a new one in full.

@@ -10,8 +10,8 @@ import (
 //	4001..4100  leased     until 09:00:15
 //	4351..4351  available  from 09:01:00, after one failed attempt
 //
-// Then 101 events are open, the frontier (the committed offset) is 4000, and the next new event is 4501. If very many events wait,
-// package waiting moves them into rows of the store, and l.rows sums them up. Times are Unix microseconds.
+// Then 101 events are open, the frontier is 4000, and the next new event is 4501. If very many events wait, package
+// waiting moves them into rows of the store, and l.rows sums them up. Times are Unix microseconds.
 //
 // A new field of Run must also be compared in canMergeWith, encoded in encode.go, and kept by the rows of package waiting. A new field of
 // Ledger belongs in Clone and in the encoding. doc.go lists the invariants, and TestOperationsAgainstModel checks them.

@@ -10,7 +10,7 @@ package ledger
 // Renew sets the expiry of leases, and reports for each ref whether its lease was valid. A lease is valid until its event is settled
 // or another claim takes it, even after it has expired. Refs may repeat and be in any order. Ascending is fastest.
 //
-// A lease is Alone if its event is a suspect (a possible poison message), and the process handles nothing else. If the ref is not Alone,
+// A lease is Alone if its event is a suspect, and the process handles nothing else. If the ref is not Alone,
 // the process has begun other work. Renew then clears Alone, so that a crash counts less against the event; see [MaxStrikes].
 func (l *Ledger) Renew(refs []Ref, expires int64) []bool {
 	r := renewal{

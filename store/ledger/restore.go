@@ -93,9 +93,9 @@ func checkBehind(behind []Range, cursor int64) error {
 	return nil
 }
 
-// ExpireAll makes every lease expire at now, or earlier. A store that belongs to one process calls it after a restart. The events
-// stay leased until another claim takes them.
-// Suspects (possible poison messages) become due, too, because their delay only hid them from others for a process that has now ended.
+// ExpireAll makes every lease expire at now, or earlier. A store that belongs to one process calls it after a restart.
+// The events stay leased until another claim takes them. Suspects become due, too, because their delay only hid them
+// from others for a process that has now ended.
 func (l *Ledger) ExpireAll(now int64) {
 	before := l.runs
 	l.runs = runList{} // built anew, because runs with the same new time may have to merge

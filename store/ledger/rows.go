@@ -31,7 +31,7 @@ type Rows struct {
 	Unranked int64
 }
 
-// Rows returns what the ledger knows of its rows. [Ledger.Frontier] (the committed offset), [Ledger.Count], [Ledger.Due] and [Ledger.Held]
+// Rows returns what the ledger knows of its rows. [Ledger.Frontier], [Ledger.Count], [Ledger.Due] and [Ledger.Held]
 // (until when an ordered partition is blocked) include them. All other methods know only the runs.
 func (l *Ledger) Rows() Rows { return l.rows }
 
@@ -46,8 +46,8 @@ func (l *Ledger) SetRows(r Rows) {
 // WakeRows makes the next fetch look at the rows. Call it after a change of the ordering, which may free events.
 func (l *Ledger) WakeRows() { l.rows.Due = dueAtOnce }
 
-// Load adds events that have waited in a row. The runs must be available (not leased), ascending, and not above the cursor (the highest sequence
-// that fetches have reached).
+// Load adds events that have waited in a row. The runs must be available (not leased), ascending, and not above the
+// cursor.
 func (l *Ledger) Load(runs []Run) { l.runs.overwrite(runs) }
 
 // rowFloor returns the lowest sequence in a row, or [math.MaxInt64].

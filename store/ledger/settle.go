@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// To settle an event is to end its lease with an outcome. A settlement names a claim, which is the fencing token of the fetch, and counts
-// only if the event is still leased under it. That keeps out a consumer that has lost its lease:
+// To settle an event is to end its lease with an outcome. A settlement names a claim, and counts only if the event is
+// still leased under it. That keeps out a consumer that has lost its lease:
 //
 //	A leases event 7 with claim 5, and hangs
 //	the lease expires, and B leases event 7 with claim 9

@@ -100,7 +100,7 @@ func (f *fetch) parkDelayed(ctx context.Context, keys *ledger.Keys) (parked int6
 }
 
 // chooseBlocked returns the blocked events if they should be parked, and otherwise none. They should if they are many. They also should if
-// one waits behind a row, because that may take long. A run is a range of sequences in the same state.
+// one waits behind a row, because that may take long.
 func (f *fetch) chooseBlocked(blocked []ledger.Range, hasRows bool) (runs []ledger.Run) {
 	if len(blocked) == 0 {
 		return nil

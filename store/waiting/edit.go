@@ -52,8 +52,8 @@ func Finish(ctx context.Context, l *ledger.Ledger, source Source, ranges []ledge
 	return w, changed, err
 }
 
-// newRepair begins a change that leases nothing, and so needs no clock. It acts at the time 0, so a lane (the queue of one key) that it
-// makes due is served first.
+// newRepair begins a change that leases nothing, and so needs no clock. It acts at the time 0, so a lane that it makes
+// due is served first.
 func newRepair(l *ledger.Ledger, source Source) *change { return newChange(l, source, 0) }
 
 func anyRow(*Row) bool { return true }

@@ -11,7 +11,7 @@ import (
 // keeps them in three orders:
 //
 //   - all: by To, the row's last sequence.
-//   - inLane: by lane, which is the queue of one key, and then by the position in it.
+//   - inLane: by lane, and then by the position in it.
 //   - heads: only the first row of each lane, by its turn, the time at which the lane is served next.
 //
 // The orders must be those that the comments of Source state, because the SQL stores have them as indexes. The conformance suite of

@@ -36,7 +36,7 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 }
 
 // mayPark reports whether the events of a run may move into a row. They must be available (waiting to be fetched): a row has no field for a
-// lease. Nor has it one for strikes (the score of a possible poison message).
+// lease. Nor has it one for strikes.
 func mayPark(run ledger.Run) bool { return run.State == ledger.Available && run.Strikes == 0 }
 
 // isDelayed reports whether an available run was given a due time, which may have come.
