@@ -26,7 +26,8 @@ func Handle(tb testing.TB, handler rheo.Handler, event rheo.Event) Result {
 	return HandleWith(tb, handler, event, nil)
 }
 
-// HandleIn is like [Handle], but the event is in the store of the client. So the handler can finish it in a transaction of that database.
+// HandleIn is like [Handle], but the event is in the store of the client. So the handler can finish it in a transaction
+// of that database. It is short for [HandleWith] with [Options].Client; use that if you need other options, too.
 //
 // Each call creates a stream for its event, whose name begins with "rheotest-". Your own streams get only what the handler appends, and you
 // can pass the same event twice.

@@ -111,8 +111,9 @@ func (g *rowsGroup) releaseSurplus(ctx context.Context, surplus []*rheo.Delivery
 	}
 }
 
-// leaveHidden is for a fetch that has read fewer events than it has leased. An erasure or a replay between its
-// transactions has ended a lease, which can hide its whole run from fetched_events. That comes with the next fetch.
+// leaveHidden leaves the events that a fetch has leased but not read to the next fetch, and asks for that at once. In
+// an ordered group, it also leaves those that were read. Events are hidden if an erasure or a replay ends a lease
+// between the two transactions of the fetch: fetched_events can then miss the whole run of that lease.
 func (g *rowsGroup) leaveHidden(f *rowsFetch) {
 	if f.config.Ordering == rheo.OrderingKey || f.config.Ordering == rheo.OrderingPartition {
 		f.leased = leasedEvents{} // they could overtake that run
