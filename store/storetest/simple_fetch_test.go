@@ -121,6 +121,11 @@ func (f *simpleFetch) dueSequences(p int) []int64 {
 	}
 	allDue := due
 	due = f.takeTurns(p, allDue, !f.OpenFirst)
+	for _, sequence := range allDue {
+		if !slices.Contains(due, sequence) {
+			keys.add(sequence, false) // no new event may pass it
+		}
+	}
 	fresh := keys.choose(f.findNew(p, len(due)), f.Max-len(f.deliveries)-len(due))
 	if len(fresh) == 0 { // no new event can use the room, for example because their keys are busy
 		due = f.takeTurns(p, allDue, false)
