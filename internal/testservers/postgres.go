@@ -173,9 +173,15 @@ func (c *Cluster) Address() string { return c.address() }
 // Database creates a database for the test, and returns its URL.
 func (c *Cluster) Database(tb testing.TB) string {
 	tb.Helper()
+	return c.URL(c.createDatabase(tb, "template1"))
+}
+
+// createDatabase copies a template, and returns the name of the copy.
+func (c *Cluster) createDatabase(tb testing.TB, template string) string {
+	tb.Helper()
 	name := fmt.Sprintf("test_%d_%d", os.Getpid(), c.databases.Add(1))
 	admin := c.URL("postgres")
-	if out, err := c.Run(tb.Context(), "psql", "-d", admin, "-XAtqc", "CREATE DATABASE "+name); err != nil {
+	if out, err := c.Run(tb.Context(), "psql", "-d", admin, "-XAtqc", "CREATE DATABASE "+name+" TEMPLATE "+template); err != nil {
 		tb.Fatalf("creating a database: %v: %s", err, out)
 	}
 	if c.given != nil { // our own cluster is removed with all its databases
@@ -185,7 +191,7 @@ func (c *Cluster) Database(tb testing.TB) string {
 			}
 		})
 	}
-	return c.URL(name)
+	return name
 }
 
 // Kill sends SIGKILL to every process of the server. Unlike a crash of the machine, it loses nothing that the kernel has cached.

@@ -13,16 +13,21 @@ import (
 
 func init() {
 	withServers = func(m *testing.M) goleak.TestingM { return testservers.Main(m) }
+	migrated := testservers.PostgresTemplate{Prepare: migrateStore}
 	newStores["postgres"] = func(t *testing.T) string {
 		t.Helper()
-		store := testservers.Postgres(t).Database(t)
-		if code := Run(t.Context(), []string{"--store", store, "migrate"}, nil, io.Discard, t.Output()); code != exitDone {
-			t.Fatalf("migrate: exit %d", code)
-		}
-		return store
+		return migrated.Database(t)
 	}
 	newStores["redis"] = func(t *testing.T) string {
 		t.Helper()
 		return testservers.Redis(t).URL() + "?rheo_prefix=" + newRedisPrefix()
+	}
+}
+
+func migrateStore(tb testing.TB, url string) {
+	tb.Helper()
+	code := Run(tb.Context(), []string{"--store", url, "migrate"}, nil, io.Discard, tb.Output())
+	if code != exitDone {
+		tb.Fatalf("migrate: exit %d", code)
 	}
 }
