@@ -1,6 +1,6 @@
 -- Returns the events of the stream $1 that fetch.sql has just leased with the claim $2, in a second transaction.
--- rows_leased.go relies on their order, and releases each that has no payload. If a row is missing, the fetch delivers
--- nothing.
+-- rows_leased.go relies on their order, and releases each that has no payload. If a row is missing, a fetch for a group
+-- with an ordering delivers nothing.
 --
 -- The events after the first $3 bytes come without their content. "#>" makes pg_column_size measure a value
 -- uncompressed.
