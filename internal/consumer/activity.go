@@ -14,13 +14,6 @@ func (r *Run) ReportActivity() *activity.Report { return r.Activity.Report(r.lea
 // IsDrain reports whether the run ends by itself.
 func (r *Run) IsDrain() bool { return r.drain != nil }
 
-// LogEndsAtStart returns the last sequence of each partition when the drain began, or nil if it has not read them.
-func (r *Run) LogEndsAtStart() []int64 {
-	r.drain.mu.Lock()
-	defer r.drain.mu.Unlock()
-	return r.drain.ends
-}
-
 // CallInterval returns the time between two events under ConsumerOptions.RateLimit, or 0 without that limit.
 func (r *Run) CallInterval() time.Duration {
 	if r.rateLimit <= 0 {

@@ -47,13 +47,6 @@ func (r *Consumer) countBusy() int {
 // ListHolds returns the open circuits of the run, the widest scope first.
 func (r *Run) ListHolds() []holds.Hold { return r.breaker.ListHolds() }
 
-// repairGroup changes events of the run's group without a lease, for example to end their delay.
-func (r *Run) repairGroup(ctx context.Context, request store.RepairRequest) (int64, error) {
-	request.Stream = r.Name.Stream
-	request.Group = r.Name.Group
-	return r.Client.store.Repair(ctx, request)
-}
-
 // breakerOwner implements [breaker.Owner].
 type breakerOwner struct{ run *Run }
 

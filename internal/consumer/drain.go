@@ -40,23 +40,6 @@ const (
 	drainBatchWait = 100 * time.Millisecond
 )
 
-// drainOwner has the calls of a [Drain] to its run. Any goroutine may call groupConfig, and only the fetch loop the others.
-type drainOwner interface {
-	groupConfig() *GroupConfig
-	// readPartitions returns nothing if the store fails, or the group has been replaced. The next fetch reports that.
-	readPartitions(ctx context.Context) []PartitionInfo
-	// fetchOnlyFrom leaves the other partitions out of all further fetches.
-	fetchOnlyFrom(partitions []int)
-	// wakeDeferred makes the events due that the circuit breaker has deferred (given back with a delay). It does nothing if the store cannot do that.
-	wakeDeferred(ctx context.Context, ranges map[int][]store.Range) error
-	// retryNow ends the delay of events that have failed.
-	retryNow(ctx context.Context, ranges map[int][]store.Range) error
-	isDisturbed() bool
-	hasOwnRate() bool
-	isLimited() bool
-	hasOpenCircuit() bool
-}
-
 // Drain decides when a run ends by itself, and counts what it has finished. The methods that a run calls do nothing if it is nil.
 type Drain struct {
 	owner       drainOwner
@@ -84,21 +67,6 @@ type Drain struct {
 	mayUnblock bool          // when the last fetch began, the run owned events behind which others may wait
 	isEmpty    bool          // the last fetch has found nothing
 	mustPoll   bool          // the last fetch has brought no event that the drain owes an attempt, so takeStep checks which partitions are done
-}
-
-// MakeDrain makes the consumer end by itself. Call it before ConsumeEvents, with the context that New has returned.
-func (r *Consumer) MakeDrain(ctx context.Context, wait time.Duration, read BacklogReader) *Drain {
-	d := &Drain{
-		owner: r.Run, leases: r.leases, readBacklog: read, wait: wait, stopCause: ctx.Err, deadline: newDrainDeadline(ctx),
-		tried: make(map[store.Place]bool), failed: make(map[store.Place]bool),
-		lulls: make(map[int]*lull), open: make(map[int]bool),
-	}
-	if r.collector != nil {
-		r.collector.wait = min(r.collector.wait, drainBatchWait)
-	}
-	r.breaker.IgnoreTime()
-	r.drain = d
-	return d
 }
 
 // DrainCounts has the fields of rheo.DrainResult that the run knows.
@@ -353,34 +321,4 @@ func (d *Drain) hasWaitedEnough(isActive bool, next *waitFor) bool {
 	next.endBy(end)
 	next.endBy(time.Now().Add(drainIdleTime))
 	return !time.Now().Before(end)
-}
-
-// The next methods implement [drainOwner].
-
-func (r *Run) groupConfig() *GroupConfig      { return r.config.Load() }
-func (r *Run) fetchOnlyFrom(partitions []int) { r.partitions = partitions }
-func (r *Run) hasOwnRate() bool               { return r.rateLimit > 0 }
-func (r *Run) isLimited() bool                { return r.limits.IsLimited() }
-func (r *Run) hasOpenCircuit() bool           { return r.breaker.HasIncident() }
-
-func (r *Run) isDisturbed() bool {
-	return r.isolation.isBusy() || r.Health.Status(nil).Err != nil || r.places.IsStarting()
-}
-
-func (r *Run) readPartitions(ctx context.Context) []PartitionInfo {
-	info, err := r.describeGroup(ctx)
-	if err != nil || info.ID != r.groupID {
-		return nil
-	}
-	return info.Partitions
-}
-
-func (r *Run) wakeDeferred(ctx context.Context, ranges map[int][]store.Range) error {
-	if !r.Client.store.Capabilities().WakesHeld {
-		return nil
-	}
-	ctx, end := r.fetches.WithTimeout(ctx, timing.MaxCallTime)
-	defer end()
-	_, err := r.repairGroup(ctx, store.RepairRequest{Action: store.Wake, Ranges: ranges})
-	return err
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/errkind"
@@ -67,46 +65,6 @@ func markUnavailable(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: check the database and the network: %w", errkind.ErrUnavailable, err)
-}
-
-// Backlog describes the work that a drain finds at its start.
-type Backlog struct {
-	Ends      []int64       // the last sequence of each partition
-	Leftovers map[int]int64 // the last fetched sequence of each partition in which fetched events wait
-	Throttles []time.Time   // when the stored throttles end
-}
-
-// BacklogReader prepares the store for a drain.
-type BacklogReader func(ctx context.Context, calls *DrainCalls) (Backlog, error)
-
-// beginDrain reads the backlog, if the run is a drain. It waits for the store until the deadline, if there is one.
-func (r *Run) beginDrain(ctx context.Context) error {
-	d := r.drain
-	if d == nil {
-		return nil
-	}
-	backlog, err := d.readBacklog(ctx, &DrainCalls{Logger: r.report.logger, until: d.deadline.at})
-	if errkind.Reason(err) == "canceled" { // a shutdown is no failure
-		return nil
-	}
-	d.mu.Lock() // for LogEndsAtStart
-	d.ends = backlog.Ends
-	d.mu.Unlock()
-	for p := range d.ends {
-		if len(r.partitions) == 0 || slices.Contains(r.partitions, p) {
-			d.open[p] = true
-		}
-	}
-	if !d.deadline.at.IsZero() {
-		d.leftovers = backlog.Leftovers
-		maps.DeleteFunc(d.leftovers, func(p int, _ int64) bool { return !d.open[p] })
-	}
-	for _, end := range backlog.Throttles {
-		if time.Until(end) <= d.wait {
-			d.throttles.expect(end)
-		}
-	}
-	return err
 }
 
 // checkDrain returns an error if the run is a drain whose deadline has passed while the store has answered no fetch.

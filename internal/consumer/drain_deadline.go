@@ -54,15 +54,6 @@ func isOverrun(l *lease.Lease) bool {
 	return l.AttemptOfStep() > 1 && strings.HasPrefix(l.StoredText, reasonOverrun)
 }
 
-// decideInterrupted returns how to settle an event whose handler has outlasted StopTimeout.
-func (r *Consumer) decideInterrupted(l *lease.Lease, minDelay time.Duration) lease.Decision {
-	if !r.drain.hasOutlasted(l, r.stopTimeout) {
-		return lease.Decision{Outcome: store.Release, Delay: minDelay}
-	}
-	delay := max(r.config.Load().retryDelay(l), minDelay)
-	return lease.Decision{Outcome: store.Retry, Reason: reasonOverrun, Delay: delay}
-}
-
 // hasOutlasted reports whether the interruption of a call counts as a failed attempt. A call that began within
 // StopTimeout of the first has had as much time as the deadline allows.
 func (d *Drain) hasOutlasted(l *lease.Lease, stopTimeout time.Duration) bool {
@@ -140,12 +131,4 @@ func (d *Drain) takePostponed() []store.Place {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Sequence, b.Sequence))
 	})
 	return slices.Compact(places)
-}
-
-func (r *Run) retryNow(ctx context.Context, ranges map[int][]store.Range) error {
-	calls := DrainCalls{Logger: r.report.logger}
-	return calls.Call(ctx, func(ctx context.Context) error {
-		_, err := r.repairGroup(ctx, store.RepairRequest{Action: store.RetryNow, Ranges: ranges})
-		return err
-	})
 }

@@ -3,6 +3,7 @@ package consumer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -82,6 +83,13 @@ func (r *Run) describeGroup(ctx context.Context) (GroupInfo, error) {
 	return info, err
 }
 
+// repairGroup changes events of the run's group without a lease, for example to end their delay.
+func (r *Run) repairGroup(ctx context.Context, request store.RepairRequest) (int64, error) {
+	request.Stream = r.Name.Stream
+	request.Group = r.Name.Group
+	return r.Client.store.Repair(ctx, request)
+}
+
 // refreshGroup reads the group again. It ignores an error, and a group that was deleted and created again, because the next fetch reports both.
 func (r *Run) refreshGroup(ctx context.Context) {
 	info, err := r.describeGroup(ctx)
@@ -91,6 +99,19 @@ func (r *Run) refreshGroup(ctx context.Context) {
 	r.config.Store(&info.Config)
 	r.failedEvents.Store(info.countFailed()) // for the circuit breaker: how many events of the group wait for a retry
 	r.recordBlocked(ctx, info.Partitions)
+}
+
+// refreshFilter keeps the rest of the configuration, because the fetch has divided its events by that ordering.
+func (r *Run) refreshFilter(ctx context.Context) error {
+	info, err := r.describeGroup(ctx)
+	err = errors.Join(err, info.Config.Filter.Err)
+	if err != nil {
+		return err
+	}
+	config := *r.config.Load()
+	config.Filter = info.Config.Filter
+	r.config.Store(&config)
+	return nil
 }
 
 // recordBlocked logs the partitions that have become blocked or free since the run has last read the group. A store blocks a partition if too many of

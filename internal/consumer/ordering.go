@@ -74,3 +74,10 @@ func divideByKey(leases []*lease.Lease) (batches [][]*lease.Lease) {
 	}
 	return batches
 }
+
+func countLeases(batches [][]*lease.Lease) (n int) {
+	for _, batch := range batches {
+		n += len(batch)
+	}
+	return n
+}

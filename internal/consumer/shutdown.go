@@ -8,6 +8,7 @@ import (
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/store"
 )
 
 // This file is the graceful shutdown of a consumer's handlers. One goroutine runs stopHandlers, and ends early as soon as all handlers have returned:
@@ -64,6 +65,15 @@ func (r *Consumer) giveUpHandlers(ctx context.Context) {
 	r.report.logHangingHandlers(ctx, taken, "handlers still work 3s after StopTimeout, so the consumer stops without them and gives back their "+
 		"events; make them return when their contexts are canceled")
 	close(r.gaveUp)
+}
+
+// decideInterrupted returns how to settle an event whose handler has outlasted StopTimeout.
+func (r *Consumer) decideInterrupted(l *lease.Lease, minDelay time.Duration) lease.Decision {
+	if !r.drain.hasOutlasted(l, r.stopTimeout) {
+		return lease.Decision{Outcome: store.Release, Delay: minDelay}
+	}
+	delay := max(r.config.Load().retryDelay(l), minDelay)
+	return lease.Decision{Outcome: store.Retry, Reason: reasonOverrun, Delay: delay}
 }
 
 // waitForWorkers waits until all workers have ended, or until giveUpHandlers has abandoned those that hang.

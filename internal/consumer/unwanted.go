@@ -86,19 +86,6 @@ func (r *Run) findUnwanted(ctx context.Context, foreign []*lease.Lease) (unwante
 	return unwanted, err
 }
 
-// refreshFilter keeps the rest of the configuration, because the fetch has divided its events by that ordering.
-func (r *Run) refreshFilter(ctx context.Context) error {
-	info, err := r.describeGroup(ctx)
-	err = errors.Join(err, info.Config.Filter.Err)
-	if err != nil {
-		return err
-	}
-	config := *r.config.Load()
-	config.Filter = info.Config.Filter
-	r.config.Store(&config)
-	return nil
-}
-
 // refuseEvent fails the attempt. Like the failure of a handler, that shows in the heartbeat and the result of a drain.
 func (r *Run) refuseEvent(ctx context.Context, l *lease.Lease) {
 	if !l.BeginWork(nil) || !l.DecideOutcome() { // it was lost or given back meanwhile
@@ -112,16 +99,4 @@ func (r *Run) refuseEvent(ctx context.Context, l *lease.Lease) {
 	r.drain.noteFailures(refusal)
 	r.drain.noteDecisions(refusal)
 	r.leases.Submit(refusal...)
-}
-
-// warnOfUnwanted logs at most one line in a minute.
-func (r *reporter) warnOfUnwanted(ctx context.Context, l *lease.Lease) {
-	if time.Since(r.unwantedAt) < time.Minute {
-		return
-	}
-	r.unwantedAt = time.Now()
-	r.logger.WarnContext(ctx, "the group has events that this program's filter excludes, so they are retried for "+
-		"another version and can become dead letters; deploy a version that asks for them and redrive them, "+
-		"or apply this program's filter with a higher Revision or with rheo group set",
-		"type", l.Event.Type, "id", l.Event.ID)
 }

@@ -1,0 +1,63 @@
+package consumer
+
+import (
+	"context"
+
+	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file connects a drain (drain.go) with its run. Keep rules out of here.
+
+// drainOwner has the calls of a [Drain] to its run. Any goroutine may call groupConfig, and only the fetch loop the others.
+type drainOwner interface {
+	groupConfig() *GroupConfig
+	// readPartitions returns nothing if the store fails, or the group has been replaced. The next fetch reports that.
+	readPartitions(ctx context.Context) []PartitionInfo
+	// fetchOnlyFrom leaves the other partitions out of all further fetches.
+	fetchOnlyFrom(partitions []int)
+	// wakeDeferred makes the events due that the circuit breaker has deferred (given back with a delay). It does nothing if the store cannot do that.
+	wakeDeferred(ctx context.Context, ranges map[int][]store.Range) error
+	// retryNow ends the delay of events that have failed.
+	retryNow(ctx context.Context, ranges map[int][]store.Range) error
+	isDisturbed() bool
+	hasOwnRate() bool
+	isLimited() bool
+	hasOpenCircuit() bool
+}
+
+func (r *Run) groupConfig() *GroupConfig      { return r.config.Load() }
+func (r *Run) fetchOnlyFrom(partitions []int) { r.partitions = partitions }
+func (r *Run) hasOwnRate() bool               { return r.rateLimit > 0 }
+func (r *Run) isLimited() bool                { return r.limits.IsLimited() }
+func (r *Run) hasOpenCircuit() bool           { return r.breaker.HasIncident() }
+
+func (r *Run) isDisturbed() bool {
+	return r.isolation.isBusy() || r.Health.Status(nil).Err != nil || r.places.IsStarting()
+}
+
+func (r *Run) readPartitions(ctx context.Context) []PartitionInfo {
+	info, err := r.describeGroup(ctx)
+	if err != nil || info.ID != r.groupID {
+		return nil
+	}
+	return info.Partitions
+}
+
+func (r *Run) wakeDeferred(ctx context.Context, ranges map[int][]store.Range) error {
+	if !r.Client.store.Capabilities().WakesHeld {
+		return nil
+	}
+	ctx, end := r.fetches.WithTimeout(ctx, timing.MaxCallTime)
+	defer end()
+	_, err := r.repairGroup(ctx, store.RepairRequest{Action: store.Wake, Ranges: ranges})
+	return err
+}
+
+func (r *Run) retryNow(ctx context.Context, ranges map[int][]store.Range) error {
+	calls := DrainCalls{Logger: r.report.logger}
+	return calls.Call(ctx, func(ctx context.Context) error {
+		_, err := r.repairGroup(ctx, store.RepairRequest{Action: store.RetryNow, Ranges: ranges})
+		return err
+	})
+}

@@ -1,0 +1,75 @@
+package consumer
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file gives a drain (drain.go) its first state, before the fetch loop and the workers start.
+
+// MakeDrain makes the consumer end by itself. Call it before ConsumeEvents, with the context that New has returned.
+func (r *Consumer) MakeDrain(ctx context.Context, wait time.Duration, read BacklogReader) *Drain {
+	d := &Drain{
+		owner: r.Run, leases: r.leases, readBacklog: read, wait: wait, stopCause: ctx.Err, deadline: newDrainDeadline(ctx),
+		tried: make(map[store.Place]bool), failed: make(map[store.Place]bool),
+		lulls: make(map[int]*lull), open: make(map[int]bool),
+	}
+	if r.collector != nil {
+		r.collector.wait = min(r.collector.wait, drainBatchWait)
+	}
+	r.breaker.IgnoreTime()
+	r.drain = d
+	return d
+}
+
+// Backlog describes the work that a drain finds at its start.
+type Backlog struct {
+	Ends      []int64       // the last sequence of each partition
+	Leftovers map[int]int64 // the last fetched sequence of each partition in which fetched events wait
+	Throttles []time.Time   // when the stored throttles end
+}
+
+// BacklogReader prepares the store for a drain.
+type BacklogReader func(ctx context.Context, calls *DrainCalls) (Backlog, error)
+
+// beginDrain reads the backlog, if the run is a drain. It waits for the store until the deadline, if there is one.
+func (r *Run) beginDrain(ctx context.Context) error {
+	d := r.drain
+	if d == nil {
+		return nil
+	}
+	backlog, err := d.readBacklog(ctx, &DrainCalls{Logger: r.report.logger, until: d.deadline.at})
+	if errkind.Reason(err) == "canceled" { // a shutdown is no failure
+		return nil
+	}
+	d.mu.Lock() // for LogEndsAtStart
+	d.ends = backlog.Ends
+	d.mu.Unlock()
+	for p := range d.ends {
+		if len(r.partitions) == 0 || slices.Contains(r.partitions, p) {
+			d.open[p] = true
+		}
+	}
+	if !d.deadline.at.IsZero() {
+		d.leftovers = backlog.Leftovers
+		maps.DeleteFunc(d.leftovers, func(p int, _ int64) bool { return !d.open[p] })
+	}
+	for _, end := range backlog.Throttles {
+		if time.Until(end) <= d.wait {
+			d.throttles.expect(end)
+		}
+	}
+	return err
+}
+
+// LogEndsAtStart returns the last sequence of each partition when the drain began, or nil if it has not read them.
+func (r *Run) LogEndsAtStart() []int64 {
+	r.drain.mu.Lock()
+	defer r.drain.mu.Unlock()
+	return r.drain.ends
+}
