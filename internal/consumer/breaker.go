@@ -18,7 +18,7 @@ import (
 func (r *Consumer) newBreaker(o *Options) *breaker.Breaker {
 	return breaker.New(&breaker.Config{
 		Owner: breakerOwner{r.Run}, Leases: r.leases, Calls: r.fetches, Logger: r.report.logger,
-		Capacity: r.countCapacity, CountBusy: r.countBusy, MaxInFlight: o.MaxInFlight,
+		Capacity: r.countCapacity, CountBusy: r.demand.countBusy, MaxInFlight: o.MaxInFlight,
 		HasOneHandler: o.Concurrency == 1, HasBatches: r.handlers.Batch != nil,
 		CanWake: r.Client.store.Capabilities().WakesHeld,
 		Events:  r.wakeups.events, Plans: r.wakeups.plans,
@@ -32,16 +32,6 @@ func (r *Consumer) countCapacity() (handlers, mostSlow int) {
 		return min(handlers, share.Places), min(mostSlow, share.ForSlow)
 	}
 	return handlers, mostSlow
-}
-
-func (r *Consumer) countBusy() int {
-	d := r.demand
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.perCall > 1 { // a batch need not be full
-		return d.speed.working
-	}
-	return int(d.assigned.Load())
 }
 
 // ListHolds returns the open circuits of the run, the widest scope first.

@@ -208,6 +208,15 @@ func (d *Drain) noteFetch(leases []lease.Lease, report *store.FetchReport) {
 	}
 }
 
+// distrustEmptyFetch keeps the last fetch from ending the drain. Call it after noteFetch.
+func (d *Drain) distrustEmptyFetch() { d.isEmpty = false }
+
+// expectWork restarts the measures that end a drain without progress. The caller holds the lock.
+func (d *Drain) expectWork() {
+	d.idleSince = time.Time{}
+	clear(d.lulls)
+}
+
 // orderedQueue names events that are handled one after the other.
 type orderedQueue struct {
 	partition int
@@ -298,7 +307,7 @@ func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 // expectsEvents reports whether events may be due in a moment, although a fetch has found none. The store skips keys whose rate is used up, and
 // events that the circuit breaker has deferred.
 func (d *Drain) expectsEvents() bool {
-	return d.owner.groupConfig().RatePerKey.Events > 0 || d.owner.hasOpenCircuit()
+	return d.owner.groupConfig().RatePerKey.Events > 0 || d.owner.hasIncident()
 }
 
 // hasWaitedEnough reports whether the handlers have had no work for too long. Otherwise it makes the wait end by then.
@@ -314,7 +323,7 @@ func (d *Drain) hasWaitedEnough(isActive bool, next *waitFor) bool {
 	if d.owner.isLimited() || d.owner.hasOwnRate() {
 		longest = d.wait
 	}
-	if d.owner.hasOpenCircuit() {
+	if d.owner.hasIncident() {
 		longest = max(longest, drainProbeTime)
 	}
 	end := timing.Later(d.idleSince.Add(longest), d.throttles.until.Add(throttleMargin)) // leaves time for a fetch

@@ -124,9 +124,8 @@ func (d *Drain) takePostponed() []store.Place {
 	state.maxAttempt = slices.Min(slices.Collect(maps.Keys(state.postponed)))
 	places := state.postponed[state.maxAttempt]
 	delete(state.postponed, state.maxAttempt)
-	d.idleSince = time.Time{}
-	d.isEmpty = false
-	clear(d.lulls)
+	d.expectWork()
+	d.distrustEmptyFetch()
 	slices.SortFunc(places, func(a, b store.Place) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Sequence, b.Sequence))
 	})

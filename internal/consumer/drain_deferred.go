@@ -79,8 +79,7 @@ func (d *Drain) wakeLater(places []store.Place) {
 	d.deferred.wakeAt = time.Now().Add(drainWakeDelay)
 }
 
-// takeDeferredIfDue returns the events to wake, in the order of the log. The drain must not end before their attempts. So it resets the two measures
-// that would end it: how long the handlers have been idle, and how long each partition has made no progress (its lull, drain_lull.go).
+// takeDeferredIfDue returns the events to wake, in the order of the log. The drain must not end before their attempts.
 func (d *Drain) takeDeferredIfDue(next *waitFor) []store.Place {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,7 +96,6 @@ func (d *Drain) takeDeferredIfDue(next *waitFor) []store.Place {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Sequence, b.Sequence))
 	})
 	d.deferred = deferredEvents{}
-	d.idleSince = time.Time{}
-	clear(d.lulls)
+	d.expectWork()
 	return places
 }

@@ -38,7 +38,7 @@ func (d *Drain) releaseNew(batches [][]*lease.Lease, kind fetchKind) (kept [][]*
 	}
 	isPartial = len(d.leftovers) < len(d.ends)
 	if isPartial {
-		d.isEmpty = false
+		d.distrustEmptyFetch()
 	}
 	if len(batches) == 0 {
 		clear(d.leftovers)

@@ -51,7 +51,7 @@ func (d *Drain) isDone(p *PartitionInfo) bool {
 		return false
 	}
 	// The circuit breaker fetches and defers healthy events, too, until a probe has succeeded. So that is no proof that they have had their turn.
-	if d.owner.hasOpenCircuit() && time.Since(current.began) < drainProbeTime {
+	if d.owner.hasIncident() && time.Since(current.began) < drainProbeTime {
 		return false
 	}
 	if time.Now().Before(d.throttles.until) { // throttled events have had no turn either

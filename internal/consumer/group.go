@@ -152,8 +152,8 @@ func (r *Run) followOrdering(ordering string) bool {
 	return true
 }
 
-// isOrdered reports whether the events of a partition are handled one after the other, and isKeyOrdered whether those of a key are.
-func (r *Run) isOrdered() bool    { return r.config.Load().Ordering == byPartition }
-func (r *Run) isKeyOrdered() bool { return r.config.Load().Ordering == byKey }
+// isPartitionOrdered reports whether the events of a partition are handled one after the other, and isKeyOrdered whether those of a key are.
+func (r *Run) isPartitionOrdered() bool { return r.config.Load().Ordering == byPartition }
+func (r *Run) isKeyOrdered() bool       { return r.config.Load().Ordering == byKey }
 
-func (r *Run) hasOrdering() bool { return r.isOrdered() || r.isKeyOrdered() }
+func (r *Run) hasOrdering() bool { return r.isPartitionOrdered() || r.isKeyOrdered() }

@@ -17,7 +17,7 @@ import (
 // Other goroutines may take an event away at any time, for example if its lease is lost. So the order of the steps matters:
 //
 //  1. Lease.BeginWork must succeed before the handler is called.
-//  2. Lease.DecideOutcome must succeed before the decision is submitted. It claims the right to settle; Consumer.decideOutcome chooses how.
+//  2. Lease.DecideOutcome must succeed before the decision is submitted. It claims the right to settle; Consumer.chooseDecision chooses how.
 //  3. Lease.BlockLater comes before the submission of a failure, so that no later event of its key or partition is finished first.
 //
 // Without an observer (the hook for metrics and traces), an event allocates only its context (TestNoObserverAllocatesNothing).
@@ -79,16 +79,16 @@ func (r *Consumer) callHandler(ctx context.Context, l *lease.Lease) (decided lea
 	defer func() {
 		if v := recover(); v != nil {
 			err = r.report.handlerPanicked(ctx, &l.Event, v)
-			decided = r.decideOutcome(ctx, err, l)
+			decided = r.chooseDecision(ctx, err, l)
 		}
 	}()
 	err = r.handlers.One(ctx, l)
-	return r.decideOutcome(ctx, err, l), err
+	return r.chooseDecision(ctx, err, l), err
 }
 
-// decideOutcome returns how to settle an event whose handler has returned err. Ctx is the context of the handler. If that was cancelled for a reason
+// chooseDecision returns how to settle an event whose handler has returned err. Ctx is the context of the handler. If that was cancelled for a reason
 // that is not the event's fault, the event is released, and the attempt does not count.
-func (r *Consumer) decideOutcome(ctx context.Context, err error, l *lease.Lease) lease.Decision {
+func (r *Consumer) chooseDecision(ctx context.Context, err error, l *lease.Lease) lease.Decision {
 	d := decisionFor(err, l, r.config.Load())
 	if d.Outcome == store.Acknowledge || d.Outcome == store.Release { // neither uses up an attempt
 		return d

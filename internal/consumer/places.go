@@ -22,7 +22,7 @@ func (r *Run) newSemaphore() *limiter.Semaphore {
 	})
 }
 
-func (r *Run) countSlow() (running int, isKnown bool) {
+func (r *Run) countSlow() (running int, hasIncident bool) {
 	return r.breaker.CountSlow(), r.breaker.HasIncident()
 }
 

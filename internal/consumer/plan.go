@@ -70,7 +70,7 @@ func (l *fetchLoop) countDemand() (wanted, perKey int) {
 	}
 	perHandler, total := l.to.countStartable(within)
 	wanted = min(wanted, total)
-	if l.from.isOrdered() { // one handler gets them all
+	if l.from.isPartitionOrdered() { // one handler gets them all
 		wanted = min(wanted, perHandler)
 	}
 	if l.from.isKeyOrdered() { // one handler gets all events of a key

@@ -22,10 +22,10 @@ type speed struct {
 	handled   atomic.Int64  // events
 	worked    time.Duration // by all handlers together
 	countedAt time.Time     // until when worked is counted
-	working   int           // how many handlers work now
+	working   int           // how many handlers work now; the isolation and the circuit breaker rely on it, too
 
 	counted    int64         // the value of handled at countedAt
-	progressAt time.Time     // when countWork has last found more handled events
+	progressAt time.Time     // when countWork has last found more handled events, or of ignoreIdleTime
 	usualTime  time.Duration // for one event, at progressAt
 }
 
@@ -44,6 +44,13 @@ func (s *speed) countWork() {
 		s.counted -= handled / 2
 		s.handled.Add(-handled / 2)
 		s.worked /= 2
+	}
+}
+
+// ignoreIdleTime makes the speed fresh if no handler works.
+func (s *speed) ignoreIdleTime() {
+	if s.working == 0 {
+		s.progressAt = time.Now()
 	}
 }
 
@@ -80,7 +87,7 @@ func (d *demand) isStuck() bool {
 // noteHandled notes that a handler has returned from so many events.
 func (d *demand) noteHandled(events int) { d.speed.handled.Add(int64(events)) }
 
-// addWorking takes 1 if a handler begins to work, and -1 if it waits for events or ends.
+// addWorking takes 1 if a handler begins to work, and -1 if it waits for events or a place, or ends.
 func (d *demand) addWorking(handlers int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
