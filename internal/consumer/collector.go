@@ -17,9 +17,9 @@ import (
 
 // collector collects events into batches for a BatchHandler.
 type collector struct {
-	size     int // BatchSize
-	maxBytes int // with so many, a batch is full, too; math.MaxInt if only size counts
-	wait     time.Duration
+	size     int                 // BatchSize
+	maxBytes int                 // with so many, a batch is full, too; math.MaxInt if only size counts
+	wait     time.Duration       // BatchWait; MakeDrain shortens it
 	ready    chan []*lease.Lease // workers receive from it
 }
 
@@ -93,8 +93,8 @@ func (c *collector) startBatch(first []*lease.Lease, timer *time.Timer) openBatc
 	return openBatch{leases: first, bytes: countBytes(first)}
 }
 
-// chooseWait returns how long a new batch may wait for more events. Under a rate limit, each event has a permit: it must begin by a certain
-// time, which shortens the wait. Events that were spread over five seconds to keep the rate must not reach the handler in one call
+// chooseWait returns how long a new batch may wait for more events. The permit of its first event
+// shortens the wait. Events that were spread over five seconds to keep the rate must not reach the handler in one call
 // (TestBatchesKeepRates).
 func (c *collector) chooseWait(batch []*lease.Lease) time.Duration {
 	if len(batch) == 0 || batch[0].Permit == nil {

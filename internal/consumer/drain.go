@@ -20,13 +20,15 @@ import (
 // drain ends at the first of these:
 //
 //   - A fetch finds nothing, and no backlog event was in flight when it began: such an event may block the next one of its key. This rule is off
-//     with a rate per key, an open circuit or a short throttle (drain_throttle.go), because events may then be due in a moment.
+//     with a rate per key, an incident or a short throttle (drain_throttle.go), because events may then be due in a moment.
 //   - Each partition has only other work: events that were appended since the start, or that the drain has tried (drain_lull.go).
-//   - A rate limit has kept all events from the handlers for DrainWait, or a circuit breaker for 7 seconds (drain_deferred.go).
+//   - A rate limit has kept all events from the handlers for DrainWait, an incident for 7 seconds (drain_deferred.go),
+//     or anything else for 3 seconds.
+//   - The whole group is throttled for longer than DrainWait, and the run has no leases.
 //
 // Before it ends, it turns to the events that have outlasted an earlier deadline (drain_deadline.go).
 //
-// No rule applies while the run is disturbed: the store fails, or possible poison messages are handled alone. Then nobody knows what is due.
+// No rule applies while the run is disturbed: the store fails, suspects are handled, or it has yet to learn its places. Then nobody knows what is due.
 //
 // For example, of 201 events one fails. The drain finishes 200, the next fetch is empty, and the drain ends.
 
@@ -34,7 +36,7 @@ const (
 	// drainIdleTime is how long the handlers may be idle if no limit explains that. The drain also checks again after
 	// this time, while the run is disturbed or waits for a limit.
 	drainIdleTime = 3 * time.Second
-	// drainProbeTime is how long it waits for a success while a circuit breaker is open. Its probes (trial calls) with the newest events can be 6s apart.
+	// drainProbeTime is how long it waits for a success during an incident. Probes with the newest events can be 6s apart.
 	drainProbeTime = 7 * time.Second
 	// drainBatchWait limits BatchWait, because no further events will fill the last batch.
 	drainBatchWait = 100 * time.Millisecond
@@ -65,7 +67,7 @@ type Drain struct {
 	fetchedAt  time.Time     // when the last fetch began
 	polledAt   time.Time     // when the drain last checked which partitions are done
 	mayUnblock bool          // when the last fetch began, the run owned events behind which others may wait
-	isEmpty    bool          // the last fetch has found nothing
+	isEmpty    bool          // the last fetch has found nothing, and that still counts
 	mustPoll   bool          // the last fetch has brought no event that the drain owes an attempt, so takeStep checks which partitions are done
 }
 

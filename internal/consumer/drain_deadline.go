@@ -17,7 +17,7 @@ import (
 // A shutdown costs an interrupted event no attempt. So ten events that hang would take all handlers of each run of a
 // cron job, forever. Three rules keep a drain with a deadline going:
 //
-//  1. It begins with the events that earlier runs have left. So a job that was interrupted gets a whole run.
+//  1. It begins with the events that earlier runs have left (drain_leftovers.go). So an interrupted job gets a whole run.
 //  2. A call that has had a whole run and is still interrupted has failed. Its stored error marks it as an overrun.
 //  3. It postpones overruns until its other work is done, and then takes those with the fewest attempts first. They no
 //     longer get a whole run, so each interruption counts, and they end as dead letters.
@@ -36,7 +36,7 @@ type drainDeadline struct {
 	// workBegan is when the drain got its first events. A slow store moves it by at most a quarter of the time, because
 	// a shorter run proves nothing about a job.
 	workBegan  time.Time
-	hasWork    bool
+	hasWork    bool                  // it has got some; preferLeftovers reads both
 	postponed  map[int][]store.Place // by attempt
 	maxAttempt int                   // overruns with a higher attempt are postponed
 }

@@ -12,18 +12,17 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A drain owes one attempt to each event of its backlog. But after 20 failures in a row, the circuit breaker defers
-// events without an attempt: it gives them back to the store with a delay. When one of them succeeds, the breaker wakes
-// the others, that is, makes them due.
+// After 20 failures in a row, the circuit breaker defers events without the attempt that a drain owes them. When one of
+// them succeeds, the breaker wakes the others, that is, makes them due.
 //
 // If bad events among them open the circuit again, the breaker's next wake-up may be minutes away. A drain would have
 // ended by then, so it wakes the events that it owes itself.
 //
-// Each wake-up needs a new success of a deferred event or a probe (a trial call while the circuit is open). So wake-ups stop during an outage,
+// Each wake-up needs a new success of a deferred event or a probe. So wake-ups stop during an outage,
 // and the drain still ends (TestDrainGetsPastManyFailures, TestDrainEndsWhileEverythingFails).
 
 // drainWakeDelay is how long after such a success the drain leaves the waking to the breaker. It must be shorter than
-// drainProbeTime (how long a drain waits for an open circuit), or the drain ends first.
+// drainProbeTime (how long a drain waits during an incident), or the drain ends first.
 const drainWakeDelay = 3 * time.Second
 
 // deferredEvents has the events of the backlog that the circuit breaker has deferred without a call of the handler. Drain.mu guards it.

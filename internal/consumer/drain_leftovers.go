@@ -30,7 +30,7 @@ func (d *Drain) preferLeftovers(request *store.FetchRequest) {
 	}
 }
 
-// releaseNew follows each fetch, also an empty one. It gives back new events if another partition may still have
+// releaseNew follows noteFetch, also after an empty fetch. It gives back new events if another partition may still have
 // leftovers, and returns the rest. A partial fetch has left out some partitions, and says nothing about them.
 func (d *Drain) releaseNew(batches [][]*lease.Lease, kind fetchKind) (kept [][]*lease.Lease, isPartial bool) {
 	if d == nil || kind == suspectFetch || len(d.leftovers) == 0 {

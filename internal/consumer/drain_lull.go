@@ -16,11 +16,12 @@ import (
 
 // lull describes a partition since the drain has last made progress in it. The store shares each fetch between new events and due retries, and among
 // keys. So one fetch without an owed event proves nothing: the lull must last until each unfinished event has had its turn.
+// Only isDone begins a lull, and drain.go deletes it at any progress.
 type lull struct {
 	began     time.Time
 	cursor    int64 // the last event that a fetch had passed when the lull began
 	length    int64 // the number of other events after which the partition is done
-	delivered int64 // how many events the run has fetched since, none of them owed
+	delivered int64 // how many events noteFetch has counted since, none of them owed
 }
 
 // closePartitions ends the fetches from partitions that have only other work.

@@ -14,15 +14,15 @@ type drainOwner interface {
 	groupConfig() *GroupConfig
 	// readPartitions returns nothing if the store fails, or the group has been replaced. The next fetch reports that.
 	readPartitions(ctx context.Context) []PartitionInfo
-	// fetchOnlyFrom leaves the other partitions out of all further fetches.
+	// fetchOnlyFrom replaces the partitions of further fetches. An empty list means all.
 	fetchOnlyFrom(partitions []int)
-	// wakeDeferred makes the events due that the circuit breaker has deferred (given back with a delay). It does nothing if the store cannot do that.
+	// wakeDeferred makes the events due that the circuit breaker has deferred. It does nothing if the store cannot do that.
 	wakeDeferred(ctx context.Context, ranges map[int][]store.Range) error
 	// retryNow ends the delay of events that have failed.
 	retryNow(ctx context.Context, ranges map[int][]store.Range) error
 	isDisturbed() bool
-	hasOwnRate() bool
-	isLimited() bool
+	hasOwnRate() bool // ConsumerOptions.RateLimit
+	isLimited() bool  // by the limiter
 	hasIncident() bool
 }
 

@@ -13,10 +13,11 @@ import (
 )
 
 // A run follows the configuration of its consumer group, which is in the store, and which an operator may change at any
-// time. The fetch loop calls three functions to keep its copy current:
+// time. The fetch loop calls these functions to keep its copy current:
 //
 //	awaitConfig     before the first fetch
 //	refreshGroup    once a minute
+//	refreshFilter   if a fetched event shows that the filter has changed (unwanted.go)
 //	followOrdering  after each fetch with events, because a stale ordering would break the order (TestConsumersFollowSetOrdering)
 //
 // Other goroutines read the copy without a lock. So replace it as a whole, and never change it in place.
@@ -72,6 +73,7 @@ func checkPartitions(field string, partitions []int, count int) error {
 }
 
 // describeGroup may miss events that have just been committed (AllowPending), so that it need not wait until the store has numbered them.
+// Each call also passes MaxConcurrent on to the semaphore. Any goroutine may call it.
 func (r *Run) describeGroup(ctx context.Context) (GroupInfo, error) {
 	ctx, end := r.descriptions.WithTimeout(ctx, timing.MaxCallTime)
 	defer end()
@@ -115,7 +117,7 @@ func (r *Run) refreshFilter(ctx context.Context) error {
 }
 
 // recordBlocked logs the partitions that have become blocked or free since the run has last read the group. A store blocks a partition if too many of
-// its events are unfinished. A fetch cannot tell that from an empty partition. The log line changes no fetch.
+// its events are unfinished. A fetch cannot tell that from an empty partition. While one is blocked, an idle loop wakes for refreshGroup.
 func (r *Run) recordBlocked(ctx context.Context, partitions []PartitionInfo) {
 	var began, ended []int
 	reason := ""

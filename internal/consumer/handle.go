@@ -20,8 +20,7 @@ import (
 //  2. Lease.DecideOutcome must succeed before the decision is submitted. It claims the right to settle; Consumer.chooseDecision chooses how.
 //  3. Lease.BlockLater comes before the submission of a failure, so that no later event of its key or partition is finished first.
 //
-// Without an observer (the hook for metrics and traces), an event allocates only its context (TestNoObserverAllocatesNothing).
-// That is why handleEvent has two paths.
+// handleEvent has two paths, so that without an observer, it allocates only a context (TestNoObserverAllocatesNothing).
 
 // handleInOrder calls the handler for one event after the other. If the consumer stops or an event may not begin, it releases the rest.
 func (r *Consumer) handleInOrder(w *worker, leases []*lease.Lease) {

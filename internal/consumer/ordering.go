@@ -40,7 +40,7 @@ func divideByPartition(leases []*lease.Lease) (batches [][]*lease.Lease) {
 	return batches
 }
 
-// replaceLastBatches links and remembers the new batch of each partition. It returns what is left of the batches before them: the store would not
+// replaceLastBatches links and remembers the new batch of each partition. It returns the batches before them, unless those are gone: the store would not
 // have leased a new one unless those leases were lost.
 func (r *Run) replaceLastBatches(batches [][]*lease.Lease) (lost []*lease.Lease) {
 	for _, batch := range batches {

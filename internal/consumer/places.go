@@ -12,7 +12,7 @@ import (
 
 // Under the group's MaxConcurrent, each call of a handler needs a place (package places), and so does each event of a
 // receiver. This file connects a run with the semaphore that has its places. The run fetches only for those, so a
-// process without a place leaves all events to the others.
+// process without a place leaves all events to the others. workers.go and receiver_places.go use the places.
 
 func (r *Run) newSemaphore() *limiter.Semaphore {
 	return limiter.NewSemaphore(&limiter.SemaphoreConfig{
@@ -29,7 +29,8 @@ func (r *Run) countSlow() (running int, hasIncident bool) {
 // errPlaceLost is why the contexts of handlers are cancelled if the run cannot renew its places.
 var errPlaceLost = fmt.Errorf("%w: the process could not renew its share of the group's MaxConcurrent", errkind.ErrStaleLease)
 
-// cancelHandlers gives back all events that have no outcome yet. That costs them no attempt.
+// cancelHandlers gives back all events that have no outcome yet. That costs them no attempt. It bypasses submit, so
+// the circuit breaker and a drain see no result.
 func (r *Run) cancelHandlers(ctx context.Context) {
 	leases := r.leases.List()
 	r.leases.ReleaseUnstarted(leases)

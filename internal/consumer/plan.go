@@ -19,7 +19,7 @@ import (
 //  4. The circuit breaker may raise it, if it expects to defer some of the events.
 //  5. The store leases events. They pass the breaker and the limiter, which hands them to the dispatcher.
 //
-// Each fetched lease must be passed on or released, or it would be renewed forever. Nothing here may sleep: return a waitFor instead.
+// Each fetched lease must be passed on or released, or it would be renewed forever. Wait here only for a slot or the store: otherwise return a waitFor.
 
 // fetchIfDue makes one fetch, unless something speaks against it. Then it returns what to wait for. Nil means that the loop goes on at once.
 func (l *fetchLoop) fetchIfDue(ctx context.Context, pace breaker.Pace) (*waitFor, error) {
@@ -60,8 +60,7 @@ func (l *fetchLoop) sortNewEvents(ctx context.Context, plan limiter.Plan) error 
 	return nil
 }
 
-// countDemand returns what the handlers can take, in all and of one key. While the group has limits, the limiter gives each event a permit that
-// expires soon. So the run then wants only the events that its handlers will begin in time.
+// countDemand returns what the handlers can take, in all and of one key. Under limits, permits bound that.
 func (l *fetchLoop) countDemand() (wanted, perKey int) {
 	wanted = min(l.to.countWanted(), l.schedule.rate.maxFetch())
 	within, isLimited := l.limits.BeginWithin()

@@ -34,7 +34,7 @@ func StoredReason(s string) string {
 	return strings.ToValidUTF8(s[:store.MaxReasonBytes], "")
 }
 
-// reasonGivenUp is the reason of a dead letter that a person has made.
+// reasonGivenUp is the reason of a dead letter that a person has made. The stores use the same text (ledger.ReasonGivenUp).
 const reasonGivenUp = "given up by hand"
 
 // ReasonOfDeadLetter returns the last error from the text that a store has kept, which may also contain the progress. If there is progress but no

@@ -14,15 +14,16 @@ import (
 //	state       when the timer fires                                         next state
 //	noCall      nothing
 //	inTime      the context of the handler is cancelled                      cancelled, for timeoutGrace
-//	cancelled   the events are retried, and a new worker takes the place
+//	cancelled   the events are retried, and the worker is replaced
 //
 // The timer races with the handler that returns. So enforceTimeout checks the state and the time under the lock, and each lease decides who was first
 // (TakeAway or DecideOutcome). The late result of a replaced worker is ignored (TestHangingHandler).
 
-// timeoutGrace is how long a handler may still work after HandlerTimeout has cancelled its context. Then another worker takes its place.
+// timeoutGrace is how long a handler may still work after HandlerTimeout has cancelled its context. Then another worker replaces it.
 const timeoutGrace = 10 * time.Second
 
-// handlerCall is the current call of a worker. The worker's lock guards it.
+// handlerCall is the current call of a worker. The worker's lock guards it. After runtime.Goexit, replaceExited
+// (workers.go) ends the call in place of endCall, and needs its leases.
 type handlerCall struct {
 	state  callState
 	cancel context.CancelCauseFunc // cancels the context of the handler

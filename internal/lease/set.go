@@ -10,9 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The set has the leases that one consumer (which runs handlers) or receiver (whose user pulls events) has in flight: those of fetched events whose
-// outcome the store does not have yet. They are indexed by place, which is the partition and sequence of the event. Exactly these leases are
-// renewed, and the fetch loop counts them against the option MaxInFlight and the prefetch.
+// The set has the leases in flight: those of fetched events whose outcome the store does not have yet. Exactly these
+// are renewed, and the fetch loop counts them against the option MaxInFlight and the prefetch.
 //
 // A lease must leave only through Manager.removeLeases, which also updates its state. [Manager] embeds the set, so others can call its exported
 // methods.
@@ -105,7 +104,7 @@ func (s *set) ListUndecided() (waiting []*Lease, handled int) {
 	for _, l := range s.List() {
 		switch l.state.load() {
 		case queued:
-			if !l.IsProbe() { // a probe tests whether an open circuit breaker may close; probes are few, and wait on purpose
+			if !l.IsProbe() { // it waits on purpose, until the circuit breaker lets it begin
 				waiting = append(waiting, l)
 			}
 		case working:

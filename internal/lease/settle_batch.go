@@ -25,7 +25,7 @@ func (s *settler) settleBatch(ctx context.Context, batch []Settlement) {
 	if len(batch) == 0 {
 		return
 	}
-	s.Owner.BeforeSettle(ctx, batch) // the consumer or receiver may still change the outcomes
+	s.Owner.BeforeSettle(ctx, batch) // may change the outcomes, and sees a settlement again with each retry or fallback
 	releaseBlocked(batch)
 	s.callStore(ctx, batch)
 	var toRetry, fallbacks []Settlement

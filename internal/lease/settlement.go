@@ -53,7 +53,7 @@ func (s *Settlement) takeAnswer(err error) {
 }
 
 // mustRelease reports whether the store has refused a settlement but keeps the lease, until this process releases the event.
-// Either the earlier event (Settlement.after) is not finished, or an operator has asked to make this event a dead letter (given up).
+// Either the earlier event (Settlement.after) is not finished, or this event was given up.
 func mustRelease(err error) bool {
 	return errors.Is(err, store.ErrEarlierOpen) || errors.Is(err, store.ErrGivenUp)
 }
