@@ -152,3 +152,22 @@ func (g *group) querySnapshot(
 	}
 	return s, hasStaged, nil
 }
+
+// Settle implements [rheo.Store]. After this process has added many dead letters, it describes the group, which saves their count.
+// Otherwise the next reader would have to count them all.
+func (m *mysqlStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
+	results, err := m.Engine.Settle(ctx, r)
+	if err != nil {
+		return results, err
+	}
+	g := m.cachedGroup(r.Stream, r.Group)
+	if g == nil {
+		return results, nil
+	}
+	g.forecast.noteSettlements(r.Settlements)
+	if g.addedLetters.Load() >= manyLetters {
+		g.addedLetters.Store(0)
+		_, _ = m.Groups(store.AllowPending(ctx), r.Stream, r.Group) // the settlements are stored
+	}
+	return results, nil
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -155,4 +156,13 @@ func needsOtherServer(err error) bool {
 // partlyDone returns the error of a call that has failed after it had changed something.
 func partlyDone(what string, err error) error {
 	return fmt.Errorf("%w: %s: %w", rheo.ErrAmbiguous, what, err)
+}
+
+// explainTimeout adds [store.ErrStatementTimeout] to an error if the server has ended the statement because of its time.
+func explainTimeout(err error) error {
+	const codeStatementTimeout = 1969 // MariaDB
+	if code := errorCode(err); code == codeQueryTimeout || code == codeStatementTimeout {
+		return fmt.Errorf("%w: %w", err, store.ErrStatementTimeout)
+	}
+	return err
 }

@@ -174,3 +174,11 @@ func partitionsOf(events []*rheo.Event) []int {
 	slices.Sort(partitions)
 	return slices.Compact(partitions)
 }
+
+func encodeJSON(value any) []byte {
+	encoded, err := json.Marshal(value)
+	if err != nil {
+		panic(err) // Rheo has checked the values
+	}
+	return encoded
+}

@@ -362,3 +362,39 @@ func describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 	storekit.SumPartitions(&info)
 	return info, nil
 }
+
+// applyNotes decodes the ledgers of the rows, and finishes the events of their notes. If that moves a frontier, it reads
+// the time of the oldest unfinished event again.
+func (m *mysqlStore) applyNotes(ctx context.Context, rows []progressRow) error {
+	var reads []clause
+	for i := range rows {
+		r := &rows[i]
+		c, err := delivery.NewChange(r.Row)
+		if err != nil {
+			return err
+		}
+		r.Ledger = c.Ledger
+		oldest := r.Ledger.Frontier() + 1
+		if oldest > r.Ledger.Cursor() {
+			oldest = max(oldest, r.First)
+		}
+		if len(r.Notes) > 0 && r.Ledger.Frontier() > r.dead.frontier && oldest <= r.Last {
+			reads = append(reads, m.newStatement("time-of-event", i, r.streamID, r.Partition, oldest))
+		}
+	}
+	type eventTime struct {
+		index  int
+		micros sql.NullInt64
+	}
+	scan := func(rows *sql.Rows, t *eventTime) error { return rows.Scan(&t.index, &t.micros) }
+	for some := range slices.Chunk(reads, maxListed) {
+		times, err := queryRows(ctx, m.pool, scan, "union-all", joinList(" UNION ALL ", some))
+		if err != nil {
+			return err
+		}
+		for _, t := range times {
+			rows[t.index].oldestUnfinished = t.micros
+		}
+	}
+	return nil
+}

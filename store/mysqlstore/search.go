@@ -3,7 +3,6 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -118,13 +117,4 @@ func (l searchLog) SaveMarks(ctx context.Context, marks []store.TimeMark) error 
 		}
 	}
 	return nil
-}
-
-// explainTimeout adds [store.ErrStatementTimeout] to an error if the server has ended the statement because of its time.
-func explainTimeout(err error) error {
-	const codeStatementTimeout = 1969 // MariaDB
-	if code := errorCode(err); code == codeQueryTimeout || code == codeStatementTimeout {
-		return fmt.Errorf("%w: %w", err, store.ErrStatementTimeout)
-	}
-	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -127,4 +128,14 @@ func checkVersion(version string) error {
 		return fmt.Errorf("%w: the server has the version %q; use MySQL 8.0.16 or MariaDB 10.6, or later", rheo.ErrRefused, version)
 	}
 	return nil
+}
+
+var firstKeyword = regexp.MustCompile(`^\(*(SELECT|INSERT|UPDATE|DELETE)\b`)
+
+// addHints returns the statement with the comment in which MySQL takes the overrides. It must follow the first keyword.
+func (s *server) addHints(statement clause) clause {
+	if s.hints != "" {
+		statement.text = firstKeyword.ReplaceAllString(statement.text, "$0 "+s.hints)
+	}
+	return statement
 }

@@ -3,7 +3,6 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
-	"regexp"
 	"strconv"
 
 	"github.com/rheo-go/rheo/store/storekit"
@@ -49,16 +48,6 @@ func listOverrides(settings map[string]string) (assignments []string) {
 		}
 	}
 	return assignments
-}
-
-var firstKeyword = regexp.MustCompile(`^\(*(SELECT|INSERT|UPDATE|DELETE)\b`)
-
-// addHints returns the statement with the comment in which MySQL takes the overrides. It must follow the first keyword.
-func (s *server) addHints(statement clause) clause {
-	if s.hints != "" {
-		statement.text = firstKeyword.ReplaceAllString(statement.text, "$0 "+s.hints)
-	}
-	return statement
 }
 
 // Advise returns a sentence with the remedy for each setting of the server with which some calls fail. A store without streams

@@ -259,3 +259,11 @@ func (e *encoder) writeParameter(placeholder string, value any) {
 	e.text = append(e.text, placeholder...)
 	e.parameters = append(e.parameters, value)
 }
+
+// matchNamesOf is like matchNames, for any column.
+func matchNamesOf(column string, names []string) clause {
+	if len(names) == 0 {
+		return newClause("TRUE")
+	}
+	return newClause("$1 IN ($2)", newClause(column), commaList(names))
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -64,14 +63,6 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 	}
 	rows[0].config, err = settings.DecodeStream(document)
 	return rows[0], err
-}
-
-func encodeJSON(value any) []byte {
-	encoded, err := json.Marshal(value)
-	if err != nil {
-		panic(err) // Rheo has checked the values
-	}
-	return encoded
 }
 
 // readStream asks the database for a stream. Afterwards, its log has the events of all transactions that had committed, unless

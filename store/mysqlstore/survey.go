@@ -18,14 +18,6 @@ func (m *mysqlStore) GroupsOf(ctx context.Context, streams ...string) ([]rheo.Gr
 	return m.describeGroups(ctx, matchNamesOf("s.name", streams), nil)
 }
 
-// matchNamesOf is like matchNames, for any column.
-func matchNamesOf(column string, names []string) clause {
-	if len(names) == 0 {
-		return newClause("TRUE")
-	}
-	return newClause("$1 IN ($2)", newClause(column), commaList(names))
-}
-
 // CountScheduledOf implements [rheo.Surveyor].
 func (m *mysqlStore) CountScheduledOf(ctx context.Context, streams ...string) (map[string]int64, error) {
 	if err := m.beginCall(ctx); err != nil || len(streams) == 0 {
