@@ -146,9 +146,3 @@ func (a *appendRun) newMerge(partitions []*partitionAppend) mongo.Pipeline {
 		{{Key: "$merge", Value: bson.M{"into": a.store.collections.log.Name(), "whenMatched": "fail"}}},
 	}
 }
-
-// operate returns an expression of an aggregation.
-func operate(operator string, arguments ...any) bson.M { return bson.M{operator: bson.A(arguments)} }
-
-// literal keeps an aggregation from reading a text of the user that begins with $ as the name of a field.
-func literal[T any](value T) bson.M { return bson.M{"$literal": value} }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -90,15 +89,6 @@ func (m *mongoStore) newAppendRun(s *stream, calls []*appendCall, r store.Append
 	}
 	slices.SortFunc(a.partitions, func(x, y *partitionAppend) int { return cmp.Compare(x.partition, y.partition) })
 	return a, nil
-}
-
-// newToken returns a random number, so that a writer recognizes what it has written.
-func newToken() int64 {
-	for {
-		if token := rand.Int64(); token != 0 {
-			return token
-		}
-	}
 }
 
 // run puts the events into the log. If that has taken long, it checks their places; see append_late.go.
@@ -470,4 +460,21 @@ func (a *appendRun) readDuplicates(ctx context.Context) error {
 		e.entry = earlier
 	}
 	return nil
+}
+
+// appendConfirmed is like Append, with appendRun.confirm. The call shares no commit with others.
+func (m *mongoStore) appendConfirmed(ctx context.Context, s *stream, events []rheo.Event, confirm func(context.Context) error) error {
+	r := store.AppendRequest{Stream: s.name, Partitions: len(s.lasts)}
+	s, call, err := m.prepareAppend(ctx, r, events)
+	if err != nil {
+		return err
+	}
+	a, err := m.newAppendRun(s, []*appendCall{call}, r)
+	if err != nil {
+		return err
+	}
+	a.confirm = confirm
+	err = a.run(ctx)
+	m.hubs.Stream(s.name).Wake()
+	return markAmbiguous(err, a.unclear || a.mayMergeLater)
 }

@@ -2,7 +2,6 @@ package mongostore
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -64,31 +63,6 @@ func onMajorityDisks() *writeconcern.WriteConcern {
 	return &writeconcern.WriteConcern{W: writeconcern.WCMajority, Journal: &journaled}
 }
 
-// joinID returns an _id made of names and numbers. It is a JSON array, so different parts never give the same _id.
-func joinID(parts ...any) string {
-	text, err := json.Marshal(parts)
-	if err != nil {
-		panic(err) // names and numbers can always be encoded
-	}
-	return string(text)
-}
-
-// withID returns a filter for documents with one of these _ids.
-func withID[T string | int64](ids []T) bson.D {
-	if len(ids) == 1 {
-		return bson.D{{Key: "_id", Value: ids[0]}}
-	}
-	return bson.D{{Key: "_id", Value: bson.D{{Key: "$in", Value: ids}}}}
-}
-
-// anyOf returns a filter for documents that meet at least one of the filters.
-func anyOf(filters bson.A) bson.D {
-	if len(filters) == 1 {
-		return filters[0].(bson.D)
-	}
-	return bson.D{{Key: "$or", Value: filters}}
-}
-
 // serverInfo has the server's last reply to the command hello.
 type serverInfo struct{ last atomic.Pointer[helloReply] }
 
@@ -139,3 +113,8 @@ func (m *mongoStore) hasTransactions(ctx context.Context) (bool, error) {
 	}
 	return reply.hasTransactions(), nil
 }
+
+// ownCollections has the names of the store's collections, without the prefix. Other collections may begin with it, too.
+var ownCollections = []string{"schema", "streams", "groups", "ledgers", "waiting", "limits", "dead_letters", "log", "scheduled", "deletions"}
+
+func (m *mongoStore) timeMarks() *mongo.Collection { return m.collections.named("time_marks") }

@@ -143,19 +143,6 @@ func (d deadRange) cutTo(from, to int64) deadRange {
 	return d
 }
 
-// intersectRanges returns the parts of the ranges that lie between from and to. The ranges are sorted.
-func intersectRanges(ranges []store.Range, from, to int64) []store.Range {
-	var parts []store.Range
-	first, _ := slices.BinarySearchFunc(ranges, from, func(r store.Range, from int64) int { return cmp.Compare(r.To, from) })
-	for _, r := range ranges[first:] {
-		if r.From > to {
-			break
-		}
-		parts = append(parts, store.Range{From: max(r.From, from), To: min(r.To, to)})
-	}
-	return parts
-}
-
 // insertPages writes new pages. The ledgers that need them are written afterwards.
 func (m *mongoStore) insertPages(ctx context.Context, updates []*ledgerUpdate) error {
 	var pages []*pageDocument

@@ -44,13 +44,6 @@ const (
 	closedFor = time.Hour
 )
 
-// forgetStream removes a stream from the cache because it was deleted, and returns [storekit.ErrNoStream].
-func (m *mongoStore) forgetStream(log string) error {
-	m.streams.Delete(streamOf(log))
-	m.commits.removeStream(log)
-	return storekit.ErrNoStream
-}
-
 // chooseLog returns stream.log for a new stream, or "" if it is the name.
 func (m *mongoStore) chooseLog(ctx context.Context, name string) (string, error) {
 	err := m.collections.deletions.FindOne(ctx, bson.D{{Key: "_id", Value: name}}).Err()

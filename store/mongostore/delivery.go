@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -54,17 +52,6 @@ func hashConfig(encoded string) int64 {
 	hash := fnv.New64a()
 	_, _ = hash.Write([]byte(encoded)) // a hash takes everything
 	return int64(hash.Sum64() | 1)
-}
-
-// Fetch implements [rheo.Store].
-func (m *mongoStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
-	var f fetchState
-	deliveries, report, err := m.Engine.Fetch(context.WithValue(ctx, fetchStateKey{}, &f), r)
-	if f.storage != nil && (report.IsShared || len(deliveries) > 0) {
-		f.storage.isShared.Store(report.IsShared)
-	}
-	m.hubs.NoteFetch(&r, len(deliveries), &report, err)
-	return deliveries, report, err
 }
 
 // findDelivery is a [delivery.Finder].

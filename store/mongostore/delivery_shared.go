@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 )
 
@@ -60,4 +62,15 @@ func (g *groupStorage) readWithEnds(ctx context.Context, q *delivery.Query, part
 		f.versions[d.ID] = d.Version
 	}
 	return s, documents, cmp.Or(err, endsErr)
+}
+
+// Fetch implements [rheo.Store].
+func (m *mongoStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	var f fetchState
+	deliveries, report, err := m.Engine.Fetch(context.WithValue(ctx, fetchStateKey{}, &f), r)
+	if f.storage != nil && (report.IsShared || len(deliveries) > 0) {
+		f.storage.isShared.Store(report.IsShared)
+	}
+	m.hubs.NoteFetch(&r, len(deliveries), &report, err)
+	return deliveries, report, err
 }

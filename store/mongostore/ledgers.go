@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
@@ -194,4 +195,13 @@ func (m *mongoStore) createLedgers(ctx context.Context, g *group, partitions []i
 		return nil // the caller reads them and sees which exist
 	}
 	return m.writeError(ctx, err)
+}
+
+// findLedger returns a ledger by its ID, or an empty document.
+func (m *mongoStore) findLedger(ctx context.Context, id string) (*ledgerDocument, error) {
+	d := new(ledgerDocument)
+	if err := m.collections.ledgers.FindOne(ctx, bson.D{{Key: "_id", Value: id}}).Decode(d); err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
+		return nil, m.readError(ctx, err)
+	}
+	return d, m.applyRows(ctx, d)
 }

@@ -3,15 +3,10 @@ package mongostore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
-	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
@@ -24,8 +19,6 @@ import (
 //	commits:  1-3, 4-4, 5-9, 10-12
 //	wanted:   events 3 to 6
 //	read:     the commits 1-3, 4-4 and 5-9
-//
-// It also finds out where each partition ends, which is the last sequence of its last commit.
 
 // eventRange is a range of sequences of one partition. It includes both ends.
 type eventRange struct {
@@ -233,106 +226,15 @@ func (s *stream) splitRanges(ranges []eventRange) (known []*commit, unknown []ev
 	return known, unknown
 }
 
-// commitEnd is the part of a commit that says where it ends.
-type commitEnd struct {
-	Stream    string `bson:"stream"`
-	Partition int    `bson:"partition"`
-	Last      int64  `bson:"last"`
-}
-
-var commitEndFields = bson.D{{Key: "_id", Value: 0}, {Key: "stream", Value: 1}, {Key: "partition", Value: 1}, {Key: "last", Value: 1}}
-
-// updateLasts finds out the sequence of the last event of each partition.
-func (m *mongoStore) updateLasts(ctx context.Context, s *stream) error {
-	const maxAge = time.Minute // after which so much may be new that it is cheaper to read each partition
-	now := time.Now().UnixNano()
-	read := m.readNewLasts
-	if at := s.lastsReadAt.Load(); at == 0 || now-at > int64(maxAge) {
-		read = m.readAllLasts
-	}
-	err := read(ctx, s)
-	if err == nil {
-		s.lastsReadAt.Store(now)
-	}
-	return err
-}
-
-// readNewLasts reads, with one command, the ends of the last commit that this process knows and of all later ones.
-func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
-	filters := make(bson.A, len(s.lasts))
-	unconfirmed := make([]int64, len(s.lasts))
-	for p := range s.lasts {
-		unconfirmed[p] = s.last(p)
-		filters[p] = bson.D{
-			{Key: "stream", Value: s.log}, {Key: "partition", Value: p}, {Key: "last", Value: bson.D{{Key: "$gte", Value: unconfirmed[p]}}},
+// intersectRanges returns the parts of the ranges that lie between from and to. The ranges are sorted.
+func intersectRanges(ranges []store.Range, from, to int64) []store.Range {
+	var parts []store.Range
+	first, _ := slices.BinarySearchFunc(ranges, from, func(r store.Range, from int64) int { return cmp.Compare(r.To, from) })
+	for _, r := range ranges[first:] {
+		if r.From > to {
+			break
 		}
+		parts = append(parts, store.Range{From: max(r.From, from), To: min(r.To, to)})
 	}
-	var ends []commitEnd
-	cursor, err := m.collections.log.Find(ctx, anyOf(filters), options.Find().SetProjection(commitEndFields))
-	if err == nil {
-		err = cursor.All(ctx, &ends)
-	}
-	if err != nil {
-		return m.readError(ctx, err)
-	}
-	for _, end := range ends {
-		if end.Last == closedLast {
-			return m.forgetStream(s.log)
-		}
-		s.setLast(end.Partition, end.Last)
-		unconfirmed[end.Partition] = 0
-	}
-	for p, last := range unconfirmed {
-		if last > 0 && err == nil {
-			err = m.readLast(ctx, s, p)
-		}
-	}
-	return err
-}
-
-// readAllLasts reads the end of each partition, several at the same time.
-func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
-	const parallel = 8
-	if len(s.lasts) > parallel { // One command reads them all. If it fails, the single reads below find out why.
-		isRead, err := m.readLastsOf(ctx, []string{s.name}, []*stream{s})
-		if err == nil && isRead[s] {
-			return nil
-		}
-	}
-	errs := make([]error, len(s.lasts))
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range min(parallel, len(s.lasts)) {
-		wg.Go(func() {
-			for p := int(next.Add(1)) - 1; p < len(s.lasts); p = int(next.Add(1)) - 1 {
-				errs[p] = m.readLast(ctx, s, p)
-			}
-		})
-	}
-	wg.Wait()
-	return cmp.Or(errs...)
-}
-
-func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int) error {
-	var end commitEnd
-	known := s.last(partition)
-	err := m.collections.log.FindOne(ctx,
-		bson.D{{Key: "stream", Value: s.log}, {Key: "partition", Value: partition}},
-		options.FindOne().SetSort(bson.D{{Key: "last", Value: -1}}).SetProjection(commitEndFields)).Decode(&end)
-	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
-		return m.readError(ctx, err)
-	}
-	return m.applyLast(s, partition, known, end.Last)
-}
-
-// applyLast takes over the last sequence that a read has found in a partition. Known is the one that the process knew before that read.
-func (m *mongoStore) applyLast(s *stream, partition int, known, last int64) error {
-	if last == closedLast {
-		return m.forgetStream(s.log)
-	}
-	if last < known && s.lasts[partition].CompareAndSwap(known, max(last, s.first(partition)-1)) { // the log has become shorter
-		s.commits.removeStream(s.log)
-	}
-	s.setLast(partition, last)
-	return nil
+	return parts
 }

@@ -266,23 +266,6 @@ func (m *mongoStore) checkStillMarked(ctx context.Context, s *stream, marked []r
 	return m.readError(ctx, err)
 }
 
-// appendConfirmed is like Append, with appendRun.confirm. The call shares no commit with others.
-func (m *mongoStore) appendConfirmed(ctx context.Context, s *stream, events []rheo.Event, confirm func(context.Context) error) error {
-	r := store.AppendRequest{Stream: s.name, Partitions: len(s.lasts)}
-	s, call, err := m.prepareAppend(ctx, r, events)
-	if err != nil {
-		return err
-	}
-	a, err := m.newAppendRun(s, []*appendCall{call}, r)
-	if err != nil {
-		return err
-	}
-	a.confirm = confirm
-	err = a.run(ctx)
-	m.hubs.Stream(s.name).Wake()
-	return markAmbiguous(err, a.unclear || a.mayMergeLater)
-}
-
 // Scheduled implements [rheo.Scheduler].
 func (m *mongoStore) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]rheo.ScheduledEvent, error) {
 	ctx, s, err := m.beginSchedule(ctx, store.ScheduleRequest{Stream: r.Stream})

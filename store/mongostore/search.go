@@ -56,8 +56,6 @@ type timeMark struct {
 	Newest int64  `bson:"newest"`
 }
 
-func (m *mongoStore) timeMarks() *mongo.Collection { return m.collections.named("time_marks") }
-
 // markID returns a text that sorts by stream, partition and last sequence. No log has a tab in its name.
 func (l searchLog) markID(b store.Block) string {
 	return fmt.Sprintf("%s\t%s/%04d/%019d/%d", l.stream.log, l.stream.identity, b.Partition, b.Last, b.First)

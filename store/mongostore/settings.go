@@ -26,9 +26,6 @@ func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	return storekit.Texts(found), err
 }
 
-// ownCollections has the names of the store's collections, without the prefix. Other collections may begin with it, too.
-var ownCollections = []string{"schema", "streams", "groups", "ledgers", "waiting", "limits", "dead_letters", "log", "scheduled", "deletions"}
-
 // collectionSettings is what listCollections says about a collection.
 type collectionSettings struct {
 	Name    string

@@ -69,11 +69,3 @@ func (m *mongoStore) changeStream(ctx context.Context, s *stream, wanted rheo.St
 	}
 	return result.MatchedCount > 0, nil
 }
-
-// hasText returns the condition that a field has this text. If the text is empty, the field must be missing.
-func hasText(field, text string) bson.E {
-	if text == "" {
-		return bson.E{Key: field, Value: nil}
-	}
-	return bson.E{Key: field, Value: text}
-}

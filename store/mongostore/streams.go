@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -263,9 +264,6 @@ func (m *mongoStore) EnsureStream(ctx context.Context, name string, wanted rheo.
 	}
 }
 
-// setFields returns an update that sets fields.
-func setFields(fields ...bson.E) bson.D { return bson.D{{Key: "$set", Value: bson.D(fields)}} }
-
 // createStream creates a stream. If another process creates it at the same time, it compares the configurations.
 func (m *mongoStore) createStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
 	config, err := settings.NewStream(ctx, wanted)
@@ -350,4 +348,85 @@ func (s *stream) info() rheo.StreamInfo {
 		info.Events += last - first + 1
 	}
 	return info
+}
+
+// firstSequences returns the sequence of the first event of each partition.
+func (s *stream) firstSequences() []int64 {
+	firsts := make([]int64, len(s.firsts))
+	for p := range firsts {
+		firsts[p] = s.first(p)
+	}
+	return firsts
+}
+
+// applyLast takes over the last sequence that a read has found in a partition. Known is the one that the process knew before that read.
+func (m *mongoStore) applyLast(s *stream, partition int, known, last int64) error {
+	if last == closedLast {
+		return m.forgetStream(s.log)
+	}
+	if last < known && s.lasts[partition].CompareAndSwap(known, max(last, s.first(partition)-1)) { // the log has become shorter
+		s.commits.removeStream(s.log)
+	}
+	s.setLast(partition, last)
+	return nil
+}
+
+// withNames returns a filter for the named streams, or for all if there are no names.
+func withNames(names []string) bson.D {
+	if len(names) == 0 {
+		return bson.D{}
+	}
+	return withID(names)
+}
+
+// findStreams is findStream for the named streams, or for all, sorted by name. It leaves out names that do not exist.
+func (m *mongoStore) findStreams(ctx context.Context, names []string) ([]*stream, error) {
+	documents, err := findAll[streamDocument](ctx, m, m.collections.streams, withNames(names))
+	if err != nil {
+		return nil, err
+	}
+	streams := make([]*stream, len(documents))
+	for i := range documents {
+		if streams[i], err = m.cacheStream(&documents[i]); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortFunc(streams, func(a, b *stream) int { return cmp.Compare(a.name, b.name) })
+	return streams, nil
+}
+
+// readStreams is readStream for the named streams, or for all, with three commands.
+func (m *mongoStore) readStreams(ctx context.Context, names []string) (streams []*stream, err error) {
+	before, err := m.findStreams(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	isRead, err := m.readLastsOf(ctx, names, before)
+	if err != nil {
+		return nil, err
+	}
+	after, err := m.findStreams(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range after {
+		if !isRead[s] { // it is new, or somebody is deleting it
+			s, err = m.readStream(ctx, s.name)
+			if errors.Is(err, storekit.ErrNoStream) {
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		streams = append(streams, s)
+	}
+	return streams, nil
+}
+
+// forgetStream removes a stream from the cache because it was deleted, and returns [storekit.ErrNoStream].
+func (m *mongoStore) forgetStream(log string) error {
+	m.streams.Delete(streamOf(log))
+	m.commits.removeStream(log)
+	return storekit.ErrNoStream
 }

@@ -2,7 +2,6 @@ package mongostore
 
 import (
 	"context"
-	"errors"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -127,15 +126,6 @@ func (m *mongoStore) applyList(ctx context.Context, ledger string, list *rowChan
 	_, err := m.collections.ledgers.UpdateOne(ctx, bson.D{{Key: "_id", Value: ledger}, {Key: "waiting.token", Value: list.Token}},
 		bson.D{{Key: "$unset", Value: bson.D{{Key: "waiting", Value: ""}}}})
 	return err
-}
-
-// findLedger returns a ledger by its ID, or an empty document.
-func (m *mongoStore) findLedger(ctx context.Context, id string) (*ledgerDocument, error) {
-	d := new(ledgerDocument)
-	if err := m.collections.ledgers.FindOne(ctx, bson.D{{Key: "_id", Value: id}}).Decode(d); err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
-		return nil, m.readError(ctx, err)
-	}
-	return d, m.applyRows(ctx, d)
 }
 
 // discardRows deletes rows of step 1 if step 2 has failed. While the ledger has the version that their writer has read, that is not decided.

@@ -50,10 +50,6 @@ func (c commitReader) Waiting(partition int) waiting.Source { return c.storage.W
 // waitingRows implements [waiting.Source] and [waiting.Sets].
 type waitingRows struct{ store *mongoStore }
 
-func atLeast(field string, n int64) bson.E {
-	return bson.E{Key: field, Value: bson.D{{Key: "$gte", Value: n}}}
-}
-
 // Rows implements [waiting.Source].
 func (w waitingRows) Rows(ctx context.Context, set, from int64, limit int) ([]waiting.Row, error) {
 	return rowsOf(w.findDocuments(ctx, bson.D{{Key: "set", Value: set}, atLeast("to", from)}, limit, "to"))
@@ -117,15 +113,6 @@ func (w waitingRows) RemoveRows(ctx context.Context, set, from, to int64) error 
 	between := bson.D{{Key: "$gte", Value: from}, {Key: "$lte", Value: to}}
 	_, err := w.store.collections.waiting.DeleteMany(ctx, bson.D{{Key: "set", Value: set}, {Key: "to", Value: between}})
 	return w.store.writeError(ctx, err)
-}
-
-// selectFirst returns a pipeline for the first documents that meet a filter, ascending by the fields.
-func selectFirst(filter bson.D, limit int, fields ...string) mongo.Pipeline {
-	order := make(bson.D, len(fields))
-	for i, field := range fields {
-		order[i] = bson.E{Key: field, Value: 1}
-	}
-	return mongo.Pipeline{{{Key: "$match", Value: filter}}, {{Key: "$sort", Value: order}}, {{Key: "$limit", Value: limit}}}
 }
 
 func (w waitingRows) findDocuments(ctx context.Context, filter bson.D, limit int, order ...string) ([]rowDocument, error) {

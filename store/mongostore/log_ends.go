@@ -1,0 +1,164 @@
+package mongostore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+)
+
+// This file finds out where each partition ends, which is the last sequence of its last commit. It leaves the result in
+// stream.lasts, which all calls of the process share.
+
+// commitEnd is the part of a commit that says where it ends.
+type commitEnd struct {
+	Stream    string `bson:"stream"`
+	Partition int    `bson:"partition"`
+	Last      int64  `bson:"last"`
+}
+
+var commitEndFields = bson.D{{Key: "_id", Value: 0}, {Key: "stream", Value: 1}, {Key: "partition", Value: 1}, {Key: "last", Value: 1}}
+
+// updateLasts finds out the sequence of the last event of each partition.
+func (m *mongoStore) updateLasts(ctx context.Context, s *stream) error {
+	const maxAge = time.Minute // after which so much may be new that it is cheaper to read each partition
+	now := time.Now().UnixNano()
+	read := m.readNewLasts
+	if at := s.lastsReadAt.Load(); at == 0 || now-at > int64(maxAge) {
+		read = m.readAllLasts
+	}
+	err := read(ctx, s)
+	if err == nil {
+		s.lastsReadAt.Store(now)
+	}
+	return err
+}
+
+// readNewLasts reads, with one command, the ends of the last commit that this process knows and of all later ones.
+func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
+	filters := make(bson.A, len(s.lasts))
+	unconfirmed := make([]int64, len(s.lasts))
+	for p := range s.lasts {
+		unconfirmed[p] = s.last(p)
+		filters[p] = bson.D{
+			{Key: "stream", Value: s.log}, {Key: "partition", Value: p}, {Key: "last", Value: bson.D{{Key: "$gte", Value: unconfirmed[p]}}},
+		}
+	}
+	var ends []commitEnd
+	cursor, err := m.collections.log.Find(ctx, anyOf(filters), options.Find().SetProjection(commitEndFields))
+	if err == nil {
+		err = cursor.All(ctx, &ends)
+	}
+	if err != nil {
+		return m.readError(ctx, err)
+	}
+	for _, end := range ends {
+		if end.Last == closedLast {
+			return m.forgetStream(s.log)
+		}
+		s.setLast(end.Partition, end.Last)
+		unconfirmed[end.Partition] = 0
+	}
+	for p, last := range unconfirmed {
+		if last > 0 && err == nil {
+			err = m.readLast(ctx, s, p)
+		}
+	}
+	return err
+}
+
+// readAllLasts reads the end of each partition, several at the same time.
+func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
+	const parallel = 8
+	if len(s.lasts) > parallel { // One command reads them all. If it fails, the single reads below find out why.
+		isRead, err := m.readLastsOf(ctx, []string{s.name}, []*stream{s})
+		if err == nil && isRead[s] {
+			return nil
+		}
+	}
+	errs := make([]error, len(s.lasts))
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for range min(parallel, len(s.lasts)) {
+		wg.Go(func() {
+			for p := int(next.Add(1)) - 1; p < len(s.lasts); p = int(next.Add(1)) - 1 {
+				errs[p] = m.readLast(ctx, s, p)
+			}
+		})
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
+
+func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int) error {
+	var end commitEnd
+	known := s.last(partition)
+	err := m.collections.log.FindOne(ctx,
+		bson.D{{Key: "stream", Value: s.log}, {Key: "partition", Value: partition}},
+		options.FindOne().SetSort(bson.D{{Key: "last", Value: -1}}).SetProjection(commitEndFields)).Decode(&end)
+	if err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
+		return m.readError(ctx, err)
+	}
+	return m.applyLast(s, partition, known, end.Last)
+}
+
+// readLastsOf reads the end of each partition of the streams with one command. It returns the streams that still exist.
+func (m *mongoStore) readLastsOf(ctx context.Context, names []string, streams []*stream) (map[*stream]bool, error) {
+	byLog := make(map[string]*stream, len(streams))
+	known := make(map[*stream][]int64, len(streams))
+	for _, s := range streams {
+		byLog[s.log] = s
+		known[s] = s.info().Last
+	}
+	ends, err := aggregateAll[commitEnd](ctx, m, m.collections.streams, mongo.Pipeline{
+		{{Key: "$match", Value: withNames(names)}},
+		{{Key: "$project", Value: bson.D{
+			{Key: "stream", Value: bson.D{{Key: "$ifNull", Value: bson.A{"$log", "$_id"}}}},
+			{Key: "partition", Value: bson.D{{Key: "$range", Value: bson.A{0, "$partitions"}}}},
+		}}},
+		{{Key: "$unwind", Value: "$partition"}},
+		m.lookUpCommit(0, -1, commitEndFields),
+		{{Key: "$project", Value: bson.D{
+			{Key: "_id", Value: 0},
+			{Key: "stream", Value: 1},
+			{Key: "partition", Value: 1},
+			{Key: "last", Value: bson.D{{Key: "$sum", Value: "$commit.last"}}},
+		}}},
+	})
+	isRead := make(map[*stream]bool, len(streams))
+	for _, end := range ends {
+		s := byLog[end.Stream]
+		if s == nil || end.Partition >= len(s.lasts) {
+			continue
+		}
+		isRead[s] = m.applyLast(s, end.Partition, known[s][end.Partition], end.Last) == nil
+		if !isRead[s] {
+			delete(byLog, end.Stream)
+		}
+	}
+	return isRead, err
+}
+
+// lookUpCommit returns a stage for documents with the fields stream and partition. It sets their field commit to a list with the first
+// (direction 1) or the last (-1) commit of that partition that ends after a sequence. The sequence is a number or the name of a field.
+func (m *mongoStore) lookUpCommit(after any, direction int, fields bson.D) bson.D {
+	compare := func(op, field, variable string) bson.D { return bson.D{{Key: op, Value: bson.A{field, variable}}} }
+	conditions := bson.A{compare("$eq", "$stream", "$$stream"), compare("$eq", "$partition", "$$partition"), compare("$gt", "$last", "$$after")}
+	return bson.D{{Key: "$lookup", Value: bson.D{
+		{Key: "from", Value: m.collections.log.Name()},
+		{Key: "let", Value: bson.D{{Key: "stream", Value: "$stream"}, {Key: "partition", Value: "$partition"}, {Key: "after", Value: after}}},
+		{Key: "pipeline", Value: mongo.Pipeline{
+			{{Key: "$match", Value: bson.D{{Key: "$expr", Value: bson.D{{Key: "$and", Value: conditions}}}}}},
+			{{Key: "$sort", Value: bson.D{{Key: "last", Value: direction}}}},
+			{{Key: "$limit", Value: 1}},
+			{{Key: "$project", Value: fields}},
+		}},
+		{Key: "as", Value: "commit"},
+	}}}
+}

@@ -1,0 +1,233 @@
+package mongostore
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/storekit"
+)
+
+// This file fills, searches and empties the kept log. keepNeeded and deleteKept are the steps 1 and 4 of trim.go.
+
+// keptLog returns the value of the field stream for events that Trim has removed from a log, but that a group still needs. Each
+// is a commit of its own.
+func keptLog(log string) string { return log + "\nkept" }
+
+// keepNeeded copies the events that Trim is about to remove and that a group needs: they are dead letters, or the group has begun and not
+// finished them.
+func (m *mongoStore) keepNeeded(ctx context.Context, s *stream, groups []*group, through []int64) error {
+	var ranges []eventRange
+	for _, g := range groups {
+		progress, err := m.readProgress(ctx, g, s.firstSequences(), through)
+		if err != nil {
+			return err
+		}
+		for _, p := range progress {
+			for _, r := range slices.Concat(p.dead, p.open) {
+				ranges = append(ranges, eventRange{p.partition, r.From, r.To})
+			}
+		}
+	}
+	if len(ranges) == 0 {
+		return nil
+	}
+	ranges = joinRanges(ranges)
+	found, err := m.findCommits(ctx, s, ranges)
+	if err != nil {
+		return err
+	}
+	loaded := newLoadedCommits(found)
+	var kept []*commit
+	for _, r := range ranges {
+		for sequence := r.from; sequence <= r.to; sequence++ {
+			if c := loaded.findCommit(s, r.partition, sequence); c != nil {
+				i := sequence - c.First
+				kept = append(kept, newCommit(keptLog(s.log), r.partition, sequence, c.IDs[i:i+1], c.Events[i:i+1]))
+			}
+		}
+	}
+	if len(kept) == 0 {
+		return nil
+	}
+	_, err = m.collections.log.InsertMany(ctx, kept, options.InsertMany().SetOrdered(false))
+	if err != nil && !onlyDuplicates(err) {
+		return m.readError(ctx, err) // the copies alone change nothing
+	}
+	return m.deleteErasedCopies(ctx, s, ranges)
+}
+
+// deleteErasedCopies deletes the new copies of events that were erased since they were read. An erasure that comes
+// later finds the copies itself.
+func (m *mongoStore) deleteErasedCopies(ctx context.Context, s *stream, copied []eventRange) error {
+	found, err := m.findCommits(ctx, s, copied)
+	if err != nil {
+		return err
+	}
+	var ids []string
+	for _, c := range found {
+		for i := range c.Events {
+			isErased := c.Events[i].Payload == "" && c.IDs[i] != "" // a trimmed event has no ID
+			if isErased {
+				ids = append(ids, commitID(keptLog(s.log), c.Partition, c.First+int64(i)))
+			}
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	_, err = m.collections.log.DeleteMany(ctx, withID(ids))
+	return m.readError(ctx, err)
+}
+
+// deleteKept deletes the copies of events that are finished: neither dead nor open in any group. It leaves the copies of events that the
+// log still has, because another Trim is about to remove these.
+// It looks at a part of the copies, and the next call at the next part.
+func (m *mongoStore) deleteKept(ctx context.Context, s *stream) error {
+	kept, err := m.findSomeKept(ctx, s)
+	if err != nil || len(kept) == 0 {
+		return err
+	}
+	from := slices.Repeat([]int64{math.MaxInt64}, len(s.firsts))
+	to := make([]int64, len(s.firsts))
+	for _, k := range kept {
+		from[k.Partition] = min(from[k.Partition], k.Last)
+		to[k.Partition] = max(to[k.Partition], k.Last)
+	}
+	firsts := s.firstSequences()
+	groups, err := m.findGroups(ctx, s, nil) // after firsts, so that it has each group for which those copies were made
+	if err != nil {
+		return err
+	}
+	needed := make(map[string]bool) // by ID
+	for _, g := range groups {
+		progress, err := m.readProgress(ctx, g, from, to)
+		if err != nil {
+			return err
+		}
+		for _, k := range kept {
+			if p := progress[k.Partition]; storekit.InRanges(p.dead, k.Last) || storekit.InRanges(p.open, k.Last) {
+				needed[k.ID] = true
+			}
+		}
+	}
+	var unneeded []string
+	for _, k := range kept {
+		if k.Last < firsts[k.Partition] && !needed[k.ID] {
+			unneeded = append(unneeded, k.ID)
+		}
+	}
+	if len(unneeded) == 0 {
+		return nil
+	}
+	_, err = m.collections.log.DeleteMany(ctx, withID(unneeded))
+	return m.writeError(ctx, err)
+}
+
+// keptCommit names the copy of an event.
+type keptCommit struct {
+	ID        string `bson:"_id"`
+	Partition int    `bson:"partition"`
+	Last      int64  `bson:"last"`
+}
+
+// findSomeKept returns the copies that follow those of its last call. After the last ones, it begins again.
+func (m *mongoStore) findSomeKept(ctx context.Context, s *stream) (kept []keptCommit, err error) {
+	const limit = store.KeptPerTrim
+	after := cmp.Or(s.lastKept.Swap(nil), &keptCommit{})
+	log := bson.E{Key: "stream", Value: keptLog(s.log)}
+	filter := anyOf(bson.A{
+		bson.D{log, {Key: "partition", Value: after.Partition}, {Key: "last", Value: bson.D{{Key: "$gt", Value: after.Last}}}},
+		bson.D{log, {Key: "partition", Value: bson.D{{Key: "$gt", Value: after.Partition}}}},
+	})
+	order := bson.D{{Key: "partition", Value: 1}, {Key: "last", Value: 1}}
+	cursor, err := m.collections.log.Find(ctx, filter, options.Find().SetProjection(order).SetSort(order).SetLimit(limit).SetBatchSize(limit+1))
+	if err == nil {
+		err = cursor.All(ctx, &kept)
+	}
+	if len(kept) == limit {
+		s.lastKept.Store(&kept[limit-1])
+	}
+	return kept, m.readError(ctx, err)
+}
+
+// CountKept implements [store.KeptCounter].
+func (m *mongoStore) CountKept(ctx context.Context, name string) (int64, error) {
+	ctx, err := m.begin(ctx)
+	if err != nil {
+		return 0, err
+	}
+	s, err := m.findStream(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	n, err := m.collections.log.CountDocuments(ctx, bson.D{{Key: "stream", Value: keptLog(s.log)}})
+	return n, m.readError(ctx, err)
+}
+
+// groupProgress is the progress of a group in a partition, within a range.
+type groupProgress struct {
+	partition  int
+	dead, open []store.Range // sorted
+}
+
+// readProgress reads the progress of a group in all partitions, between from and to of each partition.
+func (m *mongoStore) readProgress(ctx context.Context, g *group, from, to []int64) ([]groupProgress, error) {
+	progress := make([]groupProgress, g.plan.Partitions)
+	err := m.updateLedgers(ctx, g, g.allPartitions(), func(u *ledgerUpdate) (changed bool, err error) {
+		wanted := []store.Range{{From: from[u.partition], To: to[u.partition]}}
+		p := groupProgress{partition: u.partition}
+		if wanted[0].From <= wanted[0].To {
+			if err := m.loadDeadLetters(ctx, u, wanted); err != nil {
+				return false, err
+			}
+			p.dead = u.deadIn(wanted)
+			if p.open, err = m.findOpen(ctx, u, wanted[0]); err != nil {
+				return false, err
+			}
+		}
+		progress[u.partition] = p
+		return false, nil
+	})
+	return progress, err
+}
+
+// FindKept implements [store.KeptFinder].
+func (m *mongoStore) FindKept(ctx context.Context, r store.KeptRequest) (places []store.Place, err error) {
+	if ctx, err = m.begin(ctx); err != nil {
+		return nil, err
+	}
+	s, err := m.findStream(ctx, r.Stream)
+	if err != nil {
+		return nil, err
+	}
+	field := "ids"
+	values := r.IDs
+	if len(r.Keys) > 0 {
+		field = "events.key"
+		values = r.Keys
+	}
+	partitions := make([]int, len(s.lasts)) // with them, the indexes fit
+	for p := range partitions {
+		partitions[p] = p
+	}
+	ends, err := aggregateAll[commitEnd](ctx, m, m.collections.log, mongo.Pipeline{
+		{{Key: "$match", Value: bson.D{
+			{Key: "stream", Value: keptLog(s.log)},
+			{Key: "partition", Value: bson.D{{Key: "$in", Value: partitions}}},
+			{Key: field, Value: bson.D{{Key: "$in", Value: values}}},
+		}}},
+		{{Key: "$limit", Value: r.Limit}},
+		{{Key: "$project", Value: commitEndFields}},
+	})
+	for _, end := range ends {
+		places = append(places, store.Place{Partition: end.Partition, Sequence: end.Last})
+	}
+	return places, err
+}
