@@ -18,6 +18,8 @@ import (
 //
 // The aggregation writes nothing if a commit after the 100 has one of its IDs, or the key that must not have changed, or if Trim has
 // removed such a commit. It returns nothing either, so the writer then reads what the log has, as after a lost reply.
+//
+// The server builds the _id, which must equal that of commitID.
 
 // maxMergedBytes keeps the aggregation below the limit of a document.
 const maxMergedBytes = 12 << 20

@@ -25,9 +25,12 @@ import (
 // Each commit has a random token. By that token, step 1 recognizes a commit whose insert got no reply, so no event is
 // stored twice. A writer that was overtaken replaces step 2 by a merge (append_merge.go).
 //
-// Append, AppendTx and the move of scheduled events all use an appendRun. A change must keep two rules. An insert
-// relies on one look for both the end and the IDs, so it fails if that look is outdated. And while a write may have
-// stored events that no look has seen, unclear or mayMergeLater is set, which makes an error ambiguous.
+// Append, AppendTx and the move of scheduled events all use an appendRun. AppendTx does not call run, but only
+// findMissing and insertCommits, once, on a stream.copyForTx.
+//
+// A change must keep two rules. An insert relies on one look for both the end and the IDs, so it fails if that look is
+// outdated. And while a write may have stored events that no look has seen, unclear or mayMergeLater is set, which
+// makes an error ambiguous.
 
 // appendRun puts the events of one or more calls into the log, as one commit for each partition.
 type appendRun struct {
@@ -288,7 +291,7 @@ func (a *appendRun) findEvents(ctx context.Context, partitions []*partitionAppen
 	}
 	if a.hasMerged {
 		for _, p := range partitions {
-			a.stream.setLast(p.partition, p.last)
+			a.stream.raiseLast(p.partition, p.last)
 		}
 	}
 	return nil
@@ -400,7 +403,7 @@ func (a *appendRun) insertCommits(ctx context.Context, partitions []*partitionAp
 		for j, e := range p.missingEvents() {
 			e.sequence = commits[i].First + int64(j)
 		}
-		a.stream.setLast(p.partition, commits[i].Last)
+		a.stream.raiseLast(p.partition, commits[i].Last)
 		commits[i].Hashes = nil
 		a.stream.commits.add(commits[i])
 	}

@@ -12,13 +12,15 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// commit is a document of the log. It holds the events that one append has added to one partition, so either all of them are in
+// commit is a document of the log. It holds the events that one write has added to one partition, so either all of them are in
 // the log or none. The next commit of the partition begins with the sequence after Last.
 //
 // Only Trim and Erase change a commit: they remove the content of events. Trim deletes a commit when nothing of it is left, except for
 // the last one of the partition, from which the next one follows.
 //
 // Times are Unix microseconds, because the times of MongoDB have only milliseconds.
+//
+// Filters and projections name the fields as text. Fetches lose a new field unless projectUnless lists it.
 type commit struct {
 	ID        string   `bson:"_id"`    // commitID
 	Stream    string   `bson:"stream"` // stream.log, or stream.keptLog

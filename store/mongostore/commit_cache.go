@@ -7,7 +7,7 @@ import (
 )
 
 // A consumer usually fetches the events that were just appended, and several groups fetch the same ones. The cache
-// saves the server from sending them each time.
+// saves the server from sending them each time. All calls share the cached commits, so nobody may change one.
 
 // commitCache keeps the commits that this process has written or read last. Consumers often need them next. When
 // events are erased, [stream.noteErased] removes the commits of their stream. The zero value is ready. It is safe for concurrent use.
@@ -69,7 +69,7 @@ func (r *commitCache) removeOldest() {
 	}
 }
 
-// removeStream removes all commits of a stream, also those that it has kept for dead letters.
+// removeStream removes all commits of a stream, also those of its kept log.
 func (r *commitCache) removeStream(log string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

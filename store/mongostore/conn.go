@@ -20,7 +20,8 @@ import (
 // promises rest on, and what the server says about itself, such as whether it has transactions.
 
 // collections are the collections of the store. Each write waits until a majority of the servers has it on disk, and each read
-// returns only such data. So what a caller has seen survives the loss of a server.
+// returns only such data. So what a caller has seen survives the loss of a server. A command that needs other concerns
+// uses a Clone.
 type collections struct {
 	named       func(suffix string) *mongo.Collection
 	schema      *mongo.Collection // one document with the version
@@ -114,7 +115,7 @@ func (m *mongoStore) hasTransactions(ctx context.Context) (bool, error) {
 	return reply.hasTransactions(), nil
 }
 
-// ownCollections has the names of the store's collections, without the prefix. Other collections may begin with it, too.
+// ownCollections has the names of the collections whose settings Advise checks, without the prefix.
 var ownCollections = []string{"schema", "streams", "groups", "ledgers", "waiting", "limits", "dead_letters", "log", "scheduled", "deletions"}
 
 func (m *mongoStore) timeMarks() *mongo.Collection { return m.collections.named("time_marks") }

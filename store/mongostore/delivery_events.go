@@ -38,7 +38,7 @@ func (g *groupStorage) readAhead(ctx context.Context, rows []delivery.Row, limit
 	var found []*commit
 	err := g.walkCommits(ctx, s.log, listLikelyEvents(rows, int64(limit), now.UnixMicro()), maxCommits, func(c *commit) bool {
 		found = append(found, c)
-		s.setLast(c.Partition, c.Last)
+		s.raiseLast(c.Partition, c.Last)
 		return true
 	})
 	mayBeCutShort := len(found) == maxCommits || countBytes(found) > maxReplyBytes/2

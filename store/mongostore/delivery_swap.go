@@ -14,7 +14,7 @@ import (
 // Any change may be left out without an error. Package delivery treats that as a conflict, reads the ledger again, and repeats its work. So if a change
 // is doubtful, leave it out. But set Written only for a change that is stored.
 
-// Swap implements [delivery.Swapper], with one command unless waiting rows change or finished events become open.
+// Swap implements [delivery.Swapper]. Usually that is one command. Waiting rows, pages, notes and repairs need more.
 func (g *groupStorage) Swap(ctx context.Context, w *delivery.Write) error {
 	ctx = withoutSession(ctx)
 	isCurrent, err := g.fenceReopening(ctx, w)

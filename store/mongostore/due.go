@@ -160,7 +160,7 @@ func (m *mongoStore) findNewEvents(ctx context.Context, parts []*groupPart) (fou
 				found = append(found, part)
 			}
 			if end.Last != closedLast {
-				part.group.stream.setLast(end.Partition, end.Last)
+				part.group.stream.raiseLast(end.Partition, end.Last)
 			}
 		}
 	}

@@ -19,12 +19,12 @@ import (
 )
 
 // An erasure writes to commits, to the ledgers of all groups, and to pages of dead letters. If it ends after the commits, a repeated call
-// finds no event with the key, although a dead letter may still say "the card of ada was declined". So an erasure first notes its ranges in
-// the document of the stream, and removes the note last. Each erasure, and Confirm, finishes all erasures that have a note.
+// finds no event with the key, although a dead letter may still say "the card of ada was declined". So an erasure first records its ranges in
+// the document of the stream, and removes the record last. Each erasure, and Confirm, finishes all erasures that have a record.
 
-// erasureNotes has the part of a stream's document that lists unfinished erasures. Each note is the field Ranges of its request, as JSON.
-type erasureNotes struct {
-	Notes []string `bson:"erasures"`
+// pendingErasures has the part of a stream's document that lists unfinished erasures. Each record is the field Ranges of its request, as JSON.
+type pendingErasures struct {
+	Records []string `bson:"erasures"`
 }
 
 // Erase implements [rheo.Store].
@@ -40,11 +40,11 @@ func (m *mongoStore) Erase(ctx context.Context, r store.EraseRequest) (erased in
 	if err != nil {
 		return 0, err
 	}
-	notes, err := m.noteErasure(ctx, s, r.Ranges)
+	records, err := m.recordErasure(ctx, s, r.Ranges)
 	if err != nil {
 		return 0, err
 	}
-	if err := m.finishErasures(ctx, s, notes); err != nil {
+	if err := m.finishErasures(ctx, s, records); err != nil {
 		return 0, markAmbiguous(err, true)
 	}
 	return countContent(commits, r.Ranges), nil
@@ -60,44 +60,44 @@ func (m *mongoStore) Confirm(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	var found erasureNotes
+	var found pendingErasures
 	err = m.collections.streams.FindOne(ctx, selectStream(s.name, s.log)).Decode(&found)
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return m.forgetStream(s.log)
 	}
-	if err != nil || len(found.Notes) == 0 {
+	if err != nil || len(found.Records) == 0 {
 		return m.readError(ctx, err)
 	}
-	return markAmbiguous(m.finishErasures(ctx, s, found.Notes), true)
+	return markAmbiguous(m.finishErasures(ctx, s, found.Records), true)
 }
 
-// noteErasure returns the notes of all unfinished erasures, with the new one.
-func (m *mongoStore) noteErasure(ctx context.Context, s *stream, ranges map[int][]store.Range) ([]string, error) {
-	note, err := json.Marshal(ranges)
+// recordErasure returns the records of all unfinished erasures, with the new one.
+func (m *mongoStore) recordErasure(ctx context.Context, s *stream, ranges map[int][]store.Range) ([]string, error) {
+	record, err := json.Marshal(ranges)
 	if err != nil {
 		return nil, err
 	}
-	update := bson.D{{Key: "$addToSet", Value: bson.D{{Key: "erasures", Value: string(note)}}}}
-	var found erasureNotes
+	update := bson.D{{Key: "$addToSet", Value: bson.D{{Key: "erasures", Value: string(record)}}}}
+	var found pendingErasures
 	err = m.collections.streams.FindOneAndUpdate(ctx, selectStream(s.name, s.log), update,
 		options.FindOneAndUpdate().SetReturnDocument(options.After)).Decode(&found)
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return nil, m.forgetStream(s.log)
 	}
-	return found.Notes, m.writeError(ctx, err)
+	return found.Records, m.writeError(ctx, err)
 }
 
 // finishErasures does all steps of the erasures. Any number of processes may do so at once.
-func (m *mongoStore) finishErasures(ctx context.Context, s *stream, notes []string) error {
-	for _, note := range notes {
+func (m *mongoStore) finishErasures(ctx context.Context, s *stream, records []string) error {
+	for _, record := range records {
 		var ranges map[int][]store.Range
-		if err := json.Unmarshal([]byte(note), &ranges); err != nil {
+		if err := json.Unmarshal([]byte(record), &ranges); err != nil {
 			return fmt.Errorf("%w: cannot decode the field erasures of the stream; remove it, and erase again: %w", rheo.ErrRefused, err)
 		}
 		if err := m.eraseRanges(ctx, s, ranges); err != nil {
 			return err
 		}
-		update := bson.D{{Key: "$pull", Value: bson.D{{Key: "erasures", Value: note}}}}
+		update := bson.D{{Key: "$pull", Value: bson.D{{Key: "erasures", Value: record}}}}
 		if _, err := m.collections.streams.UpdateOne(ctx, selectStream(s.name, s.log), update); err != nil {
 			return m.writeError(ctx, err)
 		}

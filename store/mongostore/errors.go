@@ -45,7 +45,7 @@ var (
 	}
 )
 
-// readError returns the error of the driver after a command that changes nothing, as an error of package rheo.
+// readError returns the error of the driver as an error of package rheo, if the command changes nothing that callers see.
 func (m *mongoStore) readError(ctx context.Context, err error) error {
 	return m.convertError(ctx, err, false)
 }

@@ -19,8 +19,8 @@ import (
 // A group is one document with its configuration, and one ledger for each partition with its progress. This file
 // creates, changes and describes groups.
 //
-// A fetch reads only ledgers. So everything that a fetch must notice is written into them: a pause of the group, and a hash of
-// the configuration. When the hash differs, the fetch reads the group's document again.
+// A fetch reads the ledgers, and not the group's document. So everything that it must notice is written into them: a
+// pause of the group, and a hash of the configuration. When the hash differs, the fetch reads the document again.
 
 // groupDocument is a group in the database. The group exists as soon as this document does. Its ledgers can follow later.
 type groupDocument struct {
@@ -204,7 +204,8 @@ func (m *mongoStore) SetOrdering(ctx context.Context, stream, name string, order
 	return err
 }
 
-// replaceConfig is like changeGroup, for a whole configuration.
+// replaceConfig is like changeGroup, for a whole configuration. It also resets the hash in the ledgers. swapDocument
+// does not, so it is only for edits that leave the result of encodeConfig as it is.
 func (m *mongoStore) replaceConfig(ctx context.Context, g *group, config string) (done bool, err error) {
 	withConfig := func(config string) bson.D {
 		return bson.D{{Key: "_id", Value: joinID(g.stream.log, g.name)}, {Key: "id", Value: g.id}, hasText("config", config)}

@@ -13,7 +13,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Heartbeats are records of limits that belong to no group; see [storeparts.HeartbeatGroup].
+// Heartbeats are records of limits that belong to no group: their limitDocument.Group is the nil ID.
 
 // inNoGroup selects the heartbeats among the records of limits.
 var inNoGroup = bson.E{Key: "group", Value: bson.NilObjectID}

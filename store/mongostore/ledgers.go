@@ -27,7 +27,7 @@ import (
 // The document is a stored format, which processes of earlier releases read and replace whole. So keep the names and meanings of its fields, and
 // expect that such a process drops a field that you add.
 
-// ledgerDocument has the progress of a group in one partition, and its dead letters. Each change replaces the whole document, and
+// ledgerDocument has the progress of a group in one partition, and its dead letters. A change of these replaces the whole document, and
 // only if it still has the version that was read. So a change and its dead letters are one atomic step.
 type ledgerDocument struct {
 	ID        string `bson:"_id"` // ledgerID
@@ -39,7 +39,7 @@ type ledgerDocument struct {
 	Version int64   `bson:"version"`
 	Before  []int64 `bson:"before"`
 	Data    []byte  `bson:"data"` // the ledger
-	// Cursor and Frontier are in Data, too. They are here for people who look at the collection.
+	// Cursor and Frontier are in Data, too. They serve readers that do not or cannot decode it.
 	Cursor   int64 `bson:"cursor"`
 	Frontier int64 `bson:"frontier"`
 
@@ -64,6 +64,7 @@ type ledgerDocument struct {
 // maxVersionsBefore is the number of versions in ledgerDocument.Before.
 const maxVersionsBefore = 16
 
+// ledgerID begins with the ID of the group and a slash. Deletions and surveys find ledgers and notes by that prefix.
 func ledgerID(g *group, partition int) string { return g.id.Hex() + "/" + strconv.Itoa(partition) }
 
 func (d *ledgerDocument) setLedger(l *ledger.Ledger) {
@@ -197,7 +198,7 @@ func (m *mongoStore) createLedgers(ctx context.Context, g *group, partitions []i
 	return m.writeError(ctx, err)
 }
 
-// findLedger returns a ledger by its ID, or an empty document.
+// findLedger returns a ledger by its ID, or an empty document. Like readLedgers, it applies ledgerDocument.Waiting.
 func (m *mongoStore) findLedger(ctx context.Context, id string) (*ledgerDocument, error) {
 	d := new(ledgerDocument)
 	if err := m.collections.ledgers.FindOne(ctx, bson.D{{Key: "_id", Value: id}}).Decode(d); err != nil && !errors.Is(err, mongo.ErrNoDocuments) {

@@ -75,8 +75,7 @@ func (s *stream) selectRanges(ranges []eventRange) (filter bson.D, count int64) 
 	return anyOf(filters), count
 }
 
-// splitAtFirst splits the ranges at the first event of the partition. The part before it has the events that Trim has kept for dead
-// letters.
+// splitAtFirst splits the ranges at the first event of the partition. The part before it has the events that Trim has kept.
 func (s *stream) splitAtFirst(ranges []eventRange) []eventRange {
 	split := make([]eventRange, 0, len(ranges))
 	for _, r := range ranges {

@@ -62,7 +62,7 @@ func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
 		if end.Last == closedLast {
 			return m.forgetStream(s.log)
 		}
-		s.setLast(end.Partition, end.Last)
+		s.raiseLast(end.Partition, end.Last)
 		unconfirmed[end.Partition] = 0
 	}
 	for p, last := range unconfirmed {

@@ -27,6 +27,8 @@
 //   - Waiting rows are documents for the events that wait for long, so that the ledger stays small (package waiting).
 //     The rows of one ledger are a set, the rows of one key are a lane, and the first row of a lane is its head.
 //   - A note is a small document with which your transaction acknowledges an event. The ledger learns of it later.
+//   - A repair is a change of ledgers by an operator, such as a replay, a seek or a give-up. A give-up makes an
+//     unfinished event a dead letter.
 //   - The place of a commit is its first sequence, and an entry is one of its events. Its random token shows who wrote
 //     it, and Born which stream of that name it belongs to. A closing commit ends each partition of a deleted stream.
 //   - A staged event is an event in memory, during its append.
@@ -37,9 +39,9 @@
 //
 // # Changing the source
 //
-// The files append*.go write the log, and log.go and query*.go read it. The files delivery*.go and ledger*.go only read
-// and write for package delivery, which has the rules of fetching and settling. conn.go lists the collections, and
-// schema.go the indexes. A change must keep these rules:
+// The files append*.go write the log, and log*.go and query*.go read it. The files delivery*.go only read and write for
+// package delivery, which has the rules of fetching and settling. Other calls change ledgers with updateLedgers.
+// conn.go lists the collections, and schema.go the indexes. A change must keep these rules:
 //
 //   - A process can die after any command. So the steps of a call come in an order that another call can finish.
 //   - A write without a reply may have happened. Find out by its token or version, or return [rheo.ErrAmbiguous].

@@ -13,6 +13,8 @@ import (
 
 // The payload index has one number for each value in the payload and the metadata of an event: a hash of its path and the value.
 // So the index stays small, and works for every JSON value. Two values can have the same hash, so a query checks what it finds.
+//
+// The hashes are stored in commit.Hashes. So the hash of a value must never change, or queries and filters miss events.
 
 // incomplete is in place of the hashes of an event with too many values. Every search finds commits that have it.
 const incomplete int64 = 0

@@ -74,7 +74,7 @@ func (m *mongoStore) readRange(ctx context.Context, s *stream, wanted eventRange
 	commits := newLoadedCommits(found)
 	var events []rheo.Event
 	for _, c := range found {
-		s.setLast(wanted.partition, c.Last)
+		s.raiseLast(wanted.partition, c.Last)
 	}
 	for sequence := wanted.from; sequence <= min(wanted.to, s.last(wanted.partition)); sequence++ {
 		if e := commits.findEvent(s, wanted.partition, sequence); e.Payload != nil {

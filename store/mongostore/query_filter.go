@@ -11,6 +11,8 @@ import (
 
 // This file turns the conditions of a query into a filter that MongoDB can answer from an index. For example, type =
 // "order.placed" selects the commits in which at least one event has this type.
+//
+// The filters of groups use it, too (groupStorage.Select). If it selects too little, a group skips events for good.
 
 // filterContent returns a filter for commits that may have events of the result. It uses those conditions of the query for which
 // there is an index. A selected commit can have no such event, so each event is checked again.

@@ -33,13 +33,13 @@ type scheduledDocument struct {
 	Partition int    `bson:"partition"`
 	ID        string `bson:"id"`
 	Event     entry  `bson:"event"`
-	IsMoving  bool   `bson:"moving,omitempty"`
+	IsMoving  bool   `bson:"moving,omitempty"` // the mark
 }
 
 func scheduledKey(s *stream, e *rheo.ScheduledEvent) string { return joinID(s.log, e.Key, e.Name) }
 
-// selectWaiting returns a filter for an event that is not marked.
-func selectWaiting(s *stream, e *rheo.ScheduledEvent, version string) bson.D {
+// selectUnmarked returns a filter for an event that is not marked.
+func selectUnmarked(s *stream, e *rheo.ScheduledEvent, version string) bson.D {
 	filter := bson.D{{Key: "_id", Value: scheduledKey(s, e)}, {Key: "moving", Value: nil}}
 	if version != "" {
 		filter = append(filter, bson.E{Key: "version", Value: version})
@@ -99,7 +99,7 @@ func newScheduleWrites(s *stream, events []rheo.ScheduledEvent) ([]mongo.WriteMo
 		if _, err := newAppendCall([]rheo.Event{e.Event}); err != nil { // it must fit into the log later
 			return nil, err
 		}
-		writes[i] = mongo.NewReplaceOneModel().SetUpsert(true).SetFilter(selectWaiting(s, e, "")).SetReplacement(&scheduledDocument{
+		writes[i] = mongo.NewReplaceOneModel().SetUpsert(true).SetFilter(selectUnmarked(s, e, "")).SetReplacement(&scheduledDocument{
 			Key: scheduledKey(s, e), Stream: s.log, Place: storekit.ScheduledPlace(e.At, e.Version), Version: e.Version,
 			Name: e.Name, Partition: e.Partition, ID: e.ID, Event: newEntry(&e.Event),
 		})
@@ -138,7 +138,7 @@ func (m *mongoStore) Unschedule(ctx context.Context, r store.ScheduleRequest, ev
 	if err != nil {
 		return nil, err
 	}
-	ids, err := m.deleteWaiting(ctx, s, events)
+	ids, err := m.deleteUnmarked(ctx, s, events)
 	err = m.writeError(ctx, err)
 	if err == nil && len(ids) < len(events) {
 		_, _, err = m.finishMoves(ctx, s)
@@ -152,16 +152,16 @@ func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, event
 	if err != nil {
 		return nil, err
 	}
-	ids, err := t.mongo.deleteWaiting(inTx, s, events)
+	ids, err := t.mongo.deleteUnmarked(inTx, s, events)
 	return ids, t.convertError(inTx, err)
 }
 
-// deleteWaiting returns the error of the driver.
-func (m *mongoStore) deleteWaiting(ctx context.Context, s *stream, events []rheo.ScheduledEvent) (ids []string, err error) {
+// deleteUnmarked returns the error of the driver.
+func (m *mongoStore) deleteUnmarked(ctx context.Context, s *stream, events []rheo.ScheduledEvent) (ids []string, err error) {
 	onlyID := options.FindOneAndDelete().SetProjection(bson.D{{Key: "id", Value: 1}})
 	for i := range events {
 		var deleted scheduledDocument
-		err := m.collections.scheduled.FindOneAndDelete(ctx, selectWaiting(s, &events[i], events[i].Version), onlyID).Decode(&deleted)
+		err := m.collections.scheduled.FindOneAndDelete(ctx, selectUnmarked(s, &events[i], events[i].Version), onlyID).Decode(&deleted)
 		if err == nil {
 			ids = append(ids, deleted.ID)
 		} else if !errors.Is(err, mongo.ErrNoDocuments) {
@@ -383,7 +383,7 @@ func (m *mongoStore) FindIDs(ctx context.Context, name string, ids map[int][]str
 		if err := c.checkContent(); err != nil {
 			return nil, err
 		}
-		for sequence := max(c.First, s.firsts[c.Partition].Load()); sequence <= c.Last; sequence++ {
+		for sequence := max(c.First, s.first(c.Partition)); sequence <= c.Last; sequence++ {
 			if _, isWanted := slices.BinarySearch(ids[c.Partition], c.IDs[sequence-c.First]); isWanted {
 				found = append(found, c.eventAt(sequence))
 			}

@@ -115,14 +115,22 @@ func (s *stream) applyDocument(d *streamDocument) error {
 			s.trims.Add(1)
 			s.forgetLog()
 		}
-		if raiseTo(&s.firsts[p], first) {
-			s.trims.Add(1)
-			s.setLast(p, first-1)
+		if s.raiseFirst(p, first) {
+			s.raiseLast(p, first-1)
 		}
 	}
 	s.noteErased(d.ErasedAt)
 	s.readAt.Store(time.Now().UnixNano())
 	return nil
+}
+
+// raiseFirst notes that the partition has no event before this sequence, and reports whether that is new.
+func (s *stream) raiseFirst(partition int, first int64) bool {
+	isRaised := raiseTo(&s.firsts[partition], first)
+	if isRaised {
+		s.trims.Add(1)
+	}
+	return isRaised
 }
 
 // noteErased removes the events of the stream from the cache if some were erased since it was last called.
@@ -171,8 +179,8 @@ func (s *stream) first(partition int) int64 { return s.firsts[partition].Load() 
 // last returns the sequence of the last event that we know of.
 func (s *stream) last(partition int) int64 { return s.lasts[partition].Load() }
 
-// setLast notes that the partition has had an event with this sequence.
-func (s *stream) setLast(partition int, sequence int64) { raiseTo(&s.lasts[partition], sequence) }
+// raiseLast notes that the partition has had an event with this sequence.
+func (s *stream) raiseLast(partition int, sequence int64) { raiseTo(&s.lasts[partition], sequence) }
 
 // forgetLog drops what we know about the log of the stream, because it has been replaced, for example by a backup.
 func (s *stream) forgetLog() {
@@ -367,7 +375,7 @@ func (m *mongoStore) applyLast(s *stream, partition int, known, last int64) erro
 	if last < known && s.lasts[partition].CompareAndSwap(known, max(last, s.first(partition)-1)) { // the log has become shorter
 		s.commits.removeStream(s.log)
 	}
-	s.setLast(partition, last)
+	s.raiseLast(partition, last)
 	return nil
 }
 

@@ -38,7 +38,8 @@ func setFence(isReopening bool) bson.D {
 	return setFields(bson.E{Key: "fence", Value: rand.Text()}, bson.E{Key: "reopening", Value: isReopening})
 }
 
-// limitTrim is step 2 of a trim. It returns the part of a request that the settings and the cursors allow.
+// limitTrim is step 2 of a trim in the table above, so it may write ledgers.
+// It returns the part of a request that the settings and the cursors allow.
 func (m *mongoStore) limitTrim(ctx context.Context, d *streamDocument, groups []*group, r store.TrimRequest) (store.TrimRequest, error) {
 	config, err := d.decodeConfig()
 	if err != nil {

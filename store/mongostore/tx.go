@@ -30,8 +30,9 @@ func (t sessionTx) Bind(s rheo.Store) (rheo.Store, error) {
 	return &txStore{backend: own, mongo: own.mongo, session: t.session}, nil
 }
 
-// txStore is the store in a transaction. The driver takes the session from the context, so Append and Settle use two contexts: one
+// txStore is the store in a transaction. The driver takes the session from the context, so its own methods use two contexts: one
 // with the session for commands in the transaction, and one without it to find out about the stream and the group.
+// The methods that it gets from backend run outside of the transaction.
 type txStore struct {
 	backend
 	mongo   *mongoStore

@@ -18,8 +18,9 @@ import (
 //  2. It replaces the ledger by its version (ledger_write.go). The new document lists the rows to add and to remove.
 //  3. It gives the new rows their set, deletes the others, and removes the list.
 //
-// A writer can die after each step. So whoever reads a ledger with a list does step 3 first, and removeOrphans deletes what step 1 has left. A change
-// must keep step 3 safe to repeat, even late. It is, because the IDs of rows are never used again.
+// A writer can die after each step. So a call that needs the rows of a ledger with a list does step 3 first, and
+// removeOrphans deletes what step 1 has left. A change must keep step 3 safe to repeat, even late. It is, because the
+// IDs of rows are never used again.
 
 // rowDocument is a [waiting.Row].
 type rowDocument struct {

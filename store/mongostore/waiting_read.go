@@ -12,7 +12,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file has the queries that package waiting asks for. waiting.go writes the rows.
+// This file has the queries that package waiting asks for. waiting.go writes the rows of a change of a ledger.
 //
 // A set can have millions of rows. So each query must have a limit, and filter and sort by the fields of one index (schema.go).
 
