@@ -17,7 +17,8 @@ import (
 // This file writes new events to the log, in one of two ways. writeAtOnce sends the whole transaction as a script, so
 // the lock of the partition is not held across the network. Then the server must do the counting: it notes that the
 // partition ends at 500, and inserts the events as "that + 1" and "that + 2". writeOneByOne is for servers and pools
-// that take no scripts.
+// that take no scripts, and for some large appends (chooseForm). Staged events take a third way, listMoves, which must
+// fill the same columns and tables.
 
 // maxScriptBytes limits the events in the text of one script, which needs six times as much memory until it is sent.
 const maxScriptBytes = 7 << 20
@@ -74,6 +75,7 @@ func (c *appendCall) level() isolation {
 }
 
 // newLock returns a step that keeps others from appending to the partitions. The option is empty, or SKIP LOCKED.
+// With that, ErrNoStream can also mean that another transaction has the lock.
 func (m *mysqlStore) newLock(s *stream, partitions []int, option string) step {
 	return newCheck(m.newStatement("locked-partitions", s.id, commaList(partitions), newClause(option)), len(partitions), storekit.ErrNoStream)
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// All statements of the store go through a session. It borrows a connection of your pool, adds the settings that the
-// statement needs, sorts its error, and repeats a transaction after a deadlock.
+// Except in readSettings, statements go through a session. It borrows a connection of your pool, adds the settings that
+// the statement needs, sorts its error, and repeats a transaction after a deadlock.
 //
 // It also cleans up after a context that has ended. The driver then only closes the connection, while the server goes
-// on and keeps its locks. So each statement carries a random comment, by which killAbandoned finds and ends it.
+// on and keeps its locks. So a session can tag its statements with a random comment, by which killAbandoned ends them.
 
 // session runs statements: on any connection of the pool, on one connection, or in your transaction.
 type session struct {
@@ -286,7 +286,7 @@ func (q *session) runTransaction(ctx context.Context, level isolation, run func(
 // endTransaction rolls back if the transaction has failed with err. Otherwise it commits, unless a script has done so.
 func (q *session) endTransaction(ctx context.Context, err error) error {
 	if err == nil && q.inTransaction {
-		err = q.controlTransaction(ctx, "commit", writing)
+		err = q.execPlain(ctx, "commit", writing)
 	}
 	if err != nil && !q.isBroken {
 		q.rollback(ctx)
@@ -296,7 +296,7 @@ func (q *session) endTransaction(ctx context.Context, err error) error {
 }
 
 func (q *session) rollback(ctx context.Context) {
-	q.isBroken = q.controlTransaction(ctx, "rollback", reading) != nil
+	q.isBroken = q.execPlain(ctx, "rollback", reading) != nil
 }
 
 func (q *session) beginTransaction(ctx context.Context, level isolation) error {
@@ -305,7 +305,7 @@ func (q *session) beginTransaction(ctx context.Context, level isolation) error {
 		return err
 	}
 	if server.needsLevel(level) {
-		if err := q.controlTransaction(ctx, "read-committed", reading); err != nil {
+		if err := q.execPlain(ctx, "read-committed", reading); err != nil {
 			return err
 		}
 	}
@@ -314,10 +314,10 @@ func (q *session) beginTransaction(ctx context.Context, level isolation) error {
 	return err
 }
 
-// controlTransaction runs a statement such as COMMIT or ROLLBACK as it is. Such a statement reads no rows, so it does not
+// execPlain runs a statement such as COMMIT or SET as it is. Such a statement reads no rows, so it does not
 // need the settings of server.addOverrides. It waits for no row either, so it does not need the tag by which killAbandoned
 // would find it.
-func (q *session) controlTransaction(ctx context.Context, name string, does intent) error {
+func (q *session) execPlain(ctx context.Context, name string, does intent) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

@@ -126,7 +126,7 @@ func (m *mysqlStore) removeDeleted(ctx context.Context, steps int) error {
 	return m.runTransaction(ctx, readCommitted, func(q *session) error { return q.removeStaged(ctx, arrivals) })
 }
 
-// removeRows removes the events and dead letters of deleted streams and groups, in at most so many steps.
+// removeRows removes the remaining rows of deleted streams and groups, in at most so many steps.
 func (m *mysqlStore) removeRows(ctx context.Context, ids []int64, steps int) error {
 	for ; len(ids) > 0 && steps > 0; steps-- {
 		var isDone bool

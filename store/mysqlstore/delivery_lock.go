@@ -11,12 +11,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file locks ledgers for package delivery, lets it plan a change, and writes that. There are three ways to the
-// lock:
+// This file locks ledgers for package delivery, lets it plan a change, and writes that. These lock before they read:
 //
 //	Lock            fetches, renewals and settlements; it begins and commits its own transaction
 //	changeLocked    repairs and Erase, in a transaction that has locked the stream
 //	txStorage.Lock  acknowledgements in your transaction, of leases without rows (tx_ack.go)
+//	switchGroup     a change of the layout, in a transaction that has locked the stream (switch.go)
 //
 // All other processes wait from the lock to the commit. So if the server takes scripts, the first message begins the
 // transaction, locks and reads, and the last one writes and commits. A change must add no round trip in between:

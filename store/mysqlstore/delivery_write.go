@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file writes the ledgers that package delivery has changed. A swap is an UPDATE with "WHERE version = 4711"
+// This file writes changed ledgers, with or without locks. A swap is an UPDATE with "WHERE version = 4711"
 // (ledger_update.go). If that changes no row, another process was faster. Other processes wait for the row until the
 // commit, so each write takes the way with the fewest round trips.
 //

@@ -16,7 +16,7 @@ import (
 // error text of them is left. That touches the log, the index of keys, the kept copies, the dead letters and the
 // ledgers, in one transaction.
 
-// Erase implements [rheo.Store]. It changes the events and the ledgers of all groups in one transaction.
+// Erase implements [rheo.Store]. changeLocked removes the dead letters of the ranges in Change.Revived.
 func (m *mysqlStore) Erase(ctx context.Context, r store.EraseRequest) (erased int64, err error) {
 	s, err := m.readSameStream(ctx, r.Stream, r.StreamID)
 	if err != nil {

@@ -290,7 +290,7 @@ func scanProgress(rows *sql.Rows, r *progressRow) error {
 	return rows.Scan(append(targets, r.dead.scanTargets()...)...)
 }
 
-// Groups implements [rheo.Store].
+// Groups implements [rheo.Store]. It may lock the stream and write; see addLetterCounts.
 func (m *mysqlStore) Groups(ctx context.Context, streamName string, names ...string) ([]rheo.GroupInfo, error) {
 	s, err := m.readStream(ctx, streamName)
 	if err != nil {
@@ -304,7 +304,7 @@ func (m *mysqlStore) describeGroups(ctx context.Context, streams clause, names [
 	var rows []progressRow
 	err = m.pool.readWithNotes(ctx, func() (ledgers []groupLedger, err error) {
 		rows, err = queryRows(ctx, m.pool, scanProgress, "groups",
-			streams, matchNamesOf("g.name", names), m.nowInSQL(), m.newStatement("letter-state-columns"))
+			streams, matchNames("g.name", names), m.nowInSQL(), m.newStatement("letter-state-columns"))
 		for i := range rows {
 			describeStored(&rows[i].Row)
 			ledgers = append(ledgers, groupLedger{rows[i].group.id, &rows[i].Row})

@@ -35,6 +35,7 @@ import (
 //	expires   the state
 
 // The states of a lease row. They are stored. Each positive number means acknowledged, and names the call of AckTx.
+// queries/lease_rows.sql compares them with 0.
 const (
 	rowOpen         int64 = 0
 	rowGivenUp      int64 = -1
@@ -90,6 +91,10 @@ func (f *txForecast) expectsTx(events int) bool {
 
 func (f *txForecast) usesRows() bool { return f.hasAckedInTx.Load() && f.writtenRows.Load() > 0 }
 
+func (f *txForecast) noteAckInTx() { f.hasAckedInTx.Store(true) }
+
+func (f *txForecast) noteRows(written int) { f.writtenRows.Add(int64(written)) }
+
 // noteSettlements takes the settlements of a call outside a transaction.
 func (f *txForecast) noteSettlements(settlements []store.Settlement) {
 	if slices.ContainsFunc(settlements, func(s store.Settlement) bool { return s.Outcome == store.Acknowledge }) {
@@ -97,7 +102,7 @@ func (f *txForecast) noteSettlements(settlements []store.Settlement) {
 	}
 }
 
-// MarksClaim tells package delivery whether the leases of a fetch get rows.
+// MarksClaim tells package delivery whether the leases of a fetch get rows. It is found by a type assertion.
 func (g *groupStorage) MarksClaim(ledgers []*delivery.Change, events int) bool {
 	usesLedgers := slices.ContainsFunc(ledgers, func(c *delivery.Change) bool { return !storedOf(&c.Row).inRows })
 	return !usesLedgers && g.group.forecast.expectsTx(events)

@@ -135,7 +135,7 @@ func (g *group) listLeaseChanges(m *mysqlStore, changes []*delivery.Change) (ste
 	for i, r := range leases.added {
 		added[i] = newRow(-g.id, r.id, r.claim, r.state, "")
 	}
-	g.forecast.writtenRows.Add(int64(len(added)))
+	g.forecast.noteRows(len(added))
 	return slices.Concat(steps, g.listStateChanges(m, leases.givenUp, rowGivenUp), m.listRowInserts("add-lease-rows", added, rowBytes))
 }
 
@@ -147,6 +147,7 @@ func (g *group) listStateChanges(m *mysqlStore, rows []leaseRow, state int64) (s
 }
 
 // describeWritten describes the ledgers as a write stores them. Package delivery caches that if the write succeeds.
+// Call it after listLeaseChanges, which needs the old description.
 func describeWritten(changes []*delivery.Change) {
 	for _, c := range changes {
 		if storedOf(&c.Row).inRows {

@@ -23,6 +23,8 @@
 //   - A script is several statements in one message. Not every server or pool takes scripts.
 //   - A claim is the fencing token of a lease. In the layout [Rows], a lease can have a lease row, in which your
 //     transaction acknowledges it (lease_rows.go). That is a note until the ledger has it.
+//   - A repair is a change of ledgers by an operator, such as a replay, a seek or a give-up. A give-up makes an
+//     unfinished event a dead letter.
 //   - A staged event waits in the table pending, under its number of arrival, until a mover gives it a sequence.
 //   - A kept event is the copy of a trimmed event that a group still needs. The table rejected has the dead letters.
 //   - A document is the column config of a stream or a group, which package settings edits.
@@ -30,7 +32,7 @@
 //
 // # Changing the source
 //
-// Each subject has its files, such as trim.go. The files delivery*.go only read and write for package delivery, which
+// Each subject has its files, such as trim.go. The files delivery*.go only read and write, and package delivery
 // has the rules of fetching and settling. Processes of the last release use the same tables, so the meaning of a column
 // must stay. TestConformance checks the promises, TestCutOff interrupted calls, and TestPairs concurrent ones.
 //

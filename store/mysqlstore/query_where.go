@@ -12,6 +12,8 @@ import (
 // This file translates the conditions of a query to SQL. The translation may select too much, because Go checks each
 // event again, but never too little. For example, payload.country = "DE" becomes "the payload contains DE or a
 // backslash". That rules out most rows, and needs no JSON function.
+//
+// The filters of groups use it, too (groupStorage.Select). If it selects too little, a group skips events for good.
 
 // translateOrder returns the order of a query, and the condition for events that follow the page before. It does not compare rows, as in
 // (part, seq) > (1, 2), because the server would use no index for that.
@@ -32,7 +34,7 @@ func translateOrder(r *store.QueryRequest) (order, following clause) {
 	return newClause(columns), newClause(condition, r.AfterPartition, r.AfterSequence, r.AfterTime.UnixMicro())
 }
 
-// translateQuery returns the part of a query that the server checks. It may select too many events, but never too few.
+// translateQuery returns the part of a query that the server checks.
 func translateQuery(plan *storekit.QueryPlan) list {
 	where := []clause{matchSequences(plan), matchTime(plan)}
 	for _, p := range plan.Where {

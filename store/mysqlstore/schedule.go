@@ -13,7 +13,7 @@ import (
 )
 
 // Scheduled events are rows of a table beside the log, unique by stream, key and name. So to schedule a name again
-// replaces its row. Each call exists twice: on the store's pool, and in your transaction.
+// replaces its row. The methods of txStore run in your transaction. append_scheduled.go moves due events into the log.
 
 // readScheduleStream reads a stream from the database, because its scheduled events do not show that it was deleted.
 func (q *session) readScheduleStream(ctx context.Context, r store.ScheduleRequest) (*stream, error) {
@@ -221,7 +221,7 @@ func (q *session) findIDs(ctx context.Context, name string, ids map[int][]string
 	known, err := s.readByID(ctx, q, "events-and-staged-by-id", wanted)
 	for _, e := range wanted {
 		if first := known[uniqueIDOf(e)]; first != nil {
-			first.Sequence = cmp.Or(first.Sequence, -1)
+			first.Sequence = cmp.Or(first.Sequence, -1) // a staged event has none yet
 			found = append(found, *first)
 		}
 	}

@@ -138,11 +138,11 @@ func (m *mysqlStore) runSchemaStatement(ctx context.Context, holder int64, state
 
 // execWithShortWait returns errTableBusy if the statement does not get its locks within a second.
 func (q *session) execWithShortWait(ctx context.Context, statement string) error {
-	err := q.controlTransaction(ctx, "limit-lock-wait", reading)
+	err := q.execPlain(ctx, "limit-lock-wait", reading)
 	if err == nil {
 		_, err = q.execStatement(ctx, newClause(statement))
 	}
-	if q.controlTransaction(ctx, "restore-lock-wait", reading) != nil {
+	if q.execPlain(ctx, "restore-lock-wait", reading) != nil {
 		q.isBroken = true
 	}
 	if errorCode(err) == codeLockTimeout {

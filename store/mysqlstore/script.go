@@ -59,7 +59,7 @@ func (m *mysqlStore) findScriptForm(ctx context.Context) (form scriptForm, err e
 		if server.scriptForm() == unknownForm {
 			// findServer has chosen asBlock already if the server allows it. Here, two statements in one text show whether multiStatements is
 			// on: without it, they are a syntax error.
-			switch err := q.controlTransaction(ctx, "two-statements", reading); {
+			switch err := q.execPlain(ctx, "two-statements", reading); {
 			case err == nil:
 				server.form.Store(int32(withSemicolons))
 			case errorCode(err) == codeSyntax:

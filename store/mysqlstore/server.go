@@ -55,6 +55,7 @@ func (m *mysqlStore) findServer(ctx context.Context, conn SQLExecutor) (*server,
 }
 
 // newServer returns [rheo.ErrRefused] if the store cannot keep its promises on a server with these settings.
+// The map has only the names that the statement settings lists (queries/server.sql).
 func newServer(settings map[string]string) (*server, error) {
 	if settings["version"] == "" { // it is among the last names
 		return nil, fmt.Errorf("%w: the server shows only %d of its settings; add sql_select_limit=DEFAULT to the connection string",

@@ -12,7 +12,7 @@ import (
 // events would return 100, and the rest would seem to be missing. This file lists the values that the store needs, and
 // the settings that it cannot override and must warn of.
 
-// readSettings returns the settings of a connection that matter, by their names.
+// readSettings returns the settings of a connection by their names: only those that the statement settings lists.
 func (m *mysqlStore) readSettings(ctx context.Context, conn SQLExecutor) (map[string]string, error) {
 	read := func(statement string) (map[string]string, error) {
 		rows, err := scanRows(ctx, conn, func(rows *sql.Rows, r *[2]string) error { return rows.Scan(&r[0], &r[1]) }, statement, nil)

@@ -114,14 +114,6 @@ func newTable[Number int | int64](column string, numbers []Number) list {
 	return joinList(" UNION ALL ", rows)
 }
 
-// matchNames returns a condition that selects rows by their name, or all rows if there are no names.
-func matchNames(names []string) clause {
-	if len(names) == 0 {
-		return newClause("TRUE")
-	}
-	return newClause("name IN ($1)", commaList(names))
-}
-
 // byPartition returns an expression that has the value with index i in the row of partitions[i].
 func byPartition(partitions []int, value func(i int) any) any {
 	if len(partitions) == 1 {
@@ -260,8 +252,8 @@ func (e *encoder) writeParameter(placeholder string, value any) {
 	e.parameters = append(e.parameters, value)
 }
 
-// matchNamesOf is like matchNames, for any column.
-func matchNamesOf(column string, names []string) clause {
+// matchNames selects the rows whose column has one of the names, or all rows if there are no names.
+func matchNames(column string, names []string) clause {
 	if len(names) == 0 {
 		return newClause("TRUE")
 	}

@@ -232,7 +232,7 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 	}
 	rows, err := queryRows(ctx, m.pool, func(rows *sql.Rows, r *row) error {
 		return rows.Scan(&r.id, &r.name, &r.config, &r.createdAt, &r.first, &r.last, &r.hasStaged)
-	}, "streams", matchNames(names))
+	}, "streams", matchNames("name", names))
 	if err != nil {
 		return nil, nil, err
 	}

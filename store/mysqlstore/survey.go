@@ -15,7 +15,7 @@ func (m *mysqlStore) GroupsOf(ctx context.Context, streams ...string) ([]rheo.Gr
 	if _, err := m.Streams(ctx, streams...); err != nil { // it gives staged events their sequences
 		return nil, err
 	}
-	return m.describeGroups(ctx, matchNamesOf("s.name", streams), nil)
+	return m.describeGroups(ctx, matchNames("s.name", streams), nil)
 }
 
 // CountScheduledOf implements [rheo.Surveyor].

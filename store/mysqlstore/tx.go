@@ -64,8 +64,8 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	return &txStore{own.mysql, q, t.last}, nil
 }
 
-// txStore is the store with its Streams, Append and Settle in your transaction. Rheo calls no other method of it. It uses no other
-// connection, because your transaction may have the last one of the pool. It fills no cache, because your transaction may see an old
+// txStore is the store in your transaction. Only its own methods run there, and not those of mysqlStore. They use no other
+// connection, because your transaction may have the last one of the pool. They fill no cache, because your transaction may see an old
 // snapshot, and may roll back.
 type txStore struct {
 	*mysqlStore

@@ -28,7 +28,7 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	if err != nil {
 		return nil, err
 	}
-	g.forecast.hasAckedInTx.Store(true)
+	g.forecast.noteAckInTx()
 	ack := newTxAck(g, t.tx, r.Settlements)
 	results, err := ack.updateRows(ctx)
 	if !errors.Is(err, errNeedsLedger) {

@@ -17,8 +17,7 @@ import (
 // wakes the consumers of the streams whose counter has changed. Events that other processes take care of do not make it ask
 // more often.
 
-// watcher sends hints to the consumers of this process. MySQL has no notifications. So while there are consumers, one goroutine asks for the
-// changes of other processes.
+// watcher sends hints to the consumers of this process.
 type watcher struct {
 	hubs storeparts.Hints
 
@@ -122,7 +121,7 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 type streamCounters struct{ events, otherChanges int64 }
 
 // wakeChanged sends hints for the streams whose counters have changed, updates these, and starts the movers of streams that have staged
-// events. It returns the streams of both kinds, unless all their consumers stand by.
+// events. It returns the streams of both kinds, if a consumer waits for their hints.
 func (m *mysqlStore) wakeChanged(ctx context.Context, streams []string, counters map[string]streamCounters) (changed []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the network may have lost the connection without a word
 	defer cancel()

@@ -30,6 +30,3 @@ DELETE c FROM {rejected_counts} c FORCE INDEX (PRIMARY) WHERE group_id = $1;
 -- name: last-dead-letters
 (SELECT part, seq, attempts, reason, failed_at FROM {rejected} FORCE INDEX (PRIMARY)
  WHERE group_id = $1 AND part = $2 ORDER BY group_id DESC, part DESC, seq DESC LIMIT $3);
-
--- name: union-all
-$1;

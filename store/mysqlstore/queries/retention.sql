@@ -1,6 +1,6 @@
--- What removes events: trim.go, erase.go and deletion.go, each under the lock of the stream. Only the cleanup after a
--- deletion, from list-deleted on, runs without it. In most statements, $1 is the ID of the stream, and ($2) a condition
--- on part and seq.
+-- What removes events: trim.go, erase.go and deletion.go, which write under the lock of the stream. Reads also run
+-- without it, and so does the cleanup after a deletion, from list-deleted on. In most statements, $1 is the ID of the
+-- stream, and ($2) a condition on part and seq.
 --
 -- A trim runs needed-events, keep-events, remove-events, remove-keys and set-first in one transaction. needed-events
 -- must stay one statement, or it could miss an event that changes its state. forget-deleted ends a cleanup, so that any
