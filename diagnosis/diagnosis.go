@@ -304,19 +304,10 @@ func (d *diagnosis) noteMissingEvidence() {
 	}
 }
 
-// command returns a command for this group. Flag is empty, or has a name and a value.
-func (d *diagnosis) command(name string, flag ...string) *Command {
-	c := &Command{Name: name, Args: []string{d.g.Stream, d.g.Name}}
-	if len(flag) == 2 {
-		c.Flag = flag[0]
-		c.Value = flag[1]
+// addLimit adds a cause that makes a group slow, but cannot stop it.
+func (d *diagnosis) addLimit(events int64, f Finding) {
+	if d.verdict == Critical {
+		events = 0
 	}
-	return c
-}
-
-func (d *diagnosis) formatTime(t time.Time) string {
-	if d.FormatTime != nil {
-		return d.FormatTime(t)
-	}
-	return t.UTC().Format("2006-01-02 15:04:05Z")
+	d.addFor(events, f)
 }

@@ -13,14 +13,6 @@ import (
 
 // This file finds failures: open circuit breakers, events that are retried, and dead letters.
 
-const (
-	// An event keeps failing after severalAttempts, or if its next attempt is longWait away. A healthy group has single failures all the time.
-	severalAttempts = 3
-	longWait        = 10 * time.Second
-	// recently is how long a dead letter is news.
-	recently = 24 * time.Hour
-)
-
 const retryAdvice = "Fix the cause. Consumers then go on by themselves. To end the backoff at once:"
 
 // doOthersGoOn reports whether calls have just succeeded, and no circuit breaker has opened since.
@@ -103,26 +95,6 @@ func (d *diagnosis) checkHolds() {
 	d.addFor(d.work.counts[afterFailure], f)
 }
 
-// listFailed returns the pending events that have failed.
-func (d *diagnosis) listFailed() (failed []*rheo.PendingEvent) {
-	for i := range d.Pending {
-		e := &d.Pending[i]
-		hasGoneOn := e.Progress != "" && (e.Consumer != "" || !e.Until.After(d.Now)) // the failures were in earlier steps
-		if e.Attempts > 0 && !hasGoneOn {
-			failed = append(failed, e)
-		}
-	}
-	return failed
-}
-
-// listFailing returns the pending events that keep failing.
-func (d *diagnosis) listFailing() []*rheo.PendingEvent {
-	return slices.DeleteFunc(d.listFailed(), func(e *rheo.PendingEvent) bool {
-		waitsLong := e.Consumer == "" && e.Until.Sub(d.Now) >= longWait
-		return e.Attempts < severalAttempts && !waitsLong
-	})
-}
-
 func (d *diagnosis) isHeld(e *rheo.PendingEvent) bool {
 	return slices.ContainsFunc(d.g.Holds, func(h rheo.Hold) bool {
 		return !h.Slow && (h.Kind != rheo.HoldKey || h.Key == e.Key) && (h.Kind != rheo.HoldType || h.Type == e.Type)
@@ -159,11 +131,6 @@ func (d *diagnosis) checkRetries() {
 	}
 	f.Detail = joinSentences(d.describeLoneFailure(), f.Detail)
 	d.addFor(d.work.counts[afterFailure], f)
-}
-
-// countsShowRetries is the rule for failed events that were not read.
-func (d *diagnosis) countsShowRetries() bool {
-	return d.Pending == nil && d.failed > 0 && d.g.WaitingForTime > d.g.PutOff && d.work.failedFor >= 2*normalAge
 }
 
 // describeBehindRetries says how many events the ordering keeps behind a retry. It returns "" if there are none.
@@ -216,13 +183,6 @@ func describeReasons(errors []string) (intro, most string) {
 		return "The reason:", most
 	}
 	return fmt.Sprintf("They have %d reasons. The most frequent, of %s:", len(counts), wording.Count(counts[most], "event")), most
-}
-
-func joinSentences(first, second string) string {
-	if first == "" || second == "" {
-		return first + second
-	}
-	return first + " " + second
 }
 
 func (d *diagnosis) checkDeadLetters() {

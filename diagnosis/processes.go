@@ -36,32 +36,6 @@ func (d *diagnosis) selectProcesses(isSelected func(rheo.ProcessInfo) bool) []rh
 	return slices.DeleteFunc(slices.Clone(d.g.Processes), func(p rheo.ProcessInfo) bool { return !isSelected(p) })
 }
 
-// findBadProcesses returns the processes in which most calls fail, if nine in ten succeed in the others.
-func (d *diagnosis) findBadProcesses() (bad []rheo.ProcessInfo) {
-	if d.work.failedFor >= overdueAge && len(d.listFailing()) > fewEvents { // no other process has done them either
-		return nil
-	}
-	var others activity.Report
-	for _, p := range d.g.Processes {
-		a := p.Activity
-		switch {
-		case a == nil:
-		case a.FailedInRow > fewEvents, a.Failed > max(fewEvents, 2*(a.Succeeded+a.Continued)):
-			bad = append(bad, p)
-		default:
-			others.Add((*activity.Report)(a))
-		}
-	}
-	done := others.Succeeded + others.Continued
-	if done <= 9*others.Failed || others.FailedInRow >= activity.SeveralFailures {
-		return nil
-	}
-	// At the start of an outage, some heartbeats are still from before it.
-	return slices.DeleteFunc(bad, func(p rheo.ProcessInfo) bool {
-		return p.Activity.FailedInRow > fewEvents && others.LastProgress.Sub(p.Activity.LastProgress) < backlogAge
-	})
-}
-
 func (d *diagnosis) checkProcesses() {
 	if len(d.badProcesses) == 0 {
 		return

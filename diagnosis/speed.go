@@ -16,15 +16,6 @@ import (
 // This file judges the speed of a group. A busy group always has unfinished events, so their number alone says nothing: 5,000 are a
 // tenth of a second for one group, and a day for another. They are a backlog if they take the group more than five seconds.
 
-const (
-	// backlogAge is how long events must wait to be a backlog.
-	backlogAge = 5 * time.Second
-	// stuckAge is how old events must be before a group that finishes none counts as stuck.
-	stuckAge = 30 * time.Second
-	// oldAge is the age from which an event needs attention if nothing else is known.
-	oldAge = time.Hour
-)
-
 // Outlook says where a backlog is heading.
 type Outlook struct {
 	// Arriving and Finishing are events a second during Span.

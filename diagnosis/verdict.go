@@ -1,24 +1,14 @@
 package diagnosis
 
 import (
-	"time"
+	"slices"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/activity"
 )
 
 // This file judges only whether the work of a group gets done. It knows no causes and no circuit breakers. work.go
 // says which events are work, progress.go what was done, and growth.go where the backlog is heading.
-
-const (
-	// overdueAge is how long work may wait.
-	overdueAge = 5 * time.Minute
-	// quietTime is how long a group with overdue work may go without progress.
-	quietTime = 3 * time.Minute
-	// fewEvents is the number of events up to which trouble concerns single ones, and below which a trend is chance.
-	fewEvents = 10
-	// nextToNone is how many events must be left behind for each success.
-	nextToNone = 20
-)
 
 // judgeWork returns the verdict, and a sentence that says what it means.
 func (d *diagnosis) judgeWork() (Severity, string) {
@@ -80,4 +70,35 @@ func (d *diagnosis) keepsFailing() bool {
 		}
 	}
 	return d.countsShowRetries() || d.work.failedFor >= overdueAge && d.calls.Failed >= activity.SeveralFailures
+}
+
+// countsShowRetries is the rule for failed events that were not read.
+func (d *diagnosis) countsShowRetries() bool {
+	return d.Pending == nil && d.failed > 0 && d.g.WaitingForTime > d.g.PutOff && d.work.failedFor >= 2*normalAge
+}
+
+// findBadProcesses returns the processes in which most calls fail, if nine in ten succeed in the others.
+func (d *diagnosis) findBadProcesses() (bad []rheo.ProcessInfo) {
+	if d.work.failedFor >= overdueAge && len(d.listFailing()) > fewEvents { // no other process has done them either
+		return nil
+	}
+	var others activity.Report
+	for _, p := range d.g.Processes {
+		a := p.Activity
+		switch {
+		case a == nil:
+		case a.FailedInRow > fewEvents, a.Failed > max(fewEvents, 2*(a.Succeeded+a.Continued)):
+			bad = append(bad, p)
+		default:
+			others.Add((*activity.Report)(a))
+		}
+	}
+	done := others.Succeeded + others.Continued
+	if done <= 9*others.Failed || others.FailedInRow >= activity.SeveralFailures {
+		return nil
+	}
+	// At the start of an outage, some heartbeats are still from before it.
+	return slices.DeleteFunc(bad, func(p rheo.ProcessInfo) bool {
+		return p.Activity.FailedInRow > fewEvents && others.LastProgress.Sub(p.Activity.LastProgress) < backlogAge
+	})
 }

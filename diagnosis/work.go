@@ -330,3 +330,23 @@ func (d *diagnosis) classifyNotReached(p *rheo.PartitionInfo, sorted *sortedEven
 	}
 	return d.guessBehind()
 }
+
+// listFailed returns the pending events that have failed.
+func (d *diagnosis) listFailed() (failed []*rheo.PendingEvent) {
+	for i := range d.Pending {
+		e := &d.Pending[i]
+		hasGoneOn := e.Progress != "" && (e.Consumer != "" || !e.Until.After(d.Now)) // the failures were in earlier steps
+		if e.Attempts > 0 && !hasGoneOn {
+			failed = append(failed, e)
+		}
+	}
+	return failed
+}
+
+// listFailing returns the pending events that keep failing.
+func (d *diagnosis) listFailing() []*rheo.PendingEvent {
+	return slices.DeleteFunc(d.listFailed(), func(e *rheo.PendingEvent) bool {
+		waitsLong := e.Consumer == "" && e.Until.Sub(d.Now) >= longWait
+		return e.Attempts < severalAttempts && !waitsLong
+	})
+}

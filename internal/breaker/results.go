@@ -1,7 +1,6 @@
 package breaker
 
 import (
-	"maps"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/holds"
@@ -20,12 +19,8 @@ import (
 //	was deferred like many others, of which none has succeeded       the same
 //	otherwise                                                        after its backoff
 
-const (
-	// longBackoff is the delay from which a retry could come long after the end of an outage.
-	longBackoff = 30 * time.Second
-	// scanInterval is the least time between two looks at the running calls.
-	scanInterval = 250 * time.Millisecond
-)
+// longBackoff is the delay from which a retry could come long after the end of an outage.
+const longBackoff = 30 * time.Second
 
 // JudgeResults takes the results of one call of the handler. It changes the decisions of failed events in place. Any
 // goroutine may call it.
@@ -56,15 +51,6 @@ func (b *Breaker) JudgeResults(batch []lease.Settlement) {
 func isSuccess(d *lease.Decision) bool {
 	hasProgressed := d.Continues && !d.IsThrottle // rheo.Throttle can save progress, too
 	return d.Outcome == store.Acknowledge || hasProgressed
-}
-
-// isSlow reports whether a call that has not failed is slow. The time of a batch says nothing about one of its keys.
-// And no event could overtake a slow one in an ordered partition, or with a single handler.
-func (b *Breaker) isSlow(took time.Duration) bool {
-	if !b.speed.IsSlow(took) || b.ignoresTime || b.config.HasBatches {
-		return false
-	}
-	return !b.config.HasOneHandler && b.config.Owner.DescribeGroup().OrderedPartitions == 0
 }
 
 // noteSuccess takes each event that has succeeded. IsFirst is true once for each call.
@@ -160,60 +146,4 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.
 func (b *Breaker) staysDeferred(call *holds.Call, group *holds.Group) bool {
 	countsForKey := b.circuits.CountFailures(call.Key) >= holds.SeveralEvents
 	return call.WasDeferred && group.HasBacklog && !countsForKey && b.backlog.workedAt.Before(b.incidentBegan)
-}
-
-// noteSlow counts a slow call, unless it was counted while it ran.
-func (b *Breaker) noteSlow(l *lease.Lease, call *holds.Call, now time.Time) {
-	b.noteTrouble(now)
-	if !b.slowCalls[l] {
-		b.slowCalls[l] = true
-		b.circuits.NoteSlow(call, now)
-	}
-}
-
-// scanIfDue counts the running calls that have become slow, and forgets what is old.
-func (b *Breaker) scanIfDue() {
-	now := time.Now()
-	if now.Sub(b.scannedAt) < scanInterval {
-		return
-	}
-	b.scannedAt = now
-	leases := b.config.Leases.List()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	maps.DeleteFunc(b.slowCalls, func(l *lease.Lease, _ bool) bool { return !b.config.Leases.Has(l) })
-	for _, l := range leases {
-		if took := l.TimeSinceBegin(); !l.IsDecided() && b.isSlow(took) {
-			b.noteSlow(l, &holds.Call{Event: describeEvent(l), Took: took, IsSlow: true}, now)
-		}
-	}
-	b.speed.MeasureLoad(now)
-	if now.Sub(b.cleanedAt) >= cleanInterval {
-		b.cleanedAt = now
-		b.circuits.ForgetUnused(now)
-	}
-}
-
-// CountSlow returns how many calls are probes, or have become slow. Any goroutine may call it.
-func (b *Breaker) CountSlow() int {
-	if !b.HasIncident() {
-		return 0
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.countSlow()
-}
-
-func (b *Breaker) countSlow() (n int) {
-	for l := range b.slowCalls {
-		if !l.IsProbe() && !l.IsDecided() {
-			n++
-		}
-	}
-	for _, p := range b.bulkhead.running {
-		if !p.IsDecided() {
-			n++
-		}
-	}
-	return n
 }

@@ -32,13 +32,6 @@ func ListUnset[C any](defaults, stored, wanted C) []Setting {
 	return slices.DeleteFunc(List(defaults, stored), func(s Setting) bool { return !reflect.ValueOf(wanted).FieldByName(s.Name).IsZero() })
 }
 
-// The defaults of a group. Stores apply them, and the client needs them for [ListUnset].
-const (
-	DefaultMaxAttempts   = 25
-	DefaultMinRetryDelay = time.Second
-	DefaultMaxRetryDelay = time.Hour
-)
-
 func listFields[C any](before, after C, counts func(after reflect.Value) bool) []Setting {
 	var list []Setting
 	oldFields := reflect.ValueOf(before)

@@ -15,7 +15,6 @@ package maintenance
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
@@ -112,13 +111,6 @@ func Start(ctx context.Context, config Config) *Tasks {
 
 // NoteNewRun has the heartbeat saved at once. It does not wait for that.
 func (t *Tasks) NoteNewRun() { timing.TrySend(t.joined) }
-
-// TrimBacklog returns, by stream, how many old events the trimmer's last turn has not reached.
-func (t *Tasks) TrimBacklog() map[string]int64 {
-	t.trimmer.mu.Lock()
-	defer t.trimmer.mu.Unlock()
-	return maps.Clone(t.trimmer.backlog)
-}
 
 // Stop ends the tasks, and waits for them.
 func (t *Tasks) Stop() {

@@ -356,3 +356,10 @@ func (t *trimmer) noteBacklogs(infos []Stream) {
 		return s == nil || !s.hasLimits()
 	})
 }
+
+// TrimBacklog returns, by stream, how many old events the trimmer's last turn has not reached.
+func (t *Tasks) TrimBacklog() map[string]int64 {
+	t.trimmer.mu.Lock()
+	defer t.trimmer.mu.Unlock()
+	return maps.Clone(t.trimmer.backlog)
+}

@@ -1,0 +1,67 @@
+package diagnosis
+
+import (
+	"time"
+
+	"github.com/rheo-go/rheo/internal/wording"
+)
+
+// This file has the sentences and commands that findings of many causes share.
+
+func (d *diagnosis) describeWaiting() string {
+	if d.work.late == 0 {
+		return d.describeUnfinished()
+	}
+	scheduled := "A scheduled event has been due for " + wording.Duration(d.work.late) + "."
+	if d.g.Unfinished == d.g.InFlight {
+		return scheduled
+	}
+	return d.describeUnfinished() + " " + scheduled
+}
+
+// describeLastProgress returns "" if that is not known.
+func (d *diagnosis) describeLastProgress() string {
+	switch {
+	case !d.hasEvidence || d.lastProgress.IsZero():
+		return ""
+	case d.doOthersGoOn():
+		return "Other events go on."
+	}
+	return "The last known success was " + wording.Duration(d.Now.Sub(d.lastProgress)) + " ago."
+}
+
+func (d *diagnosis) describeUnfinished() string {
+	waiting := d.g.Unfinished - d.g.InFlight
+	if waiting <= 0 {
+		return "No event waits."
+	}
+	text := wording.CountVerb(waiting, "event", "waits", "wait")
+	if d.age < time.Second {
+		return text + "."
+	}
+	return text + ", and the oldest happened " + wording.Duration(d.age) + " ago."
+}
+
+func joinSentences(first, second string) string {
+	if first == "" || second == "" {
+		return first + second
+	}
+	return first + " " + second
+}
+
+// command returns a command for this group. Flag is empty, or has a name and a value.
+func (d *diagnosis) command(name string, flag ...string) *Command {
+	c := &Command{Name: name, Args: []string{d.g.Stream, d.g.Name}}
+	if len(flag) == 2 {
+		c.Flag = flag[0]
+		c.Value = flag[1]
+	}
+	return c
+}
+
+func (d *diagnosis) formatTime(t time.Time) string {
+	if d.FormatTime != nil {
+		return d.FormatTime(t)
+	}
+	return t.UTC().Format("2006-01-02 15:04:05Z")
+}

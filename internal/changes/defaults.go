@@ -1,0 +1,10 @@
+package changes
+
+import "time"
+
+// The defaults of a group. Stores apply them, and the client needs them for [ListUnset].
+const (
+	DefaultMaxAttempts   = 25
+	DefaultMinRetryDelay = time.Second
+	DefaultMaxRetryDelay = time.Hour
+)
