@@ -175,7 +175,7 @@ func Diagnose(s *State) Report {
 	var report Report
 	d.verdict, report.VerdictText = d.judgeWork()
 
-	// The likelier obstacles come first.
+	// The order matters: the likelier obstacles come first, and a check may look at the findings of earlier ones.
 	d.checkPosition()
 	d.checkPause()
 	d.checkConsumers()
@@ -215,7 +215,7 @@ type diagnosis struct {
 	g   *rheo.GroupInfo
 	age time.Duration // of the oldest unfinished event
 
-	// The facts.
+	// The facts. Only newDiagnosis sets them, and each may depend on those that it has set before.
 	samples      []rheo.Sample   // the oldest first, and the present last
 	calls        activity.Report // of all processes
 	hasEvidence  bool            // there are processes, and all report their calls

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file finds failures: open circuit breakers, events that are retried, and dead letters.
+// This file finds failures: open circuit breakers, events that are retried, dead letters and missed events.
 
 const retryAdvice = "Fix the cause. Consumers then go on by themselves. To end the backoff at once:"
 

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// detailedGroups is for how many groups one call of Read gets the failed events, and for how many the dead letters.
+	// detailedGroups is for how many groups one call of Read gets each kind of events; see budget.
 	detailedGroups = 12
 	// maxPending is how many pending events of a group it reads.
 	maxPending = 1000
@@ -23,11 +23,13 @@ const (
 	sampledEvents = 100
 	sampledPlaces = 10
 	// exactLetters is the number of dead letters up to which LastFailedAt of a group considers them all.
+	// It must equal storeparts.LastDeadLetters.
 	exactLetters = 20
 )
 
 // Reader gets the [State] of groups from the store. It reads their timelines and schedules with a few round trips for
-// all. Even if thousands of groups are in trouble, it reads events of only 12; the others are diagnosed by their counts.
+// all. Even if thousands of groups are in trouble, it reads events of only 12 for each kind of trouble; the others
+// are diagnosed by their counts.
 type Reader struct {
 	Client *rheo.Client
 	// History notes the groups for later calls, and gives them the trend since. Default: the trend of the timeline.

@@ -9,7 +9,8 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file finds what keeps events from their handlers: a wrong position, a pause, no consumer, a blocked partition, or a limit.
+// This file finds what keeps events from their handlers: a wrong position, a pause, no consumer, a blocked partition,
+// or consumers that fetch nothing or append no scheduled events.
 
 // forgottenAfter is how long a group with nothing to do may have no consumer.
 const forgottenAfter = 10 * time.Minute

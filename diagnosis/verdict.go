@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo/internal/activity"
 )
 
-// This file judges only whether the work of a group gets done. It knows no causes and no circuit breakers. work.go
+// This file judges only whether the work of a group gets done. It runs before there are any findings. work.go
 // says which events are work, progress.go what was done, and growth.go where the backlog is heading.
 
 // judgeWork returns the verdict, and a sentence that says what it means.

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// Report is a rheo.Activity, which explains the fields.
+// Report is a rheo.Activity, which explains the fields. A new field also needs its place in Add and listFields.
 type Report struct {
 	Span                                   time.Duration
 	Succeeded, Continued, Failed, Released int64

@@ -39,7 +39,7 @@ type Progress struct {
 type backlog struct {
 	usedAt         time.Time // when this process has last deferred or fetched one
 	workedAt       time.Time // when one has last succeeded here
-	polled         Progress
+	polled         Progress  // planDeferral adds the events that this process has deferred since
 	polledAt       time.Time
 	othersWorkedAt time.Time // when a poll has last shown that only other processes finish events
 
@@ -82,8 +82,9 @@ func (b *Breaker) areManyWaiting() bool {
 	return l.count()+l.polled.Behind+leased >= many
 }
 
-// chooseDelay returns for how long to defer an event, and counts it. The caller holds the lock.
-func (b *Breaker) chooseDelay(p probe, now time.Time) time.Duration {
+// planDeferral returns for how long to defer an event. It notes the deferral in the backlog and in the circuit, where
+// wake-ups and the list of holds depend on it. The caller holds the lock.
+func (b *Breaker) planDeferral(p probe, now time.Time) time.Duration {
 	l := &b.backlog
 	l.usedAt = now
 	switch {

@@ -1,6 +1,6 @@
 // Package breaker keeps slow and failing events from taking the handlers of healthy ones. It is a bulkhead with a retry
 // budget. Package holds says which events are slow or failing, and defines the terms. docs/design/consumers.md has the
-// rule. The consumer calls the breaker at four points:
+// rule. An event meets the breaker at four points:
 //
 //	Filter        after a fetch: healthy events go on, and the others queue for the bulkhead   filter.go
 //	MustWait      right before the handler, because a circuit may have changed meanwhile       filter.go
@@ -8,6 +8,8 @@
 //	TakeStep      in each round of the fetch loop: begins, defers and wakes events             step.go
 //
 // An event that goes through the bulkhead is called a probe, because its call tells whether such events work again.
+// A pass wakes all deferred events. An incident lasts from the first slow call, probe or deferred event until there has
+// been none for [holds.QuietTime]. The store says "held" for deferred.
 package breaker
 
 import (
@@ -127,7 +129,7 @@ func (b *Breaker) noteTrouble(now time.Time) {
 	}
 }
 
-// describeEvent returns what the circuits need to know of a leased event. The store says "held" for deferred.
+// describeEvent returns what the circuits need to know of a leased event.
 func describeEvent(l *lease.Lease) holds.Event {
 	return holds.Event{
 		Key: l.Key, Type: l.Event.Type, Time: l.Event.Timestamp, Attempt: l.AttemptOfStep(),

@@ -241,7 +241,7 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 			most--
 			kept[p.lane()]++
 		} else if p.GiveBack() {
-			decision := lease.Decision{Outcome: store.Release, Delay: b.chooseDelay(p, now), IsDeferred: true}
+			decision := lease.Decision{Outcome: store.Release, Delay: b.planDeferral(p, now), IsDeferred: true}
 			deferred = append(deferred, lease.Settlement{Lease: p.Lease, Decision: decision})
 		}
 	}

@@ -114,7 +114,7 @@ type savedHolds struct {
 	nextCheck timing.Deadline
 }
 
-// needsCheck reports whether saveIfDue must be called although no events are deferred any more.
+// needsCheck reports whether reportHoldsIfDue must be called although no events are deferred any more.
 func (s *savedHolds) needsCheck() bool { return len(s.holds) > 0 || s.nextCheck.IsSet() }
 
 // isOutdated reports whether the store's copy differs from the present holds, or must be renewed before it expires.
@@ -128,8 +128,8 @@ func (s *savedHolds) isOutdated(present []holds.Hold) bool {
 // selectNamed returns the holds that are saved in full.
 func selectNamed(all []holds.Hold) []holds.Hold { return all[:min(len(all), maxSavedHolds)] }
 
-// saveIfDue keeps the store's copy of the holds current. It returns when to call it again.
-func (b *Breaker) saveIfDue(ctx context.Context) timing.Deadline {
+// reportHoldsIfDue keeps the log and the store's copy of the holds current. It returns when to call it again.
+func (b *Breaker) reportHoldsIfDue(ctx context.Context) timing.Deadline {
 	saved := &b.saved
 	switch {
 	case !saved.nextCheck.IsSet(): // the first call waits, because a hold that ends at once is not worth a write

@@ -48,6 +48,7 @@ func (b *Breaker) JudgeResults(batch []lease.Settlement) {
 }
 
 // isSuccess reports whether the handler has finished the event, or has saved progress with rheo.Continue.
+// The meter of package activity has the same rule.
 func isSuccess(d *lease.Decision) bool {
 	hasProgressed := d.Continues && !d.IsThrottle // rheo.Throttle can save progress, too
 	return d.Outcome == store.Acknowledge || hasProgressed
@@ -118,10 +119,10 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.
 		switch {
 		case isOpen && (group.HasBacklog || b.circuits.Everything.State == holds.Open):
 			d.IsDeferred = true
-			d.Delay = b.chooseDelay(probe{Lease: l, state: state, cause: cause}, now) + min(call.Took, maxRest)
+			d.Delay = b.planDeferral(probe{Lease: l, state: state, cause: cause}, now) + min(call.Took, maxRest)
 		case call.WasDeferred && isDistant && group.HasBacklog: // its circuit may be open in other processes
 			d.IsDeferred = true
-			d.Delay = b.chooseDelay(probe{Lease: l, cause: b.circuits.Everything}, now) + longBackoff
+			d.Delay = b.planDeferral(probe{Lease: l, cause: b.circuits.Everything}, now) + longBackoff
 		case isOpen, call.IsSlow, isDistant && mayBeOutage, b.staysDeferred(call, group):
 			d.IsDeferred = true
 			b.backlog.usedAt = now

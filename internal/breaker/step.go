@@ -67,7 +67,7 @@ func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 	b.pollIfDue(ctx)
 	b.hurryRetry(ctx)
 	b.logOutage(ctx)
-	nextSave := b.saveIfDue(ctx)
+	nextSave := b.reportHoldsIfDue(ctx)
 	plan, unwanted, deferred := b.planStep(ctx, status)
 	plan.Next.Tighten(nextSave)
 	if len(unwanted)+len(deferred) > 0 {

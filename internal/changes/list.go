@@ -10,7 +10,7 @@ import (
 )
 
 // This file describes a change of settings for people, such as "MaxAge from 7d to 30d". It compares the fields by
-// reflection.
+// reflection, as texts: two values that are formatted alike count as equal. Package settings stores these texts.
 
 // Setting is a field of a configuration with two values, as text for people.
 type Setting struct {

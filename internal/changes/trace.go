@@ -7,6 +7,7 @@
 //	err := store.EnsureGroup(trace.AddTo(ctx), ...) // package settings calls trace.Report
 //	result := trace.Result()                        // MaxAttempts was 25, and is 3
 //
+// Other arguments for package settings travel the same way, each with a file of its own.
 // Package rheo imports this package, so the configuration is a type parameter.
 package changes
 

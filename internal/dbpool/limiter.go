@@ -55,7 +55,7 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 	}, nil
 }
 
-// IsExhausted reports whether handlers have all slots.
+// IsExhausted reports whether handlers have all slots. The watcher of sqlitestore then takes no connection.
 func (l *Limiter) IsExhausted() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -34,6 +34,7 @@ const (
 )
 
 // record is the value of a [store.Heartbeat]. Its times count from the save, so the clock of the process does not matter.
+// Other releases read it, so its JSON names and digestOf must not change.
 type record struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`

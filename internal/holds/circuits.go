@@ -19,7 +19,7 @@ const (
 	keepTime = 2 * time.Hour
 	// SeveralEvents of a key must have failed before its quick retries count, and they count only beside a backlog.
 	SeveralEvents = 3
-	// QuietTime is how long a hold is shown without events. Other processes have finished them then.
+	// QuietTime is how long a hold, and the breaker's incident, last without events. Others have finished them then.
 	QuietTime = 3 * time.Minute
 )
 
@@ -65,6 +65,7 @@ func (all *Circuits) circuitsOf(e *Event) iter.Seq[*Circuit] {
 }
 
 // Find returns the worst state of an event's circuits, and the narrowest circuit with it. That is nil for [Closed].
+// It marks that circuit as used, which keeps it in ListHolds and from ForgetUnused.
 func (all *Circuits) Find(e *Event, now time.Time) (worst State, cause *Circuit) {
 	for c := range all.circuitsOf(e) {
 		state := c.State
@@ -90,9 +91,9 @@ func (all *Circuits) CountFailures(key string) int {
 	return 0
 }
 
-// listBlamed returns the circuits that a bad call may count for. If its key or type is already known to be in the given
-// state, that explains the call, and wider scopes are left out.
-func (all *Circuits) listBlamed(call *Call, explains State, now time.Time) (blamed []*Circuit) {
+// assignBlame returns the circuits that a bad call may count for. If its key or type is already known to be in the given
+// state, that explains the call, and wider scopes are left out. It creates missing circuits, and notes the call's time.
+func (all *Circuits) assignBlame(call *Call, explains State, now time.Time) (blamed []*Circuit) {
 	for _, scope := range call.scopes() {
 		c := all.byScope[scope]
 		if c == nil {
@@ -131,7 +132,7 @@ func (all *Circuits) findTroubleStart(call *Call, c *Circuit, now time.Time) tim
 // NoteSlow counts a call that has become slow. It may still run.
 func (all *Circuits) NoteSlow(call *Call, now time.Time) {
 	all.noteSpeed(call)
-	for _, c := range all.listBlamed(call, Slow, now) {
+	for _, c := range all.assignBlame(call, Slow, now) {
 		if c.Field == Key || c.Field == Type && !call.WasDeferred {
 			c.addSlowCall(now)
 		}
@@ -143,7 +144,7 @@ func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 	const callsPerPartition = 5
 	all.noteSpeed(call)
 	isNew := call.Attempt == 1 && !call.WasDeferred
-	for _, c := range all.listBlamed(call, Open, now) {
+	for _, c := range all.assignBlame(call, Open, now) {
 		threshold := Threshold
 		counts := isNew // a few bad events fail in a row all night, which says nothing about new ones
 		switch {
@@ -190,7 +191,7 @@ func (all *Circuits) noteSpeed(call *Call) {
 	}
 }
 
-// ForgetUnused removes the circuits of keys and types that have had no bad call for long. If room is short, it also
+// ForgetUnused removes the circuits of keys and types that have not been used for long. If room is short, it also
 // removes the circuits that are not open.
 func (all *Circuits) ForgetUnused(now time.Time) {
 	isFull := len(all.byScope) >= maxCircuits

@@ -4,12 +4,13 @@
 // The terms:
 //
 //   - A scope is a set of events: those of one key, those of one type, deferred events, or everything.
+//   - A call is slow if it takes much longer than is usual for its consumer (speed.go).
 //   - The circuit of a scope counts its slow and failed calls in a row. It is closed, slow or open.
 //   - A hold is a circuit as operators see it.
 //   - To defer an event is to give it back to the store with a delay and a mark.
 //   - To wake a deferred event is to make it due before its delay is over.
 //
-// The package has no I/O, no clock and no lock. Each process has its own circuits, and stores none of them.
+// The package has no I/O, no clock and no lock. Each consumer has its own circuits, and stores only their holds.
 package holds
 
 import "time"

@@ -12,7 +12,7 @@ import (
 //
 //   - A fetch with events shows that the group is not paused, and reports its limits. A busy consumer needs no other call.
 //   - If the last such fetch is older, the handler's goroutine asks the store before it begins.
-//   - Under a rate limit, throttle or paused key, the event needs a permit: a deadline to begin. admit.go sets it within the same time limits (see below).
+//   - If the group has any limit, also MaxConcurrent, the event needs a permit. admit.go sets it within the same time limits (see below).
 
 const (
 	// statusTime is how long an answer counts, from the start of its call. It must stay below the promised 5 seconds (TestPauseReachesPrefetchedEvents).

@@ -12,12 +12,14 @@ import (
 
 // This file keeps a consumer from fetching events that a rate limit, throttle or pause would make it give back. It fetches only while the group may get
 // events, and only a burst of them (rates.Share: 10 at 100 a second). This only saves store calls: admit.go decides which events reach a handler.
+// But NoteFetch is how the limiter learns of new limits and that the group is not paused, so a run that waits fetches, too.
 //
 // If twenty processes fetched each time the group's rate allows an event, nineteen would give theirs back. So the process that has last charged the group
 // (used its quota) fetches for the next time, too. The others poll the store with exponential backoff, and step in if quota is unused.
 
 const (
 	// pollInterval is the longest time between two reads of a group that waits. An operator may end the wait, or change the rate.
+	// It also paces the reads for closed keys and for places.
 	pollInterval = time.Second
 	// ownerLead is how long a process that keeps losing leaves free quota to the one that has charged last. A rate makes up for a delay of 100 ms, so
 	// none is lost. Without it and contentionBackoff, all processes would fetch for each event (TestProcessesDoNotAllCompeteForARate).

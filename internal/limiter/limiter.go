@@ -6,6 +6,9 @@
 //  3. A resume or a new rate counts within 5 seconds plus the gap between two events. A key is skipped only as long as a fresh read says (closed.go).
 //  4. What rheo.Group.Limits announces is what happens. Both ask [rates.Rule.Until], and no process reserves a time ahead.
 //
+// A run is a consumer or a receiver. A permit is the deadline by which a handler must begin an event. A closed key is
+// one that fetches ask the store to skip. Package rates defines scope and charge, and package places place and turn.
+//
 // An event takes this way:
 //
 //	PlanFetch ──> fetch ──> NoteFetch ──> Admit ──> TakeStep: read, charge ──> dispatch ──> MayBegin ──> handler
@@ -48,7 +51,7 @@ type Config struct {
 
 // Group describes the group that a limiter is for.
 type Group struct {
-	Records ratestate.Records // its Keeper is nil if the store cannot keep limit records
+	Records ratestate.Records // its Unsupported is set if the store cannot keep limit records
 	Limits  store.Limits      // until a fetch reports them
 	// HasOwnPartitions is true if the consumer fetches only from some partitions. It then cannot count on other processes to fetch its events.
 	HasOwnPartitions bool
@@ -161,7 +164,7 @@ func (m *Limiter) NextStep() timing.Deadline {
 	return next
 }
 
-// IsLimited reports whether events need a permit, which gives them a deadline to begin. Any goroutine may call it.
+// IsLimited reports whether events need a permit. Any goroutine may call it.
 func (m *Limiter) IsLimited() bool { return m.needsRecords() || m.hasMaxConcurrent() }
 
 func (m *Limiter) hasMaxConcurrent() bool { return m.config.Places.Limit() > 0 }
@@ -175,7 +178,7 @@ func (m *Limiter) needsRecords() bool {
 	return l.Rate.Events > 0 || l.RatePerKey.Events > 0 || l.HasPausedKeys || mayWait
 }
 
-// readRecords returns the states of the group and of some keys, and plans the next read if the group must wait.
+// readRecords returns the states of the group and of some keys. It also sets clock and groupWait.
 func (m *Limiter) readRecords(ctx context.Context, keys []string) (*ratestate.Snapshot, error) {
 	scopes := []rates.Scope{rates.Group}
 	for _, key := range keys {

@@ -21,8 +21,8 @@ import (
 
 // SemaphoreConfig has all that a [Semaphore] knows of its consumer or receiver.
 type SemaphoreConfig struct {
-	// CountSlow returns how many slow calls run, and whether the circuit breaker knows of slow or failing events.
-	CountSlow func() (running int, isKnown bool)
+	// CountSlow returns how many slow calls and probes run, and whether the circuit breaker has an incident.
+	CountSlow func() (running int, hasIncident bool)
 	// CancelHandlers is called when the lease of the places is about to expire while handlers run.
 	CancelHandlers func(context.Context)
 

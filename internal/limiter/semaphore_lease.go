@@ -29,7 +29,7 @@ const (
 	limitInterval = 2 * time.Second
 )
 
-// leaser has the fields that only its goroutine uses.
+// leaser has the fields that need no lock. It changes those of the Semaphore under mu.
 type leaser struct {
 	*Semaphore
 	expiry     *time.Timer // fires at validTill
@@ -179,7 +179,7 @@ func (l *leaser) tryUpdate(ctx context.Context) (isDone bool, err error) {
 
 // planUpdate changes the table. If the share becomes smaller, that applies at once.
 func (l *leaser) planUpdate(table *ratestate.Places) (d places.Demand, share places.Share, isChanged bool) {
-	slow, knowsSlow := l.config.CountSlow() // before the lock, because the circuit breaker calls Share
+	slow, hasIncident := l.config.CountSlow() // before the lock, because the circuit breaker calls Share
 	leaseTime := l.config.Leases.LeaseTime()
 	hasEvents := l.config.Leases.Len() > 0
 
@@ -187,8 +187,8 @@ func (l *leaser) planUpdate(table *ratestate.Places) (d places.Demand, share pla
 	defer l.mu.Unlock()
 	l.turn = l.chooseTurn()
 	d = places.Demand{
-		ID: l.id, Limit: l.limit, Lease: leaseTime, Turn: l.turn, Capacity: l.capacity, Wanted: l.countWanted(knowsSlow),
-		Used: max(l.used.read(pollInterval), l.running), KnowsSlow: knowsSlow, Pinned: slow,
+		ID: l.id, Limit: l.limit, Lease: leaseTime, Turn: l.turn, Capacity: l.capacity, Wanted: l.countWanted(hasIncident),
+		Used: max(l.used.read(pollInterval), l.running), KnowsSlow: hasIncident, Pinned: slow,
 	}
 	if l.limit > 0 {
 		d.Running = l.running
@@ -199,7 +199,7 @@ func (l *leaser) planUpdate(table *ratestate.Places) (d places.Demand, share pla
 	if time.Since(l.pinnedAt) < l.turn {
 		d.Pinned = max(d.Pinned, 1)
 	}
-	if time.Since(l.shortAt) < l.turn || knowsSlow && l.share.ForSlow == 0 {
+	if time.Since(l.shortAt) < l.turn || hasIncident && l.share.ForSlow == 0 {
 		d.ShortSince = cmp.Or(l.shortSince, table.Now)
 	}
 	l.shortSince = d.ShortSince
@@ -247,21 +247,21 @@ func (l *leaser) adoptShare(share places.Share, stored, limit int, validTill tim
 }
 
 func (s *Semaphore) wantsPlaces() bool {
-	_, knowsSlow := s.config.CountSlow()
+	_, hasIncident := s.config.CountSlow()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.countWanted(knowsSlow) > 0
+	return s.countWanted(hasIncident) > 0
 }
 
 // countWanted returns how many places the run has a use for. The caller holds the lock.
-func (s *Semaphore) countWanted(knowsSlow bool) int {
+func (s *Semaphore) countWanted(hasIncident bool) int {
 	select {
 	case <-s.config.Stopping:
 		return 0
 	default:
 	}
 	wanted := max(s.asked.read(s.turn), s.used.read(pollInterval), s.running)
-	if knowsSlow { // the circuit breaker begins calls without a fetch
+	if hasIncident { // the circuit breaker begins calls without a fetch
 		wanted = max(wanted, s.capacity)
 	}
 	return min(wanted, s.limit)

@@ -9,7 +9,7 @@ import (
 )
 
 // markStreams makes the marks that no append has made: those of events from transactions, from SQL, and from earlier releases. It receives
-// the streams whose groups run here. It asks the store only about streams that have grown by an interval.
+// the streams from the trimmer, and so runs at its pace. It asks the store only about streams that have grown by an interval.
 func markStreams(ctx context.Context, c *Config, described <-chan []Stream) {
 	marked := make(map[string]int64) // the number of intervals, by the name of the stream
 	failures := FailureLog{Logger: c.Logger, Message: "cannot save time marks, so queries by time read the whole log"}

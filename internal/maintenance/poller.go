@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// poller looks for events of all groups whose consumers wait, with one call for all of them. Hints make consumers fetch at once. Polling
+// poller looks for events of all groups whose consumers wait, with one call for all of them. Hints (notifications) make consumers fetch at once. Polling
 // finds the rest: a retry that is due, an expired lease of another process, or an event whose hint was lost or ignored.
 //
 // With a stream for each tenant, even that one call would read thousands of rows each second. So while notifications work, the poller leaves

@@ -9,7 +9,8 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// How long a process waits before it looks for due events again. It never waits beyond the time of the next event that it knows.
+// How long a process waits before it looks for due events again. It never waits beyond the time of the next event that it knows,
+// except for MinDueWait. Package rheo paces recurring events by the exported ones, too.
 const (
 	MinDueWait  = 100 * time.Millisecond // so that events that are due one after the other share a commit
 	busyDueWait = 250 * time.Millisecond // for a while after events were due, because others may schedule more at short notice

@@ -34,7 +34,7 @@ type trimmer struct {
 	failures FailureLog
 	// lookFailures is apart from failures, because a look that works says nothing about the next turn.
 	lookFailures FailureLog
-	// described receives the streams that the trimmer has asked about.
+	// described receives the streams that the trimmer has asked about. markStreams gets no others.
 	described chan<- []Stream
 
 	mu      sync.Mutex

@@ -8,7 +8,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// keptCheck decides when the trimmer has all copies of a stream checked. Each trim checks only 1,000, and a paused customer can have
+// keptCheck decides when the trimmer has all copies of a stream (see package retention) checked. Each trim checks only 1,000, and a paused customer can have
 // a million. A check of all is due when the trimmer has doubled their number, so finished copies never fill the store. It is also due after a
 // minute for each 1,000 copies, and at least once an hour, so they also leave an idle stream.
 type keptCheck struct {

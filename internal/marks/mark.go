@@ -14,7 +14,7 @@ import (
 const Interval = 2 * fanOut * smallestSize
 
 // MarkAll makes the missing marks of a log, up to the last multiple of [Interval] in each partition. It calls
-// betweenSteps after each step. If ctx ends, the next call continues.
+// betweenSteps before each step. If ctx ends, the next call continues.
 func MarkAll(ctx context.Context, log Log, betweenSteps func()) error {
 	wanted := make([]store.Block, len(log.Last))
 	for partition, last := range log.Last {

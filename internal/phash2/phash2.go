@@ -7,7 +7,7 @@ package phash2
 import "encoding/binary"
 
 // Partition returns the partition, from 0 to n-1, for a key: Erlang's phash2/2 of the key as a binary, so that Elixir and Go
-// programs that append to the same stream agree.
+// programs that append to the same stream agree. The SQL function partition_of of pgstore must give the same result.
 func Partition(key string, n int) int {
 	return int(uint64(blockHash(key, phashBinary)) % uint64(n))
 }

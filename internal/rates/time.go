@@ -6,7 +6,7 @@ import "time"
 // it from being compared with the clock of this machine.
 type Time int64
 
-// Never is the end of a pause that has none: the year 10000.
+// Never is the end of a pause that has none: the year 10000. It is stored, so it must not change.
 const Never = 253402300800_000_000
 
 // TimeOf converts a time that the store has returned, or that an operator has named.

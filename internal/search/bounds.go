@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// The functions of this file find out where a search must look. They may select too much, because the store checks each condition again.
+// The functions of this file find out where a search must look. They may select too much, because each condition is checked again.
 
 // IsNeeded reports whether a store may have to read many more events for a query than it returns.
 func IsNeeded(r *store.QueryRequest) bool {

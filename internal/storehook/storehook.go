@@ -1,5 +1,6 @@
-// Package storehook gives package storeparts what package rheo knows and does not export. For example, pgstore.HandlePgxTx gets only a
-// delivery, and needs its store before the transaction begins. Package rheo sets the variables, so its types cannot be named here.
+// Package storehook gives stores and tools what rheo and storekit know and do not export. For example, pgstore.HandlePgxTx gets only a
+// delivery, and needs its store before the transaction begins. Package rheo sets the variables of this file, so its
+// types cannot be named here. Both sides assert them, and a mismatch panics at run time.
 package storehook
 
 import "github.com/rheo-go/rheo/internal/dbpool"

@@ -10,6 +10,7 @@ import (
 // mostly gives up on its latest events, so stores look at the last few of each partition.
 
 // LastDeadLetters is the number of dead letters at the end of each partition that count for [rheo.GroupInfo].LastFailedAt.
+// exactLetters in package diagnosis must equal it.
 const LastDeadLetters = 20
 
 // NoteFailure raises LastFailedAt to the time of a dead letter.

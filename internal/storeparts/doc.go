@@ -3,6 +3,6 @@
 //
 // A user may have an older store with a newer root module. So a name that a released store calls must stay; "make api" checks that.
 //
-// Each file stands alone, and its callers are the stores. Some only pass on a name of another internal package, so that
+// The callers are the stores. Some files only pass on a name of another internal package, so that
 // the stores need not import that one.
 package storeparts

@@ -12,7 +12,7 @@ import (
 const (
 	// HeartbeatGroup is the number under which a store keeps heartbeats. The numbers of groups begin at 1.
 	HeartbeatGroup = 0
-	// NoGroup is the number for the records of the zero [store.LimitGroup].
+	// NoGroup is the number for the records of the zero [store.LimitGroup], such as timelines. Both are stored.
 	NoGroup = -1
 	// ExpiredHeartbeats is how many old heartbeats one save removes.
 	ExpiredHeartbeats = 100

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file passes the hints of a store on to the readers and consumers of its process. Readers get all of them. The consumers of a group
+// This file passes the hints (wake-up notifications) of a store on to the readers and consumers of its process. Readers get all of them. The consumers of a group
 // get those about the events of other processes only as standby.go says.
 
 // Hints has the hints of all streams that somebody watches. The zero value is ready. It is safe for concurrent use.

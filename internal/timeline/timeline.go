@@ -92,7 +92,8 @@ func (t *Timeline) HasNews(s Sample, r *activity.Report) bool {
 	return hasCalls || s.Appended != last.Appended || s.Unfinished != last.Unfinished
 }
 
-// AddSample forgets the oldest sample if there are enough, and all that lies after s.
+// AddSample forgets the oldest sample if there are enough, and all that lies after s. If the clock has gone back, it
+// also forgets the times of runs, calls and waits.
 func (t *Timeline) AddSample(s Sample) {
 	if t.LastSample().At > s.At+clockError {
 		*t = Timeline{GroupID: t.GroupID, Samples: t.Samples, Drains: t.Drains, version: t.version}

@@ -2,8 +2,8 @@ package timing
 
 import "time"
 
-// Pace and the rate limiter size their work by the latency of the store. This estimate affects only throughput and latency, so its weights may be
-// tuned; the tests in fleet_test.go of consumertest show the effect.
+// Pace and package limiter size their work by the latency of the store; see fleet_test.go of consumertest. The limiter
+// also adds the estimate to the time in which an event may begin, so too high an estimate allows a burst.
 
 // RecentTime estimates how long a call takes. It rises at once, because a queue grows fast, and it falls slowly. Its user must lock it.
 type RecentTime struct {

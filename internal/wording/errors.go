@@ -18,6 +18,7 @@ func Headline(text string) string {
 }
 
 // SplitStack separates the error of a handler that has panicked from its stack. Other errors have no stack.
+// The text comes from panic.go of package consumer, and is stored with failed events.
 func SplitStack(text string) (message, stack string) {
 	if !strings.HasPrefix(text, "handler panicked: ") {
 		return text, ""
