@@ -35,6 +35,14 @@
 //   - In rows, an open event is leased (the table in_flight) or queued. The argument progress is the group's row in
 //     cursors. A sweep cleans up after ended leases. docs/design/postgres.md has the tables and the steps of a fetch.
 //   - An event gets strikes when its lease expires. With two it is a suspect: a possible poison message.
+//   - An event is held if the circuit breaker has deferred it, and woken if that wait was ended early. It is put off if
+//     it has a due time but has not failed, and given up if an operator has ordered it to become a dead letter.
+//   - A queue is closed while fetches must skip its key, as for a rate limit. It is delayed if it was closed or its
+//     head has a due time, and otherwise ready. A key is busy while its leases block its other events.
+//   - A renewal is a row with the new expiry of a lease, whose own row keeps the first expiry.
+//   - Searches begin at the low-water marks in cursors, so one that is too high hides rows: expiry_floor for
+//     in_flight, sweep_at for renewals, and first_* for queued and queues.
+//   - The argument request is a fetchRequest (rows_fetch.go). A switch changes the layout of a group.
 //
 // # Changing the source
 //
@@ -64,6 +72,11 @@
 // change below its head needs a new migration (functions.go). Earlier releases call the functions, too, so their
 // signatures and meanings must stay. A rule of delivery also exists in Go and Lua; docs/design/rules.md lists the
 // files.
+//
+//   - Views call functions, too. Only the migrations have their text, and the definitions of tables and types.
+//   - The WHEN of a trigger is in the migrations, and again in a statement repair_*.sql.
+//   - SET clauses force index scans, also in the functions called, and the order in which leases are locked relies on
+//     that. A helper in LANGUAGE sql must have none, or PostgreSQL cannot inline it.
 package pgstore
 
 import (

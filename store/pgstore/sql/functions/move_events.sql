@@ -1,7 +1,7 @@
 -- move_events gives sequences to the oldest pending events of the stream. It needs a transaction of its own, at the level READ COMMITTED.
 -- It drops events whose ID the partition has already, and returns those of them that have another content. If events are left, newest_serial
--- is that of the newest one. If waits is false and another transaction moves events of the stream, it returns null. Types has the type of
--- each event.
+-- is that of the newest one. If waits is false and another transaction moves events of the stream, it returns null.
+-- Otherwise last_serial is that of the last event that it took, or 0. Types has the type of each event.
 --
 -- It finds rows again by their ctid, which is fast even with wrong statistics. In a partitioned table several rows have the same ctid, so it also
 -- compares the primary key. "+ 0" keeps PostgreSQL from using an index for that.

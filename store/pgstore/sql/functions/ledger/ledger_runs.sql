@@ -1,7 +1,7 @@
 -- ledger_runs decodes a ledger. It returns a row for each range of deliveries that are open and alike. Package ledger
 -- describes the encoding. It refuses a ledger with waiting rows, so pass each ledger through split_ledger first. It
--- must follow store/ledger/format.go: a trim removes the events of a run that it misses. has_lease and count_ledger
--- call it, too.
+-- must follow store/ledger/format.go: a trim removes the events of a run that it misses. Commits and views depend on
+-- it, too.
 CREATE OR REPLACE FUNCTION {ledger_runs}(ledger bytea)
 RETURNS TABLE (from_sequence bigint, to_sequence bigint, state text, attempt integer, at_micros bigint, claim text, consumer text, reason text)
 LANGUAGE plpgsql IMMUTABLE STRICT AS $$

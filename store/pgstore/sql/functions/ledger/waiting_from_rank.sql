@@ -1,5 +1,5 @@
 -- waiting_from_rank returns the first rows of each lane that have at least this rank. ">= 0" selects the partial index.
--- It implements waiting.Source.Lanes for sql/ledger/waiting_lanes.sql, and must keep its order.
+-- It implements Lanes and LanesFrom of waiting.Source for sql/ledger/waiting_lanes.sql, and must keep its order.
 CREATE OR REPLACE FUNCTION {waiting_from_rank}(of_set bigint, lanes bigint[], from_rank bigint, most bigint)
 RETURNS SETOF {waiting} LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

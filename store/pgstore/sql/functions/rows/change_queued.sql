@@ -1,7 +1,6 @@
 -- change_queued deletes and inserts rows of the table queued, which has the unfinished events without a lease, such as retries. It also updates the
 -- summaries that spare a fetch from reading them all: the row in queues for each lane (the events with one key hash), and the counts in the argument
--- "progress", which is the group's row in cursors. So change single queued events only through this function. An event counts as "put off" if it has a
--- due time but has not failed.
+-- "progress", which is the group's row in cursors. So change single queued events only through this function.
 --
 -- Removed has sequences; one that is not queued is ignored. Served_lanes are the lanes that a fetch has just taken events from. Those whose rows change
 -- go behind the other lanes, so that keys are served round-robin.

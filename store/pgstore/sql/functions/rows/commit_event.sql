@@ -1,5 +1,6 @@
 -- commit_event acknowledges an event inside your transaction, just before the commit, by deleting its lease. It makes the transaction fail if the lease
--- is lost or given up, or if after names an earlier event that is still unfinished (0 names none). With_claim is the fencing token of the lease.
+-- is lost or given up, or if after names an earlier event that is still unfinished (0 names none). It serves notes, and
+-- HandlePgxTx, which writes none and calls it directly (rows_tx.go).
 --
 -- The DELETE fences at each isolation level: under a snapshot, PostgreSQL refuses it if somebody has changed the row since. At SERIALIZABLE the function
 -- does not check the earlier event, because handlers would then make each other fail.

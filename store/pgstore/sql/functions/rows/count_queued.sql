@@ -1,10 +1,8 @@
 -- count_queued serves the statistics of count_open; no fetch depends on it. Of the queued events, it counts those that
 -- a fetch could lease now, and those that wait for a time. The rest wait for earlier events of their key. Max_per_key
--- limits the leases of a key. Its put_off_count is the number of queued events that have a due time but have not
--- failed.
+-- limits the leases of a key.
 --
--- Each key has a queue, whose turn is the time from which a fetch may serve it. A queue is delayed if it was closed or its next event has a due time.
--- It is due unless it is delayed and its turn is still to come.
+-- A queue is due unless it is delayed and its turn is still to come.
 -- To keep the cost flat, the function counts only a sample of the queues. It estimates the events outside the sample:
 --
 --   - Those that have failed or have a due time count as waiting for a time, unless 100 or more delayed queues are due.

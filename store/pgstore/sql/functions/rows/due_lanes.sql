@@ -1,7 +1,7 @@
 -- due_lanes returns the keys whose queued events a fetch may lease now, each as its lane: the hash of the key.
 --
--- The queue of a lane is delayed if it was closed or its next event had a due time. The function returns up to max_lanes whose queue is not, longest wait
--- first. With with_delayed, it adds as many whose queue is. So neither kind can crowd out the other.
+-- It returns up to max_lanes whose queue is ready, longest wait first. With with_delayed, it adds as many delayed ones.
+-- So neither kind can crowd out the other.
 -- A queue that is not delayed can have its turn in the future, after the clock was set back. It comes first, and so gets a new turn.
 --
 -- It skips the lanes that their leases block. There are at most as many of these as leases, so a million events behind a busy key cost nothing;

@@ -2,12 +2,11 @@
 -- share. It runs after the commit of the fetch, in the same round trip, so no lock is held while the payloads cross the network. rows_fetch.go reads the
 -- columns by position, and rows_leased.go relies on the order of the rows.
 --
--- Consecutive leases can form a run whose first row in in_flight has its end in run_end, so one index scan reads their events. The table kept has copies of
--- unfinished events that retention has removed from the log. An erased event has a null payload, and is left out.
+-- Consecutive leases can form a run whose first row in in_flight has its end in run_end, so one index scan reads their
+-- events. A lease that no run covers is not returned. An erased event is left out.
 --
 -- The later rows of a run have a null run_end, so run_end >= 0 selects the first rows, and the partial index on claim. OFFSET 0 keeps PostgreSQL from
--- merging the subqueries into a join, which could change the order. is_held means that the circuit breaker had deferred the event, and is_woken that this
--- wait was ended early.
+-- merging the subqueries into a join, which could change the order.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {fetched_events}(of_stream bigint, with_claim bigint)

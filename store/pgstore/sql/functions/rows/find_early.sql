@@ -7,8 +7,8 @@
 -- The arrays have one element for each settlement, by ascending sequence, so one pass meets each earlier event first.
 -- Outcomes is null if all are acknowledgements. Settlements of lost leases are ignored.
 --
--- An operator can give up a leased event: order it to become a dead letter when its lease ends. Such an event is never early. settle_events refuses to
--- acknowledge it, so an acknowledgement leaves it unfinished. Any other outcome makes it a dead letter.
+-- An event that is given up is never early. settle_events refuses to acknowledge it, so an acknowledgement leaves it
+-- unfinished. Any other outcome makes it a dead letter.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {find_early}(

@@ -1,5 +1,6 @@
 -- find_expiry_floor returns the highest value that expiry_floor may have: the first expiry of a lease that searches
--- cannot find through renewals, or null. A renewal that was written before migration 28 has no lane, and does not count.
+-- cannot find through renewals, or null. So it can be null although there are leases, if all were renewed. A renewal
+-- that was written before migration 28 has no lane, and does not count.
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {find_expiry_floor}(progress {cursors}) RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 BEGIN

@@ -12,8 +12,7 @@
 -- The fixed order of the loop keeps two erasures from locking cursors in opposite orders. OFFSET 0 makes PostgreSQL
 -- look up the groups by their stream, even with old statistics.
 --
--- The three enable settings force index scans, here and in the called functions. The DELETE thus follows the primary key of in_flight, which begins with
--- the sequence: nothing else gives its lock order. The other two settings save the time to compile (jit) and to plan each statement again.
+-- The DELETE follows the primary key of in_flight, which begins with the sequence. Only that gives its lock order.
 --
 -- Locks: the erasure has locked the ledgers; this function locks the cursors, then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {finish_erased}() RETURNS trigger LANGUAGE plpgsql

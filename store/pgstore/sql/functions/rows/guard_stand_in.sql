@@ -1,5 +1,7 @@
--- guard_stand_in is a trigger that keeps a process from consuming a group in rows as if it had ledgers. Such a group's ledger is only a summary for
--- earlier releases; see write_stand_in. The trigger fires for each update that does not increment the column stand_in, as write_stand_in does.
+-- guard_stand_in is a trigger that keeps a process from consuming a group in rows as if it had ledgers. Its WHEN
+-- (sql/rows/repair_triggers.sql) selects the updates of a ledger that leave the same number in the column stand_in.
+-- write_stand_in passes by incrementing that number. A null, old or new, turns the trigger off: groups with ledgers
+-- have one, and freeze_rows sets one.
 --
 -- It lets an erasure pass (see finish_erased), and a change of the ordering, which writes the same ledger again. An earlier release shows the message to
 -- its operator. This release knows the SQLSTATE as codeInRows, and looks the group up again.

@@ -1,8 +1,9 @@
 -- lane_room returns how many more events of a lane a fetch may lease. It subtracts the lane's leases from the limits
--- per key, but not those in expired_sequences. Events without a key have a negative lane and no such limit.
+-- per key, but not those in expired_sequences. The result can be negative. Events without a key have no such limit.
+-- lease_live and the shortcut of find_blocked do not ask it, and count_in_queue repeats the limits for statistics.
 --
--- With order per key, the room is 0 if another fetch has leased an event of the lane. It is also 0 if a leased event was deferred by the circuit breaker
--- (is_held) and not woken: that will probably fail again, so those behind it would be leased in vain.
+-- With order per key, the room is 0 if another fetch has leased an event of the lane. It is also 0 if a leased event is
+-- held and not woken: that will probably fail again, so those behind it would be leased in vain.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {lane_room}(progress {cursors}, request {fetch_request}, in_lane bigint, expired_sequences int8multirange)

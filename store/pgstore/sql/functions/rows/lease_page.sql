@@ -9,7 +9,8 @@
 -- It adds the deleted events to progress.missed, and those that retention has removed before the group reached them.
 --
 -- The rule that a change must keep: each selected event that the cursor passes gets a row in in_flight or in queued,
--- unless it is erased. Any other counts as finished. And no new lease may expire before expiry_floor.
+-- unless it is erased. Any other counts as finished. And no new lease may expire before expiry_floor. lease_live does
+-- the same job for a few events, without this function.
 --
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {lease_page}(

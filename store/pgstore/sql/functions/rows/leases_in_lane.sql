@@ -1,5 +1,7 @@
 -- leases_in_lane returns the leases of a key, valid or expired. It finds those below expiry_floor through their
--- renewals. "lane >= 0" selects the partial indexes, and "+ 0" rules out the others. Locks: none.
+-- renewals. "lane >= 0" selects the partial indexes, and "+ 0" rules out the others. For speed, find_blocked and
+-- lease_live have copies of both searches.
+-- Locks: none.
 CREATE OR REPLACE FUNCTION {leases_in_lane}(progress {cursors}, in_lane bigint)
 RETURNS TABLE (sequence bigint, claim bigint, is_held boolean, is_woken boolean) LANGUAGE sql STABLE AS $$
     SELECT lease.sequence, lease.claim, lease.is_held, lease.is_woken FROM {in_flight} lease

@@ -1,6 +1,7 @@
 -- open_events returns a page of the events that a group has reached and not finished in one partition: up to max_events, with sequences above after, in
--- order. For a leased event, until is the end of the lease. For a queued one it is the due time, and claim (the lease's fencing token) is null. Is_held
--- means that the circuit breaker still defers it.
+-- order. For a leased event, until is the end of the lease. For a queued one it is the due time, and claim (the lease's
+-- fencing token) is null. Is_held is false once the event is woken or leased. A switch to ledgers copies these rows,
+-- and loses what they leave out.
 --
 -- openEvent in Go reads the columns by position. "+ 0" keeps the leases on the index that leases_in chooses.
 --

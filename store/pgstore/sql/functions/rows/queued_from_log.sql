@@ -1,7 +1,6 @@
 -- queued_from_log builds rows for the table queued, as for events before their first attempt. It reads their keys from
 -- the log, or from kept, the copies that outlive retention. It leaves out erased events. An event that no longer exists
--- gets a row, and the fetch that comes to it drops it. LIMIT, and BETWEEN with ORDER BY, make each read a lookup by the
--- primary key.
+-- gets a row, and the fetch that comes to it drops it.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {queued_from_log}(of_stream bigint, progress {cursors}, sequences bigint[]) RETURNS {queued}[] LANGUAGE plpgsql STABLE AS $$
 BEGIN

@@ -1,6 +1,6 @@
--- queues_by_turn returns queues of a partition in the order in which fetches serve them. Each key with waiting events
--- has a queue, whose turn is the time from which it may be served. The function returns those with a turn from
--- from_turn to to_turn, and of one kind: the delayed ones, which wait for a time, or the others; see update_queues.
+-- queues_by_turn returns queues of a partition in the order in which fetches serve them. It returns those with a turn
+-- from from_turn to to_turn, and of one kind: the delayed ones, which wait for a time, or the others; see
+-- update_queues.
 --
 -- PostgreSQL inlines it, so a caller's LIMIT ends the scan. "turn >= 0" selects the partial index queues_turn, whose order the ORDER BY must follow.
 --

@@ -9,7 +9,8 @@
 --     lanes          their lanes; null for an event that is erased, or that the filter has not checked
 --
 -- It must stay one statement, so that it sees the log and its bounds in one snapshot. That proves that each other
--- sequence up to read_through is not selected or gone, and that the cursor passes no event by mistake.
+-- sequence up to read_through is not selected or gone, and that the cursor passes no event by mistake. lease_live reads
+-- the log on its own, with a copy of the filter by types.
 --
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {read_page}(progress {cursors}, request {fetch_request}, max_events integer, deadline timestamptz)

@@ -1,9 +1,8 @@
 -- reopen_queues lets fetches serve postponed keys of one partition again (store.OpenKeys), for example after an operator has resumed them.
 --
--- Each key with waiting events has a queue, identified by the key's hash (lane). Its turn is
--- the time from which a fetch may serve it: the later of waits_since and the due time of its next event. close_queues postpones turns, for example for a
--- rate limit, by setting waits_since to a future time. This function sets it back to now. A queue whose turn is late only because of a retry delay stays
--- as it is. A queue is_delayed if it was closed, or its next event has a due time.
+-- A queue's turn is the time from which a fetch may serve it: the later of waits_since and the due time of its next
+-- event. close_queues postpones turns, for example for a rate limit, by setting waits_since to a future time. This
+-- function sets it back to now. A queue whose turn is late only because of a retry delay stays as it is.
 --
 -- The argument keys says which queues to reopen. If it is null, the function looks at one page of the queues whose turn is in the future and not before
 -- from_turn. Then next_turn is the from_turn for the next call, or null after the last page. The result changed counts the reopened queues. It is null if

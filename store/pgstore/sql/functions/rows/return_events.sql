@@ -6,11 +6,9 @@
 --     release   counts no attempt, and keeps the strikes and the last error
 --     continue  is a release that stores its reason (the handler's checkpoint), and clears the strikes
 --
--- Strikes count the crashes that an event may have caused; see store.FetchReport. The argument ended has the leases
--- that the caller has deleted. The other arrays have one element for each settlement. A held flag marks a delay that
--- the circuit breaker has chosen, and may end early. An event keeps its lane: the queue of its key.
+-- The argument ended has the leases that the caller has deleted. The other arrays have one element for each settlement.
 --
--- Locks: the caller has locked the cursor.
+-- Locks: the caller has locked the cursor. This function saves it, so the caller's progress is outdated afterwards.
 CREATE OR REPLACE FUNCTION {return_events}(
     progress {cursors}, now bigint, ended {in_flight}[],
     sequences bigint[], claims bigint[], outcomes text[], delays bigint[], reasons text[], held_flags boolean[])

@@ -1,4 +1,5 @@
--- save_cursor writes progress back to the group's row in cursors. Other functions change that row only in memory, so a new column must be added here.
+-- save_cursor writes progress back to the group's row in cursors. A new column must be added here, and in seek_cursor,
+-- which builds a row from nothing. Only lease_live updates the row without this function.
 --
 -- It finds the row as find_cursor does, which is fast even while an old snapshot keeps many versions of it, and updates it by its ctid. A partitioned table
 -- repeats ctids, so the primary key is compared, too; "+ 0" rules out its index.

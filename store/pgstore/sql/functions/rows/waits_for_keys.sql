@@ -2,7 +2,8 @@
 -- nothing. Consumers ask again whenever one of their events is finished, so a fetch finds that out before it locks the
 -- cursor. Last_sequence is the end of the log.
 --
--- If in doubt it must return false, which costs only a needless lock. Locks: none.
+-- leaves_queued also asks it after a fetch. If in doubt it must return false, which costs only a lock or a fetch.
+-- Locks: none.
 CREATE OR REPLACE FUNCTION {waits_for_keys}(progress {cursors}, last_sequence bigint, request {fetch_request}) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF NOT {keys_can_block}(progress, request)

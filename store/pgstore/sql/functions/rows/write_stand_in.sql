@@ -4,7 +4,7 @@
 --
 -- This stand-in ledger shows one range, from lowest_open to the cursor, as unfinished: if only 40 and 90 are, and the cursor is 100, it says 40 to 100. It
 -- may show finished events as unfinished, but never the reverse. Earlier releases decode the bytes, so these must follow store/ledger/encode.go: a list
--- of numbers as uvarints, and a checksum.
+-- of numbers as uvarints, and a checksum. The version must stay random, because count_for_view uses it as a secret.
 --
 -- Locks: the caller has locked the ledger.
 CREATE OR REPLACE FUNCTION {write_stand_in}(progress {cursors}, lowest_open bigint) RETURNS void LANGUAGE plpgsql AS $$
