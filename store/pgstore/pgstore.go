@@ -43,6 +43,8 @@
 //   - Searches begin at the low-water marks in cursors, so one that is too high hides rows: expiry_floor for
 //     in_flight, sweep_at for renewals, and first_* for queued and queues.
 //   - The argument request is a fetchRequest (rows_fetch.go). A switch changes the layout of a group.
+//   - A notice is the payload of a notification (notice.go). A watcher is a reader or consumer that waits for them.
+//   - A run is a range of consecutive events in the same state.
 //
 // # Changing the source
 //
