@@ -3,35 +3,10 @@ package rheo
 import (
 	"context"
 	"iter"
-	"slices"
-
-	"github.com/rheo-go/rheo/store"
 )
 
 // Dead letters have no index by ID or key. To find one among 100,000, Rheo first asks where its event is: in the log, or among the copies that
 // retention has kept. Then it reads only the dead letter at that place.
-
-// maxLookups is the number of places up to which Rheo reads dead letters one by one.
-const maxLookups = 50
-
-// findKept returns the places of the copies that may meet the filter. If the store cannot say, or if they are many, isKnown is false.
-func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {
-	const maxValues = 1000 // a database limits the values in one statement
-	r := store.KeptRequest{Stream: s.name, IDs: filter.IDs, Limit: maxLookups + 1}
-	if len(r.IDs) == 0 {
-		r.Keys = filter.Keys
-	}
-	values := slices.Concat(r.IDs, r.Keys)
-	isUnusual := func(value string) bool { return value == "" || checkText("value", value, store.MaxKeyBytes) != nil }
-	if !s.client.store.canFindKept() || len(values) == 0 || len(values) > maxValues || slices.ContainsFunc(values, isUnusual) {
-		return nil, false, nil
-	}
-	found, err := s.client.store.FindKept(ctx, r)
-	for _, p := range found {
-		places = append(places, place{p.Partition, p.Sequence})
-	}
-	return places, len(places) <= maxLookups, err
-}
 
 // findPlacesByID returns the places of the events with the IDs of the filter, if it has a few.
 func (s *Stream) findPlacesByID(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {

@@ -419,3 +419,17 @@ func (g *Group) wrapError(operation string, err error) error {
 	}
 	return fmt.Errorf("rheo: %s group %q of stream %q: %w", operation, excerpt.Of(g.name), excerpt.Of(g.stream.name), err)
 }
+
+func (g *Group) checkKeyCall(ctx context.Context, key string) error {
+	if err := g.checkCall(ctx); err != nil {
+		return err
+	}
+	if key == "" {
+		return invalidf("key", "is empty; for the whole group, call Pause or Resume")
+	}
+	return checkText("key", key, store.MaxKeyBytes)
+}
+
+func isSameGroup(a, b *Group) bool {
+	return a.name == b.name && a.stream.name == b.stream.name && a.stream.client == b.stream.client
+}

@@ -166,3 +166,29 @@ func (s *Stream) moveBeforeKept(ctx context.Context, info *StreamInfo, after []i
 	}
 	return nil
 }
+
+// maxLookups is the number of places up to which Rheo reads dead letters one by one.
+const maxLookups = 50
+
+// findKept returns the places of the copies that may meet the filter. If the store cannot say, or if they are many, isKnown is false.
+func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {
+	const maxValues = 1000 // a database limits the values in one statement
+	r := store.KeptRequest{Stream: s.name, IDs: filter.IDs, Limit: maxLookups + 1}
+	if len(r.IDs) == 0 {
+		r.Keys = filter.Keys
+	}
+	values := slices.Concat(r.IDs, r.Keys)
+	isUnusual := func(value string) bool { return value == "" || checkText("value", value, store.MaxKeyBytes) != nil }
+	if !s.client.store.canFindKept() || len(values) == 0 || len(values) > maxValues || slices.ContainsFunc(values, isUnusual) {
+		return nil, false, nil
+	}
+	found, err := s.client.store.FindKept(ctx, r)
+	for _, p := range found {
+		places = append(places, place{p.Partition, p.Sequence})
+	}
+	return places, len(places) <= maxLookups, err
+}
+
+func hasLostEvents(s *StreamInfo) bool {
+	return slices.ContainsFunc(s.First, func(first int64) bool { return first > 1 })
+}

@@ -132,13 +132,3 @@ func (g *Group) endThrottle(ctx context.Context) error {
 	}
 	return markAmbiguous(err, true)
 }
-
-func (g *Group) checkKeyCall(ctx context.Context, key string) error {
-	if err := g.checkCall(ctx); err != nil {
-		return err
-	}
-	if key == "" {
-		return invalidf("key", "is empty; for the whole group, call Pause or Resume")
-	}
-	return checkText("key", key, store.MaxKeyBytes)
-}

@@ -3,7 +3,6 @@ package rheo
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -78,23 +77,6 @@ func (s *Stream) scheduleIn(ctx context.Context, in *backend, events []Scheduled
 		return err
 	})
 	return scheduled, err
-}
-
-// withPartitions calls do with the number of partitions. If the stream was created again with another number, it calls do once more.
-func (s *Stream) withPartitions(ctx context.Context, in Store, do func(partitions int) error) error {
-	partitions, err := s.countPartitions(ctx, in)
-	if err != nil {
-		return err
-	}
-	err = do(partitions)
-	if !errors.Is(err, ErrNotFound) {
-		return err
-	}
-	s.client.partitions.Delete(s.name)
-	if partitions, err = s.countPartitions(ctx, in); err != nil {
-		return err
-	}
-	return do(partitions)
 }
 
 func (s *Stream) scheduleEvents(ctx context.Context, in *backend, partitions int, events []ScheduledEvent) ([]ScheduledEvent, error) {

@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -241,3 +242,20 @@ func (s *Stream) wrapError(operation string, err error) error {
 
 // countIn returns the number of events in a partition.
 func (i *StreamInfo) countIn(partition int) int64 { return i.Last[partition] - i.First[partition] + 1 }
+
+// withPartitions calls do with the number of partitions. If the stream was created again with another number, it calls do once more.
+func (s *Stream) withPartitions(ctx context.Context, in Store, do func(partitions int) error) error {
+	partitions, err := s.countPartitions(ctx, in)
+	if err != nil {
+		return err
+	}
+	err = do(partitions)
+	if !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	s.client.partitions.Delete(s.name)
+	if partitions, err = s.countPartitions(ctx, in); err != nil {
+		return err
+	}
+	return do(partitions)
+}

@@ -17,13 +17,6 @@ import (
 //
 // The searches find more events than that. findLineage chooses among them, and searches for what is still missing.
 
-// The names of the metadata that [Event.CausedBy] sets.
-const (
-	causationID     = "causation_id"
-	causationStream = "causation_stream"
-	correlationID   = "correlation_id"
-)
-
 const (
 	// maxTraceSteps limits the generations of causes that a trace shows, and its rounds of searches.
 	maxTraceSteps = 20
@@ -104,8 +97,6 @@ func (t *tracer) findCorrelated(ctx context.Context, matches []*TracedEvent, tex
 	}
 	return t.findEvents(ctx, search)
 }
-
-func correlationOf(e *Event) string { return cmp.Or(e.Metadata[correlationID], e.ID) }
 
 // findCauses looks up the IDs that the events name. A correlation ID is usually that of the first cause.
 func (t *tracer) findCauses(ctx context.Context, l *lineage) error {

@@ -70,10 +70,6 @@ func (t *tracer) noteMissing() {
 	}
 }
 
-func hasLostEvents(s *StreamInfo) bool {
-	return slices.ContainsFunc(s.First, func(first int64) bool { return first > 1 })
-}
-
 // listSome returns up to five different names, and says how many more there are.
 func listSome(names []string) string {
 	const most = 5
@@ -85,3 +81,13 @@ func listSome(names []string) string {
 }
 
 func quoteExcerpt(text string) string { return fmt.Sprintf("%q", excerpt.Of(text)) }
+
+// noteGap keeps the largest gap of the searches for one subject.
+func (t *tracer) noteGap(stream, subject string, events int64) {
+	gaps := t.trace.NotSearched
+	if at := slices.IndexFunc(gaps, func(g TraceGap) bool { return g.Stream == stream && g.For == subject }); at >= 0 {
+		gaps[at].Events = max(gaps[at].Events, events)
+	} else if events > 0 {
+		t.trace.NotSearched = append(t.trace.NotSearched, TraceGap{Stream: stream, For: subject, Events: events})
+	}
+}

@@ -414,13 +414,3 @@ func (s *Stream) hasIndexFor(ctx context.Context, filter Filter) (bool, error) {
 	}
 	return log.HasIndexFor(ctx, r)
 }
-
-// noteGap keeps the largest gap of the searches for one subject.
-func (t *tracer) noteGap(stream, subject string, events int64) {
-	gaps := t.trace.NotSearched
-	if at := slices.IndexFunc(gaps, func(g TraceGap) bool { return g.Stream == stream && g.For == subject }); at >= 0 {
-		gaps[at].Events = max(gaps[at].Events, events)
-	} else if events > 0 {
-		t.trace.NotSearched = append(t.trace.NotSearched, TraceGap{Stream: stream, For: subject, Events: events})
-	}
-}
