@@ -12,10 +12,10 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A store has the methods of Store, and any of about twenty optional interfaces. A backend has them all, so that no
-// caller has to ask what the store can do, or remember the observer:
+// A store has the methods of Store, and any of about twenty optional interfaces. A backend has those that the client
+// uses, so that no caller has to ask what the store can do, or remember the observer:
 //
-//   - Each call that reaches the store is reported, such as "store.fetch took 3 ms and returned 100 events". So no store
+//   - Each call with a context is reported, such as "store.fetch took 3 ms and returned 100 events". So no store
 //     needs code for metrics or traces.
 //   - If the store lacks a method, the backend has a fallback, or returns ErrUnsupported.
 //

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A client knows which of its consumers and receivers run, so that they can share their background work
+// A run is a consumer or receiver at work. A client knows its runs, so that they can share their background work
 // (maintenance.go) and report an outage of the store once. The first run starts that work, and the last one stops it.
 
 // addRun registers a consumer or receiver that begins to run. It refuses a second consumer of a group, because more Concurrency

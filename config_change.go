@@ -187,8 +187,7 @@ func logUnset(ctx context.Context, logger *slog.Logger, unset []changes.Setting)
 // logCreation says how many events a new group will handle, and how many it has come too late for. After has the sequences after which it
 // begins. A group that was created by mistake, for example by a restart after it was deleted, handles all these events again.
 func (g *Group) logCreation(ctx context.Context, start Position, stream *StreamInfo, after []int64) {
-	_, err := time.Parse(time.RFC3339Nano, string(start))
-	startsAtTime := err == nil
+	_, startsAtTime := start.parseTime()
 	var events, removed int64
 	for p, cursor := range after {
 		lastRemoved := stream.First[p] - 1

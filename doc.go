@@ -54,6 +54,10 @@
 // of a group in one process. While a handler works on an event, its consumer holds a lease on it, and no other consumer gets the
 // event.
 //
+// The place of an event is its partition and its number there, the sequence. An event is pending while a group has
+// begun it and not finished it. If retention removes a pending event or a dead letter, the store keeps a copy beside
+// the log: a kept event. A hold is an open circuit breaker.
+//
 // # Conventions
 //
 // A function whose name begins with New never fails and never connects. If an option is wrong or the store cannot be reached, the

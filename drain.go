@@ -77,14 +77,14 @@ func (c *Consumer) drainEvents(ctx context.Context) (DrainResult, error) {
 		return DrainResult{}, err
 	}
 	ctx, r := consumer.New(ctx, c.group.newRunConfig(c.health), c.adaptHandlers(), (*consumer.Options)(&options))
-	drain := r.MakeDrain(ctx, options.DrainWait, c.group.readBacklog)
+	drain := r.MakeDrain(ctx, options.DrainWait, c.group.prepareDrain)
 	err = c.consumeEvents(ctx, r)
 	n := drain.Counts()
 	return DrainResult{Finished: n.Finished, DeadLetters: n.DeadLetters, Failed: n.Failed, LastError: n.LastError}, err
 }
 
-// readBacklog first does what the maintenance may have no time for in a short run.
-func (g *Group) readBacklog(ctx context.Context, calls *consumer.DrainCalls) (backlog consumer.Backlog, err error) {
+// prepareDrain does what the maintenance may have no time for in a short run, and returns the backlog.
+func (g *Group) prepareDrain(ctx context.Context, calls *consumer.DrainCalls) (backlog consumer.Backlog, err error) {
 	if err := g.stream.appendDueForDrain(ctx, calls); err != nil && !errors.Is(err, ErrUnsupported) {
 		return backlog, err
 	}
@@ -106,7 +106,7 @@ func (g *Group) readBacklog(ctx context.Context, calls *consumer.DrainCalls) (ba
 		p := &info.Partitions[i]
 		backlog.Ends[p.Partition] = p.Last
 		if p.Retrying > 0 {
-			backlog.Leftovers[p.Partition] = p.Last - (p.Unfinished - p.InFlight - p.Retrying)
+			backlog.Leftovers[p.Partition] = cursorOf(p)
 		}
 	}
 	for _, l := range limits {

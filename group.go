@@ -13,8 +13,7 @@ import (
 )
 
 // This file has a group's settings, the description of its progress, and the calls that create, change and delete it. A
-// Group is little more than a pair of names: its state is in the store. Its other calls are in repair.go,
-// deadletters.go, pending.go, limits.go, pause.go and wait.go.
+// Group is little more than a pair of names: its state is in the store. Its other calls have a file for each subject.
 
 // Group is a named, durable reader of one stream. The store remembers which events the group has finished. Get one from
 // [Stream.Group] or [Stream.EnsureGroup], and run a [Consumer] to handle its events.

@@ -9,8 +9,8 @@ import (
 )
 
 // This file keeps the store.History of a group, from which a trace learns that an event may have been skipped or
-// discarded. The history may name too many events, but never too few. So a call notes what it will pass before it does
-// so, and what it has opened again afterwards.
+// discarded. The history may name too many events, but never too few. So a seek or a repair notes its events first,
+// and a seek clears what it has opened again afterwards. Only a change of the filter is noted after it is stored.
 
 // changeHistory does nothing if the store keeps no history.
 func (g *Group) changeHistory(ctx context.Context, change store.HistoryChange) error {

@@ -167,10 +167,11 @@ func (s *Stream) moveBeforeKept(ctx context.Context, info *StreamInfo, after []i
 	return nil
 }
 
-// maxLookups is the number of places up to which Rheo reads dead letters one by one.
+// maxLookups is the number of places up to which Rheo reads copies or dead letters one by one.
 const maxLookups = 50
 
 // findKept returns the places of the copies that may meet the filter. If the store cannot say, or if they are many, isKnown is false.
+// If they are many, it still returns some, which a trace uses.
 func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, isKnown bool, err error) {
 	const maxValues = 1000 // a database limits the values in one statement
 	r := store.KeptRequest{Stream: s.name, IDs: filter.IDs, Limit: maxLookups + 1}
@@ -189,6 +190,6 @@ func (s *Stream) findKept(ctx context.Context, filter *Filter) (places []place, 
 	return places, len(places) <= maxLookups, err
 }
 
-func hasLostEvents(s *StreamInfo) bool {
+func wasTrimmed(s *StreamInfo) bool {
 	return slices.ContainsFunc(s.First, func(first int64) bool { return first > 1 })
 }

@@ -57,8 +57,9 @@ func checkPause(reason string, until time.Time) error {
 	return checkText("reason", reason, store.MaxReasonBytes)
 }
 
-// The pause of one key takes two writes. The key's record gets the end of the pause. The group gets an announcement,
-// which comes with each fetch, and tells consumers that they must look at the records.
+// The pause of one key is not atomic. First the key's record (limits.go) gets the end of the pause. Then the group gets
+// an announcement, which comes with each fetch, and tells consumers that they must look at the records. The store may
+// still skip the key because of an earlier wait, so each call that can shorten its wait also calls openKeys.
 
 // PauseKey stops the delivery of the events with one key, in all processes. Use it to stop one customer while the others go on. The events wait in
 // the store and lose no attempt. Handlers that work already go on, and none begins more than 5 seconds after PauseKey has returned. With
@@ -78,7 +79,7 @@ func (g *Group) pauseKey(ctx context.Context, key, reason string, until time.Tim
 	if !until.IsZero() {
 		end = max(rates.TimeOf(until), 0)
 	}
-	records := g.newLimitRecords("")
+	records := g.newLimitRecords(anyGroupID)
 	pause := func(_ rates.Scope, s *rates.State, _ rates.Time) {
 		s.Key = key
 		s.PausedUntil = end
@@ -104,7 +105,7 @@ func (g *Group) resumeKey(ctx context.Context, key string) error {
 	if err := g.checkKeyCall(ctx, key); err != nil {
 		return err
 	}
-	records := g.newLimitRecords("")
+	records := g.newLimitRecords(anyGroupID)
 	if err := records.Edit(ctx, endWaits, rates.Key(key)); err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func endWaits(_ rates.Scope, s *rates.State, _ rates.Time) {
 
 // endThrottle ends a [Throttle] of the whole group.
 func (g *Group) endThrottle(ctx context.Context) error {
-	err := g.newLimitRecords("").Edit(ctx, endWaits, rates.Group)
+	err := g.newLimitRecords(anyGroupID).Edit(ctx, endWaits, rates.Group)
 	if errors.Is(err, ErrUnsupported) {
 		return nil
 	}

@@ -59,7 +59,7 @@ func findInPages[T any](places []place, limit int, readPage func(after place) ([
 	return found, nil
 }
 
-// eventID is unique in a stream.
+// eventID names an event by its ID. Once the store has forgotten the ID, a later event can have it, too.
 type eventID struct {
 	partition int
 	id        string

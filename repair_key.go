@@ -47,7 +47,7 @@ func (g *Group) endKeyThrottle(ctx context.Context, key string) (wasThrottled bo
 		wasThrottled = s.ThrottledUntil > now
 		s.ThrottledUntil = 0
 	}
-	err = g.newLimitRecords("").Edit(ctx, endThrottle, rates.Key(key))
+	err = g.newLimitRecords(anyGroupID).Edit(ctx, endThrottle, rates.Key(key))
 	if err == nil {
 		err = g.openKeys(ctx, []string{key})
 	}

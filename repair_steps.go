@@ -16,8 +16,8 @@ const repairStep = 1000
 
 type progressKey struct{}
 
-// WithProgress returns a context with which [Group.Replay], [Group.Redrive], [Group.RedriveAll], [Group.Discard] and
-// [Group.GiveUp] call report after each of their steps. Report receives the number of events that the call has changed
+// WithProgress returns a context with which repairs of selected events, such as [Group.Replay], [Group.Redrive] and
+// [Group.GiveUp], call report after each of their steps. Report receives the number of events that the call has changed
 // so far, and runs on the goroutine of the call. For the progress of a search, use [WithSearchProgress], and for that
 // of a handler, [Continue].
 func WithProgress(ctx context.Context, report func(changed int64)) context.Context {

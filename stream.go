@@ -15,8 +15,7 @@ import (
 )
 
 // This file has a stream's settings and description, and the calls that create and delete it. A Stream is only a name:
-// all its state is in the store. Its other calls are in append.go, query.go, tail.go, trim.go, erase.go and
-// schedule.go.
+// its state is in the store, and the client caches its number of partitions. Other calls have a file for each subject.
 
 // Stream is a named log of events. It is safe for concurrent use. Get one from [Client.Stream] or [Client.EnsureStream].
 type Stream struct {
@@ -178,6 +177,7 @@ func (s *Stream) PartitionOf(ctx context.Context, key string) (int, error) {
 	return partitionOf(key, n), nil
 }
 
+// partitionOf must never change its results: the order of a key, and the lookup of stored IDs, depend on them.
 func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 
 // EnsureGroup creates the group if it does not exist, and otherwise changes it to fit config. Call it when your program starts; many processes

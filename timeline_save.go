@@ -29,7 +29,8 @@ func (c *Client) recordDrain(r *consumer.Run) (hasReachedStore bool) {
 	return stored != nil
 }
 
-// saveSamples adds a sample for each group that is due and has news. It returns the timelines of all the runs.
+// saveSamples adds a sample for each group that is due and has news. It returns the timelines of all the runs
+// once it has read them, even with an error, and otherwise nil.
 func (c *Client) saveSamples(
 	ctx context.Context, runs []*consumer.Run, isDue func(*timeline.Timeline, time.Time) bool,
 ) (timeline.Set, error) {

@@ -288,8 +288,8 @@ func (t *tracer) addStates(ctx context.Context, events []*TracedEvent) error {
 		}
 	}
 	if len(unrecorded) > 0 {
-		t.trace.Notes = append(t.trace.Notes, fmt.Sprintf(`For %s, "finished" can also mean discarded or skipped long ago: `+
-			"a group that a copy or an earlier release has created has no record of that.", listSome(unrecorded)))
+		t.addNote(`For %s, "finished" can also mean discarded or skipped long ago: `+
+			"a group that a copy or an earlier release has created has no record of that.", listSome(unrecorded))
 	}
 	return nil
 }

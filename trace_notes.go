@@ -9,8 +9,8 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// This file writes the notes of a trace, which tell people what it has left out or could not find. It does not ask the
-// store.
+// The notes of a trace tell people what it has left out or could not find. Each step of a trace may call addNote and
+// noteGap. The other notes here are written at its end. Nothing here asks the store.
 
 func (t *tracer) addNote(format string, args ...any) {
 	t.trace.Notes = append(t.trace.Notes, fmt.Sprintf(format, args...))
@@ -57,7 +57,7 @@ func (t *tracer) noteMissing() {
 		t.addNote("Causes that were not found: %s.", listSome(missing))
 	}
 	for i := range t.streams {
-		if hasLostEvents(&t.streams[i]) {
+		if wasTrimmed(&t.streams[i]) {
 			trimmed = append(trimmed, t.streams[i].Name)
 		}
 		if sample := t.kept[t.streams[i].Name]; sample != nil && sample.isCut {

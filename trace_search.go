@@ -202,7 +202,7 @@ type keptSample struct {
 // findKept returns the selected events that retention has removed, and that a group still needs. No query returns them. It reads the first
 // 5,000 of a stream once. Among later ones, some stores can find IDs and keys.
 func (t *tracer) findKept(ctx context.Context, info *StreamInfo, filter Filter) (found []Event, err error) {
-	if !hasLostEvents(info) {
+	if !wasTrimmed(info) {
 		return nil, nil
 	}
 	s := t.client.Stream(info.Name)
@@ -263,7 +263,7 @@ func (t *tracer) sortStreams() []*StreamInfo {
 		s := &t.streams[i]
 		if slices.ContainsFunc(t.found, func(e *TracedEvent) bool { return e.Stream == s.Name }) {
 			traced = append(traced, s)
-		} else if s.Events > 0 || hasLostEvents(s) {
+		} else if s.Events > 0 || wasTrimmed(s) {
 			others = append(others, s)
 		}
 	}

@@ -9,16 +9,17 @@ import (
 )
 
 // An event without an ID gets a UUIDv7, which begins with the time. Random IDs would write to a random page of the
-// database's index for each event. Rising IDs all go to its last page.
+// database's index for each event. Rising IDs all go to its last page. [ScheduledEvent].Version is such an ID, too, so
+// the order of scheduled events with the same time relies on the rise.
 
 // idSource makes event IDs: UUIDv7s (RFC 9562, method 3: twelve bits of sub-millisecond
 // time) that rise from one to the next, so that an index over them grows at one end. The
 // zero value is ready; it may be used concurrently.
 type idSource struct {
-	last atomic.Uint64 // the time in the latest, see ticks
+	last atomic.Uint64 // the time in the latest, see toUUIDTicks
 }
 
-// toUUIDTicks are what a UUIDv7 counts time in: 4096 to the millisecond.
+// toUUIDTicks returns the time in the ticks of a UUIDv7: 4096 to the millisecond.
 func toUUIDTicks(at time.Time) uint64 {
 	ns := at.UnixNano()
 	ms := ns / int64(time.Millisecond)

@@ -25,7 +25,7 @@ type groupWatches struct {
 	byGroup map[store.GroupName]*groupWatch
 }
 
-// groupWatch looks at one group. Its first waiter starts its goroutine. The last one stops it, and waits for it.
+// groupWatch looks at one group (group_look.go). Its first waiter starts its goroutine. The last one stops it, and waits for it.
 type groupWatch struct {
 	group   *Group
 	waiters map[*waiter]struct{}
