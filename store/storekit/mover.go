@@ -194,23 +194,3 @@ func (m *Mover) wait(ctx context.Context, delay time.Duration, isBusy bool) (isH
 		return false, nil
 	}
 }
-
-// Pace tells a busy stream from a quiet one. A stream is busy if something happens more than 40 times a second, and more than four times in
-// a row. The zero value is ready. It is safe for concurrent use.
-type Pace struct {
-	mu   sync.Mutex
-	owed time.Time // until when the stream would have to rest to come down to 40 times a second
-}
-
-// Add counts one occurrence, and reports whether the stream is busy.
-func (p *Pace) Add(now time.Time) (isBusy bool) {
-	const (
-		each  = 25 * time.Millisecond
-		burst = 4
-	)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	debt := min(max(p.owed.Sub(now), 0), 2*burst*each) + each
-	p.owed = now.Add(debt)
-	return debt > burst*each
-}

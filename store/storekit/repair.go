@@ -3,7 +3,6 @@ package storekit
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"math"
 	"slices"
@@ -16,7 +15,7 @@ import (
 
 // This file applies the repairs of operators to a ledger, and says what the store must do to its dead letters. For
 // example, a redrive of 7..9 makes these events open again, and returns 7..9 in Removed, so that the store deletes
-// their dead letters in the same step. It also has helpers for lists of ranges.
+// their dead letters in the same step.
 
 // Repaired says what a repair changes in one partition, besides the ledger.
 type Repaired struct {
@@ -70,22 +69,6 @@ func reopenEvents(l *ledger.Ledger, ranges []store.Range, last int64) (Repaired,
 	return Repaired{Count: countSequences(selected), Removed: selected}, err
 }
 
-func countSequences(ranges []store.Range) (n int64) {
-	for _, r := range ranges {
-		n += r.To - r.From + 1
-	}
-	return n
-}
-
-// LedgerRanges returns the ranges in the type that a ledger needs.
-func LedgerRanges(ranges []store.Range) []ledger.Range {
-	converted := make([]ledger.Range, len(ranges))
-	for i, r := range ranges {
-		converted[i] = ledger.Range(r)
-	}
-	return converted
-}
-
 // ConcernsDeadLetters reports whether an action changes only events that are dead letters.
 func ConcernsDeadLetters(a store.RepairAction) bool { return a == store.Redrive || a == store.Discard }
 
@@ -107,53 +90,4 @@ func RepairRanges(r store.RepairRequest, partition int) []store.Range {
 		return r.Ranges[partition]
 	}
 	return []store.Range{{From: 1, To: math.MaxInt64}}
-}
-
-// InRanges reports whether one of the sorted ranges has the sequence.
-func InRanges(ranges []store.Range, sequence int64) bool {
-	_, found := slices.BinarySearchFunc(ranges, sequence, func(r store.Range, sequence int64) int {
-		switch {
-		case r.To < sequence:
-			return -1
-		case r.From > sequence:
-			return 1
-		default:
-			return 0
-		}
-	})
-	return found
-}
-
-// EachIn yields the sequences of the ranges.
-func EachIn(ranges []store.Range) iter.Seq[int64] {
-	return func(yield func(int64) bool) {
-		for _, r := range ranges {
-			for sequence := r.From; sequence <= r.To; sequence++ {
-				if !yield(sequence) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// RangesOf returns ranges that cover exactly these sequences, which are ascending and without repeats.
-func RangesOf(sequences []int64) []store.Range {
-	var ranges []store.Range
-	for _, sequence := range sequences {
-		ranges = store.ExtendRanges(ranges, sequence)
-	}
-	return ranges
-}
-
-// ContinueDeadLetters returns the sequence after which a page of dead letters continues in a partition. After is the last dead letter of the
-// page before, or nil. If earlier pages have all dead letters of the partition, ok is false.
-func ContinueDeadLetters(after *rheo.DeadLetter, partition int) (sequence int64, ok bool) {
-	switch {
-	case after == nil || partition > after.Partition:
-		return 0, true
-	case partition == after.Partition:
-		return after.Sequence, true
-	}
-	return 0, false
 }

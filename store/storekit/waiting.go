@@ -52,13 +52,6 @@ func RepairWithRows(
 	return repaired, cmp.Or(readErr, err)
 }
 
-func storeRanges(ranges []ledger.Range) (converted []store.Range) {
-	for _, r := range ranges {
-		converted = append(converted, store.Range(r))
-	}
-	return converted
-}
-
 // PendingWithRows is [PendingEvents] for a ledger that may have rows.
 func PendingWithRows(
 	ctx context.Context, page []store.PendingEvent, r store.PendingRequest, partition int, l *ledger.Ledger, source waiting.Source, now time.Time,

@@ -52,16 +52,3 @@ func (c *change) findDelayed(ctx context.Context, lanes []int64, limit int) ([]R
 	rows, err := c.source.Rows(ctx, c.summary.Set, c.summary.Floor, pageRows)
 	return slices.DeleteFunc(rows, func(r Row) bool { return r.Rank == firstRank || !slices.Contains(lanes, r.Lane) }), err
 }
-
-// takeDelayed is takeDue for the delayed rows behind a backlog.
-func (l *lane) takeDelayed(list []Row, wanted, now int64) (extended []Row, taken int64) {
-	first := slices.IndexFunc(l.rows, func(r Row) bool { return r.Rank != firstRank })
-	if first <= 0 {
-		return list, 0
-	}
-	delayed := lane{rows: l.rows[first:], isComplete: true}
-	list, taken = delayed.takeDue(list, wanted, now)
-	l.rows = append(l.rows[:first], delayed.rows...)
-	l.isChanged = l.isChanged || delayed.isChanged
-	return list, taken
-}

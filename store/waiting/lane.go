@@ -121,3 +121,16 @@ func (l *lane) takeDue(list []Row, wanted, now int64) (extended []Row, taken int
 	}
 	return list, taken
 }
+
+// takeDelayed is takeDue for the delayed rows behind a backlog.
+func (l *lane) takeDelayed(list []Row, wanted, now int64) (extended []Row, taken int64) {
+	first := slices.IndexFunc(l.rows, func(r Row) bool { return r.Rank != firstRank })
+	if first <= 0 {
+		return list, 0
+	}
+	delayed := lane{rows: l.rows[first:], isComplete: true}
+	list, taken = delayed.takeDue(list, wanted, now)
+	l.rows = append(l.rows[:first], delayed.rows...)
+	l.isChanged = l.isChanged || delayed.isChanged
+	return list, taken
+}

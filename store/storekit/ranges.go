@@ -1,0 +1,69 @@
+package storekit
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/ledger"
+)
+
+func countSequences(ranges []store.Range) (n int64) {
+	for _, r := range ranges {
+		n += r.To - r.From + 1
+	}
+	return n
+}
+
+// LedgerRanges returns the ranges in the type that a ledger needs.
+func LedgerRanges(ranges []store.Range) []ledger.Range {
+	converted := make([]ledger.Range, len(ranges))
+	for i, r := range ranges {
+		converted[i] = ledger.Range(r)
+	}
+	return converted
+}
+
+func storeRanges(ranges []ledger.Range) (converted []store.Range) {
+	for _, r := range ranges {
+		converted = append(converted, store.Range(r))
+	}
+	return converted
+}
+
+// InRanges reports whether one of the sorted ranges has the sequence.
+func InRanges(ranges []store.Range, sequence int64) bool {
+	_, found := slices.BinarySearchFunc(ranges, sequence, func(r store.Range, sequence int64) int {
+		switch {
+		case r.To < sequence:
+			return -1
+		case r.From > sequence:
+			return 1
+		default:
+			return 0
+		}
+	})
+	return found
+}
+
+// EachIn yields the sequences of the ranges.
+func EachIn(ranges []store.Range) iter.Seq[int64] {
+	return func(yield func(int64) bool) {
+		for _, r := range ranges {
+			for sequence := r.From; sequence <= r.To; sequence++ {
+				if !yield(sequence) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// RangesOf returns ranges that cover exactly these sequences, which are ascending and without repeats.
+func RangesOf(sequences []int64) []store.Range {
+	var ranges []store.Range
+	for _, sequence := range sequences {
+		ranges = store.ExtendRanges(ranges, sequence)
+	}
+	return ranges
+}
