@@ -108,8 +108,8 @@ func (f *fetch) chooseDeliveries(b *batch) (deliveries []*rheo.Delivery, others 
 // admitKey returns false if the event must wait for others of its key (order per key, or MaxPerKey). That happens only with LateKeys, which saves a
 // round trip by leasing events before their keys are known. It counts the event for its key, so call it once for each, in order.
 func (c *claim) admitKey(d *rheo.Delivery) bool {
-	unchecked := c.claimed.LateKeys
-	return unchecked == nil || unchecked.MayKeep(d.Sequence, storekit.HashKey(d.Key))
+	late := c.claimed.LateKeys
+	return late == nil || late.MayKeep(d.Sequence, storekit.HashKey(d.Key))
 }
 
 // newRequest returns a request for the leased events, and for those that check reused keys (lookahead.go).
@@ -133,9 +133,8 @@ func (b *batch) newRequest() ReadRequest {
 // receiveEvent puts an event into its delivery, and reports whether there is room for more. It ignores an event that the batch has not leased.
 func (b *batch) receiveEvent(e *rheo.Event) bool {
 	d := b.findDelivery(e.Partition, e.Sequence)
-	c := b.lastClaim
-	if c != nil && c.unchecked.sequence == e.Sequence && c.unchecked == identityOf(e) {
-		c.unchecked = eventIdentity{}
+	if b.lastClaim != nil { // findDelivery has set it to the claim of the event's partition
+		b.lastClaim.checkKeysWith(e)
 	}
 	if d == nil {
 		return true

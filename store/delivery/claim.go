@@ -165,7 +165,7 @@ func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c 
 		c.claimed = plan.Apply(c.Ledger, c.log)
 	}
 	if len(c.claimed.Spans) == 0 { // nothing depends on its keys
-		c.unchecked = eventIdentity{}
+		c.endKeyCheck()
 	}
 	plan.Took(c.Partition, c.claimed)
 	c.cursorAfter = c.Ledger.Cursor()

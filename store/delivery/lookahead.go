@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
@@ -70,7 +71,16 @@ func (c *claim) checkKeys(ctx context.Context, reader Reader) error {
 	}
 	read, err := readKeys(ctx, reader, []Range{c.rangeToCheck()}, nil)
 	if err == nil && read[0].newest == c.unchecked {
-		c.unchecked = eventIdentity{}
+		c.endKeyCheck()
 	}
 	return err
 }
+
+// checkKeysWith is checkKeys for an event of the claim's partition that was read anyway.
+func (c *claim) checkKeysWith(e *rheo.Event) {
+	if c.unchecked.sequence == e.Sequence && c.unchecked == identityOf(e) {
+		c.endKeyCheck()
+	}
+}
+
+func (c *claim) endKeyCheck() { c.unchecked = eventIdentity{} }

@@ -102,12 +102,12 @@ type PartitionLog struct {
 
 // Apply claims events on the ledger of a partition. If the ledger has changed, write it together with the dead letters, and then call Took.
 func (f *Fetch) Apply(l *ledger.Ledger, log PartitionLog) ledger.Claimed {
-	claimed := l.Claim(f.newClaim(log))
+	claimed := l.Claim(f.newClaimRequest(log))
 	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits // even if the ledger has not changed
 	return claimed
 }
 
-func (f *Fetch) newClaim(log PartitionLog) ledger.Claim {
+func (f *Fetch) newClaimRequest(log PartitionLog) ledger.Claim {
 	if f.HasFilter() && log.Selection == nil {
 		log.Selection = &ledger.Selection{After: math.MaxInt64}
 	}

@@ -23,7 +23,7 @@ func (f *Fetch) NeedsRows(l *ledger.Ledger) bool {
 // ledger. After an error, the ledger may be half changed, so discard it.
 func (f *Fetch) ApplyWithRows(ctx context.Context, l *ledger.Ledger, log PartitionLog, s waiting.Storage) (ledger.Claimed, *waiting.Write, error) {
 	s.Turns = f.describeTurns()
-	claimed, w, err := waiting.Claim(ctx, l, f.newClaim(log), s)
+	claimed, w, err := waiting.Claim(ctx, l, f.newClaimRequest(log), s)
 	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits
 	return claimed, w, err
 }

@@ -41,9 +41,9 @@ func newChange(l *ledger.Ledger, source Source, now int64) *change {
 	return &change{ledger: l, source: source, now: now, summary: l.Rows(), stored: make(map[int64]Row), lanes: make(map[int64]*lane)}
 }
 
-// newRepair begins a change that leases nothing, and so needs no clock. It acts at the time 0, so a lane that it makes
-// due is served first.
-func newRepair(l *ledger.Ledger, source Source) *change { return newChange(l, source, 0) }
+// newChangeWithoutClock begins a change that leases nothing, at the time 0. So a lane that it makes due is served
+// first.
+func newChangeWithoutClock(l *ledger.Ledger, source Source) *change { return newChange(l, source, 0) }
 
 // hasRows reports whether the store had rows when the change began.
 func (c *change) hasRows() bool { return c.summary.Count > 0 }

@@ -22,7 +22,7 @@ import (
 func Edit(
 	ctx context.Context, l *ledger.Ledger, source Source, ranges []ledger.Range, edit func(part []ledger.Range),
 ) (w *Write, remaining []ledger.Range, err error) {
-	c := newRepair(l, source)
+	c := newChangeWithoutClock(l, source)
 	part, remaining, err := c.loadPage(ctx, ranges, anyRow)
 	if err != nil {
 		return nil, nil, err

@@ -26,7 +26,7 @@ import (
 func EditLanes(
 	ctx context.Context, l *ledger.Ledger, source Source, lanes []int64, ranges []ledger.Range, edit func(part []ledger.Range),
 ) (w *Write, remaining []ledger.Range, err error) {
-	c := newRepair(l, source)
+	c := newChangeWithoutClock(l, source)
 	part, remaining, err := c.loadLanes(ctx, lanes, ranges)
 	if err != nil {
 		return nil, nil, err

@@ -12,7 +12,7 @@ func Finish(ctx context.Context, l *ledger.Ledger, source Source, ranges []ledge
 	if l.Rows().Count == 0 {
 		return nil, l.Finish(ranges), nil
 	}
-	c := newRepair(l, source)
+	c := newChangeWithoutClock(l, source)
 	for remaining := ranges; len(remaining) > 0; {
 		if _, remaining, err = c.loadPage(ctx, remaining, anyRow); err != nil {
 			return nil, false, err
