@@ -12,13 +12,14 @@ import (
 // and its next call needs only one round trip, a swap: "write this, if the row still has version 4711". If another
 // process was faster, the write is refused, and the call reads the ledger. A call uses the cache in this order:
 //
-//  1. lockPartitions, so that the calls of this process do not fail each other's swaps.
+//  1. Lock each swapLock, so that the calls of this process do not fail each other's swaps.
 //  2. takeCached or mergeCached. They remove the ledger from the cache, because the call changes it in place.
 //  3. cacheLedgers, after the store has answered. After an error, the ledger stays out.
-//  4. unlockPartitions.
+//  4. Unlock them.
 //
 // A change must keep this: a cached ledger is exactly what the store has or had under its version. Then a stale or lost entry only costs
-// round trips, which TestSimulatedFleet counts. Skipping the lock also costs only round trips.
+// round trips, which TestSimulatedFleet counts. A step that has read its ledgers may take only step 3: skipping the
+// lock also costs only round trips.
 
 // cachedRow is a row with a decoded ledger.
 type cachedRow struct {

@@ -47,7 +47,7 @@ type claim struct {
 	claimed     ledger.Claimed
 	cursorAfter int64
 
-	// batch.go sets these when it reads the events.
+	// The batch sets these when it reads the events, and removes deliveries of lost events (missing.go).
 	deliveries []*rheo.Delivery
 	nextToRead int // the index of the delivery whose event probably comes next
 }

@@ -21,6 +21,8 @@
 //   - A suspect is a possible poison message, which is leased alone; see [ledger.MaxStrikes].
 //   - A note is an acknowledgement that a user's transaction has stored, and that is not yet in the ledger.
 //   - Waiting rows have the events that were moved out of a ledger while they wait. The rows of one key are a lane.
+//   - A pass is one try of a fetch over its partitions, in one or more steps.
+//   - A group is shared if other processes had leases at the last fetch of this one.
 //
 // # What a store provides
 //

@@ -69,7 +69,8 @@ type Options struct {
 	// Appended has the last sequence that this process has appended to each partition, or is nil. It spares a fetch the read of the log's end.
 	// Set it only if your [Swapper] checks [Change].Passed, and so refuses a write that counts on more events than the log has.
 	Appended []atomic.Int64
-	// Clock measures how long fetches have relied on cached ledgers. If your store has a clock for tests, pass it here.
+	// Clock times the reliance on cached ledgers, and the grace period of expired leases. If your store has a clock for
+	// tests, pass it here.
 	// Default: the clock of the machine.
 	Clock storekit.Clock
 }

@@ -15,7 +15,8 @@ import (
 // A fetch gets ledgers, leases events in them (claim.go), and then reads these events (batch.go). All processes compete
 // for the ledgers. A fetch can lock them or swap them, and it can poll before that.
 //
-// This file chooses between these ways. Only chooseStrategy decides, and runPass says which function carries out each strategy.
+// This file chooses between these ways. chooseStrategy decides how a pass begins, and runPass says which function
+// carries that out. After a poll, claimRows swaps if the storage can, and falls back on claimFresh.
 //
 // A strategy changes how ledgers are read and written, never which events may be leased. So a wrong choice costs only time. To add a
 // strategy, add a case to both functions, and a case to TestSimulatedFleet that is a tenth slower without it.

@@ -64,7 +64,8 @@ func (c *claim) rangeToCheck() Range {
 	return Range{c.Partition, c.unchecked.sequence, c.unchecked.sequence}
 }
 
-// checkKeys reads the event that shows whether the reused keys are right, unless that is known already.
+// checkKeys reads the event that shows whether the reused keys are right, unless that is known already. Wrong keys are
+// no error: hasUncheckedKeys stays true.
 func (c *claim) checkKeys(ctx context.Context, reader Reader) error {
 	if !c.hasUncheckedKeys() {
 		return nil

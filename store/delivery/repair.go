@@ -7,8 +7,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file runs an operator's repair, such as a replay or a redrive, on a group's ledgers. repair_actions.go says what
-// each action does to one ledger. This file has the loops around it:
+// This file runs a repair, such as an operator's replay or a consumer's Wake, on a group's ledgers. repair_actions.go
+// says what each action does to one ledger. This file has the loops around it:
 //
 //	Repair         repeats rounds: one round handles a limited number of events, and returns the ranges that remain
 //	updateLedgers  repeats a step (read, edit, write) of a round after a conflict with another process

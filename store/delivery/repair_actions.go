@@ -13,7 +13,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file applies an operator's repair to one partition, for repair.go. It works on a ledger and on its waiting rows.
+// This file applies a repair to one partition, for repair.go. It works on a ledger and on its waiting rows.
 // For example, to end the circuit breaker's delay for the key "alice", wakeKeys changes only the rows of her lane.
 //
 // A new action needs a case in repairLedger or in [storekit.Repair]. It must do a bounded part, and return the ranges that remain in Repaired.Rest;

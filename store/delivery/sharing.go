@@ -13,8 +13,9 @@ import (
 )
 
 // This file finds out how many processes share a group, and whether they keep up. The ledgers show both. Consumers
-// space their calls by these figures (timing.Pace), so that few of them meet at a ledger. A wrong figure costs only
-// time. A store that cannot swap is not across a network, and reports none.
+// space their calls by these figures (timing.Pace), so that few of them meet at a ledger. The engine asks isShared and
+// expectsConflicts to choose how it reads and writes, and the grace period grows with the count (busy.go). A wrong
+// figure costs only time. A store that cannot swap is not across a network, and reports none.
 
 const (
 	// backlogEvents is how many events a fetch must leave for that to be a backlog, and not a burst that idle processes

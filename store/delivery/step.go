@@ -17,8 +17,9 @@ import (
 //
 // storage.go defines both, and the Query, Snapshot and Write that they exchange with a step. update.go repeats steps after conflicts.
 //
-// Each write of a ledger comes through finishWrite. A change must keep its ascending order of partitions, or processes deadlock. And
-// it must cache ledgers only after the store has answered without an error. TestFaultAtEachCall fails each call of the store in turn.
+// Each write of the engine comes through finishWrite. A change must keep its ascending order of partitions, or
+// processes deadlock. And it must cache ledgers only after the store has answered without an error. TestFaultAtEachCall
+// fails each call of the store in turn.
 
 // step is one try to change ledgers: read, edit, write.
 type step struct {

@@ -118,7 +118,7 @@ type Query struct {
 	Reopens bool
 	// Resets says that the step replaces the ledgers. If one is damaged, pass it as it is, or an empty one.
 	Resets bool
-	// OnlyReads says that somebody watches the group. The storage must write nothing, not even to tidy up.
+	// OnlyReads says that no write follows. The storage must write nothing, not even to tidy up.
 	OnlyReads bool
 }
 

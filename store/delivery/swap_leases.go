@@ -8,7 +8,7 @@ import (
 )
 
 // This file writes settlements (such as acknowledgements) and renewals of leases into ledgers, for settle.go. A lock on
-// a ledger lasts for a round trip, and all other processes wait for it. So these calls take two ways in turn:
+// a ledger lasts for a round trip, and all other processes wait for it. So these calls take up to two ways in turn:
 //
 //  1. swapLeases edits the cached ledgers, and writes each if the stored one still has the same version (compare-and-swap).
 //  2. repeatSteps reads the ledgers that were not written so, under a lock if the store has one, and edits them again.

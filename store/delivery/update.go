@@ -8,7 +8,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// This file is the retry loop for calls that must change each of their ledgers: settlements, renewals and repairs.
+// This file is the retry loop for calls that must change each of their ledgers, such as settlements and repairs.
 //
 // On a store without locks, a step can succeed in part. If a step on the partitions 0, 1 and 2 loses partition 1 to another process,
 // updateLedgers runs another step for partition 1 alone.

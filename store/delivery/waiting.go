@@ -14,10 +14,10 @@ import (
 // their key, package waiting parks them: it moves them out of the ledger into "waiting rows" of the store. A later
 // fetch loads them back.
 //
-// This file connects a fetch with that package.
+// This file connects steps with that package. rowsOf and newRowStorage serve other calls than a fetch, too.
 //
-// Package waiting reads from the store, so it can fail with the ledger half changed. Always give it a copy, because the cache may
-// share the original. TestWaitingRowsAgreeWithAModel runs this file with reads that fail.
+// Package waiting reads from the store, so it can fail with the ledger half changed. Always give it a copy, because the
+// storage may share the original. TestWaitingRowsAgreeWithAModel runs this file with reads that fail.
 
 var errNoRows = fmt.Errorf("%w: events of the group wait in rows that this store cannot read; upgrade it", rheo.ErrRefused)
 

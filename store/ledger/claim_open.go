@@ -9,8 +9,8 @@ import (
 //
 // The group's ordering chooses the walk: takeInOrder if the whole partition is in order (Ordered), takeByKey in
 // claim_keys.go if the events in flight are limited per key (hasKeys), or else takeDue. A walk says which runs may be
-// taken, and chooseAction says what then happens to them. So a new reason to reject an event belongs in chooseAction
-// alone.
+// taken, and chooseAction says what then happens to them. So a new reason to reject an event belongs in chooseAction,
+// and in isDelayed, which keeps a plan from giving places to such events.
 //
 // Each round of a walk must move the editor (edit.go) on, by keeping, replacing or dropping events of its current run.
 // TestOperationsAgainstModel checks all three walks.
@@ -174,7 +174,7 @@ func (c *claimer) leaseAgain(e *editor, run *Run) {
 		From: run.From, To: run.From + count - 1,
 		Attempt: min(run.Attempt+1, highestAttempt), Reason: run.Reason,
 		Strikes: run.Strikes, Alone: c.request.Alone,
-		WasHeld: run.isHeld() || run.isWoken(), WasWoken: run.isWoken(), // held: deferred by a circuit breaker; woken: that wait was ended early
+		WasHeld: run.isHeld() || run.isWoken(), WasWoken: run.isWoken(),
 	}
 	e.replaceThrough(span.To, c.lease(span))
 }

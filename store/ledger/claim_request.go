@@ -41,7 +41,7 @@ type Claim struct {
 	// which they became due, and leave up to half of Max to the others. It has no effect with Ordered or Alone.
 	TakesTurns bool
 
-	// OpenFirst gives open events that are due all of Max first, even with TakesTurns. Package rheocopy needs it to get the events that it has replayed.
+	// OpenFirst gives open events that are due all of Max first, even with TakesTurns.
 	OpenFirst bool
 
 	// Keys is for groups that limit how many events with the same key are handled at the same time. Otherwise it is nil.

@@ -41,6 +41,7 @@
 //   - A place is room for one event in a claim: a claim with Max 100 has 100 places.
 //   - A run is due at its time At, when its delay is over or its lease expires.
 //   - A suspect is an event with so many strikes that it may be a poison message. It is leased alone.
+//   - An event is held if a circuit breaker has deferred it, and woken if that wait was ended early.
 //   - The editor (edit.go) is the iterator that splits and joins runs.
 //
 // # Invariants

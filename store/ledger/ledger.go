@@ -13,8 +13,9 @@ import (
 // Then 101 events are open, the frontier is 4000, and the next new event is 4501. If very many events wait, package
 // waiting moves them into rows of the store, and l.rows sums them up. Times are Unix microseconds.
 //
-// A new field of Run must also be compared in canMergeWith, encoded in encode.go, and kept by the rows of package waiting. A new field of
-// Ledger belongs in Clone and in the encoding. doc.go lists the invariants, and TestOperationsAgainstModel checks them.
+// A new field of Run must also be compared in canMergeWith, stored as format.go describes, and kept by the rows of
+// package waiting. A new field of Ledger belongs in Clone and in the encoding. doc.go lists the invariants, and
+// TestOperationsAgainstModel checks them.
 
 // DefaultMaxRuns is the default limit for the runs of a ledger; see [Claim].
 const DefaultMaxRuns = 10_000

@@ -2,8 +2,9 @@ package ledger
 
 import "cmp"
 
-// These methods change open events for a caller that holds no lease on them. Operators use them, as in
-// `rheo retry-now` and `rheo give-up`, and so do an erasure (the deletion of chosen events) and a fetch that finds events missing from the log.
+// These methods change open events for a caller that holds no lease on them. That may be an operator, or the store
+// itself. Package waiting also calls Finish for events that move into rows and stay open, so Finish must do nothing but
+// remove them from the runs.
 //
 // They see only the ledger's runs. A store may have moved other open events out of the ledger, into waiting rows. In
 // that case, call these methods through package waiting, which loads the rows first.

@@ -39,7 +39,7 @@ func (l *Ledger) Restore(r Record) error {
 		l.missed += r.Missed
 		l.cursor = r.After
 	}
-	var runs []Run // a run is a range of unfinished events in the same state
+	var runs []Run
 	for _, span := range r.Spans {
 		runs = append(runs, newLeasedRun(r.Claim, r.Consumer, r.Expires, span))
 	}

@@ -22,7 +22,7 @@ type Rows struct {
 	Count, Failed, PutOff int64
 	// Floor is the lowest sequence in any row.
 	Floor int64
-	// Due is a time before which no row can be leased.
+	// Due is a time before which no row can be leased, or a position, which is always due (waiting/position.go).
 	Due int64
 	// InOrder says that the rows of a key are sorted by sequence, and not by due time.
 	InOrder bool
@@ -32,7 +32,8 @@ type Rows struct {
 }
 
 // Rows returns what the ledger knows of its rows. [Ledger.Frontier], [Ledger.Count], [Ledger.Due] and [Ledger.Held]
-// (until when an ordered partition is blocked) include them. All other methods know only the runs.
+// (until when an ordered partition is blocked) include them. An ordered [Claim] stops at their Floor. Other methods see
+// only the events in runs.
 func (l *Ledger) Rows() Rows { return l.rows }
 
 // SetRows replaces the summary. It is for package waiting. A summary without events becomes zero, so that a state has one encoding.

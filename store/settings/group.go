@@ -76,7 +76,7 @@ type GroupEdit func(stored Group) (Group, error)
 // EnsureGroup returns what EnsureGroup does to a group that exists.
 func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 	return func(g Group) (Group, error) {
-		if rewrite := changes.FindRewrite(ctx); rewrite != nil {
+		if rewrite := changes.FindRewrite(ctx); rewrite != nil { // only tests set it, to act as another release
 			return DecodeGroup(rewrite(g.document))
 		}
 		config, err := storekit.MergeGroupConfig(&g.GroupConfig, wanted)

@@ -9,8 +9,8 @@ import (
 	circuits "github.com/rheo-go/rheo/internal/holds"
 )
 
-// Each process says in the document of a group what its consumer holds back, so that all others can show it. Some stores read the document with
-// each fetch, so it names few holds, and counts the others.
+// Each process says in the document of a group what its circuit breaker holds back (its holds), so that all others can
+// show it. Some stores read the document with each fetch, so it names few holds, and counts the others.
 
 // maxNamedHolds is how many holds the document names. Beyond that, each process still gets one.
 const maxNamedHolds = 20
@@ -34,7 +34,8 @@ type StoredHold struct {
 	Since  time.Time     `json:"since"`
 }
 
-// SaveHolds returns what SaveHolds of a [rheo.HoldKeeper] does. Now is the time of the store's clock. It is no change of the settings.
+// SaveHolds returns what SaveHolds of a [rheo.HoldKeeper] does. Now is the time of the store's clock. It is no change
+// of the settings. An empty consumer removes the holds of all processes.
 func SaveHolds(consumer string, holds []rheo.Hold, now time.Time, keepFor time.Duration) GroupEdit {
 	return func(g Group) (Group, error) {
 		kept := slices.DeleteFunc(slices.Clone(g.Holds), func(p ProcessHolds) bool {

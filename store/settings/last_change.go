@@ -9,7 +9,8 @@ import (
 )
 
 // A document keeps its last change, such as "MaxAttempts from 25 to 3, by billing-7 at 09:00", for people who wonder
-// why a group behaves differently.
+// why a group behaves differently. isPinned and filterRole also rely on its time, and on the names "Filter" and
+// "Revision" in it.
 
 // describeChange returns the record of a change. Without a trace, the call does not come from a client and has no author, so the result is nil.
 func describeChange[C any](trace *changes.Trace[C], before, after C) *rheo.ConfigChange {

@@ -44,7 +44,7 @@ func NewStream(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
 
 // Ensure returns the settings after EnsureStream. If nothing changes, they have the same document.
 func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
-	if rewrite := changes.FindRewrite(ctx); rewrite != nil {
+	if rewrite := changes.FindRewrite(ctx); rewrite != nil { // only tests set it, to act as another release
 		return DecodeStream(rewrite(s.document))
 	}
 	config, err := storekit.MergeStreamConfig(&s.StreamConfig, wanted)

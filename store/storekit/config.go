@@ -13,6 +13,9 @@ import (
 // Programs call EnsureStream and EnsureGroup at each start, often with only a few fields set. This file decides what
 // the settings are afterwards, for all stores. For example, a group has MaxAttempts 5 and MaxPerKey 2, and the call has
 // only MaxAttempts 10. The result has MaxAttempts 10 and MaxPerKey 2.
+//
+// Package settings may then widen the filter. It also passes each stored group to MergeGroupConfig as a new one, to
+// fill in defaults. So a new error there can make stored groups unreadable.
 
 // MergeStreamConfig returns the configuration of a stream after EnsureStream. Existing is nil if the stream is new. A
 // setting keeps its existing value if it is zero in wanted. All settings do so if wanted has a Revision that is not higher

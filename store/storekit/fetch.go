@@ -21,7 +21,8 @@ import (
 //		deliveries = f.Deliveries(deliveries, p, claimed.Spans, load)
 //	}
 //
-// Most stores leave that to package delivery.
+// Most stores leave that to package delivery. Stores without a ledger use parts of the plan, too, with a Group that has
+// only Partitions, and with the zero time.
 
 // Fetch is the plan of a fetch. Apply it to one partition after the other until it is Done.
 type Fetch struct {
@@ -134,7 +135,7 @@ func (f *Fetch) newClaimRequest(log PartitionLog) ledger.Claim {
 	}
 }
 
-// Took counts what Apply has claimed in a partition, after the ledger was written.
+// Took counts what Apply has claimed in a partition. Call it after the write, or see [AddClaimed].
 func (f *Fetch) Took(partition int, claimed ledger.Claimed) {
 	for _, s := range claimed.Spans {
 		f.missing -= s.Len()

@@ -15,12 +15,13 @@ import (
 // "9f3c0a17d2e45b68-2-4351". The first part is the claim, which the ledger compares when the lease is renewed or
 // settled.
 
-// The ID of a lease is the claim in 16 hexadecimal digits, the partition and the sequence, joined by dashes. The receipt is the
-// part after the claim.
+// The ID of a lease is the claim in 16 hexadecimal digits, the partition and the sequence, joined by dashes. The
+// receipt is the part after the claim. Fetch.Deliveries completes the ID, and pgstore builds such IDs itself, too.
 const claimDigits = 16
 
 // newClaim returns a number that no other fetch has. It is random and not counted: a store that loses its last writes in a crash
-// would count to the same number again, and could not tell an old lease from a new one.
+// would count to the same number again, and could not tell an old lease from a new one. Package delivery overwrites
+// some bits (claim_mark.go).
 func newClaim() uint64 {
 	for {
 		if claim := rand.Uint64(); claim != 0 {

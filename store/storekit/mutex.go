@@ -8,7 +8,7 @@ import (
 // A call that waits for a sync.Mutex cannot be cancelled. If the holder waits for a database that hangs, all callers
 // would miss their deadlines. This mutex is a channel, so that waiting can end with the context.
 
-// Mutex lets one call of a process at a time work on a partition. You may hold it while the database works, because
+// Mutex lets one call of a process at a time do some work. You may hold it while the database works, because
 // Lock returns when its context is cancelled.
 type Mutex chan struct{}
 

@@ -11,7 +11,8 @@ import (
 // returns nothing, so consumers need not know of it.
 
 // Pause is the pause of a group, as a store keeps it. The zero value means that there is none. Keep it in a place that each fetch reads
-// anyway. Nobody has to remove a pause that has ended.
+// anyway. Nobody has to remove a pause that has ended. SQL and Lua of the stores also read paused_until, and repeat
+// IsActive.
 type Pause struct {
 	Reason string `json:"paused,omitempty"`
 	// Until is in microseconds since 1970, so that a database can compare it. For a pause without an end it is the largest int64.

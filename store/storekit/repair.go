@@ -13,7 +13,7 @@ import (
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
-// This file applies the repairs of operators to a ledger, and says what the store must do to its dead letters. For
+// This file applies repairs to a ledger, and says what the store must do to its dead letters. For
 // example, a redrive of 7..9 makes these events open again, and returns 7..9 in Removed, so that the store deletes
 // their dead letters in the same step.
 
@@ -22,7 +22,8 @@ type Repaired struct {
 	Count   int64         // of the events that it has changed
 	Removed []store.Range // their dead letters must go
 	Dead    []ledger.Dead // for these, dead letters must be written
-	// Only [RepairWithRows] sets these. Store Waiting, unless it is nil, together with the ledger. Then repair Rest in another step.
+	// [Repair] never sets these. Store Waiting, unless it is nil, together with the ledger. Then repair Rest in another
+	// step.
 	Waiting *waiting.Write
 	Rest    []store.Range
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file is the fetch of a group with a rate limit per key. One key's backlog must not hide the others: if "acme"
-// has appended 5,000 events and then "bob" one, the order of the log could make bob wait for hours. So this fetch
-// leases nothing straight from the log. It first parks the events. Then it serves the lanes round-robin. If a key has
-// reached its limit, its lane is closed: its turn is put off.
+// This file is the fetch in which keys take turns, as under a rate limit. One key's backlog must not hide the others:
+// if "acme" has appended 5,000 events and then "bob" one, the order of the log could make bob wait for hours. So this
+// fetch leases nothing straight from the log. It first parks the events. Then it serves the lanes round-robin. If a key
+// has reached its limit, its lane is closed: its turn is put off.
 //
 // A change must keep these rules:
 //

@@ -13,10 +13,11 @@ import (
 //  2. Let the ledger do the work, such as a claim or a repair.
 //  3. Park what still waits (move.go has load and park). Then commit compares the lanes with the rows that were read, and returns the difference.
 //
-// This file has its state and the reads. Nothing here writes to the store.
+// This file has its state, and reads lanes from the front. Nothing here writes to the store.
 //
-// Each row that is read must pass through addStored. Otherwise commit would not know that the store has it, and would keep or add it a second
-// time. TestWaitingRowsAgreeWithAModel in package delivery checks the rows after each step.
+// Each stored row that enters a lane must pass through addStored. Otherwise commit would not know that the store has
+// it, and would keep or add it a second time. TestWaitingRowsAgreeWithAModel in package delivery checks the rows after
+// each step.
 
 // pageRows is the limit of one read of rows in the order of their sequences. It bounds the size of a reply, and how long a ledger stays locked.
 const pageRows = 1000

@@ -14,7 +14,7 @@ import (
 //	the group                            way                    file
 //	handles each partition in order      claimInOrder           claim_ordering.go
 //	has just changed its ordering        sortPage               claim_ordering.go
-//	has a rate limit per key (Turns)     claimFromLanes         all_lanes.go
+//	lets its keys take turns (Turns)     claimFromLanes         all_lanes.go
 //	any other                            claimFromLogAndLanes   claim_usual.go
 //
 // Each way must call commit once, after its last change of a lane, because only that brings the ledger's summary of the rows up to date.
@@ -26,12 +26,13 @@ type Storage struct {
 	Memory *Memory // this process's cache of the first rows of the lanes that are served next
 	// ReadKeys passes on the keys of the events in the ranges, as [ledger.Keys] has them. It leaves out events that the log does not have.
 	ReadKeys func(ctx context.Context, ranges []ledger.Range, receive func(sequence int64, key uint64)) error
-	// Turns is nil unless the group has a rate limit per key. Then new events are parked, too, and the lanes take turns.
+	// Turns is nil unless the fetch has a store.Turns, as under a rate limit. Then new events are parked, too, and the
+	// lanes take turns.
 	Turns *Turns
 }
 
-// IsNeeded reports whether [Claim] may do more than [ledger.Ledger.Claim]. That is so if there are rows, or so many events wait
-// that some should be parked. It is false for a healthy group.
+// IsNeeded reports whether [Claim] without Turns may do more than [ledger.Ledger.Claim]. That is so if there are rows,
+// or so many events wait that some should be parked. It is false for a healthy group.
 func IsNeeded(l *ledger.Ledger, isOrdered, hasKeys bool) bool {
 	if l.Rows().Count > 0 {
 		return true

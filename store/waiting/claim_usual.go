@@ -13,8 +13,9 @@ import (
 // of its key. This file decides when each kind is parked, and claimFromLogAndLanes has the steps of the fetch. The
 // function Claim chooses other fetches for special cases, such as an ordered partition or a group with rate limits.
 //
-// These decisions only say where events wait, never whether they may be leased. So changing a bound changes the cost of a fetch, and
-// nothing else. The tests that are named beside the bounds count that cost.
+// These decisions only say where events wait, never whether they may be leased. So a bound of this file changes only
+// the cost of a fetch, as long as it stays below ledger.MaxBehind. The tests that are named beside the bounds count
+// that cost.
 
 // Up to fewBlocked events may wait behind their keys in a ledger before they are parked, or fewBlockedWithRows if the
 // ledger has rows already. A busy group always has some that wait for a moment, and to park those would only cost writes.

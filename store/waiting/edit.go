@@ -7,7 +7,7 @@ import (
 )
 
 // The ledger's methods do not see parked events. The ledger keeps only a summary, such as the ID of the rows (Set) and
-// their lowest sequence (Floor). This file is for repairs: changes by an operator, which must see both the ledger and
+// their lowest sequence (Floor). This file is for repairs (store.RepairRequest), which must see both the ledger and
 // the rows. A repair loads the rows in question back into the ledger, calls the ledger, and parks what still waits. It
 // returns the changes of the rows as a Write, which the caller stores together with the ledger.
 //

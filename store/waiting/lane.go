@@ -2,13 +2,13 @@ package waiting
 
 import "slices"
 
-// This file has what one operation, such as a fetch, knows of one lane. It does no I/O: change.go reads the rows, and
-// commit.go computes the write.
+// This file has what one operation, such as a fetch, knows of one lane. It does no I/O. The methods of change add and
+// remove rows, and commit.go computes the write for each lane with isChanged.
 //
 // Rows are sorted by due time, or by sequence if the key must stay in order (findRank in move.go). A lane may have a
 // million rows, so an operation reads only its beginning. The head carries the lane's turn: the time from which a fetch
-// may serve it, or a position (position.go). Fetches serve the lanes by their turns, so findTurn alone decides how fair
-// they are.
+// may serve it, or a position (position.go). Fetches serve the lanes by their turns, so findTurn and findSortKey decide
+// their order.
 //
 // Two rules must hold, which TestWaitingRowsAgreeWithAModel in package delivery checks: take rows from the front only while knowsHead is
 // true, and never let a turn come before the head is due. Times are Unix microseconds.

@@ -13,7 +13,7 @@ import (
 // So the stamp tells whether the cache is valid. TestWaitingRowsCostOtherEventsNothing in package delivery needs the
 // cache.
 //
-// Whatever you add to Memory must be valid only with that stamp, or be harmless if it is wrong.
+// Whatever you add to Memory must be valid only with that stamp, or be harmless if it is wrong, as the lookahead is.
 
 // spareHeads is how many more heads a read asks for. So the cache has all heads of a few lanes, and a fetch knows without a read that
 // other keys have no rows. TestWaitingRowsCostOtherEventsNothing needs it.

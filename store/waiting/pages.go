@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo/store/ledger"
 )
 
-// This file loads the rows of some ranges of sequences, a page at a time, whatever their lanes are.
+// This file loads the rows of some ranges of sequences, a page at a time, from all lanes.
 
 func anyRow(*Row) bool { return true }
 

@@ -8,7 +8,7 @@ package waiting
 // A position is derived from the time at which the lane has joined the line. That needs no stored counter, and lets a
 // fetch merge positions with due times, so that neither kind of lane starves the other.
 
-// These are stored. The counts of package storekit and of the SQL views rheo_lag have them, too.
+// These are stored. splitWaiting of storekit, count_ledger.sql of pgstore and rheo_lag of mysqlstore have them, too.
 const (
 	microsecondsPerPosition = 16
 	lastPosition            = 1 << 48 // as a time, it is in 1978; as a position, in 2112

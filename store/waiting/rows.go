@@ -12,7 +12,9 @@
 //
 // A claim is the ledger's step that leases events. To park events is to move them from the ledger into rows, and to
 // load them is to move them back. The rows of one key are a lane, and the first row of a lane is its head. Lanes take
-// turns: a head has the time of the lane's next turn, and a lane that was served goes to the end of the queue.
+// turns: a head has the time of the lane's next turn, and a lane that was served goes to the end of the queue. A lane
+// is closed if its turn was put off because its key must wait, as for a rate limit. An operation meets a lane when it
+// first looks it up (meetLane). A place is room for one event in a claim.
 //
 //	lane   events    due    turn
 //	acme   101..900  09:00  09:00  the head of acme
@@ -51,7 +53,7 @@ type Row struct {
 	// Rank sorts the rows of a lane, together with To. It is a due time, or 0 if the row has none or the key must stay in
 	// the order of its sequences.
 	Rank    int64
-	Turn    int64 // when the lane may be served; 0 unless this is its first row, the head
+	Turn    int64 // when the lane may be served, or its position (position.go); 0 unless this is the head
 	Due     int64 // in microseconds; 0 is at once
 	Attempt int   // how many attempts have failed
 	Reason  string
