@@ -158,17 +158,3 @@ func (w *logWrite) setSequences(s *stream) {
 		e.sequence = w.before[w.columns.partition[i]] + w.numbers[i]
 	}
 }
-
-// readNumbers returns a function that reads rows of a partition and a number.
-func readNumbers(into map[int32]int64) func(pgx.Rows) error {
-	clear(into)
-	return func(rows pgx.Rows) error {
-		var partition int32
-		var number int64
-		_, err := pgx.ForEachRow(rows, []any{&partition, &number}, func() error {
-			into[partition] = number
-			return nil
-		})
-		return err
-	}
-}

@@ -28,3 +28,13 @@ func (p *pgStore) askForTime(ctx context.Context) error {
 	p.clock.AddSample(sent, micros)
 	return nil
 }
+
+// sleep returns the error of ctx if that ends first.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

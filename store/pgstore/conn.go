@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo/internal/storeparts"
 )
@@ -168,4 +169,38 @@ func scanRow(found *bool, targets ...any) func(pgx.Row) error {
 		*found = err == nil
 		return err
 	}
+}
+
+// noteInserted returns a function that notes whether a statement has inserted rows.
+func noteInserted(hasInserted *bool) func(pgconn.CommandTag) error {
+	return func(tag pgconn.CommandTag) error {
+		*hasInserted = tag.RowsAffected() > 0
+		return nil
+	}
+}
+
+// readNumbers returns a function that reads rows of a partition and a number.
+func readNumbers(into map[int32]int64) func(pgx.Rows) error {
+	clear(into)
+	return func(rows pgx.Rows) error {
+		var partition int32
+		var number int64
+		_, err := pgx.ForEachRow(rows, []any{&partition, &number}, func() error {
+			into[partition] = number
+			return nil
+		})
+		return err
+	}
+}
+
+func (p *pgStore) sendRead(ctx context.Context, queue func(*pgx.Batch)) error {
+	return p.pool.roundTrip(ctx, reading, queue)
+}
+
+// Confirm implements [store.Confirmer].
+func (p *pgStore) Confirm(ctx context.Context, stream string) error {
+	if err := p.begin(ctx); err != nil {
+		return err
+	}
+	return p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) { batch.Queue(p.sql("confirm"), stream) })
 }

@@ -31,10 +31,6 @@ func (g *groupStorage) Read(ctx context.Context, r delivery.ReadRequest) error {
 	return eventReader{g, g.sendRead}.Read(ctx, r)
 }
 
-func (p *pgStore) sendRead(ctx context.Context, queue func(*pgx.Batch)) error {
-	return p.pool.roundTrip(ctx, reading, queue)
-}
-
 // Read implements [delivery.Reader].
 func (e eventReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 	g := e.storage

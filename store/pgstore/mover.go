@@ -170,3 +170,11 @@ func (m *mover) takeStep(ctx context.Context) (moved, error) {
 	}
 	return result, err
 }
+
+// hintMover makes the mover of a stream look for staged events, if this process has watchers.
+func (p *pgStore) hintMover(name string) {
+	w := p.watches.find(name)
+	if w != nil {
+		w.mover.wake()
+	}
+}

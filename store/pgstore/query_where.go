@@ -252,14 +252,6 @@ func nestValue(path []string, value string) string {
 	return object.String() + value + end.String()
 }
 
-func encodeJSON(v any) string {
-	text, err := json.Marshal(v)
-	if err != nil {
-		panic(err) // v is nil, a bool, a string or a valid number
-	}
-	return string(text)
-}
-
 // arrayIndex matches what PostgreSQL takes for an index into an array.
 var arrayIndex = regexp.MustCompile(`^[ \t\n\v\f\r]*[+-]?\d+$`)
 

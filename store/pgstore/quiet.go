@@ -76,34 +76,23 @@ func (s *Store) FindQuiet(ctx context.Context, groups []store.GroupName) (quiet 
 	return quiet, hasHints, err
 }
 
-// findAllScheduled is NextScheduled for many streams. It finds the streams that have scheduled events, in place of looking at each. If there are
-// more of them than the caller has named, that is no gain, and ok is false.
-func (p *pgStore) findAllScheduled(ctx context.Context, streams []string) (next map[string]time.Time, now time.Time, ok bool, err error) {
-	firsts := make(map[string]time.Time)
+// FindDue implements [store.DueFinder].
+func (p *pgStore) FindDue(ctx context.Context, groups []store.GroupName) (due []store.GroupName, err error) {
+	if err := p.begin(ctx); err != nil {
+		return nil, err
+	}
+	streams, names := splitNames(groups)
+	served := make([]bool, len(groups))
+	for i, name := range groups {
+		g := p.watches.findGroup(name.Stream, name.Group)
+		served[i] = g != nil && g.isServed() && !p.options.WithoutNotify
+	}
 	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("lookups_begin"))
-		batch.Queue(p.sql("scheduled_next_all"), len(streams)+1).Query(func(rows pgx.Rows) error {
-			var name *string
-			var due time.Time
-			tag, err := pgx.ForEachRow(rows, []any{&name, &due}, func() error {
-				if name != nil {
-					firsts[*name] = due.UTC()
-				}
-				return nil
-			})
-			ok = tag.RowsAffected() <= int64(len(streams))
+		due = nil
+		batch.Queue(p.sql("due_groups"), streams, names, p.clock.NowParameter(), served).Query(func(rows pgx.Rows) (err error) {
+			due, err = pgx.CollectRows(rows, pgx.RowToStructByPos[store.GroupName])
 			return err
 		})
-		batch.Queue("SELECT clock_timestamp()").QueryRow(scanRow(new(bool), &now))
 	})
-	if p.options.Clock != nil {
-		now = p.options.Clock.Now()
-	}
-	next = make(map[string]time.Time)
-	for _, name := range streams {
-		if due, found := firsts[name]; found {
-			next[name] = due
-		}
-	}
-	return next, now.UTC(), ok, err
+	return due, err
 }

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file routes each call for a consumer group to the code for its layout.
@@ -127,12 +128,7 @@ func (p *pgStore) Seek(ctx context.Context, stream, name string, after []int64) 
 		func() error { return p.seekLedgers(ctx, stream, name, after) })
 }
 
-// checkPartitions returns an error if the stream lacks one of the partitions. Then the caller means an earlier stream with the same name.
-func (s *stream) checkPartitions(partitions []int) error {
-	for _, partition := range partitions {
-		if partition >= s.partitions {
-			return storekit.ErrNoStream
-		}
-	}
-	return nil
+// queueCheck queues a statement that finds out whether the group still has its rows.
+func (g *rowsGroup) queueCheck(batch *pgx.Batch, hasNoCursor *bool) {
+	batch.Queue(g.sql("rows/check"), g.group.id).QueryRow(func(row pgx.Row) error { return row.Scan(hasNoCursor) })
 }

@@ -218,3 +218,15 @@ func (f *rowsFetch) newRequest(streamID int64, now *int64) fetchRequest {
 	}
 	return request
 }
+
+// leaveHidden leaves the events that a fetch has leased but not read to the next fetch, and asks for that at once. In
+// an ordered group, it also leaves those that were read. Events are hidden if an erasure or a replay ends a lease
+// between the two transactions of the fetch: fetched_events can then miss the whole run of that lease.
+func (g *rowsGroup) leaveHidden(f *rowsFetch) {
+	if f.config.Ordering == rheo.OrderingKey || f.config.Ordering == rheo.OrderingPartition {
+		f.leased = leasedEvents{} // they could overtake that run
+	}
+	g.noteUnreturned(f.plan, f.leased.events)
+	f.report.Skipped++
+	f.leftOver += int64(f.leases - len(f.leased.events))
+}

@@ -54,11 +54,6 @@ func (g *rowsGroup) settle(ctx context.Context, settlements []store.Settlement) 
 	return list.settleResults(), nil
 }
 
-// queueCheck queues a statement that finds out whether the group still has its rows.
-func (g *rowsGroup) queueCheck(batch *pgx.Batch, hasNoCursor *bool) {
-	batch.Queue(g.sql("rows/check"), g.group.id).QueryRow(func(row pgx.Row) error { return row.Scan(hasNoCursor) })
-}
-
 // listAfters returns for each item the event that must be finished first ([store.Settlement].After), or nil if none has one.
 // A release ignores After, unless it has Continues: its handler has done a part of the work, and stores that progress.
 func listAfters(settlements []store.Settlement, items []leaseItem) (afters []int64) {

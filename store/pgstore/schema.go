@@ -15,7 +15,6 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -282,10 +281,4 @@ func (p *pgStore) logger() *slog.Logger { return cmp.Or(p.options.Logger, slog.D
 func (p *pgStore) relationExists(ctx context.Context, q queryRower, name string) (exists bool, err error) {
 	err = q.QueryRow(ctx, "SELECT to_regclass($1::text) IS NOT NULL FROM pg_catalog.pg_class LIMIT 1", p.names.quoteName(name)).Scan(&exists)
 	return exists, err
-}
-
-// hasCode reports whether the server has sent an error with one of these codes.
-func hasCode(err error, codes ...string) bool {
-	var server *pgconn.PgError
-	return errors.As(err, &server) && slices.Contains(codes, server.Code)
 }

@@ -179,13 +179,3 @@ func describeHolders(holders []lockHolder) string {
 	}
 	return strings.Join(descriptions, "; ")
 }
-
-// sleep returns the error of ctx if that ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

@@ -2,7 +2,6 @@ package pgstore
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -98,12 +97,4 @@ func (c *blockColumns) add(b store.Block) {
 	c.partitions = append(c.partitions, b.Partition)
 	c.firsts = append(c.firsts, b.First)
 	c.lasts = append(c.lasts, b.Last)
-}
-
-// explainTimeout adds [store.ErrStatementTimeout] to an error if the server has ended the statement.
-func explainTimeout(err error) error {
-	if hasCode(err, codeCanceled) {
-		return fmt.Errorf("%w: %w", err, store.ErrStatementTimeout)
-	}
-	return err
 }

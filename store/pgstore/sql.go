@@ -5,6 +5,7 @@ import (
 	"embed"
 	"encoding/binary"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
@@ -108,4 +109,12 @@ func (n names) notifyChannel() string {
 func (n names) lockKey() int64 {
 	sum := sha256.Sum256([]byte("rheo schema " + n.schema + "." + n.prefix))
 	return int64(binary.BigEndian.Uint64(sum[:8]))
+}
+
+func encodeJSON(v any) string {
+	text, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // v is nil, a bool, a string or a valid number
+	}
+	return string(text)
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/settings"
@@ -75,32 +74,6 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 			return err
 		}
 	}
-}
-
-// noteInserted returns a function that notes whether a statement has inserted rows.
-func noteInserted(hasInserted *bool) func(pgconn.CommandTag) error {
-	return func(tag pgconn.CommandTag) error {
-		*hasInserted = tag.RowsAffected() > 0
-		return nil
-	}
-}
-
-// storedConfig is the configuration of a stream or a group, as the database has it.
-type storedConfig struct {
-	found   bool
-	id      int64
-	encoded []byte
-}
-
-// changeConfig replaces a configuration, if it differs. If somebody else has changed it meanwhile, done is false.
-func (p *pgStore) changeConfig(ctx context.Context, statement string, existing storedConfig, config string) (done bool, err error) {
-	if config == string(existing.encoded) {
-		return true, nil
-	}
-	err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-		batch.Queue(statement, existing.id, string(existing.encoded), config).QueryRow(scanRow(&done, nil))
-	})
-	return done, err
 }
 
 // decodeStreamConfig reads the configuration of a stream. Older versions have stored only the number of partitions.
@@ -246,4 +219,14 @@ func readStreamInfos(infos *[]rheo.StreamInfo, staged *[]string) func(pgx.Rows) 
 		})
 		return err
 	}
+}
+
+// checkPartitions returns an error if the stream lacks one of the partitions. Then the caller means an earlier stream with the same name.
+func (s *stream) checkPartitions(partitions []int) error {
+	for _, partition := range partitions {
+		if partition >= s.partitions {
+			return storekit.ErrNoStream
+		}
+	}
+	return nil
 }

@@ -2,14 +2,12 @@ package pgstore
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // The dashboard and the metrics describe all groups of all streams. This file does that with the same few round trips
@@ -48,17 +46,6 @@ func (p *pgStore) GroupsOf(ctx context.Context, names ...string) ([]rheo.GroupIn
 	return infos, err
 }
 
-// moveStagedOf gives the events of committed transactions their sequences, so that a description of their streams includes them.
-func (p *pgStore) moveStagedOf(ctx context.Context, streams []string) error {
-	for _, name := range streams {
-		err := p.withStream(ctx, name, func(s *stream) error { return p.readStream(ctx, s, func(*pgx.Batch) {}) })
-		if err != nil && !errors.Is(err, storekit.ErrNoStream) {
-			return err
-		}
-	}
-	return nil
-}
-
 // CountScheduledOf implements [rheo.Surveyor].
 func (p *pgStore) CountScheduledOf(ctx context.Context, names ...string) (map[string]int64, error) {
 	if err := p.begin(ctx); err != nil {
@@ -88,9 +75,4 @@ func (s *Store) GroupsOf(ctx context.Context, streams ...string) ([]rheo.GroupIn
 // CountScheduledOf implements [rheo.Surveyor]. Use [rheo.Client.ScheduleInfos].
 func (s *Store) CountScheduledOf(ctx context.Context, streams ...string) (map[string]int64, error) {
 	return s.store.CountScheduledOf(ctx, streams...)
-}
-
-// LastDeadLetters implements [rheo.LastDeadLetterReader]. Use [rheo.Group.RecentDeadLetters].
-func (s *Store) LastDeadLetters(ctx context.Context, stream, group string, limit int) ([]rheo.DeadLetter, error) {
-	return s.store.LastDeadLetters(ctx, stream, group, limit)
 }

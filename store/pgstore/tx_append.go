@@ -173,11 +173,3 @@ func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (channel str
 	}
 	return ""
 }
-
-// hintMover makes the mover of a stream look for staged events, if this process has watchers.
-func (p *pgStore) hintMover(name string) {
-	w := p.watches.find(name)
-	if w != nil {
-		w.mover.wake()
-	}
-}

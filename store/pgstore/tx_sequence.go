@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"encoding/json"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 
@@ -106,4 +107,15 @@ func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (moved, 
 // OnDrop implements [store.DropNotifier].
 func (p *pgStore) OnDrop(report func(context.Context, store.DroppedEvent)) {
 	p.reportDropped.Store(&report)
+}
+
+// moveStagedOf gives the events of committed transactions their sequences, so that a description of their streams includes them.
+func (p *pgStore) moveStagedOf(ctx context.Context, streams []string) error {
+	for _, name := range streams {
+		err := p.withStream(ctx, name, func(s *stream) error { return p.readStream(ctx, s, func(*pgx.Batch) {}) })
+		if err != nil && !errors.Is(err, storekit.ErrNoStream) {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,0 +1,53 @@
+package pgstore
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo/store"
+)
+
+// This file finds, counts and removes kept events. trim.go creates them.
+
+// FindKept implements [store.KeptFinder].
+func (s *Store) FindKept(ctx context.Context, r store.KeptRequest) (places []store.Place, err error) {
+	p := s.store
+	err = p.withStream(ctx, r.Stream, func(found *stream) error {
+		return p.readStream(store.AllowPending(ctx), found, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("lookups_begin"))
+			batch.Queue(p.sql("kept_find"), found.id, r.IDs, r.Keys, r.Limit).Query(func(rows pgx.Rows) (err error) {
+				places, err = pgx.CollectRows(rows, pgx.RowToStructByPos[store.Place])
+				return err
+			})
+		})
+	})
+	return places, err
+}
+
+// CountKept implements [store.KeptCounter].
+func (s *Store) CountKept(ctx context.Context, name string) (n int64, err error) {
+	p := s.store
+	err = p.withStream(ctx, name, func(found *stream) error {
+		return p.readStream(store.AllowPending(ctx), found, func(batch *pgx.Batch) {
+			batch.Queue(p.sql("kept_count"), found.id).QueryRow(func(row pgx.Row) error { return row.Scan(&n) })
+		})
+	})
+	return n, err
+}
+
+// removeKept removes copies of events that no group needs any more: they are neither dead letters nor open. It looks at a part of the copies,
+// and the next call at the next part.
+func (p *pgStore) removeKept(ctx context.Context, s *stream) error {
+	const limit = store.KeptPerTrim
+	after := beforeAll
+	if next := s.nextKept.Load(); next != nil {
+		after = *next
+	}
+	last, found, err := p.runPage(ctx, p.sql("kept_remove"), s.id, after, limit)
+	if err == nil && !found && after != beforeAll {
+		last, _, err = p.runPage(ctx, p.sql("kept_remove"), s.id, beforeAll, limit)
+	}
+	s.nextKept.Store(&last)
+	return err
+}
