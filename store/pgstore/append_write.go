@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file chooses and sends the statement that writes events to the log. A simpler statement is much cheaper for the
+// This file chooses and sends the statement with which Append writes the log. A simpler one is much cheaper for the
 // server, so there are four:
 //
 //	append_one        one event
@@ -19,7 +19,7 @@ import (
 //	append_checked    an append with a condition, or one that was sent in pieces
 //
 // Each returns the last sequence of the partition before the write. If that is 500, the three events of the call are
-// 501 to 503.
+// 501 to 503. append_scheduled.sql and the function move_events also write the log, and must number in the same way.
 
 // The driver needs several times the size of a statement. So an append above maxStatementBytes travels in pieces of about pieceBytes.
 const (
@@ -149,7 +149,7 @@ func (w *logWrite) explainRefusal() error {
 	return storekit.ErrNoStream
 }
 
-// setSequences gives the events their sequences after the write.
+// setSequences gives the events their sequences after the write. It also tells package delivery where the log ends.
 func (w *logWrite) setSequences(s *stream) {
 	for i, partition := range w.partitions {
 		s.appended[partition].Store(w.before[partition] + w.counts[i])

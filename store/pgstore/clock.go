@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Leases and retries use the clock of the database, so that the clocks of the processes do not matter. Most fetches
-// return that time anyway. This file asks for it if none has done so lately.
+// Leases and retries use the clock of the database, so that the clocks of the processes do not matter. The store
+// estimates that time from samples, which come from this file and from reads of ledgers (queueGroup).
 
 // databaseTime returns the time of the database. It asks the database only if the last sample is too old.
 func (p *pgStore) databaseTime(ctx context.Context) (time.Time, error) {

@@ -14,7 +14,7 @@ import (
 // Across a network, the number of round trips decides how fast a call is. So the store queues all statements of a call
 // in a batch, including BEGIN and COMMIT, and sends them at once. roundTrip does that. runTransaction is for the few
 // calls that must read before they can decide what to write, and takes two. Both begin again after a deadlock or a
-// serialization failure.
+// serialization failure. A call that needs another shape uses withRetries, and must itself apply storeError.
 
 // connSource is your pool: one of pgx, or one of database/sql.
 type connSource interface {
@@ -51,7 +51,7 @@ func borrowFor(ctx context.Context, source connSource, run func(*pgx.Conn) error
 type poolConn struct {
 	connSource
 	transactionSettings string // sql/transaction_begin.sql
-	// changesEscapes is true if the last connection did not use UTF8.
+	// changesEscapes is true if the last connection did not use UTF8; see checkEncoding.
 	changesEscapes atomic.Bool
 }
 
@@ -59,7 +59,8 @@ type poolConn struct {
 const maxTries = 20
 
 // roundTrip sends the statements that queue adds to the batch, in one round trip. The functions of the queued statements receive the
-// results. It may call queue several times. The statements are one transaction.
+// results. It may call queue several times. The statements are one transaction, unless queue adds COMMIT AND CHAIN.
+// A retry then also repeats the part that has committed.
 func (c *poolConn) roundTrip(ctx context.Context, i intent, queue func(*pgx.Batch)) error {
 	return c.withRetries(ctx, func(conn *pgx.Conn) (bool, error) { return sendTransaction(ctx, conn, i, queue) })
 }
@@ -122,7 +123,7 @@ func (p *pgStore) queueSettings(batch *pgx.Batch, s txSettings) {
 	batch.Queue(p.sql("settings"), s.commitsAsync, s.usesGenericPlans)
 }
 
-// sender makes one round trip that reads.
+// sender makes one round trip that commits no change. It may write only inside an open transaction.
 type sender func(ctx context.Context, queue func(*pgx.Batch)) error
 
 // sendOn returns a sender for the transaction of a connection. After an error, again says whether the transaction may begin again.

@@ -11,6 +11,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
+// This file replaces the documents of groups and streams by compare-and-swap. After a conflict the caller reads again,
+// so an edit may run several times.
+
 // editDocument changes the JSON document of a group in one atomic step, with the time of the store.
 // [storeparts.Documents] builds SaveHolds and ChangeHistory on it. No fetch depends on what they write.
 func (p *pgStore) editDocument(ctx context.Context, stream, name string, edit storeparts.DocumentEdit) error {
@@ -24,7 +27,7 @@ func (p *pgStore) editDocument(ctx context.Context, stream, name string, edit st
 	return p.editGroup(ctx, stream, name, edit(now))
 }
 
-// editGroup changes the configuration or the pause of a group, and wakes its consumers.
+// editGroup changes the document of a group, and wakes all watchers of its stream.
 func (p *pgStore) editGroup(ctx context.Context, streamName, name string, edit settings.GroupEdit) error {
 	return p.withStream(ctx, streamName, func(s *stream) error {
 		for done := false; !done; {

@@ -15,9 +15,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file creates, changes and describes groups. The settings of a group are one JSON document in its row, which
-// package settings edits. A change needs no lock: it replaces the document only if that has not changed since the read,
-// and otherwise begins again.
+// This file creates, finds and changes groups, and keeps them alive. document.go stores their changed settings.
 
 // group has what never changes of a group, and what this process knows about its progress.
 type group struct {
@@ -70,7 +68,8 @@ func (p *pgStore) ensureGroup(ctx context.Context, s *stream, name string, wante
 	}
 }
 
-// findGroup returns the group. It asks the database only the first time.
+// findGroup returns the group. A cached group counts only while its stream is the cached one. So to remove a stream
+// from p.streams makes the process look up its groups again, too.
 func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*group, error) {
 	s, err := p.findStream(ctx, streamName)
 	if err != nil {
@@ -138,6 +137,7 @@ func (p *pgStore) SetOrdering(ctx context.Context, stream, name string, ordering
 }
 
 // KeepAlive implements [rheo.Store]. If another process has locked a group to do the same, it leaves the group out.
+// It also does the periodic upkeep of moved_check.sql and rows/sweep.sql.
 func (p *pgStore) KeepAlive(ctx context.Context, groups []store.GroupName) error {
 	if err := p.begin(ctx); err != nil {
 		return err

@@ -87,7 +87,7 @@ func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (strin
 
 // handlerEnd is the store for the last call in the transaction of [HandlePgxTx]. Its Settle acknowledges the event and commits, in one round trip.
 type handlerEnd struct {
-	*txStore
+	*txStore   // only for txError; it has no querier
 	tx         pgx.Tx
 	unanswered error // the commit has got no answer
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file computes the statistics of a partition, such as its lag, for pgStore.Groups (groups.go). It serves groups
+// This file computes the statistics of a partition, such as its lag, for groups_describe.go. It serves groups
 // in ledgers.
 //
 // A note reaches the ledger later (ledger_notes.go), but its event must already count as finished. So the notes are

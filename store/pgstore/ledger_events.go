@@ -15,7 +15,8 @@ import (
 )
 
 // This file reads the log for package delivery, which runs the fetches of groups in ledgers (ledger_storage.go). It
-// reads the leased events, the keys of events that may be leased, and the events that meet a filter. It writes nothing.
+// reads the leased events, the keys of events that may be leased, and the events that meet a filter.
+// It changes no progress, but Select may move staged events.
 //
 // That package may finish an event which a read does not return, as gone. So a read must not miss an event that exists, until Receive asks for no more.
 // Trim moves unfinished events from the log to the table kept, so each statement looks in both.

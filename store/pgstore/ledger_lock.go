@@ -36,7 +36,7 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 		}
 		return g.commitLocked(ctx, conn, q, locked.Rows, w)
 	})
-	g.wakeAfter(w, err) // tells this process's consumers about the write
+	g.wakeAfter(w, err) // tells the consumers of all processes about the write
 	return err
 }
 

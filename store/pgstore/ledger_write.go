@@ -10,7 +10,8 @@ import (
 )
 
 // This file writes the ledgers that package delivery has changed; see ledger_storage.go. Each write is a
-// compare-and-swap on the version of the row, and sets Change.Written if it has won.
+// compare-and-swap on the version of the row, and sets Change.Written if it has won. A switch also uses queueWrite, and
+// an erasure builds its own write from the same parts (queueFinish).
 //
 // All statements of a write go in one round trip, before it is known whether the swap wins. So each statement for another table must either check
 // the ledger's new version itself, or be used only while the ledger is locked.

@@ -14,11 +14,12 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// A rate or a throttle must hold for all processes together, so the database keeps what has been used of it. This file
+// A rate or another limit must hold for all processes together, so the database keeps what has been used of it. This file
 // reads these records, and replaces one only if it still has the version that the caller has read. The caller does the
-// arithmetic; see [store.LimitKeeper].
+// arithmetic; see [store.LimitKeeper]. The records are opaque, and heartbeats.go uses the same table and statements.
 
-// findLimitGroup returns the cached group only if it has the ID that the caller relies on.
+// findLimitGroup returns the cached group only if it has the ID that the caller relies on. The zero name means
+// the records of no group, and the result then has only an id.
 func (p *pgStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*group, error) {
 	if name == (store.LimitGroup{}) {
 		return &group{id: storeparts.NoGroup}, p.begin(ctx)

@@ -23,7 +23,8 @@ const (
 	longestMove    = 50 * time.Millisecond // see awaitBatch
 )
 
-// mover moves the staged events of a stream that has watchers in this process.
+// mover moves the staged events of a stream that has watchers in this process, in the background. Calls that cannot
+// wait for it use stream.mover (newCallMover). Both run pgStore.moveStaged.
 type mover struct {
 	life   *storekit.Lifetime
 	step   func(context.Context) (moved, error)

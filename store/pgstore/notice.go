@@ -13,7 +13,8 @@ import (
 //	n:{"stream":"orders","from":81,"ticket":42,"types":{"placed":2}}
 //
 // Earlier releases ignore that. So the same transaction then sends the plain hints that they know, such as "e:orders".
-// A listener that has understood the notice skips them.
+// A listener that has understood the notice skips them. Processes of different releases read each other's payloads, so
+// only add fields, also to rotation.Report.
 
 // The kinds of payloads. In a plain hint, the name of a stream follows.
 const (

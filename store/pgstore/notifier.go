@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// PostgreSQL commits transactions that notify one after the other, across all databases of the server. So no call of
-// the store notifies. It leaves a notice for one goroutine, which sends it in a transaction of its own. The consumers of
-// the same process get it at once.
+// PostgreSQL commits transactions that notify one after the other, across all databases of the server. So no call on
+// the pool notifies. It leaves a notice for one goroutine, which sends it in a transaction of its own. The consumers of
+// the same process get it at once. Only SQL functions and your transactions (announceCommit) notify directly.
 
 // notifier has the notices that have not been sent yet.
 type notifier struct {

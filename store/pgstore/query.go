@@ -16,7 +16,7 @@ import (
 
 // A query becomes one statement for each partition, or one for all if it sorts by time. query_where.go translates the
 // conditions as far as SQL can express them, and Go checks each returned event again. If that leaves the page short,
-// the query reads on.
+// the query reads on. The filter of a group in ledgers uses readSpans, too (selectRanges).
 
 // Read implements [rheo.Store].
 func (p *pgStore) Read(ctx context.Context, r store.ReadRequest) (events []rheo.Event, err error) {

@@ -18,7 +18,8 @@ import (
 //	jsonb_typeof(e.payload #> '{total}') = 'number' AND (e.payload #> '{total}') > '100'
 //
 // with parameters in place of the constants. The translation may select too much, because Go checks each event again,
-// but never too little. So a condition that SQL would understand differently is simply left out.
+// but never too little. So a condition that SQL would understand differently is simply left out. The filter of a
+// group in ledgers is translated here, too, and skips for good what this misses. Groups in rows use rows_filter.go.
 
 // where is a condition in SQL. All values from your program, and names inside a payload, are arguments and not part of the text.
 type where struct {

@@ -10,9 +10,8 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A process with thousands of idle streams should not ask about each of them every second. This file has the two
-// shortcuts: a group that has finished everything needs no poll while notifications work, and one statement finds the
-// few streams that have scheduled events.
+// A process with thousands of idle streams should not ask about each of them every second. So one statement polls all
+// idle groups. A quiet group, one that has finished everything, needs no poll while notifications work.
 
 // probe finds out whether notifications arrive. LISTEN can succeed although none ever does, for example behind a pooler in transaction mode.
 // So a process sends a hint for the stream "", which cannot exist, unless it has heard one of any process lately.

@@ -11,13 +11,14 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file routes each call for a consumer group to the code for its layout.
+// This file routes the calls for a consumer group to the code for its layout.
 //
 //   - Rows: the functions in sql/functions/rows change them, and the files rows_*.go only pass requests to them.
 //     docs/design/postgres.md explains the design.
 //   - Ledgers: the files ledger_*.go. Groups of earlier releases have them until an operator switches them (switch.go).
 //
 // A process caches the layout, and a switch can come at any time. So a new call that depends on the layout should go through withProgress.
+// Calls in your transaction cannot be repeated, so txStore.Settle and commitStatements choose the layout themselves.
 
 // errSwitched means that a group no longer keeps its progress as this process remembers, or is gone. Nothing was changed.
 var errSwitched = fmt.Errorf("%w: the group is being switched between ledgers and rows; try again", rheo.ErrUnavailable)
@@ -45,7 +46,7 @@ func withProgress[T any](
 		if !g.isOutdatedBy(err) || errors.Is(err, rheo.ErrAmbiguous) {
 			return result, err
 		}
-		p.streams.CompareAndDelete(stream, g.stream) // the cached stream holds its groups, so they are dropped, too
+		p.streams.CompareAndDelete(stream, g.stream) // findGroup then ignores its cached groups, too
 	}
 	return result, err
 }

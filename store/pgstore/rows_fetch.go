@@ -227,6 +227,6 @@ func (g *rowsGroup) leaveHidden(f *rowsFetch) {
 		f.leased = leasedEvents{} // they could overtake that run
 	}
 	g.noteUnreturned(f.plan, f.leased.events)
-	f.report.Skipped++
+	f.report.Skipped++ // nothing was skipped, but this makes the consumer fetch again at once
 	f.leftOver += int64(f.leases - len(f.leased.events))
 }

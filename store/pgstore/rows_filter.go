@@ -14,6 +14,7 @@ import (
 //
 // meets_filter evaluates any condition. But most filters only list types, which a plain comparison checks ten times as fast. So for
 // "type is a or b, and payload.total > 10", the first part goes into Types, and the second into Conditions.
+// Types also decides which notices wake the group (watch_groups.go).
 
 // rowsFilter has the fields of the SQL type fetch_request that describe a filter.
 type rowsFilter struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file has what a process remembers of a consumer group in rows. All of it is only a cache: the server has the
+// This file has what a process remembers of a consumer group in rows. It can be dropped at any time: the server has the
 // progress, and tells a fetch if the settings have changed. Calls share it without a lock, so each field that changes
 // must be safe for concurrent use.
 
@@ -26,7 +26,7 @@ type rowsGroup struct {
 	// sizes has the mean event size of the last fetch, so that the next one seldom leases more bytes than it may return.
 	sizes storekit.EventSizes
 
-	unreturned storeparts.UnreturnedLeases
+	unreturned storeparts.UnreturnedLeases // that no caller has got; the next fetch releases them, or they expire
 }
 
 // rowsConfig has the settings of a group as this process has last seen them. A fetch leases nothing if the stored ones have another hash.

@@ -17,7 +17,7 @@ import (
 // The server must get the leases by ascending partition and sequence, and each once: all calls lock in that order, to avoid deadlocks. It returns
 // only those that it refuses. leaseList maps them back to the order of the request.
 
-// leaseKey identifies a lease in its group. Claim is its fencing token: a random number of the fetch that made it.
+// leaseKey identifies a lease in its group. The statements tx_ack.sql of both layouts rely on its JSON names.
 type leaseKey struct {
 	Partition int   `json:"partition"`
 	Sequence  int64 `json:"sequence"`
@@ -41,7 +41,7 @@ type leaseList struct {
 
 	// The answer of the server.
 	results     []error // in the order of the request
-	hasNoCursor bool    // the group is gone, or has switched to ledgers, the other way to store progress; the results do not count then
+	hasNoCursor bool    // the group is gone, or has switched to ledgers; the results do not count then
 }
 
 // sortLeases sorts the leases of a request and removes duplicates. A lease that cannot be valid gets its error at once, and is not sent.

@@ -22,9 +22,7 @@ import (
 // after the first step must wrap ErrAmbiguous. Each step must visit the partitions in ascending order, which is the order of the locks.
 //
 // Two repairs can name keys. Wake ends the delays that a circuit breaker has set. OpenKeys ends the wait of keys that a limit has postponed.
-//
-// A group in rows has a cursor in each partition. Without one, it is gone or has switched to ledgers. A call then
-// returns errSwitched, so that withProgress looks the group up again.
+// If the group has no cursor, a call returns errSwitched; see withProgress.
 
 var repairActions = []store.RepairAction{
 	store.Replay, store.Redrive, store.Discard, store.RetryNow, store.Wake, store.GiveUp, store.GiveUpInFlight, store.OpenKeys,

@@ -11,7 +11,7 @@ import (
 )
 
 // This file implements Settle and Renew for groups in rows. The rules are in settle_events.sql and renew_leases.sql, in
-// sql/functions/rows.
+// sql/functions/rows. A fetch also calls settle, to release the leases that it does not return.
 //
 // Each call is one round trip, with a statement for each partition. Its arguments are arrays with one element for each lease. All calls must lock
 // by ascending partition and sequence, to avoid deadlocks; sortLeases (rows_leases.go) gives that order.

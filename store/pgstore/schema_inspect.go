@@ -47,7 +47,7 @@ type defect struct {
 	isFatal bool     // the store must not be used, because it could write to another one
 }
 
-// defectRow is a row of the statements sql/inspect_*.sql.
+// defectRow is a row of the statements sql/inspect_*.sql. Each Kind has a case in describeDefect.
 type defectRow struct{ Kind, Object, Detail string }
 
 // rowsQuerier is a connection or a transaction.

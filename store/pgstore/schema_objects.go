@@ -9,6 +9,7 @@ import (
 )
 
 // The checks of the schema need to know its tables and views. They read them from the migrations, so that no second list can become outdated.
+// The patterns also decide which locks and privileges a migration gets, so a change can alter a released one.
 
 var (
 	createTable = regexp.MustCompile(`(?m)^CREATE TABLE \{(\w+)\}`)

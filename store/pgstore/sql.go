@@ -94,7 +94,7 @@ func (n names) quoteName(name string) string {
 	return pgx.Identifier{n.schema, n.prefix + name}.Sanitize()
 }
 
-// notifyChannel returns the name for LISTEN and NOTIFY. A channel belongs to no schema.
+// notifyChannel returns the name for LISTEN and NOTIFY. A channel belongs to no schema. All releases must agree on it.
 func (n names) notifyChannel() string {
 	const maxBytes = 63
 	name := n.schema + "." + n.prefix + "wake"
@@ -105,7 +105,7 @@ func (n names) notifyChannel() string {
 	return strings.TrimPrefix(name, ".")
 }
 
-// lockKey returns the key of the advisory lock that EnsureSchema takes.
+// lockKey returns the key of the advisory lock that EnsureSchema takes. All releases must agree on it.
 func (n names) lockKey() int64 {
 	sum := sha256.Sum256([]byte("rheo schema " + n.schema + "." + n.prefix))
 	return int64(binary.BigEndian.Uint64(sum[:8]))
@@ -114,7 +114,7 @@ func (n names) lockKey() int64 {
 func encodeJSON(v any) string {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // v is nil, a bool, a string or a valid number
+		panic(err) // callers pass only values that always have an encoding
 	}
 	return string(text)
 }

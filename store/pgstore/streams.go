@@ -129,7 +129,8 @@ func (p *pgStore) findSameStream(ctx context.Context, name, id string) (s *strea
 	return s, storekit.CheckStreamID(id, s.identity)
 }
 
-// withStream calls use with the stream. If use finds that a cached stream was deleted, there may be a new one with the same name.
+// withStream calls use with the stream. If that was deleted, use must return the error of dropStream. It is then called
+// once more, because there may be a new stream with the same name.
 func (p *pgStore) withStream(ctx context.Context, name string, use func(*stream) error) error {
 	for try := 1; ; try++ {
 		s, err := p.findStream(ctx, name)
@@ -180,11 +181,8 @@ func (p *pgStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 	if err := read(); err != nil || len(staged) == 0 {
 		return infos, err
 	}
-	for _, name := range staged {
-		err := p.withStream(ctx, name, func(s *stream) error { return p.readStream(ctx, s, func(*pgx.Batch) {}) })
-		if err != nil && !errors.Is(err, storekit.ErrNoStream) {
-			return nil, err
-		}
+	if err := p.moveStagedOf(ctx, staged); err != nil {
+		return nil, err
 	}
 	err = read()
 	return infos, err

@@ -12,8 +12,8 @@ import (
 )
 
 // Events that your transaction has staged get their sequences after the commit, when a mover puts them into the log.
-// You should still see them in your next query. So each read of the log also asks whether the stream has staged events.
-// Usually it has none. Otherwise the read moves them, and reads again.
+// You should still see them in your next query. So readLog also asks whether the stream has staged events.
+// Usually it has none. Otherwise the read moves them, and reads again. Under store.AllowPending it need not wait.
 
 // readLog sends statements that read the log, in one round trip. They set hasStaged if the stream has events without a sequence, because a
 // transaction of yours has appended them. If the mover then gives them their sequences, readLog sends the statements again.
@@ -71,6 +71,7 @@ type moved struct {
 }
 
 // moveStaged makes one step. It is safe to repeat, so an interrupted call counts as reading.
+// IsBusy in the result means that the step could not run, unlike that of a notice.
 func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (moved, error) {
 	var types []string // of each event
 	var last, newest *int64

@@ -15,10 +15,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file has the store that runs in your transaction. rows_tx.go explains its acknowledgement.
+// This file has the store that runs in your transaction. rows_tx.go and ledger_tx.go have its acknowledgement.
 
-// txStore is the store with its Streams, Append and Settle in your transaction. Rheo calls no other method of it. It uses no other
-// connection, because your transaction may have the last one of the pool.
+// txStore is the store in your transaction. Its own methods, also in tx_append.go and schedule.go, wait for no other
+// connection, because your transaction may have the last one of the pool. A method that it only inherits would run
+// outside the transaction, so Rheo calls none of these.
 type txStore struct {
 	*pgStore
 	querier querier

@@ -24,7 +24,7 @@ type Result struct {
 	IsBlocked bool
 	// IsPartial is true if it has not looked at all partitions. Such a member answers each call, and nobody counts on it.
 	IsPartial bool
-	// IsPaced is true if the member may need up to Grace to begin a fetch, for example to ask for a permit.
+	// IsPaced is true if the member may need up to Grace to begin a fetch, for example to wait for a rate limit.
 	IsPaced bool
 }
 

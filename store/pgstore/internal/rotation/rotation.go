@@ -32,7 +32,7 @@ const (
 	MaxDelay = time.Second
 )
 
-// Report describes a member to the others.
+// Report describes a member to the others. Processes of other releases read its JSON.
 type Report struct {
 	Share  int    `json:"share,omitempty"`  // for how many events of a notification to call it; 0 if it leaves
 	Left   int    `json:"left,omitempty"`   // how many events it passes on
