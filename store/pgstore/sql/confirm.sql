@@ -3,6 +3,6 @@
 --
 -- A commit waits for the disk and for synchronous standbys only if its transaction has written something. This is the
 -- smallest write.
--- Callers: erase.go, groups.go, rows_settle.go, streams.go.
+-- Callers: conn.go, document.go, erase.go, groups.go, rows_settle.go, streams.go.
 
 SELECT FROM {streams} s WHERE s.name = $1::text FOR KEY SHARE

@@ -3,7 +3,7 @@
 -- error.
 --
 -- If a group is_served, notifications call its consumers for new events, so these do not count.
--- Callers: FindDue in groups.go.
+-- Callers: FindDue in quiet.go.
 
 SELECT n.stream, n.name
 FROM unnest($1::text[], $2::text[], $4::boolean[]) AS n(stream, name, is_served)

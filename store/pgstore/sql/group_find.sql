@@ -1,6 +1,6 @@
 -- Reads a group by its name, without a lock. No row means that it does not exist. The function lease_events computes
 -- the same hash of the document, and so notices that the settings in a process's cache are outdated.
--- Callers: queryDeadLetters in deadletters.go; queueFindConfig and findGroup in groups.go.
+-- Callers: queryDeadLetters in deadletters.go; queueFindConfig in document.go; findGroup in groups.go.
 
 SELECT g.id, g.config, g.created_at, g.in_rows, jsonb_hash_extended(g.config, 0)
 FROM {groups} g WHERE g.stream_id = $1::bigint AND g.name = $2::text

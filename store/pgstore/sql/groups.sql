@@ -5,7 +5,7 @@
 -- $2 has the names of the groups, or is NULL for all. $4 is the number of dead letters that count for the time of the
 -- last one.  The server plans this once for a connection, perhaps while the tables are still small. OFFSET 0 makes each
 -- join a lookup even then.
--- Callers: readGroups in groups.go.
+-- Callers: readGroups in groups_describe.go.
 
 SELECT g.stream_id, g.id, g.name, g.config, g.created_at, g.seen_at, l.partition, l.cursor, l.ledger, p.first, p.high,
        t.now,

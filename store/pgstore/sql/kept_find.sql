@@ -2,7 +2,7 @@
 -- matches both comes twice. It follows lookups_begin.sql.
 --
 -- "+ 0" keeps PostgreSQL from reading all copies of the stream through the primary key.
--- Callers: FindKept in deadletters.go.
+-- Callers: FindKept in kept.go.
 
 (SELECT k.partition, k.sequence FROM {kept} k WHERE k.id = ANY ($2::text[]) AND k.stream_id + 0 = $1::bigint LIMIT $4::bigint)
 UNION ALL

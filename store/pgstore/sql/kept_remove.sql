@@ -1,7 +1,7 @@
 -- Checks a page of kept events after a trim, and removes each that no group has open or as a dead letter. It must look
 -- wherever trim_keep.sql does, and in one statement, or it could miss an event that changes its state. runPage gives
 -- each page a transaction, and needs these four parameters, and the last place of the page as the result.
--- Callers: removeKept in trim.go.
+-- Callers: removeKept in kept.go.
 
 WITH page AS MATERIALIZED (
     SELECT k.partition, k.sequence FROM {kept} k

@@ -3,7 +3,7 @@
 --
 -- It jumps through the index from one stream to the next, so streams without scheduled events cost nothing. A deleted
 -- stream has no name.
--- Callers: findAllScheduled in quiet.go.
+-- Callers: findAllScheduled in schedule.go.
 
 WITH RECURSIVE firsts AS (
     (SELECT w.stream_id, w.due FROM {scheduled} w WHERE w.due > '-infinity' ORDER BY w.stream_id, w.due LIMIT 1)
