@@ -11,7 +11,7 @@ import (
 )
 
 // A process with thousands of idle streams should not ask about each of them every second. So one statement polls all
-// idle groups. A quiet group, one that has finished everything, needs no poll while notifications work.
+// idle groups. A group is quiet if it has finished everything, and then needs no poll while notifications work.
 
 // probe finds out whether notifications arrive. LISTEN can succeed although none ever does, for example behind a pooler in transaction mode.
 // So a process sends a hint for the stream "", which cannot exist, unless it has heard one of any process lately.
