@@ -154,13 +154,6 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// listGroups returns the names of all groups of a stream, sorted. It includes groups that are being deleted.
-func (rs *redisStore) listGroups(ctx context.Context, s *stream) ([]string, error) {
-	names, err := runReads(ctx, rs, func() ([]string, error) { return rs.client.HKeys(ctx, rs.groupsKey(s.name)).Result() })
-	slices.Sort(names)
-	return names, err
-}
-
 // DeleteGroup implements [rheo.Store].
 func (rs *redisStore) DeleteGroup(ctx context.Context, streamName, name string) error {
 	s, err := rs.loadStream(ctx, streamName, "")

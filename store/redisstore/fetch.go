@@ -3,6 +3,7 @@ package redisstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -216,4 +217,16 @@ func (f *fetch) findPartitions(ctx context.Context, partitions []int) ([]int, er
 		}
 	}
 	return found, nil
+}
+
+// formatTurns returns the argument of fetch.lua for [store.Turns]: New, PerKey, and the digest and the time in ms of each closed key.
+func formatTurns(r *store.FetchRequest) string {
+	if r.Turns == nil || r.Alone {
+		return ""
+	}
+	text := fmt.Appendf(nil, "%d %d", r.Turns.New, r.Turns.PerKey)
+	for key, until := range r.Turns.Closed {
+		text = fmt.Appendf(text, " %s:%d", digestKey(key), time.UnixMicro(until).UnixMilli())
+	}
+	return string(text)
 }

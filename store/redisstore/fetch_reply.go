@@ -1,6 +1,7 @@
 package redisstore
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -218,4 +219,16 @@ func (p *partitionDeliveries) add(sequence int64, event any, attempt int, lastEr
 		p.err = unreadableEntry(p.log, sequence, err)
 		p.all = p.all[:len(p.all)-1]
 	}
+}
+
+// addLimits adds to the report the field "limits" of a group's hash.
+func (f *fetch) addLimits(text string) error {
+	if text == "" {
+		return nil
+	}
+	f.report.Limits = store.Limits{}
+	if json.Unmarshal([]byte(text), &f.report.Limits) != nil {
+		return fetchScript.unexpectedReply()
+	}
+	return nil
 }

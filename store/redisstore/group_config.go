@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -208,4 +209,12 @@ func stricterOrdering(known, field string) string {
 		return string(rheo.OrderingKey)
 	}
 	return string(rheo.OrderingNone)
+}
+
+// formatLimits returns the field "limits" of the group in each partition.
+func formatLimits(config *settings.Group) string {
+	if limits := config.Limits(); limits != (store.Limits{}) {
+		return string(rheo.JSON(limits))
+	}
+	return ""
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -242,4 +243,11 @@ func (rs *redisStore) KeepAlive(ctx context.Context, groups []store.GroupName) e
 	}
 	_, err := rs.runForEach(ctx, mayChange, keepAliveScript, items)
 	return err
+}
+
+// listGroups returns the names of all groups of a stream, sorted. It includes groups that are being deleted.
+func (rs *redisStore) listGroups(ctx context.Context, s *stream) ([]string, error) {
+	names, err := runReads(ctx, rs, func() ([]string, error) { return rs.client.HKeys(ctx, rs.groupsKey(s.name)).Result() })
+	slices.Sort(names)
+	return names, err
 }

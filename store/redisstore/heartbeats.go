@@ -14,9 +14,6 @@ import (
 
 var heartbeatsScript = loadScript("heartbeats")
 
-// heartbeatsKey is the key of the hash that heartbeats.lua explains.
-func (rs *redisStore) heartbeatsKey() string { return rs.options.Prefix + ":heartbeats" }
-
 // SaveHeartbeat implements [store.HeartbeatKeeper].
 func (rs *redisStore) SaveHeartbeat(ctx context.Context, id int64, value string) error {
 	if err := rs.beginCall(ctx); err != nil {

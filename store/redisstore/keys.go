@@ -106,3 +106,21 @@ func (g *groupKeys) own() []string {
 
 // maxSequence is the largest sequence that a number in a Lua script represents exactly.
 const maxSequence = 1 << 53
+
+// heartbeatsKey is the key of the hash that heartbeats.lua explains.
+func (rs *redisStore) heartbeatsKey() string { return rs.options.Prefix + ":heartbeats" }
+
+// limitKeys returns the keys that limits.lua explains. Only those of the first partition exist.
+func (p *partitionKeys) limitKeys(group string) []string {
+	name := escapeName(group)
+	return []string{p.base + "limits:" + name, p.base + "expiries:" + name}
+}
+
+// timeMarksKey is the key of a sorted set; read_marks.lua explains it. An earlier release leaves it behind when it deletes the stream. So it
+// has the ID of the stream, and no new stream finds it.
+func (s *stream) timeMarksKey(partition int) string {
+	return s.partitions[partition].base + "times:" + s.identity
+}
+
+func (p *partitionKeys) scheduled() string       { return p.base + "scheduled" }
+func (p *partitionKeys) scheduledByTime() string { return p.base + "scheduled:due" }

@@ -24,9 +24,6 @@ var (
 	appendScheduledScript = loadScript("append_scheduled")
 )
 
-func (p *partitionKeys) scheduled() string       { return p.base + "scheduled" }
-func (p *partitionKeys) scheduledByTime() string { return p.base + "scheduled:due" }
-
 // fieldOf returns the field of an event in the hash.
 func fieldOf(e *rheo.ScheduledEvent) string { return e.Key + separator + e.Name }
 

@@ -26,12 +26,6 @@ var (
 	saveMarksScript   = loadScript("save_marks")
 )
 
-// timeMarksKey is the key of a sorted set; read_marks.lua explains it. An earlier release leaves it behind when it deletes the stream. So it
-// has the ID of the stream, and no new stream finds it.
-func (s *stream) timeMarksKey(partition int) string {
-	return s.partitions[partition].base + "times:" + s.identity
-}
-
 // OpenLog implements [rheo.Searcher].
 func (s *Store) OpenLog(ctx context.Context, stream string) (rheo.SearchLog, error) {
 	found, err := s.own.loadStream(ctx, stream, "")

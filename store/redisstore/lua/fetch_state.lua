@@ -28,7 +28,7 @@ local function read_selection(first_argument)
   }
 end
 
--- read_round_robin returns store.Turns, the request to serve keys round-robin, or nil. formatTurns in limits.go writes the text.
+-- read_round_robin returns store.Turns, the request to serve keys round-robin, or nil. formatTurns in fetch.go writes the text.
 local function read_round_robin(text)
   if text == '' then
     return nil
