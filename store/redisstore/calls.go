@@ -159,18 +159,23 @@ func runUntilDone[T any](ctx context.Context, rs *redisStore, e effect, f func()
 
 // runReads runs f, which sends commands that only read. Go-redis may repeat them.
 func runReads[T any](ctx context.Context, rs *redisStore, f func() (T, error)) (T, error) {
+	return runCommands(ctx, rs, readOnly, f)
+}
+
+// runCommands runs f, whose commands must be safe to repeat.
+func runCommands[T any](ctx context.Context, rs *redisStore, e effect, f func() (T, error)) (T, error) {
 	type answer struct {
 		value T
 		err   error
 	}
-	a, err := runUntilDone(ctx, rs, readOnly, func() answer {
+	a, err := runUntilDone(ctx, rs, e, func() answer {
 		value, err := f()
 		return answer{value, err}
 	})
 	if err != nil {
 		return a.value, err
 	}
-	return a.value, rs.translateError(a.err, readOnly)
+	return a.value, rs.translateError(a.err, e)
 }
 
 // runPipeline sends n commands that only read, in one round trip.

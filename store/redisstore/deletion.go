@@ -48,9 +48,9 @@ func (rs *redisStore) DeleteStream(ctx context.Context, name string) error {
 	}
 }
 
-// noteDeletion adds a stream to the hash in which continueDeletions looks. It is idempotent, so go-redis may repeat it like a read.
+// noteDeletion adds a stream to the hash in which continueDeletions looks.
 func (rs *redisStore) noteDeletion(ctx context.Context, name string) (int64, error) {
-	return runReads(ctx, rs, func() (int64, error) { return rs.client.HSet(ctx, rs.deletionsKey(), name, 1).Result() })
+	return runCommands(ctx, rs, housekeeping, func() (int64, error) { return rs.client.HSet(ctx, rs.deletionsKey(), name, 1).Result() })
 }
 
 // continueDeletions completes the deletions of streams that other processes have begun and not completed, except for one stream.
@@ -73,7 +73,7 @@ func (rs *redisStore) continueDeletions(ctx context.Context, except string) erro
 }
 
 func (rs *redisStore) forgetDeletion(ctx context.Context, name string) error {
-	_, err := runReads(ctx, rs, func() (int64, error) { return rs.client.HDel(ctx, rs.deletionsKey(), name).Result() })
+	_, err := runCommands(ctx, rs, housekeeping, func() (int64, error) { return rs.client.HDel(ctx, rs.deletionsKey(), name).Result() })
 	return err
 }
 

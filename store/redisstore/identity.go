@@ -25,7 +25,7 @@ func identityOf(createdAt int64) string { return storekit.Identity(time.UnixMicr
 func (rs *redisStore) correctID(ctx context.Context, refusal error, id string) error {
 	_, message := splitServerError(refusal)
 	found, key, _ := strings.Cut(message, " ")
-	_, err := rs.runScript(ctx, readOnly, replaceFieldScript, []string{key}, "id", found, id) // the caller can repeat its call in any case
+	_, err := rs.swapField(ctx, housekeeping, key, "id", found, id)
 	return err
 }
 

@@ -116,6 +116,12 @@ func (p *partitionKeys) limitKeys(group string) []string {
 	return []string{p.base + "limits:" + name, p.base + "expiries:" + name}
 }
 
+// limitKeysOfNoGroup returns keys whose hash tag no stream can have.
+func (rs *redisStore) limitKeysOfNoGroup() []string {
+	base := rs.options.Prefix + ":{:records}:"
+	return []string{base + "limits", base + "expiries"}
+}
+
 // timeMarksKey is the key of a sorted set; read_marks.lua explains it. An earlier release leaves it behind when it deletes the stream. So it
 // has the ID of the stream, and no new stream finds it.
 func (s *stream) timeMarksKey(partition int) string {

@@ -89,6 +89,11 @@ func (rs *redisStore) replaceField(ctx context.Context, key, field, old string, 
 			return false, err
 		}
 	}
-	reply, err := rs.runScript(ctx, mayChange, replaceFieldScript, []string{key}, field, old, string(encoded))
+	return rs.swapField(ctx, mayChange, key, field, old, string(encoded))
+}
+
+// swapField is replaceField for a field of any hash, whose value need not be JSON. The value "" removes the field.
+func (rs *redisStore) swapField(ctx context.Context, e effect, key, field, old, value string) (bool, error) {
+	reply, err := rs.runScript(ctx, e, replaceFieldScript, []string{key}, field, old, value)
 	return reply == int64(1), err
 }

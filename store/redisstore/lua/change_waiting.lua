@@ -30,7 +30,7 @@ if not stored_position then
 end
 local position = tonumber(stored_position) -- fetches read the events after it from the log, as new ones
 local cursor = tonumber(stored_cursor)     -- the highest sequence that the group has had; above the position after a replay
-local lanes = open_lanes(ranks, group.lane_keys) -- nil unless the group has that index; ranks says how it is sorted
+local lanes = lanes_of(ranks, group.lane_keys) -- nil unless the group has that index; ranks says how it is sorted
 
 -- make_replayed_pending is for a replay that has moved the position back. The events after the position then wait, too, but have no row.
 local function make_replayed_pending(last)

@@ -76,7 +76,7 @@ end
 
 -- finish_pending removes a range from a group's unfinished events: from its Redis pending list, and from its index of waiting events (lanes.lua).
 local function finish_pending(group, first, last)
-  local lanes = open_lanes(call('HGET', group.state, 'ranks'), group.lane_keys) -- nil unless the group has that index
+  local lanes = lanes_of(call('HGET', group.state, 'ranks'), group.lane_keys) -- nil unless the group has that index
   local sequences = list_pending(group, first, last, PAGE)
   while #sequences > 0 do
     remove_pending(log, group.name, sequences)

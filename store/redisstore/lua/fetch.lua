@@ -118,7 +118,7 @@ local function tidy_up(fetch, new)
     batch.skipped = batch.skipped + #batch.missing
     batch.deleted = batch.deleted + #batch.missing
   end
-  if fetch.lanes and close_lanes(fetch) then
+  if fetch.lanes and end_parking(fetch) then
     fetch.lanes = nil
   end
   return next_parked
@@ -150,7 +150,7 @@ local function run(fetch)
     return new_reply(fetch, {})
   end
   if progress.had_parked then
-    fetch.lanes = open_lanes(progress.stored.ranks or 'none', fetch.lane_keys) -- ranks sorts a lane; it is unset if parking was only requested so far
+    fetch.lanes = lanes_of(progress.stored.ranks or 'none', fetch.lane_keys) -- ranks sorts a lane; it is unset if parking was only requested so far
   end
   fetch.batch = new_batch(fetch)
   fetch.keys = Keys.new(progress.orders_keys, progress.max_per_key)

@@ -8,7 +8,7 @@
 --   begin_parking   sets fetch.lanes, and parks at most PAGE (1,000) events, so that it does not block the server
 --                   (then fetch_turns.lua takes due events out of the lanes)
 --   finish_parking  parks the events whose key this fetch has found busy
---   close_lanes     ends parking if the lanes are empty
+--   end_parking     ends parking if the lanes are empty
 --
 -- Parking must change only where an event waits, never when it is due. TestLanesAgainstModel checks that, and TestWaitingIsFree the cost.
 -- Includes: fetch_state.lua, lanes.lua
@@ -158,7 +158,7 @@ end
 local function prepare_lanes(fetch)
   local stored, lane_keys = fetch.progress.stored, fetch.lane_keys
   local ranks = fetch.progress.orders_keys and 'sequence' or 'due'
-  local lanes = open_lanes(ranks, lane_keys)
+  local lanes = lanes_of(ranks, lane_keys)
   if not fetch.lanes then -- parking begins, and keys that are left from earlier are stale
     call('UNLINK', unpack(lane_keys))
     call('HDEL', fetch.state, 'sorted')
@@ -224,8 +224,8 @@ local function finish_parking(fetch, behind, has_leased_new)
   return max(AT_ONCE, math.ceil(first_score)) -- a negative score is due now, and that of a blocked (rate-limited or paused) key has a fraction
 end
 
--- close_lanes removes the index if nothing is parked any more, and returns whether it has.
-local function close_lanes(fetch)
+-- end_parking removes the index if nothing is parked any more, and returns whether it has.
+local function end_parking(fetch)
   if #call('XPENDING', fetch.log, fetch.group, '-', '+', 1, PARKED) > 0 then
     return false
   end

@@ -7,7 +7,7 @@
 -- Redis does not undo a script that fails. A server that is out of memory refuses HSET or ZADD, unless the script has
 -- already written. It accepts changes of the pending list (pending.lua), so make those first. TestOutOfMemory checks
 -- that.
--- Includes: fetch_due.lua
+-- Includes: fetch_due.lua, fetch_keys.lua
 
 -- finish_events removes events from the pending list, with their last errors and strikes. The stored field "floor" caches the committed offset.
 local function finish_events(fetch, sequences, dead_letters)

@@ -11,7 +11,7 @@
 -- Lower bounds that save fetches a scan. Too early a time costs one scan, but too late a time leaves events waiting. So a script that makes
 -- something due earlier must lower the bound:
 --   waits         no retry is due before this time
---   lapses        no lease expires before this time. While events are parked (see below), it begins with FENCE
+--   lapses        no lease expires before this time. While events are parked (see below), it begins with PARKED_PREFIX
 --   suspects      when a fetch next reports that there are possible poison messages (strikes.lua); NEVER if there are none
 --   behind        1 if events may wait for others with the same key (fetch_keys.lua)
 --
@@ -36,7 +36,7 @@
 --   seen          when a process has last said that it runs consumers of the group; only the one in partition 0 counts
 --   seeks_until   while a seek (a move of the position) takes several calls, the time until which fetches wait for its next one, in µs
 
-local FENCE = 'parked ' -- older releases would deliver parked events too early. With this in place of a number, their fetch fails
+local PARKED_PREFIX = 'parked ' -- older releases would deliver parked events too early. With this in place of a number, their fetch fails
 
 -- is_paused takes the field paused_until or seeks_until, which may be missing.
 local function is_paused(until_micros, now)
@@ -49,9 +49,9 @@ local function parse_lapses(field)
   if next_expiry then
     return next_expiry, false
   end
-  return tonumber(string.sub(field, #FENCE + 1)), true
+  return tonumber(string.sub(field, #PARKED_PREFIX + 1)), true
 end
 
 local function format_lapses(next_expiry, has_parked)
-  return (has_parked and FENCE or '') .. format_integer(next_expiry)
+  return (has_parked and PARKED_PREFIX or '') .. format_integer(next_expiry)
 end

@@ -44,9 +44,9 @@ local function is_closed(score)
   return score % 1 > 0
 end
 
--- open_lanes returns the argument "lanes", or nil if nothing is parked. ranks is the group's stored field that says what sorts a lane:
+-- lanes_of returns the argument "lanes", or nil if nothing is parked. ranks is the group's stored field that says what sorts a lane:
 -- 'sequence' or 'due'. The group has it only while it has lanes.
-local function open_lanes(ranks, lane_keys)
+local function lanes_of(ranks, lane_keys)
   if ranks then
     local parked, members, turns = unpack(lane_keys)
     return {by_sequence = ranks == 'sequence', parked = parked, members = members, turns = turns}

@@ -21,7 +21,7 @@ local position, ranks = unpack(call('HMGET', group.state, 'position', 'ranks'))
 if not position then
   return missing_key('LOSTGROUP', group.state)
 end
-local lanes = open_lanes(ranks, group.lane_keys) -- only builds a table; nil if the group has no lanes, and so no field "ranks" (their sort order)
+local lanes = lanes_of(ranks, group.lane_keys) -- nil if the group has no lanes, and so no field "ranks" (their sort order)
 if not lanes then
   return {0, DONE}
 end

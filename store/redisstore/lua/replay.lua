@@ -27,7 +27,7 @@ if not stored_position then
 end
 local oldest = tonumber(stored_first or 1)                           -- the partition's first event
 local last_had = min(tonumber(stored_cursor), tonumber(stored_high)) -- the last one that can come again
-local lanes = open_lanes(ranks, group.lane_keys) -- nil unless the group has that index; ranks says how it is sorted
+local lanes = lanes_of(ranks, group.lane_keys) -- nil unless the group has that index; ranks says how it is sorted
 
 -- The names above never change. What changes is in this table, which each function gets as an argument.
 local function new_replay()

@@ -49,7 +49,7 @@ local function move_partly(last_pending)
     sequences = move_back(last_pending)
   end
   remove_pending(log, name, sequences)
-  change_lanes(open_lanes(ranks, group.lane_keys), sequences) -- removes them from the index of a large backlog, which exists if ranks is set
+  change_lanes(lanes_of(ranks, group.lane_keys), sequences) -- removes them from the index of a large backlog, which exists if ranks is set
   forget_failures(group, sequences)
   call('UNLINK', group.batches) -- a shortcut by which settle.lua acknowledges leases without reading the pending list; old leases must fail now
   local until_micros = 1000 * (current_time(test_time) + STEP_TIMEOUT)

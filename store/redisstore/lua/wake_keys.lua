@@ -23,7 +23,7 @@ local position, ranks, behind = unpack(call('HMGET', group.state, 'position', 'r
 if not position then -- each group has this field; group_state.lua lists them all
   return missing_key('LOSTGROUP', group.state)
 end
-local lanes = open_lanes(ranks, group.lane_keys) -- nil if nothing is parked
+local lanes = lanes_of(ranks, group.lane_keys) -- nil if nothing is parked
 local has_behind = behind == '1' -- events may wait for their key
 
 local is_wanted = {}
