@@ -9,7 +9,7 @@ import (
 )
 
 // go-redis keeps pooled connections that are dead, or that lead to a master which a failover has made a replica. Each would
-// cost one call an error. So translateError calls the two functions here when it sees the first such error:
+// cost one call an error. So the first such error, of a call or of the listener (watch.go), starts a cleanup:
 //
 //	no reply    renewConnections   sends a PING on each idle connection
 //	READONLY    leaveReplica       sends a write that changes nothing on each
@@ -40,7 +40,7 @@ func (rs *redisStore) renewConnections() {
 	})
 }
 
-// leaveReplica closes the connections that lead to a former master. It returns at once.
+// leaveReplica closes the connections that lead to a former master, and restarts the listener. It returns at once.
 func (rs *redisStore) leaveReplica() {
 	if !rs.resets.Allow() {
 		return

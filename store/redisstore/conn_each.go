@@ -8,7 +8,7 @@ import (
 )
 
 // Some questions concern many partitions, such as "which of these 1,000 groups have something due?". One command for
-// each partition would keep the server busy. So one run of a script handles about 1,000 items, unless a cluster has the
+// each partition would keep the server busy. So one run of a script handles up to maxKeys keys, unless a cluster has the
 // partitions in different slots.
 //
 // A script for runForEach must reply with a list that has one value for each item, in their order.

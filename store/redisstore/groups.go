@@ -18,7 +18,7 @@ import (
 )
 
 // A group has a record in the stream's hash of groups, with its configuration, and a state in each partition, with its
-// progress. This file reads the record and caches it, so that a fetch needs no round trip for it. group_config.go changes it.
+// progress. This file reads the record and caches it, so that a fetch needs no round trip for it. A read can also write: see openGroup.
 //
 // The cache can be stale, because another process may have deleted the group or changed its filter. A call that must not miss that
 // uses reloadGroup. Fetches use findGroup, and their script notices it; see identity.go.

@@ -9,8 +9,8 @@ import (
 )
 
 // A stream or group that is created again has the same keys as before. So the metadata of each partition and the state of a group in it
-// have the field "id", and the scripts of Append and Fetch compare it with the ID of what this process has cached. The hashes of
-// streams and of groups are the source of truth. Other calls read these, or follow a call that has.
+// have the field "id", and append.lua, fetch.lua and limits.lua compare it with the ID of what this process has cached. The hashes of
+// streams and of groups are the source of truth. The scripts of due.go only report such a group as having work.
 //
 // If the IDs differ, the script changes nothing and fails with "OTHERID <its ID> <key>". The functions here then read the record again:
 //
@@ -37,7 +37,7 @@ func (rs *redisStore) confirmStream(ctx context.Context, s *stream, refusal erro
 	return rs.correctID(ctx, refusal, s.identity)
 }
 
-// confirmGroup is like confirmStream, for a fetch.
+// confirmGroup is like confirmStream, for a script that runOnGroup runs.
 func (rs *redisStore) confirmGroup(ctx context.Context, g *group, refusal error) error {
 	if _, err := rs.reloadGroup(ctx, g.stream.name, g.name, g.identity); err != nil {
 		return err

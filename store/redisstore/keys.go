@@ -14,7 +14,8 @@ import (
 //	rheo:{orders:0}:g:mailer      the progress of the group in partition 0
 //	rheo:{orders:0}:dead:mailer   its dead letters there
 //
-// The names are stored, so they must not change. A new key also needs its line in deletion.go.
+// The names are stored, so they must not change. A new key also needs its line in deletion.go,
+// which names its own temporary keys.
 
 // escapeName makes a name usable as a part of a key: it replaces the characters that separate parts or have a meaning in a
 // cluster.
@@ -58,7 +59,7 @@ func (rs *redisStore) partitionKeys(stream string, partition int) partitionKeys 
 	}
 }
 
-// withGroups returns the keys that scripts need which change the log: all_groups.lua explains it.
+// withGroups returns the keys that scripts need which remove events: all_groups.lua explains it.
 func (p *partitionKeys) withGroups(names []string) []string {
 	keys := []string{p.meta, p.log, p.erased, p.erasedIDs, p.byKey}
 	for _, name := range names {

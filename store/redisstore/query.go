@@ -16,6 +16,7 @@ import (
 // reads pages and compares the events in this process. It begins with a small page, because many queries want only the
 // last few events.
 //
+// With an index by key, query_keys.go reads the events. select.go sizes its pages with pageSize, too.
 // The log can have entries before the partition's first event, which Trim has kept for a group. Read returns them, and a query must not.
 
 // Read implements [rheo.Store].

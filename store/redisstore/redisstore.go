@@ -21,7 +21,7 @@
 //
 // # Terms in the source
 //
-// Each change is a script in the directory lua. A script is joined from prelude.lua, which has call, PAGE, AT_ONCE and
+// Each change of events or groups is a script in the directory lua. A script is joined from prelude.lua, which has call, PAGE, AT_ONCE and
 // NEVER, and from the files that the lines "Includes" name. These files share functions and constants.
 //
 //   - The position of a group is the sequence after which events are new. The cursor is its highest position so far,
@@ -32,8 +32,12 @@
 //     collision, two keys only wait for each other.
 //   - If many events wait, they are parked: indexed in a queue for each key, its lane (lanes.lua).
 //   - An event gets a strike when its lease expires. With two it is a suspect: a possible poison message.
+//   - An event is held while a circuit breaker defers it, and given up if an operator has ended its attempts.
+//   - A key, and so its lane, is closed while a rate limit or a pause blocks it.
+//   - A hint wakes consumers, so that they fetch. redisStore.hubs passes hints on within the process.
 //   - A selection has the new events that match a group's filter. Go code makes it.
-//   - A record is the JSON with the settings of a stream or a group (records.go).
+//   - A record is the JSON with the settings of a stream or a group (records.go). Limits and heartbeats have
+//     records of their own kind.
 //
 // # Changing the source
 //

@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// Repair and Seek are the changes that people make to a group: replay, redrive, discard, give up, move. Redis serves
+// Repair and Seek change a group from outside a fetch, for an operator, a circuit breaker or a limiter. Redis serves
 // nobody else while a script runs. So each run does a bounded part of the work and replies which sequences are left,
 // and this file runs it until none are. A large change is therefore not atomic: after an error, a part may be done, and the
 // caller must get rheo.ErrAmbiguous; see errorAfter.

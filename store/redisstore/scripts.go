@@ -11,7 +11,7 @@ import (
 	"github.com/rheo-go/rheo"
 )
 
-// Every change in Redis is a Lua script from the directory lua, because Redis runs a script as one atomic step. A script
+// Every change of events or groups is a Lua script from the directory lua, because Redis runs a script as one atomic step. A script
 // cannot import anything, so this file joins each with the files that it needs. A file names these in one line of its header:
 //
 //	-- Includes: pending.lua, lanes.lua
@@ -21,7 +21,7 @@ import (
 //go:embed lua
 var luaFiles embed.FS
 
-// script is a Lua script that runs on the server. It changes one partition in one atomic step.
+// script is a Lua script that runs on the server, in one atomic step.
 type script struct {
 	name, text, hash string
 	unpacking        *script // the same for packed arguments; see conn_pack.go

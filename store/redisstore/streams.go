@@ -158,6 +158,7 @@ func (rs *redisStore) findStream(ctx context.Context, name string) (*stream, err
 }
 
 // loadStream asks Redis for a stream, and caches it. It returns an error if the stream has another ID than the caller relies on. The ID "" matches all.
+// The result can be the cached stream, with a stale config. readStream returns the present one.
 func (rs *redisStore) loadStream(ctx context.Context, name, id string) (*stream, error) {
 	if err := rs.beginCall(ctx); err != nil {
 		return nil, err

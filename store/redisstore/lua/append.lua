@@ -14,13 +14,14 @@
 -- most IDs are higher than all before them. Rheo keeps an ID in one of three places:
 -- - An ID above all before it is only in the log. All other entries have the highest ID up to there in the field mi. So the highest ID
 --   never decreases from entry to entry, and a binary search finds it (find_ids.lua).
--- - A batch with ascending IDs below the highest is late, for example because another producer overtook it. It is one member of a sorted set, if no
+-- - A batch of several ascending IDs below the highest is late, for example because another producer overtook it. It is one member of a sorted set, if no
 --   other late ID lies between its first and its last.
 -- - All other IDs are in a hash. There are two hashes. After each idempotency window the older one is emptied and gets the new IDs.
 -- For example, of the batches {10, 50}, {20, 30} and {25}, the first is only in the log, the second is late, and 25 goes into a hash.
 --
 -- The function run, at the end, has the phases. Each gets the state "batch"; see new_batch. The fields of an entry are stored (entries.lua), so they must
 -- not change. Redis does not undo a script that fails, so make all checks before the first write.
+-- append_scheduled.lua runs this file as a function: it adds two KEYS at the end, and reads the length of the reply.
 -- Includes: find_ids.lua, key_index.lua
 
 local meta, log, late, erased, erased_ids, by_key = KEYS[1], KEYS[2], KEYS[5], KEYS[6], KEYS[7], KEYS[8]

@@ -1,5 +1,5 @@
--- Helpers that read the timestamps and IDs of events from a partition's log, which is a Redis stream. Scripts such as find_ids.lua and trim.lua include
--- this file. An entry is {Redis ID, fields}, as XRANGE returns it. Below, ID always means the event's ID. The fields are:
+-- Helpers that read the timestamps and IDs of events from a partition's log, which is a Redis stream. Other files, too, split the
+-- field e themselves. An entry is {Redis ID, fields}, as XRANGE returns it. Below, ID always means the event's ID. The fields are:
 --
 --   e   the event: timestamp in µs, ID, key, type, metadata and payload, with a zero byte between them. event.go writes it
 --   mx  the latest timestamp up to this entry, if that is not the event's own

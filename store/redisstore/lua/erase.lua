@@ -8,6 +8,7 @@
 -- "erased". The hash erased_ids lets an append still recognize the ID as a duplicate. Entries before the partition's first event get no tombstone:
 -- they were trimmed, and only kept for a group.
 --
+-- Tombstones are stored in the format of events, and fetches count them to tell an erased event from a lost one.
 -- If you store anything new about an event, remove it here, too.
 -- Includes: entries.lua, key_index.lua, all_groups.lua, lanes.lua
 

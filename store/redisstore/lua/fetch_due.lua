@@ -10,6 +10,7 @@
 --   2 to 9              is a suspect: a possible poison message, which only a fetch with wants_suspect leases, and alone
 --   10 or more          becomes a dead letter
 --
+-- Other phases redeliver through this file, too, and fetch_progress.lua uses its scan (find_quiet_time).
 -- This file only notes its decisions in fetch.batch (fetch_state.lua). Keep it free of writes: fetch_write.lua makes
 -- them, in an order that matters.
 -- Includes: fetch_state.lua, strikes.lua

@@ -5,7 +5,7 @@
 --   - the events that only wait for others with their key. These have the owner BEHIND .. key and are never due
 --
 -- For example, if the retry of event 5 is due and 6 waits behind it, one fetch takes both, in that order. Like
--- fetch_due.lua, this file only notes its decisions, in fetch.batch and fetch.keys.
+-- fetch_due.lua, this file only notes its decisions, in fetch.batch, fetch.keys and fetch.progress.
 --
 -- It must visit the events in the order of the log, or a later event of a key could overtake. The group "keys" of
 -- package storetest checks that.

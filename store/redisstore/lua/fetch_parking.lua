@@ -10,6 +10,7 @@
 --   finish_parking  parks the events whose key this fetch has found busy
 --   end_parking     ends parking if the lanes are empty
 --
+-- An ordered partition calls unpark_first instead of the first two. fetch_park_new.lua calls park_events directly.
 -- Parking must change only where an event waits, never when it is due. TestLanesAgainstModel checks that, and TestWaitingIsFree the cost.
 -- Includes: fetch_state.lua, lanes.lua
 

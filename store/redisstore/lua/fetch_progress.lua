@@ -1,5 +1,6 @@
 -- The last part of the fetch script (fetch.lua): it writes fetch.progress back to the group's hash, whose fields group_state.lua explains. Most
--- fetches find nothing, so it writes only the fields that have changed, in one command.
+-- fetches find nothing, so it writes only the fields that have changed, in one command. Other phases add theirs with
+-- change_field; only fetch_parking.lua also writes the hash itself.
 --
 -- Two fields are lower bounds that save later fetches a scan of the Redis pending list: no retry is due before
 -- next_retry (stored as "waits"), and no lease expires before next_expiry ("lapses"). Too early a time costs one scan,

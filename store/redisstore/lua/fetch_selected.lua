@@ -9,7 +9,7 @@
 --
 -- The script leases the matching events and moves the position over the others, which the group never sees again. Other processes can change the
 -- group between the two calls, so is_selection_valid must come first. select.go makes the selection, and must change with this file. The group
--- "filters" of package storetest checks both.
+-- "filters" of package storetest checks both. fetch_park_new.lua checks and passes a selection with these functions, too.
 -- Includes: fetch_new.lua
 
 local function needs_selection(fetch)

@@ -8,6 +8,7 @@
 --   lanes           the index of the parked events, or nil while there are none; see lanes.lua
 --   first_unparked  with a key rule: when the fetch began, all earlier events were finished or parked
 --
+-- The phases change progress and batch, and begin_parking also sets lanes.
 -- Declare new state here, with a comment. If you change KEYS or ARGV, change leaseEvents in fetch.go, too.
 -- Includes: group_state.lua, pending_rows.lua, key_digest.lua
 

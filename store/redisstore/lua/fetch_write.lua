@@ -3,6 +3,7 @@
 -- dead letters, and strikes.
 --
 -- write_pending, at the end, is the entry point. It returns two parts of the reply, which fetch_reply.go reads by position.
+-- After it, fetch_suspects.lua and tidy_up call single steps again, so end_later_leases and save_strikes can run twice.
 --
 -- Redis does not undo a script that fails. A server that is out of memory refuses HSET or ZADD, unless the script has
 -- already written. It accepts changes of the pending list (pending.lua), so make those first. TestOutOfMemory checks
@@ -84,7 +85,7 @@ local function hide_suspects(fetch, first_index)
 end
 
 -- end_later_leases keeps the order of a key. If this fetch has leased an event, or found that it is a suspect, it ends the expired leases of the later
--- events with that key. Otherwise their old owner could still renew or finish them, ahead of the earlier event. It can add to all lists of fetch.batch.
+-- events with that key. Otherwise their old owner could still renew or finish them, ahead of the earlier event. It adds to fetch.batch.
 local function end_later_leases(fetch)
   local batch = fetch.batch
   local may_have_expired = fetch.progress.next_expiry <= fetch.now

@@ -5,7 +5,7 @@
 -- That value never decreases, so a binary search finds each ID that was the highest when it was appended. For example, with the IDs 3, 8, 5, 9, the
 -- highest are 3, 8, 8, 9. new_finder finds 3, 8 and 9, but not 5.
 --
--- A batch (the events of one append) is late if its IDs ascend but are below the highest, like the 5 if it came alone. The sorted set "late" has one
+-- A batch (the events of one append) is late if it has several IDs that ascend but are below the highest. The sorted set "late" has one
 -- member for each, and their ranges of IDs do not overlap. So find_in_late_batches finds the batch first, and then searches inside it. The format of
 -- the members is stored, and must not change. append.lua keeps all other IDs in hashes: those of a batch that would overlap, for example, or non-UUIDs.
 -- Includes: entries.lua

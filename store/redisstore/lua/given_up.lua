@@ -7,7 +7,7 @@
 
 -- given_up_token returns the token that replaces a token: the next one, in a circle.
 local function given_up_token(token)
-  local MAX_TOKEN = 2 ^ 33 - 1 -- tokens begin at 1
+  local MAX_TOKEN = 2 ^ 33 - 1 -- tokens begin at 1; see tokenBits in leases.go
   return token % MAX_TOKEN + 1
 end
 

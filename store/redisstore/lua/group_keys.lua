@@ -3,7 +3,8 @@
 -- in new_group must match groupKeys.own in keys.go.
 --
 -- Apart from the Redis pending list (pending.lua), a group knows about an unfinished event in several Redis keys. If you add such a key, add it to
--- groupKeys.own in keys.go, and to new_group and forget_all_pending here.
+-- groupKeys.own in keys.go, and to GROUP_KEYS, new_group and forget_all_pending here. It also shifts the KEYS of
+-- read_request in fetch_state.lua.
 -- Includes: pending_rows.lua
 
 local GROUP_KEYS = 9

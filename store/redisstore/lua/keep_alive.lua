@@ -1,4 +1,5 @@
 -- Notes that a process runs consumers of some groups now, for KeepAlive. describe_group.lua reports from the field "seen" how long a group has been idle.
+-- findAbandoned in trim.go reads it, too, so it decides whether retention waits for the group.
 -- KEYS: the hash of each group in its first partition
 -- ARGV: time in tests
 -- Returns for each group 1, or 0 if it does not exist.

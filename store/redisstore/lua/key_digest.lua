@@ -1,4 +1,4 @@
--- Computes the digest of an event's key: the first 16 hex digits of its SHA-1. Scripts store only digests, because erasing an event must leave no copy
+-- Computes the digest of an event's key: the first 16 hex digits of its SHA-1. Groups store only digests, because erasing an event must leave no copy
 -- of its key. Digests name lanes and Redis consumers, so the formula must not change, and digestKey in wake.go must give the same result.
 local find, sub, sha1hex = string.find, string.sub, redis.sha1hex -- because a fetch calls them for each event
 

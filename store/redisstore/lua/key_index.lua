@@ -5,7 +5,7 @@
 -- The set is created with the partition, and has the empty text as a member so that it never disappears. Scripts change it only if it
 -- exists. So an index is either complete or missing, also after Redis has evicted it. If it is missing, queries read the log.
 --
--- append.lua, erase.lua and trim.lua include this file, and pass the set's name as by_key.
+-- index_members would create the set, so its caller must check that by_key exists.
 -- Includes: entries.lua
 
 -- add_member adds the member of an event to a list, if the event has a key. An event begins with timestamp, ID and key, each followed by a zero byte.

@@ -14,11 +14,13 @@
 --
 -- For example, if the events 5 and 9 of a key are parked and in order, its lane is 5, 9, and its score in turns is the due time of 5.
 --
--- fetch_parking.lua fills the lanes, and fetch_turns.lua empties them. The formats are stored, so they must not change. The three keys must change
+-- fetch_parking.lua fills the lanes, and fetch_turns.lua empties them without change_lanes.
+-- The formats are stored, so they must not change. The three keys must change
 -- together, which TestLanesAgainstModel checks. The pending list is the source of truth: older versions remove events from it without updating
 -- the index, so a fetch checks each event.
 --
--- Scripts that read or change waiting events include this file, such as the two above, replay.lua and erase.lua.
+-- Others rely on the formats, too: search for "turns" and "lanes.members". describe_group.lua reads the counts.
+-- If keys are served round-robin, a fetch parks all events, however few (fetch_park_new.lua).
 -- Includes: pending_rows.lua
 
 local NO_KEY = '----------------'
@@ -44,8 +46,8 @@ local function is_closed(score)
   return score % 1 > 0
 end
 
--- lanes_of returns the argument "lanes", or nil if nothing is parked. ranks is the group's stored field that says what sorts a lane:
--- 'sequence' or 'due'. The group has it only while it has lanes.
+-- lanes_of returns the argument "lanes", or nil without ranks. That is the group's stored field that says what sorts a lane:
+-- 'sequence' or 'due'. After a seek, the field can outlast the index, which then is empty.
 local function lanes_of(ranks, lane_keys)
   if ranks then
     local parked, members, turns = unpack(lane_keys)

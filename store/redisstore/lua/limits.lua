@@ -1,5 +1,5 @@
--- A small key-value store with compare-and-swap, for store.LimitKeeper. Its records say how much of a group's rate
--- limits and throttles is used, so that they apply to all processes together. Go code does the arithmetic (limits.go is
+-- A small key-value store with compare-and-swap, for store.LimitKeeper. Its records belong to a group or to none,
+-- and say, for example, how much of a rate limit all processes have used. Go code gives them their meaning (limits.go is
 -- the caller), and this script never looks into a value.
 --
 -- KEYS: records   a hash from the ID of a record to its text, "<version> <expiry> <value>"

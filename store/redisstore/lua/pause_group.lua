@@ -1,5 +1,6 @@
 -- Pauses a group in one partition, or ends its pause. It only stores the pause: fetch.lua, may_fetch.lua and find_due.lua read "paused_until", and find no
--- events before that time. Leases that exist stay valid. Processes of the last release read the same fields, so their format must not change.
+-- events before that time. describe_group.lua reports both fields.
+-- Leases that exist stay valid. Processes of the last release read the same fields, so their format must not change.
 -- KEYS: the group's hash
 -- ARGV: reason, or '' to end the pause; end of the pause in µs
 local state = KEYS[1]

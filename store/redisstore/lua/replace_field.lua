@@ -1,4 +1,4 @@
--- A compare-and-swap on a field of a hash. It changes the records of streams and groups, so that no process overwrites the change of another.
+-- A compare-and-swap on a field of a hash. It serves records (records.go) and IDs (identity.go), so values are opaque.
 -- KEYS: hash
 -- ARGV: field, expected value, new value or '' to remove the field
 -- Returns 1 if the field had the expected value, and otherwise 0.

@@ -10,7 +10,7 @@
 --
 -- The process can die between two calls, so each must leave a group that skips no event after the wanted position; see
 -- TestInterruptedSeek. Keep the fields that move_wholly writes in line with create_group.lua. group_state.lua explains
--- them.
+-- them. A group that this script creates lacks "id" and "filter", which readers must allow.
 -- Includes: group_start.lua, group_keys.lua, lanes.lua, destroy.lua
 
 local name, wanted, new_attempts, new_order, test_time, may_create, new_limits = unpack(ARGV)

@@ -1,4 +1,4 @@
--- Ends leases in one partition, and stores what the consumer did with each event. Package ledger has the same rules, so change them in both places:
+-- Ends leases in one partition, and stores what the consumer did with each event. Package ledger and pgstore have the same rules:
 --
 --   outcome      the event                                                          its strikes (expired leases; see strikes.lua)
 --   acknowledge  is finished                                                        are cleared
@@ -22,7 +22,7 @@
 --
 -- An untouched batch is a range of new events from one fetch, whose leases have not changed since. A hash maps the fetch's token to the first and
 -- last sequence. To acknowledge the beginning of such a batch, the script need not read the pending list (BenchmarkKeys). Every other change
--- of such a lease, in any script, must remove the batch from the hash; untouched_batches_test.go checks that.
+-- of such a lease but a renewal, in any script, must remove the batch from the hash; untouched_batches_test.go checks that.
 -- Includes: given_up.lua
 
 local log, state, reasons, dead, batches, strikes = unpack(KEYS)

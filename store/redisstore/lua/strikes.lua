@@ -1,5 +1,5 @@
--- The stored formats for events that go wrong: strikes and dead letters. Package ledger has the same rules for the
--- other stores.
+-- The stored formats for events that go wrong: strikes and dead letters. Scripts also build and match these texts
+-- without the helpers below. Package ledger and pgstore have the same rules.
 --
 -- An event gets a strike when its lease expires, because it may have crashed its process. With SUSPECT_STRIKES it is a suspect: a possible poison
 -- message, which is only handled alone. The group's hash "strikes" has a field for each such event, named by its sequence. The same field has the
