@@ -47,6 +47,7 @@ func (m *model) checkGroup(g *modelGroup) {
 		return
 	}
 	m.checkPending(g)
+	m.checkQuiet(g)
 	var got []string
 	for _, letter := range m.deadLetters(g.name) {
 		got = append(got, fmt.Sprintf("%d %09d %d", letter.Partition, letter.Sequence, letter.Attempts))

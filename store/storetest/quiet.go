@@ -1,6 +1,8 @@
 package storetest
 
 import (
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/store"
@@ -33,7 +35,7 @@ func findQuietGroups(s *subject) {
 	s.fillPartition(1, 1)
 	expect()
 	s.ack(s.fetchEvents("done", 1)...)
-	s.fetchEvents("in flight", 1)
+	inFlight := s.fetchEvents("in flight", 1)
 	s.retry("later", time.Hour, s.fetchEvents("retry", 1)...)
 	s.noError(s.stream.Group("paused").Pause(s.Context(), "for a minute", s.clock.Now().Add(time.Minute)))
 	expect("done")
@@ -41,4 +43,22 @@ func findQuietGroups(s *subject) {
 	expect()
 	_, _, err := finder.FindQuiet(s.Context(), nil)
 	s.noError(err)
+
+	s.noError(errors.Join(s.renew("in flight", time.Hour, inFlight...)...))
+	s.clock.Advance(30 * time.Minute)
+	s.fetchReport("in flight", store.FetchRequest{Max: 1, LeaseDuration: leaseDuration}) // it may clean up the first expiry
+	expect()
+}
+
+// checkQuiet checks that a group with an open event is not quiet.
+func (m *model) checkQuiet(g *modelGroup) {
+	m.Helper()
+	finder, ok := m.store.(store.QuietFinder)
+	hasOpen := slices.ContainsFunc(g.partitions, func(p *modelPartition) bool { return len(p.openSequences()) > 0 })
+	if !ok || !hasOpen {
+		return
+	}
+	quiet, _, err := finder.FindQuiet(m.Context(), []store.GroupName{{Stream: m.stream.Name(), Group: g.name}})
+	m.noError(err)
+	equal(m.subject, "group "+g.name+" is quiet", len(quiet) > 0, false)
 }
