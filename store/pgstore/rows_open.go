@@ -39,16 +39,16 @@ func (p *pgStore) queueOpenEvents(batch *pgx.Batch, group int64, after place, la
 
 func (g *rowsGroup) listPending(ctx context.Context, r store.PendingRequest) ([]store.PendingEvent, error) {
 	var open []openEvent
-	var hasNoCursor bool // the group is gone, or was switched to ledgers
+	var hadNoCursor, hasNoCursor bool // the group is gone, or was switched to ledgers
 	err := g.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		g.queueCheck(batch, &hasNoCursor) // before and after, because a switch in between would make the page empty
+		g.queueCheck(batch, &hadNoCursor) // before and after, because a switch in between would make the page empty
 		g.queueOpenEvents(batch, g.group.id, place{r.AfterPartition, r.AfterSequence}, g.group.stream.partitions-1, r.Limit, &open)
 		g.queueCheck(batch, &hasNoCursor)
 	})
 	if err != nil {
 		return nil, err
 	}
-	if hasNoCursor {
+	if hadNoCursor || hasNoCursor {
 		return nil, errSwitched
 	}
 	var page []store.PendingEvent
