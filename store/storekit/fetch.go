@@ -1,6 +1,7 @@
 package storekit
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"time"
@@ -126,7 +127,7 @@ func (f *Fetch) newClaimRequest(log PartitionLog) ledger.Claim {
 		High:        log.Last,
 		Selection:   log.Selection,
 		MaxAttempts: f.group.MaxAttempts,
-		MaxRuns:     f.group.MaxRuns,
+		MaxRuns:     cmp.Or(f.group.MaxRuns, ledger.DefaultMaxRuns),
 		Ordered:     f.group.Ordered,
 		Alone:       f.request.Alone,
 		Keys:        keys,

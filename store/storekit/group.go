@@ -19,7 +19,7 @@ type Group struct {
 	Ordered     bool // the events of each partition are handled in order
 	KeyOrdered  bool // the events of each key are handled in order
 	MaxPerKey   int  // how many events of a key are leased at the same time; 0 means any number
-	MaxRuns     int  // the largest number of runs in a ledger; for a fetch, 0 means no limit
+	MaxRuns     int  // the largest number of runs in a ledger; 0 means ledger.DefaultMaxRuns
 }
 
 // NewGroup returns the settings of a group of a stream with this many partitions.

@@ -43,6 +43,24 @@ func TestLeaseIDsAreUnique(t *testing.T) {
 	}
 }
 
+func TestFetchLimitsRunsByDefault(t *testing.T) {
+	t.Parallel()
+	const fetched = 2 * ledger.DefaultMaxRuns
+	var separate []store.Range
+	for sequence := int64(1); sequence < fetched; sequence += 2 {
+		separate = append(separate, store.Range{From: sequence, To: sequence})
+	}
+	l := ledger.New(fetched)
+	if _, err := storekit.Repair(l, store.Replay, separate, fetched); err != nil {
+		t.Fatal(err)
+	}
+	f := storekit.NewFetch(store.FetchRequest{Max: fetched, LeaseDuration: time.Minute}, group, now)
+	f.Apply(l, storekit.PartitionLog{First: 1, Last: fetched + 10})
+	if l.Cursor() != fetched {
+		t.Errorf("a full ledger got %d new events", l.Cursor()-fetched)
+	}
+}
+
 func TestSettleFindsEventByLease(t *testing.T) {
 	t.Parallel()
 	l := ledger.New(0)
