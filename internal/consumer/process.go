@@ -56,8 +56,11 @@ func (p *processRuns) listRuns() []*isolation {
 
 // isEmpty reports whether no run owns leases or is about to. The caller holds the lock.
 func (p *processRuns) isEmpty() bool {
-	hasLeases := slices.ContainsFunc(p.runs, func(s *isolation) bool { return s.leases.Len() > 0 })
-	return p.endedFetches.Load() == p.begunFetches.Load() && !hasLeases
+	// The fetches come first: the lock lets none begin, but one can add its leases and end at any time.
+	if p.endedFetches.Load() != p.begunFetches.Load() {
+		return false
+	}
+	return !slices.ContainsFunc(p.runs, func(s *isolation) bool { return s.leases.Len() > 0 })
 }
 
 // beginFetch returns false if another run has stopped the process's fetches to handle suspects.
