@@ -54,6 +54,17 @@ func (b *testbed) startCustomers() (*customers, *running) {
 	return c, b.start(c.handle, nil)
 }
 
+func (b *testbed) waitForWarnings(n int) {
+	b.t.Helper()
+	for range 1000 {
+		if len(b.logs.at(slog.LevelWarn, "key")) >= n {
+			return
+		}
+		b.pass(time.Second)
+	}
+	b.t.Errorf("fewer than %d warnings", n)
+}
+
 // Some keys or one type fail. The others go on, and the failing ones cost few calls. Soon after the end, everything is done.
 func TestFailingKeyOrTypeIsHeld(t *testing.T) {
 	t.Parallel()
@@ -72,7 +83,13 @@ func TestFailingKeyOrTypeIsHeld(t *testing.T) {
 				o := b.observe()
 				b.appendEach("bad", 1500, scene.bad)
 				b.appendEach("good", 20, withKeys("up", 20))
-				c, run := b.startCustomers()
+				c := new(customers)
+				c.isDown.Store(true)
+				run := b.start(func(ctx context.Context, d *rheo.Delivery) error {
+					// If calls ended at the same instant, Go's scheduler would decide how many begin before a circuit opens.
+					passTime(time.Duration(2*d.Sequence + int64(d.Partition)))
+					return c.handle(ctx, d)
+				}, nil)
 				b.pass(2 * time.Second)
 				if n := c.good.Load(); n != 20 {
 					t.Errorf("%d of 20 healthy events were handled", n)
@@ -81,6 +98,7 @@ func TestFailingKeyOrTypeIsHeld(t *testing.T) {
 				if n := c.failed.Load(); n > 350 {
 					t.Errorf("%d calls have failed", n)
 				}
+				b.waitForWarnings(scene.holds) // a key is named after 20 failures, and chance decides which keys are probed
 				c.isDown.Store(false)
 				b.pass(50 * time.Second)
 				run.stop()
