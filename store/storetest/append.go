@@ -25,6 +25,7 @@ func appendCases() []testCase {
 		{name: "an empty batch stores nothing", run: emptyBatch},
 		{name: "a batch can have 10000 events", run: largestBatch},
 		{name: "an ID is stored once", run: idIsStoredOnce},
+		{name: "an ID that only resembles a UUID is stored once", run: idsResembleUUID},
 		{name: "an ID that occurs twice in a batch is stored once", run: idTwiceInBatch},
 		{name: "of a batch with some duplicates the rest is stored", run: batchWithDuplicates},
 		{name: "concurrent appends of one ID store one event", run: concurrentAppendsOfOneID},
@@ -43,6 +44,24 @@ func appendCases() []testCase {
 		{name: "the key decides the partition, or else the ID", run: keyDecidesPartition},
 		{name: "keys belong to the same partitions as in Erlang", run: partitionsAsInErlang},
 	}
+}
+
+// A store may read the time from a UUIDv7. Each ID here differs from one in a single character.
+func idsResembleUUID(s *subject) {
+	const uuid = "019b6f00-0000-7000-8000-000000000001"
+	s.createStream(1)
+	var want []string
+	for _, at := range []int{0, 8, 14, len(uuid) - 1} {
+		for _, character := range []string{"x", "F", "_"} {
+			id := uuid[:at] + character + uuid[at+1:]
+			want = append(want, id)
+			for range 2 {
+				_, err := s.stream.Append(s.Context(), newEvents(id)...)
+				s.noError(err)
+			}
+		}
+	}
+	equalList(s, "log", idsOf(s.readPartition(0)), want)
 }
 
 // Six writers append batches at the same time. In the log nothing may lie between the events of a batch.
