@@ -26,11 +26,10 @@ type drainOwner interface {
 	hasIncident() bool
 }
 
-func (r *Run) groupConfig() *GroupConfig      { return r.config.Load() }
-func (r *Run) fetchOnlyFrom(partitions []int) { r.partitions = partitions }
-func (r *Run) hasOwnRate() bool               { return r.rateLimit > 0 }
-func (r *Run) isLimited() bool                { return r.limits.IsLimited() }
-func (r *Run) hasIncident() bool              { return r.breaker.HasIncident() }
+func (r *Run) groupConfig() *GroupConfig { return r.config.Load() }
+func (r *Run) hasOwnRate() bool          { return r.rateLimit > 0 }
+func (r *Run) isLimited() bool           { return r.limits.IsLimited() }
+func (r *Run) hasIncident() bool         { return r.breaker.HasIncident() }
 
 func (r *Run) isDisturbed() bool {
 	return r.isolation.isBusy() || r.Health.Status(nil).Err != nil || r.places.IsStarting()

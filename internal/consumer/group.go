@@ -60,6 +60,8 @@ func (r *Run) adoptGroup(ctx context.Context, info *GroupInfo) error {
 	return checkPartitions("ConsumerOptions.Partitions", r.partitions, len(info.Partitions))
 }
 
+func (r *Run) fetchOnlyFrom(partitions []int) { r.partitions = partitions }
+
 func checkPartitions(field string, partitions []int, count int) error {
 	for i, p := range partitions {
 		if p < 0 || p >= count {

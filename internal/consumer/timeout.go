@@ -3,13 +3,15 @@ package consumer
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file enforces HandlerTimeout. Each worker (workers.go) has one timer, and reports each call of the handler with beginCall and endCall:
+// This file ends the calls of a handler that does not return: after HandlerTimeout, or after runtime.Goexit.
+// Each worker (workers.go) has one timer, and reports each call of the handler with beginCall and endCall:
 //
 //	state       when the timer fires                                         next state
 //	noCall      nothing
@@ -22,8 +24,7 @@ import (
 // timeoutGrace is how long a handler may still work after HandlerTimeout has cancelled its context. Then another worker replaces it.
 const timeoutGrace = 10 * time.Second
 
-// handlerCall is the current call of a worker. The worker's lock guards it. After runtime.Goexit, replaceExited
-// (workers.go) ends the call in place of endCall, and needs its leases.
+// handlerCall is the current call of a worker. The worker's lock guards it.
 type handlerCall struct {
 	state  callState
 	cancel context.CancelCauseFunc // cancels the context of the handler
@@ -81,6 +82,25 @@ func (w *worker) enforceTimeout() {
 		w.run.retryHanging(w.handling, w.call.leases)
 		w.replace()
 	}
+}
+
+// replaceExited treats a handler that ends the goroutine of the worker like one that panics.
+func (w *worker) replaceExited() {
+	w.timer.Stop()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isReplaced {
+		return
+	}
+	if w.call.state == noCall { // it is a panic outside the handler, which ends the process
+		return
+	}
+	w.call.state = noCall // a timer that has fired already must do nothing
+	leases := w.call.leases
+	err := w.run.report.handlerPanicked(w.handling, &leases[0].Event, errExited.value)
+	decisions := w.run.decisionsFor(w.handling, leases, slices.Repeat([]error{err}, len(leases)))
+	w.run.submit(decideAll(leases, decisions, nil)...)
+	w.replace()
 }
 
 // retryHanging retries the events of a handler that does not return.

@@ -55,18 +55,6 @@ func mayRetry(ctx context.Context, err error) bool {
 	return errkind.IsTemporary(err) && ctx.Err() == nil
 }
 
-// releaseBlocked releases events that a handler has finished, if an event before them in their ordered batch has failed. All of them
-// are handled again, in order. The exception is IsRepeated: an inbox (which deduplicates events) shows that an earlier delivery has handled it.
-func releaseBlocked(batch []Settlement) {
-	for i := range batch {
-		item := &batch[i]
-		if !item.Decision.ComesAgain() && item.Lease.IsBlocked() && !item.Lease.IsRepeated() {
-			item.Decision = Decision{Outcome: store.Release}
-			item.callerErr = ErrBlocked
-		}
-	}
-}
-
 // callStore sets storeErr of each settlement. [store.Settlement] explains the fields of the request.
 func (s *settler) callStore(ctx context.Context, batch []Settlement) {
 	request := store.SettleRequest{

@@ -11,8 +11,10 @@ import (
 )
 
 // A Settlement carries the outcome of one event, such as acknowledge or retry, to the store, and the store's answer back. The settler, the goroutine
-// that makes these calls (settle.go), passes each through these methods:
+// that makes these calls (settle.go), passes each through these steps:
 //
+//	markSubmitted   once, when it enters the queue
+//	releaseBlocked  before each call to the store
 //	takeAnswer      after each call to the store; the call may be repeated
 //	releaseInstead  at most once, if the store has refused the outcome
 //	returnResult    exactly once, at the end
@@ -34,6 +36,30 @@ type Settlement struct {
 	isAssumed   bool  // that has happened, but another consumer may also have got the event
 	storeErr    error // the store's last answer
 	callerErr   error // why the settler has replaced the decision by a release; the caller gets it in place of storeErr
+}
+
+// markSubmitted notes in the state of the lease (state.go) what the store is about to get. If order matters, it also sets item.after: the earlier event
+// that the store must have finished first. The caller holds the settler's lock, so that event is always ahead of this one in the queue.
+func markSubmitted(item *Settlement) {
+	item.after = item.Lease.settlesAfter()
+	switch {
+	case !item.Decision.ComesAgain():
+		item.Lease.take(submitFinish) // an acknowledgement or rejection, so the next event may name this one in its after
+	case item.Decision.IsDeferred:
+		item.Lease.take(submitDefer) // the circuit breaker has chosen the delay
+	}
+}
+
+// releaseBlocked releases events that a handler has finished, if an event before them in their ordered batch has failed. All of them
+// are handled again, in order. The exception is IsRepeated: an inbox (which deduplicates events) shows that an earlier delivery has handled it.
+func releaseBlocked(batch []Settlement) {
+	for i := range batch {
+		item := &batch[i]
+		if !item.Decision.ComesAgain() && item.Lease.IsBlocked() && !item.Lease.IsRepeated() {
+			item.Decision = Decision{Outcome: store.Release}
+			item.callerErr = ErrBlocked
+		}
+	}
 }
 
 // takeAnswer sets storeErr from the store's answer. A lost lease counts as success if this process has already finished with the event.
