@@ -32,6 +32,12 @@ func newCollector(o *Options, hasBatchSize bool) *collector {
 	return c
 }
 
+// drainBatchWait limits BatchWait in a drain, because no further events will fill the last batch.
+const drainBatchWait = 100 * time.Millisecond
+
+// prepareDrain must be called before collectBatches.
+func (c *collector) prepareDrain() { c.wait = min(c.wait, drainBatchWait) }
+
 func (c *collector) hasMaxBytes() bool { return c.maxBytes < math.MaxInt }
 
 // openBatch is the batch that is being collected.

@@ -38,11 +38,10 @@ const (
 	drainIdleTime = 3 * time.Second
 	// drainProbeTime is how long it waits for a success during an incident. Probes with the newest events can be 6s apart.
 	drainProbeTime = 7 * time.Second
-	// drainBatchWait limits BatchWait, because no further events will fill the last batch.
-	drainBatchWait = 100 * time.Millisecond
 )
 
 // Drain decides when a run ends by itself, and counts what it has finished. The methods that a run calls do nothing if it is nil.
+// A part with a type of its own changes only in the file of that type.
 type Drain struct {
 	owner       drainOwner
 	leases      *lease.Manager
@@ -53,7 +52,7 @@ type Drain struct {
 
 	mu        sync.Mutex           // handlers and the settler (which sends outcomes to the store) also use the next fields
 	tried     map[store.Place]bool // events that have had their attempt and will come again, and those that the ordering puts behind them
-	lulls     map[int]*lull        // by partition: what was fetched since its last progress; see drain_lull.go
+	lulls     lulls
 	deferred  deferredEvents
 	idleSince time.Time // zero while handlers have work
 	deadline  drainDeadline
@@ -62,13 +61,25 @@ type Drain struct {
 	counts    DrainCounts
 
 	// Only the fetch loop uses the other fields.
-	open       map[int]bool  // the partitions from which it still fetches
-	leftovers  map[int]int64 // the part of Backlog.Leftovers that still goes first
-	fetchedAt  time.Time     // when the last fetch began
-	polledAt   time.Time     // when the drain last checked which partitions are done
-	mayUnblock bool          // when the last fetch began, the run owned events behind which others may wait
-	isEmpty    bool          // the last fetch has found nothing, and that still counts
-	mustPoll   bool          // the last fetch has brought no event that the drain owes an attempt, so takeStep checks which partitions are done
+	open       openPartitions
+	leftovers  leftovers
+	fetchedAt  time.Time // when the last fetch began
+	polledAt   time.Time // when the drain last checked which partitions are done
+	mayUnblock bool      // when the last fetch began, the run owned events behind which others may wait
+	isEmpty    bool      // the last fetch has found nothing, and that still counts
+	mustPoll   bool      // the last fetch has brought no event that the drain owes an attempt, so takeStep checks which partitions are done
+}
+
+// adoptBacklog is called once, before the first fetch. Partitions is ConsumerOptions.Partitions.
+func (d *Drain) adoptBacklog(backlog Backlog, partitions []int) {
+	d.mu.Lock() // for LogEndsAtStart
+	d.ends = backlog.Ends
+	d.mu.Unlock()
+	d.open.openChosen(partitions, len(d.ends))
+	if !d.deadline.at.IsZero() {
+		d.leftovers = newLeftovers(backlog.Leftovers, d.open)
+	}
+	d.throttles.noteStored(backlog.Throttles, d.wait)
 }
 
 // DrainCounts has the fields of rheo.DrainResult that the run knows.
@@ -150,7 +161,7 @@ func (d *Drain) noteDecisions(batch []lease.Settlement) {
 		}
 		d.idleSince = time.Time{}
 		if d.wasInLog(l) {
-			delete(d.lulls, l.Event.Partition)
+			d.lulls.noteProgress(l.Event.Partition)
 			d.throttles.noteProgress()
 		}
 		if decision.Outcome == store.Acknowledge && l.IsAckedTx() { // acknowledged in the handler's transaction, so noteSettled does not get it
@@ -203,9 +214,9 @@ func (d *Drain) noteFetch(leases []lease.Lease, report *store.FetchReport) {
 		}
 		if d.wasInLog(l) && !d.tried[l.Place()] {
 			d.mustPoll = false
-			delete(d.lulls, l.Event.Partition)
-		} else if current := d.lulls[l.Event.Partition]; current != nil {
-			current.delivered++
+			d.lulls.noteProgress(l.Event.Partition)
+		} else {
+			d.lulls.noteOtherWork(l.Event.Partition)
 		}
 	}
 }
@@ -216,7 +227,7 @@ func (d *Drain) distrustEmptyFetch() { d.isEmpty = false }
 // expectWork restarts the measures that end a drain without progress. The caller holds the lock.
 func (d *Drain) expectWork() {
 	d.idleSince = time.Time{}
-	clear(d.lulls)
+	d.lulls.endAll()
 }
 
 // orderedQueue names events that are handled one after the other.
@@ -292,7 +303,7 @@ func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 		return drainIsOver
 	}
 	if d.isEmpty && wasThrottled {
-		if !time.Now().Before(throttles.until) {
+		if !throttles.isWaiting() {
 			d.isEmpty = false
 			return drainNeedsFetch
 		}

@@ -36,7 +36,7 @@ type drainDeadline struct {
 	// workBegan is when the drain got its first events. A slow store moves it by at most a quarter of the time, because
 	// a shorter run proves nothing about a job.
 	workBegan  time.Time
-	hasWork    bool                  // it has got some; preferLeftovers reads both
+	hasWork    bool                  // it has got some
 	postponed  map[int][]store.Place // by attempt
 	maxAttempt int                   // overruns with a higher attempt are postponed
 }
@@ -47,6 +47,11 @@ func newDrainDeadline(ctx context.Context) drainDeadline {
 		return drainDeadline{}
 	}
 	return drainDeadline{at: at, workBegan: time.Now().Add(time.Until(at) / 4), postponed: make(map[int][]store.Place)}
+}
+
+// isPastFirstCalls reports whether an event that is fetched now comes too late for a whole run.
+func (d *drainDeadline) isPastFirstCalls() bool {
+	return d.hasWork && time.Since(d.workBegan) > firstCallTime
 }
 
 // isOverrun reports whether the last attempt of the event has outlasted a drain.
@@ -103,12 +108,12 @@ func (d *Drain) resumeOverruns(ctx context.Context) bool {
 		ranges := make(map[int][]store.Range)
 		for _, p := range chunk {
 			ranges[p.Partition] = store.ExtendRanges(ranges[p.Partition], p.Sequence)
-			d.open[p.Partition] = true
 		}
+		d.open.reopen(chunk)
 		if err := d.owner.retryNow(ctx, ranges); err != nil {
 			return false
 		}
-		d.owner.fetchOnlyFrom(slices.Sorted(maps.Keys(d.open)))
+		d.owner.fetchOnlyFrom(d.open.list())
 	}
 	return len(places) > 0
 }

@@ -3,7 +3,6 @@ package consumer
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/store"
@@ -14,6 +13,15 @@ import (
 // handlers in each run. Therefore the drain first fetches only from the partitions with leftovers, until each has
 // brought a new event. Only the fetch loop calls these methods.
 
+// leftovers has the last fetched sequence of each partition that still goes first. Later events are new.
+type leftovers map[int]int64
+
+// newLeftovers takes over the map, and keeps the partitions from which the drain fetches.
+func newLeftovers(lastFetched map[int]int64, open openPartitions) leftovers {
+	maps.DeleteFunc(lastFetched, func(p int, _ int64) bool { return !open[p] })
+	return lastFetched
+}
+
 // preferLeftovers changes a request while a leftover can still get a whole run.
 func (d *Drain) preferLeftovers(request *store.FetchRequest) {
 	if d == nil || request.Alone {
@@ -21,7 +29,7 @@ func (d *Drain) preferLeftovers(request *store.FetchRequest) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.deadline.hasWork && time.Since(d.deadline.workBegan) > firstCallTime {
+	if d.deadline.isPastFirstCalls() {
 		clear(d.leftovers)
 	}
 	if len(d.leftovers) > 0 {

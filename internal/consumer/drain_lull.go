@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/rheo-go/rheo/store"
 )
 
 // A drain owes one attempt to each event of its backlog. Later events and further attempts are "other work". If that
@@ -16,13 +18,47 @@ import (
 
 // lull describes a partition since the drain has last made progress in it. The store shares each fetch between new events and due retries, and among
 // keys. So one fetch without an owed event proves nothing: the lull must last until each unfinished event has had its turn.
-// Only isDone begins a lull, and drain.go deletes it at any progress.
 type lull struct {
 	began     time.Time
 	cursor    int64 // the last event that a fetch had passed when the lull began
 	length    int64 // the number of other events after which the partition is done
-	delivered int64 // how many events noteFetch has counted since, none of them owed
+	delivered int64 // how many events were fetched since, none of them owed
 }
+
+// lulls has the current lull of each partition. Drain.mu guards it.
+type lulls map[int]*lull
+
+func (l lulls) noteProgress(partition int) { delete(l, partition) }
+
+func (l lulls) noteOtherWork(partition int) {
+	current := l[partition]
+	if current != nil {
+		current.delivered++
+	}
+}
+
+func (l lulls) endAll() { clear(l) }
+
+// openPartitions has the partitions from which a drain still fetches. Only the fetch loop uses it.
+type openPartitions map[int]bool
+
+// openChosen opens the chosen partitions of a stream that has count of them, or all if none is chosen.
+func (o openPartitions) openChosen(chosen []int, count int) {
+	for p := range count {
+		if len(chosen) == 0 || slices.Contains(chosen, p) {
+			o[p] = true
+		}
+	}
+}
+
+// reopen opens the partitions of events that the drain has postponed, and now resumes.
+func (o openPartitions) reopen(events []store.Place) {
+	for _, event := range events {
+		o[event.Partition] = true
+	}
+}
+
+func (o openPartitions) list() []int { return slices.Sorted(maps.Keys(o)) }
 
 // closePartitions ends the fetches from partitions that have only other work.
 func (d *Drain) closePartitions(ctx context.Context) {
@@ -33,7 +69,7 @@ func (d *Drain) closePartitions(ctx context.Context) {
 		p := &partitions[i]
 		if d.open[p.Partition] && d.isDone(p) {
 			delete(d.open, p.Partition)
-			d.owner.fetchOnlyFrom(slices.Sorted(maps.Keys(d.open)))
+			d.owner.fetchOnlyFrom(d.open.list())
 		}
 	}
 }
@@ -55,7 +91,7 @@ func (d *Drain) isDone(p *PartitionInfo) bool {
 	if d.owner.hasIncident() && time.Since(current.began) < drainProbeTime {
 		return false
 	}
-	if time.Now().Before(d.throttles.until) { // throttled events have had no turn either
+	if d.throttles.isWaiting() { // throttled events have had no turn either
 		return false
 	}
 	return max(current.delivered, p.Cursor-current.cursor) > current.length // the cursor also counts events that were skipped

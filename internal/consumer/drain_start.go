@@ -2,8 +2,6 @@ package consumer
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/errkind"
@@ -17,10 +15,10 @@ func (r *Consumer) MakeDrain(ctx context.Context, wait time.Duration, read Backl
 	d := &Drain{
 		owner: r.Run, leases: r.leases, readBacklog: read, wait: wait, stopCause: ctx.Err, deadline: newDrainDeadline(ctx),
 		tried: make(map[store.Place]bool), failed: make(map[store.Place]bool),
-		lulls: make(map[int]*lull), open: make(map[int]bool),
+		lulls: make(lulls), open: make(openPartitions),
 	}
 	if r.collector != nil {
-		r.collector.wait = min(r.collector.wait, drainBatchWait)
+		r.collector.prepareDrain()
 	}
 	r.breaker.IgnoreTime()
 	r.drain = d
@@ -47,23 +45,7 @@ func (r *Run) beginDrain(ctx context.Context) error {
 	if errkind.Reason(err) == "canceled" { // a shutdown is no failure
 		return nil
 	}
-	d.mu.Lock() // for LogEndsAtStart
-	d.ends = backlog.Ends
-	d.mu.Unlock()
-	for p := range d.ends {
-		if len(r.partitions) == 0 || slices.Contains(r.partitions, p) {
-			d.open[p] = true
-		}
-	}
-	if !d.deadline.at.IsZero() {
-		d.leftovers = backlog.Leftovers
-		maps.DeleteFunc(d.leftovers, func(p int, _ int64) bool { return !d.open[p] })
-	}
-	for _, end := range backlog.Throttles {
-		if time.Until(end) <= d.wait {
-			d.throttles.expect(end)
-		}
-	}
+	d.adoptBacklog(backlog, r.partitions)
 	return err
 }
 

@@ -26,6 +26,17 @@ func (t *drainThrottles) expect(end time.Time) {
 	t.until = timing.Later(t.until, end.Add(throttleMargin))
 }
 
+// noteStored takes the ends of the throttles that the drain finds at its start.
+func (t *drainThrottles) noteStored(ends []time.Time, wait time.Duration) {
+	for _, end := range ends {
+		if time.Until(end) <= wait {
+			t.expect(end)
+		}
+	}
+}
+
+func (t *drainThrottles) isWaiting() bool { return time.Now().Before(t.until) }
+
 // noteThrottle reports whether the drain waits for the throttle that a handler has returned.
 func (t *drainThrottles) noteThrottle(s *lease.Settlement, wait time.Duration) bool {
 	now := time.Now()

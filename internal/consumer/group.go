@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/errkind"
@@ -21,6 +22,21 @@ import (
 //	followOrdering  after each fetch with events, because a stale ordering would break the order (TestConsumersFollowSetOrdering)
 //
 // Other goroutines read the copy without a lock. So replace it as a whole, and never change it in place.
+
+// groupState is what a run knows of its group. Any goroutine may read the atomic fields.
+type groupState struct {
+	config atomic.Pointer[GroupConfig] // nil until the store has returned it
+	// failedEvents is how many events of the group waited for a retry at the last refreshGroup. The circuit breaker
+	// needs it, because each process sees only its share of the failures.
+	failedEvents atomic.Int64
+
+	// awaitConfig sets these before the first fetch.
+	groupID        string
+	partitionCount int // from how many partitions it fetches
+
+	partitions []int        // it fetches only from these; all if empty. Only a drain changes them after the start.
+	blocked    map[int]bool // the partitions that gave no new events when the run last read the group
+}
 
 // awaitConfig reads the configuration of the group. If the store is unreachable, it waits. If the run stops first, it returns nil without one, so the
 // caller must check isStopping.
@@ -101,7 +117,7 @@ func (r *Run) refreshGroup(ctx context.Context) {
 		return
 	}
 	r.config.Store(&info.Config)
-	r.failedEvents.Store(info.countFailed()) // for the circuit breaker: how many events of the group wait for a retry
+	r.failedEvents.Store(info.countFailed())
 	r.recordBlocked(ctx, info.Partitions)
 }
 

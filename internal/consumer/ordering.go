@@ -20,7 +20,7 @@ func (r *Run) divideLeases(leases []*lease.Lease) (batches [][]*lease.Lease, los
 		return divideByKey(leases), nil
 	case byPartition:
 		batches = divideByPartition(leases)
-		return batches, r.replaceLastBatches(batches)
+		return batches, r.lastBatches.replace(batches)
 	}
 	return slices.Collect(slices.Chunk(leases, 1)), nil // a batch for each event
 }
@@ -40,13 +40,16 @@ func divideByPartition(leases []*lease.Lease) (batches [][]*lease.Lease) {
 	return batches
 }
 
-// replaceLastBatches links and remembers the new batch of each partition. It returns the batches before them, unless those are gone: the store would not
+// lastBatches has the newest batch of each ordered partition.
+type lastBatches map[int]*lease.Batch
+
+// replace links and remembers the new batch of each partition. It returns the batches before them, unless those are gone: the store would not
 // have leased a new one unless those leases were lost.
-func (r *Run) replaceLastBatches(batches [][]*lease.Lease) (lost []*lease.Lease) {
+func (b lastBatches) replace(batches [][]*lease.Lease) (lost []*lease.Lease) {
 	for _, batch := range batches {
 		partition := batch[0].Event.Partition
-		lost = append(lost, r.lastBatches[partition].RemainingLeases()...)
-		r.lastBatches[partition] = lease.NewBatch(batch)
+		lost = append(lost, b[partition].RemainingLeases()...)
+		b[partition] = lease.NewBatch(batch)
 	}
 	return lost
 }

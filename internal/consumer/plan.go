@@ -29,7 +29,7 @@ func (l *fetchLoop) fetchIfDue(ctx context.Context, pace breaker.Pace) (*waitFor
 	if wait := l.schedule.findWait(); wait != nil {
 		return wait, nil
 	}
-	if !l.hasFoundEvents { // the slots limit how many idle runs of a client call the store at once
+	if l.slots.isNeeded() { // the slots limit how many idle runs of a client call the store at once
 		if !l.slots.take() { // the run stops
 			return nil, nil
 		}
@@ -88,7 +88,7 @@ func (l *fetchLoop) isRenewalBehind() bool {
 // fetchAndDispatch leases events, passes them on, and schedules the next fetch. It returns only an error that ends the run. Pace is the circuit
 // breaker's advice for a process in which nothing succeeds: to pause after each event (OneInRound), or after each empty fetch (InRounds).
 func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pace breaker.Pace) error {
-	l.hasProbed = false
+	l.schedule.rate.beginFetch() // lets the breaker begin probes again
 	wanted := plan.Max
 	plan.Max = l.breaker.ChooseFetchSize(wanted, pace)
 	began := time.Now()
@@ -109,7 +109,7 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 		return nil
 	}
 
-	l.hasFoundEvents = !fetched.isEmpty
+	l.slots.noteFetch(fetched)
 	l.schedule.beginSpacing(began)
 	if passed := l.breaker.Filter(ctx, fetched.batches, wanted); len(passed) > 0 { // the breaker takes care of the others
 		l.schedule.rate.recordFetch(began, passed)

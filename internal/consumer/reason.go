@@ -34,7 +34,8 @@ func StoredReason(s string) string {
 	return strings.ToValidUTF8(s[:store.MaxReasonBytes], "")
 }
 
-// reasonGivenUp is the reason of a dead letter that a person has made. The stores use the same text (ledger.ReasonGivenUp).
+// reasonGivenUp is the reason of a dead letter that a person has made. The stores have copies of the text:
+// ledger.ReasonGivenUp, GIVEN_UP in strikes.lua, and literals in the SQL functions of pgstore.
 const reasonGivenUp = "given up by hand"
 
 // ReasonOfDeadLetter returns the last error from the text that a store has kept, which may also contain the progress. If there is progress but no

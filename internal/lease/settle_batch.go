@@ -73,7 +73,7 @@ func (s *settler) callStore(ctx context.Context, batch []Settlement) {
 	if err != nil {
 		errs = slices.Repeat([]error{err}, len(batch))
 	}
-	s.recordCall(ctx, errs, batch[0].isFallback) // fallbacks are sent together
+	s.recordCall(ctx, errs, batch[0].isFallback) // only the retrier mixes fallbacks with others, and its calls record no success
 	for i, err := range errs {
 		batch[i].takeAnswer(err)
 	}

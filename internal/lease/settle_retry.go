@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
@@ -14,10 +15,16 @@ import (
 // handler (TestHandledOnceDespiteOutage).
 //
 // Each partition is retried on its own, because the store may fail for one alone, for example if it is locked (TestLockedPartition). A change must
-// keep these rules of the map settler.failed:
+// keep these rules of the map retrier.failed:
 //   - While a partition is in the map, only the retrier settles for it. New settlements queue behind the failed ones, so their order stays.
 //   - So a partition stays in the map during its call, even with an empty list.
 //   - The retrier runs exactly while the map is not empty.
+
+// retrier has the state of that goroutine. The settler's lock guards the map.
+type retrier struct {
+	failed  map[int][]Settlement // by partition: settlements to try again, and those that wait behind them
+	running sync.WaitGroup
+}
 
 // retryLater passes settlements to the retrier, and starts it if necessary.
 func (s *settler) retryLater(ctx context.Context, failed []Settlement) {
@@ -30,11 +37,11 @@ func (s *settler) retryLater(ctx context.Context, failed []Settlement) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.failed) == 0 {
-		s.retrier.Go(func() { s.settleFailed(ctx) })
+	if len(s.retrier.failed) == 0 {
+		s.retrier.running.Go(func() { s.settleFailed(ctx) })
 	}
 	for partition, older := range byPartition {
-		s.failed[partition] = append(older, s.failed[partition]...) // before the ones that have queued up during the call
+		s.retrier.failed[partition] = append(older, s.retrier.failed[partition]...) // before the ones that have queued up during the call
 	}
 }
 
@@ -63,11 +70,11 @@ func (s *settler) retryEachPartition(ctx context.Context) (isEmpty bool) {
 }
 
 // moveBehindFailed adds a settlement to the failed ones of its partition, if it has any. The caller holds the lock.
-func (s *settler) moveBehindFailed(item Settlement) (isMoved bool) {
+func (r *retrier) moveBehindFailed(item Settlement) (isMoved bool) {
 	partition := item.Lease.Event.Partition
-	failed, hasFailed := s.failed[partition]
+	failed, hasFailed := r.failed[partition]
 	if hasFailed {
-		s.failed[partition] = append(failed, item)
+		r.failed[partition] = append(failed, item)
 	}
 	return hasFailed
 }
@@ -75,23 +82,23 @@ func (s *settler) moveBehindFailed(item Settlement) (isMoved bool) {
 func (s *settler) hasFailed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.failed) > 0
+	return len(s.retrier.failed) > 0
 }
 
 // listFailed returns the partitions with failed settlements.
 func (s *settler) listFailed() []int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.failed))
+	return slices.Collect(maps.Keys(s.retrier.failed))
 }
 
 // takeFailed returns settlements of a partition. The partition stays in the map until forgetSettled.
 func (s *settler) takeFailed(partition int) []Settlement {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := s.failed[partition]
+	all := s.retrier.failed[partition]
 	n := min(len(all), store.MaxBatch)
-	s.failed[partition] = all[n:]
+	s.retrier.failed[partition] = all[n:]
 	return all[:n:n]
 }
 
@@ -99,8 +106,8 @@ func (s *settler) takeFailed(partition int) []Settlement {
 func (s *settler) forgetSettled(partition int) (wasLast bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.failed[partition]) == 0 {
-		delete(s.failed, partition)
+	if len(s.retrier.failed[partition]) == 0 {
+		delete(s.retrier.failed, partition)
 	}
-	return len(s.failed) == 0
+	return len(s.retrier.failed) == 0
 }
