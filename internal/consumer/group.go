@@ -23,7 +23,7 @@ import (
 //
 // Other goroutines read the copy without a lock. So replace it as a whole, and never change it in place.
 
-// groupState is what a run knows of its group. Any goroutine may read the atomic fields.
+// groupState describes the group of a run. Any goroutine may read the atomic fields.
 type groupState struct {
 	config atomic.Pointer[GroupConfig] // nil until the store has returned it
 	// failedEvents is how many events of the group waited for a retry at the last refreshGroup. The circuit breaker
