@@ -116,6 +116,9 @@ func (m *mongoStore) hasTransactions(ctx context.Context) (bool, error) {
 }
 
 // ownCollections has the names of the collections whose settings Advise checks, without the prefix.
-var ownCollections = []string{"schema", "streams", "groups", "ledgers", "waiting", "limits", "dead_letters", "log", "scheduled", "deletions"}
+var ownCollections = []string{
+	"schema", "streams", "groups", "ledgers", "waiting", "limits", "dead_letters", "log", "scheduled", "deletions",
+	"time_marks",
+}
 
 func (m *mongoStore) timeMarks() *mongo.Collection { return m.collections.named("time_marks") }

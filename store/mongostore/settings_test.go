@@ -36,6 +36,19 @@ func TestBadSettingsOfANewInstallation(t *testing.T) {
 	}
 }
 
+func TestBadSettingsOfTimeMarks(t *testing.T) {
+	t.Parallel()
+	s := &process{database: shared.open(t), options: mongostore.Options{Prefix: newPrefix()}}
+	s.open(t)
+	capped := options.CreateCollection().SetCapped(true).SetSizeInBytes(4096)
+	if err := s.database.CreateCollection(t.Context(), s.options.Prefix+"time_marks", capped); err != nil {
+		t.Fatal(err)
+	}
+	if advice, err := s.Advise(t.Context()); err != nil || len(advice) != 1 || !strings.Contains(advice[0], "is capped") {
+		t.Errorf("got the advice %q, %v", advice, err)
+	}
+}
+
 func TestBadSettingsOfAnInstallationInUse(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
