@@ -140,8 +140,12 @@ func (m *mongoStore) readLedgersOf(ctx context.Context, groups []*group) (map[*g
 
 // readOldestUnfinished reads the commit after the frontier of each ledger that is behind, with one command.
 func (m *mongoStore) readOldestUnfinished(ctx context.Context, groups []*group, ledgers map[*group][]*ledgerDocument) (loadedCommits, error) {
-	var behind []string
-	for _, g := range groups {
+	var behind, names, logs []string
+	for i, g := range groups {
+		if i == 0 || g.stream != groups[i-1].stream {
+			names = append(names, g.stream.name)
+			logs = append(logs, g.stream.log)
+		}
 		for _, d := range ledgers[g] {
 			if d.Frontier < g.stream.last(d.Partition) {
 				behind = append(behind, d.ID)
@@ -151,9 +155,11 @@ func (m *mongoStore) readOldestUnfinished(ctx context.Context, groups []*group, 
 	if len(behind) == 0 {
 		return loadedCommits{}, nil
 	}
+	// A ledger has the name of its stream, and a commit has stream.log.
+	log := operate("$arrayElemAt", literal(logs), operate("$indexOfArray", literal(names), "$stream"))
 	found, err := aggregateAll[*commit](ctx, m, m.collections.ledgers, mongo.Pipeline{
 		{{Key: "$match", Value: withID(behind)}},
-		{{Key: "$project", Value: bson.D{{Key: "stream", Value: 1}, {Key: "partition", Value: 1}, {Key: "frontier", Value: 1}}}},
+		{{Key: "$project", Value: bson.D{{Key: "stream", Value: log}, {Key: "partition", Value: 1}, {Key: "frontier", Value: 1}}}},
 		m.lookUpCommit("$frontier", 1, withoutHashes),
 		{{Key: "$unwind", Value: "$commit"}},
 		{{Key: "$replaceWith", Value: "$commit"}},

@@ -25,6 +25,12 @@ func TestCommandsForManyStreams(t *testing.T) {
 	var counts []int64
 	for i := range 12 {
 		name := fmt.Sprint("tenant-", i)
+		if i%5 == 0 { // a stream that is created again has a log with another name
+			s.create(t, name, 1)
+			if err := s.DeleteStream(t.Context(), name); err != nil {
+				t.Fatal(err)
+			}
+		}
 		s.create(t, name, 2, "g")
 		s.append(t, name, eventsFor(1, "e")...)
 		if i != 1 && i != 11 {
