@@ -218,9 +218,12 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 		return err
 	}
 	start := c.Start
-	if start != Beginning {
-		if _, err := g.readInfo(store.AllowPending(ctx)); err == nil {
+	if start != Beginning || !c.Filter.isEmpty() {
+		if info, err := g.readInfo(store.AllowPending(ctx)); err == nil {
 			start = Beginning // the group exists, so there is no need to look for the position
+			if err := g.noteWantedFilter(ctx, &info, &c); err != nil {
+				return err
+			}
 		}
 	}
 	if start == Beginning {
@@ -247,13 +250,14 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	}
 	if result.IsNew {
 		g.logCreation(ctx, start, &stream, after)
-	} else if err := g.noteFilterChange(ctx, &result.Before.Filter, &result.After.Filter); err != nil {
-		return err
+	} else {
+		err = g.noteFilterChange(ctx, &result.Before.Filter, &result.After.Filter)
 	}
 	hidesEvents := !result.After.Filter.covers(&c.Filter)
 	logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c), hidesEvents)
 	logUnset(ctx, g.newLogger(), listUnset(result.After, c))
-	return g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey)
+	// A repeated call sees no change, so an error above must not skip this.
+	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), err)
 }
 
 // changeConfig makes a call that may change the configuration, and logs what it changes.

@@ -5,12 +5,14 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/store"
 )
 
 // This file keeps the store.History of a group, from which a trace learns that an event may have been skipped or
 // discarded. The history may name too many events, but never too few. So a seek or a repair notes its events first,
-// and a seek clears what it has opened again afterwards. Only a change of the filter is noted after it is stored.
+// and a seek clears what it has opened again afterwards. A wider filter is noted before it is stored, because a
+// repeated call sees no change, and again afterwards, for the events that the group has passed in between.
 
 // changeHistory does nothing if the store keeps no history.
 func (g *Group) changeHistory(ctx context.Context, change store.HistoryChange) error {
@@ -32,20 +34,52 @@ func (g *Group) noteRepair(ctx context.Context, action store.RepairAction, range
 	return nil
 }
 
+// noteWantedFilter is noteFilterChange for a configuration that is not stored yet.
+func (g *Group) noteWantedFilter(ctx context.Context, info *GroupInfo, wanted *GroupConfig) error {
+	if !mayApplyFilter(info, wanted) || !selectsMore(&info.Config.Filter, &wanted.Filter) {
+		return nil
+	}
+	return g.notePassed(ctx, info)
+}
+
+// mayApplyFilter predicts whether the store takes the wanted filter, by the rules of [GroupConfig].Revision.
+func mayApplyFilter(info *GroupInfo, wanted *GroupConfig) bool {
+	stored := &info.Config
+	switch {
+	case wanted.Filter.isEmpty():
+		return false
+	case wanted.Revision == 0 || wanted.Revision > stored.Revision:
+		return wanted.Ordering == "" || wanted.Ordering == stored.Ordering
+	}
+	return wanted.Revision == stored.Revision && info.FilterSetBy != changes.Operator && wanted.Filter.covers(&stored.Filter)
+}
+
 // noteFilterChange notes the events that the group has passed, if its new filter selects some that the old one did not.
 func (g *Group) noteFilterChange(ctx context.Context, before, after *Filter) error {
-	if reflect.DeepEqual(before, after) || before.covers(after) {
+	if !selectsMore(before, after) {
 		return nil
 	}
 	info, err := g.readInfo(ctx)
+	if err == nil {
+		err = g.notePassed(ctx, &info)
+	}
+	return markAmbiguous(err, true)
+}
+
+func selectsMore(before, after *Filter) bool {
+	return !reflect.DeepEqual(before, after) && !before.covers(after)
+}
+
+// notePassed notes that the group may have skipped each event up to its cursors.
+func (g *Group) notePassed(ctx context.Context, info *GroupInfo) error {
 	skipped := make(map[int]store.Span)
 	for partition := range info.Partitions {
 		if cursor := cursorOf(&info.Partitions[partition]); cursor > 0 {
 			skipped[partition] = store.Span{First: 1, Last: cursor}
 		}
 	}
-	if len(skipped) > 0 {
-		err = g.changeHistory(ctx, store.HistoryChange{Skipped: skipped})
+	if len(skipped) == 0 {
+		return nil
 	}
-	return markAmbiguous(err, true)
+	return g.changeHistory(ctx, store.HistoryChange{Skipped: skipped})
 }

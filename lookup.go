@@ -61,27 +61,34 @@ type keyedID struct {
 	key string
 }
 
-// searchLogFor returns the sequences of the events, or [ErrNotFound] unless the log has all. If it has an ID twice, the
-// later event counts.
-func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventID]int64, error) {
+// searchLogFor returns the places of the events, or [ErrNotFound] unless the log has all. If it has an ID twice, the
+// later event counts. An event without a key may be in any partition, because a scheduled one goes to that of its name.
+func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventID]place, error) {
 	var filter Filter
 	missing := make(map[eventID]bool)
+	keyless := make(map[string]eventID)
 	for _, e := range events {
 		filter.IDs = append(filter.IDs, e.id)
 		filter.Keys = append(filter.Keys, e.key)
 		missing[e.eventID] = true
+		if e.key == "" {
+			keyless[e.id] = e.eventID
+		}
 	}
-	if slices.Contains(filter.Keys, "") { // no index has the events without a key
+	if len(keyless) > 0 { // no index has the events without a key
 		filter.Keys = nil
 	}
-	sequences := make(map[eventID]int64)
+	places := make(map[eventID]place)
 	for event, err := range s.query(ctx, filter, QueryOptions{Descending: true}) {
 		if err != nil {
 			return nil, err
 		}
 		id := idOf(&event)
+		if wanted, ok := keyless[event.ID]; ok && event.Key == "" {
+			id = wanted
+		}
 		if missing[id] {
-			sequences[id] = event.Sequence
+			places[id] = place{event.Partition, event.Sequence}
 			delete(missing, id)
 		}
 		if len(missing) == 0 {
@@ -94,7 +101,7 @@ func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventI
 				ErrNotFound, e.id, e.key)
 		}
 	}
-	return sequences, nil
+	return places, nil
 }
 
 // checkFindable returns an error unless the event has a sequence or an ID.
@@ -126,8 +133,8 @@ func (s *Stream) findPlace(ctx context.Context, event *Event, partitions int) (p
 			return place{wanted.partition, e.Sequence}, nil
 		}
 	}
-	sequences, err := s.searchLogFor(ctx, []keyedID{{wanted, event.Key}})
-	return place{wanted.partition, sequences[wanted]}, err
+	places, err := s.searchLogFor(ctx, []keyedID{{wanted, event.Key}})
+	return places[wanted], err
 }
 
 // readAt returns nil if the event was erased, or removed and no group needs it.

@@ -120,7 +120,7 @@ func explainWait(info *GroupInfo, limits []Limit, e *Event, s *EventState) strin
 	case s.State == StateFailed:
 		return ""
 	case hold >= 0:
-		return "a circuit breaker is open, because such events fail: " + info.Holds[hold].Reason
+		return "a circuit breaker is open, because such events " + explainHold(&info.Holds[hold])
 	case s.State == StateNotReached:
 		return p.Blocked
 	case !s.Until.IsZero():

@@ -1,0 +1,132 @@
+package rheo_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/holds"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/memstore"
+)
+
+// flakyHistory cannot change the history once EnsureGroup has been called.
+type flakyHistory struct {
+	*memstore.Store
+	isDown, hasOpenedKeys bool
+}
+
+func (s *flakyHistory) EnsureGroup(ctx context.Context, stream, group string, c rheo.GroupConfig, after []int64) error {
+	s.isDown = true
+	return s.Store.EnsureGroup(ctx, stream, group, c, after)
+}
+
+func (s *flakyHistory) ChangeHistory(ctx context.Context, stream, group string, change store.HistoryChange) error {
+	if s.isDown {
+		return rheo.ErrUnavailable
+	}
+	return s.Store.ChangeHistory(ctx, stream, group, change)
+}
+
+func (s *flakyHistory) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
+	s.hasOpenedKeys = s.hasOpenedKeys || r.Action == store.OpenKeys
+	return s.Store.Repair(ctx, r)
+}
+
+func (s *traceShop) drain(group *rheo.Group) {
+	s.Helper()
+	_, err := rheo.NewConsumer(group, func(context.Context, *rheo.Delivery) error { return nil }, nil).Drain(s.Context())
+	s.check(err)
+}
+
+func (s *traceShop) expectState(group *rheo.Group, e rheo.Event, want rheo.State) {
+	s.Helper()
+	if got, err := group.StateOf(s.Context(), e); err != nil || got.State != want {
+		s.Errorf("the state of %q is %q, %v; want %q", e.ID, got.State, err, want)
+	}
+}
+
+func TestStateAfterInterruptedFilterChange(t *testing.T) {
+	t.Parallel()
+	for _, revision := range []int{0, 2, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newTraceShop(t)
+			config := &rheo.GroupConfig{Revision: 2, Filter: withTypes("a"), RatePerKey: rheo.Rate{Events: 1, Per: time.Second}}
+			group, err := s.orders.EnsureGroup(t.Context(), "g", config)
+			s.check(err)
+			skipped := s.add(s.orders, rheo.Event{Type: "b"})
+			handled := s.add(s.orders, rheo.Event{Type: "a"})
+			s.drain(group)
+
+			config.Filter = withTypes("a", "b")
+			config.RatePerKey.Events++
+			config.Revision = 1
+			s.check(errorOf(s.orders.EnsureGroup(t.Context(), "g", config))) // a lower revision changes nothing
+			s.expectState(group, handled, rheo.StateFinished)
+
+			config.Revision = revision
+			flaky := &flakyHistory{Store: s.store}
+			orders := rheo.New(flaky, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).Stream("orders")
+			if _, err := orders.EnsureGroup(t.Context(), "g", config); !errors.Is(err, rheo.ErrAmbiguous) {
+				t.Fatalf("got %v, want ErrAmbiguous", err)
+			}
+			s.check(errorOf(s.orders.EnsureGroup(t.Context(), "g", config)))
+			s.expectState(group, skipped, rheo.StateHandledOrSkipped)
+			if revision != 2 && !flaky.hasOpenedKeys { // the stored revision changes only the filter
+				t.Error("the keys still wait under the earlier rate")
+			}
+		})
+	}
+}
+
+func TestStateOfNamedEventWithoutKey(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newTraceShop(t)
+		stream, err := s.client.EnsureStream(t.Context(), "reports", &rheo.StreamConfig{Partitions: 8})
+		s.check(err)
+		group, err := stream.EnsureGroup(t.Context(), "g", nil)
+		s.check(err)
+		for i := range 4 {
+			e := rheo.Event{ID: fmt.Sprint("report-", i)}
+			s.check(errorOf(stream.Schedule(t.Context(), rheo.ScheduledEvent{Event: e, Name: "daily", At: time.Now()})))
+			s.check(errorOf(stream.AppendDue(t.Context())))
+			s.expectState(group, e, rheo.StateNotReached)
+			s.drain(group)
+			s.check(group.Wait(t.Context(), e))
+		}
+	})
+}
+
+func TestStateUnderHold(t *testing.T) {
+	t.Parallel()
+	for reason, want := range map[string]string{holds.SlowReason: " are slow: ", "no VAT ID": " fail: "} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newTraceShop(t)
+			group, err := s.orders.EnsureGroup(t.Context(), "g", nil)
+			s.check(err)
+			s.add(s.orders, rheo.Event{Key: "ann"})
+			fetch := store.FetchRequest{Stream: "orders", Group: "g", Consumer: "c", Max: 1, LeaseDuration: time.Minute}
+			_, _, err = s.store.Fetch(t.Context(), fetch)
+			s.check(err)
+			e := s.add(s.orders, rheo.Event{Key: "ann"})
+			hold := rheo.Hold{Kind: rheo.HoldKey, Key: "ann", Reason: reason, Since: time.Now()}
+			s.check(s.store.SaveHolds(t.Context(), "orders", "g", "c", []rheo.Hold{hold}, time.Minute))
+			state, err := group.StateOf(t.Context(), e)
+			s.check(err)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			for _, text := range []string{state.Why, fmt.Sprint(group.Wait(ctx, e))} {
+				if !strings.Contains(text, want+reason) {
+					t.Errorf("%q does not say %q", text, want+reason)
+				}
+			}
+		})
+	}
+}
