@@ -68,7 +68,7 @@ func (m *Meter) countResult(counts *Report, d *lease.Decision, took time.Duratio
 	case d.Outcome == store.Acknowledge:
 		counts.Succeeded++
 		m.noteProgress(now)
-	case d.Continues && !d.IsThrottle:
+	case d.Continues && !d.IsThrottle: // isSuccess of package breaker repeats these two cases
 		counts.Continued++
 		m.noteProgress(now)
 	case d.Outcome == store.Release && d.Reason != "": // without a reason, a shutdown has cut the call off

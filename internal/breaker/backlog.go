@@ -17,9 +17,6 @@ const (
 	// The delays are spread over up to maxSpread, unless events would then come back faster than maxReturnRate a second.
 	maxSpread     = 30 * time.Minute
 	maxReturnRate = 300
-	// One event of each circuit comes back within probeDelay, so that it is not lost in a large backlog. Keys are many.
-	probeDelay    = 10 * time.Second
-	keyProbeDelay = time.Minute
 	// In a large backlog, sameDelayFor events in a row get the same delay, so that a store can keep them in one row.
 	sameDelayFor = 16
 
@@ -35,26 +32,39 @@ type Progress struct {
 	Open     int64 // events that were fetched and have not succeeded: waiting, in flight or dead letters
 }
 
-// backlog has what the breaker knows of the deferred events of all processes.
+// backlog has what the breaker knows of the deferred events of all processes. It needs the breaker's lock.
 type backlog struct {
 	usedAt         time.Time // when this process has last deferred or fetched one
 	workedAt       time.Time // when one has last succeeded here
-	polled         Progress  // planDeferral adds the events that this process has deferred since
+	polled         Progress
 	polledAt       time.Time
-	othersWorkedAt time.Time // when a poll has last shown that only other processes finish events
+	othersWorkedAt time.Time // when a poll has last shown that only other processes finish events; it slows the [Pace]
 
-	passBegan     time.Time // see wake.go
-	deferredAgain int64     // woken events since then and since the last poll, which does not count due events
+	passBegan     time.Time
+	deferredNew   int64 // events that this process has deferred for the first time since the last poll
+	deferredAgain int64 // woken events since passBegan and since the last poll, which does not count due events
 
 	deferrals int
 	fraction  float64 // of the spread, for the last deferral
 }
 
-func (l *backlog) count() int64 { return max(l.polled.Waiting, l.deferredAgain) }
+// keepPolling notes that this process deals with deferred events.
+func (l *backlog) keepPolling(now time.Time) { l.usedAt = now }
+
+// noteSuccess notes that a deferred event has succeeded here.
+func (l *backlog) noteSuccess(now time.Time) { l.workedAt = now }
+
+func (l *backlog) hasWorkedSince(t time.Time) bool { return !l.workedAt.Before(t) }
+
+// count estimates how many failed or deferred events wait in the store.
+func (l *backlog) count() int64 { return max(l.polled.Waiting+l.deferredNew, l.deferredAgain) }
+
+// countUnfinished adds the events in flight. If they are many and nothing succeeds, events keep their last attempt.
+func (l *backlog) countUnfinished() int64 { return l.count() + l.polled.InFlight }
 
 // isGone reports whether the last poll has found nothing left, for example because an operator has given up the events.
 func (l *backlog) isGone() bool {
-	return l.polledAt.After(l.usedAt) && l.count()+l.polled.InFlight == 0
+	return l.polledAt.After(l.usedAt) && l.countUnfinished() == 0
 }
 
 // timePerPass returns how often all deferred events may be fetched.
@@ -86,39 +96,37 @@ func (b *Breaker) areManyWaiting() bool {
 // wake-ups and the list of holds depend on it. The caller holds the lock.
 func (b *Breaker) planDeferral(p probe, now time.Time) time.Duration {
 	l := &b.backlog
-	l.usedAt = now
-	switch {
-	case !p.Token.WasHeld:
-		l.polled.Waiting++
-	case p.Token.WasWoken:
-		l.deferredAgain++
+	l.countDeferral(p, now)
+	p.cause.WakeOnRecovery()
+	if p.Token.WasHeld {
+		p.cause.NoteDeferredAgain(now)
 	}
 	gap := probeInterval
 	if p.state == holds.Slow {
 		handlers, _ := b.config.Capacity()
 		gap = min(gap, p.cause.Took/time.Duration(max(l.polled.InFlight, int64(handlers), 1)))
 	}
+	return p.cause.PlanProbe(l.drawDelay(gap), l.passBegan, now)
+}
+
+func (l *backlog) countDeferral(p probe, now time.Time) {
+	l.keepPolling(now)
+	switch {
+	case !p.Token.WasHeld:
+		l.deferredNew++
+	case p.Token.WasWoken:
+		l.deferredAgain++
+	}
+}
+
+// drawDelay returns a random delay, such that about one event comes back in each gap.
+func (l *backlog) drawDelay(gap time.Duration) time.Duration {
 	spread := max(min(time.Duration(l.count())*gap, maxSpread), 2*l.timePerPass())
 	if spread < maxSpread || l.deferrals%sameDelayFor == 0 {
 		l.fraction = rand.Float64()
 	}
 	l.deferrals++
-	delay := minDelay + time.Duration(l.fraction*float64(spread))
-
-	c := p.cause
-	if !now.Before(c.ProbeDueAt) || c.ProbePlannedAt.Before(l.passBegan) {
-		delay = min(delay, keyProbeDelay)
-		if c.Field != holds.Key {
-			delay = min(delay, probeDelay)
-		}
-		c.ProbePlannedAt = now
-		c.ProbeDueAt = now.Add(delay)
-	}
-	c.DeferredAt = now
-	if p.Token.WasHeld {
-		c.DeferredAgainAt = now
-	}
-	return delay
+	return minDelay + time.Duration(l.fraction*float64(spread))
 }
 
 // pollIfDue asks the store about the group while events are deferred. If the store fails, the next fetch reports that.
@@ -147,5 +155,6 @@ func (b *Breaker) pollIfDue(ctx context.Context) {
 		l.othersWorkedAt = l.polledAt
 	}
 	l.polled = progress
+	l.deferredNew = 0
 	l.deferredAgain = 0
 }

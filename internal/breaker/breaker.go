@@ -1,12 +1,15 @@
 // Package breaker keeps slow and failing events from taking the handlers of healthy ones. It is a bulkhead with a retry
-// budget. Package holds says which events are slow or failing, and defines the terms. docs/design/consumers.md has the
-// rule. An event meets the breaker at four points:
+// budget. Package holds says which events are slow or failing. docs/design/consumers.md has the rule.
+// An event meets the breaker at four points:
 //
 //	Filter        after a fetch: healthy events go on, and the others queue for the bulkhead   filter.go
 //	MustWait      right before the handler, because a circuit may have changed meanwhile       filter.go
 //	JudgeResults  after the handler                                                            results.go
 //	TakeStep      in each round of the fetch loop: begins, defers and wakes events             step.go
 //
+// Each key and type has a circuit, and so have deferred events and everything. It is closed (healthy), slow or open
+// (failing). A hold is a circuit as operators see it. To defer an event is to give it back to the store with a delay,
+// and to wake it is to end that delay. The bulkhead is a short queue whose events get only some of the handlers.
 // An event that goes through the bulkhead is called a probe, because its call tells whether such events work again.
 // A pass wakes all deferred events. An incident lasts from the first slow call, probe or deferred event until there has
 // been none for [holds.QuietTime]. The store says "held" for deferred.
@@ -72,27 +75,25 @@ type Breaker struct {
 	mu            sync.Mutex // handlers wait for it, so never call the store under it
 	circuits      *holds.Circuits
 	speed         holds.Speed
-	slowCalls     map[*lease.Lease]bool // that still run, and that the circuits have counted
+	slow          slowCalls
 	bulkhead      bulkhead
 	backlog       backlog
 	waker         waker
-	distant       []distantRetry
+	distant       distantRetries
 	incidentBegan time.Time
 	lastTrouble   time.Time // when a call was last slow, or an event was last queued or deferred
 
 	// Only the fetch loop uses these.
-	extraFetch int  // see ChooseFetchSize
-	othersWait bool // the store has had as many healthy events as the handlers wanted
-	scannedAt  time.Time
-	cleanedAt  time.Time
-	logged     loggedHolds
-	saved      savedHolds
+	fetches recentFetches
+	scans   scanTimes
+	logged  loggedHolds
+	saved   savedHolds
 }
 
 // New returns a breaker whose circuits are all closed.
 func New(c *Config) *Breaker {
 	return &Breaker{
-		config: *c, circuits: holds.NewCircuits(), slowCalls: make(map[*lease.Lease]bool),
+		config: *c, circuits: holds.NewCircuits(), slow: slowCalls{counted: make(map[*lease.Lease]bool)},
 		bulkhead: bulkhead{turns: make(map[lane]time.Time), eventsByKey: make(map[string]int)},
 	}
 }
@@ -126,6 +127,14 @@ func (b *Breaker) noteTrouble(now time.Time) {
 	if !b.hasIncident.Swap(true) {
 		b.incidentBegan = now
 		timing.TrySend(b.config.Plans)
+	}
+}
+
+// endIncidentIfQuiet ends an incident that has had no trouble for long. The caller holds the lock.
+func (b *Breaker) endIncidentIfQuiet(now time.Time) {
+	if now.Sub(b.lastTrouble) > holds.QuietTime {
+		b.hasIncident.Store(false)
+		b.bulkhead.endIncident()
 	}
 }
 

@@ -42,7 +42,7 @@ type bulkhead struct {
 	queue, running []probe
 	turns          map[lane]time.Time // when each has last begun a call
 	eventsByKey    map[string]int     // how many new events were queued in this incident
-	tries          int
+	tries          int                // for the log
 
 	budget     float64
 	refilledAt time.Time
@@ -91,7 +91,7 @@ func (h *bulkhead) compare(x, y probe) int {
 		byAge = -byAge
 	}
 	return cmp.Or(
-		x.cause.TriedAt.Compare(y.cause.TriedAt),
+		x.cause.CompareTries(y.cause),
 		cmp.Compare(x.keyRank, y.keyRank),
 		cmp.Compare(x.Event.Attempt, y.Event.Attempt),
 		byAge,
@@ -106,6 +106,9 @@ func (h *bulkhead) add(l *lease.Lease) {
 		h.eventsByKey[strings.Clone(l.Key)]++ // it may be part of a large reply of the store
 	}
 }
+
+// endIncident makes all keys rare again.
+func (h *bulkhead) endIncident() { clear(h.eventsByKey) }
 
 // noteResult notes how the call of a probe has ended.
 func (h *bulkhead) noteResult(call *holds.Call, hasFailed bool, now time.Time) {
@@ -167,7 +170,7 @@ func (b *Breaker) countRoom(now time.Time) (all, failing int) {
 			hanging++
 		}
 	}
-	if !b.othersWait {
+	if !b.fetches.hasHealthyWaiting {
 		// A handler that is free at this moment is not spare if healthy events need it on average.
 		needed := int(headroom*b.speed.MeasureLoad(now) + 0.9)
 		all = min(free, min(mostSlow, handlers-needed)-slow)
@@ -206,7 +209,7 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 		}
 		h.tries++
 		h.turns[p.lane()] = now
-		p.cause.TriedAt = now
+		p.cause.NoteTry(now)
 		h.queue = slices.Delete(h.queue, best, best+1)
 		h.running = append(h.running, p)
 		taken = append(taken, p.Lease)

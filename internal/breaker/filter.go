@@ -12,6 +12,16 @@ import (
 // This file stands between a fetch and the handlers. Each fetched lease must be passed on, queued for the bulkhead or
 // released. A forgotten lease would be renewed forever, and its event never handled.
 
+// recentFetches has what the last fetches say about the events in the store. It belongs to the fetch loop.
+type recentFetches struct {
+	extraEvents int // see ChooseFetchSize
+	// The store has had as many healthy events as the handlers wanted. The bulkhead then gets only its least share.
+	hasHealthyWaiting bool
+}
+
+// noteIdle notes that a fetch has left no event in the store.
+func (f *recentFetches) noteIdle() { f.hasHealthyWaiting = false }
+
 // Filter takes the batches of a fetch, and returns those for the handlers, with up to wanted events. The events of a
 // batch must be handled in order, so the first one decides for all.
 func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted int) [][]*lease.Lease {
@@ -23,7 +33,7 @@ func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted i
 		b.pollIfDue(ctx)
 	}
 	queued := len(batches) - len(healthy)
-	b.extraFetch = 2 * max(queued-len(healthy), 0)
+	b.fetches.extraEvents = 2 * max(queued-len(healthy), 0)
 	passed := healthy[:0]
 	for _, batch := range healthy {
 		n := min(len(batch), wanted)
@@ -34,7 +44,7 @@ func (b *Breaker) Filter(ctx context.Context, batches [][]*lease.Lease, wanted i
 		unwanted = append(unwanted, batch[n:]...)
 	}
 	if wanted == 0 || queued == 0 { // otherwise healthy events may wait behind the queued ones
-		b.othersWait = wanted == 0
+		b.fetches.hasHealthyWaiting = wanted == 0
 	}
 	if len(unwanted) > 0 {
 		b.config.Leases.ReleaseUnstarted(unwanted)
@@ -52,8 +62,8 @@ func (b *Breaker) queueProbes(batches [][]*lease.Lease) (healthy [][]*lease.Leas
 	var returned [][]*lease.Lease
 	for _, batch := range batches {
 		first := batch[0]
-		if first.Token.WasWoken && b.backlog.isPassDue(now) && !b.waker.wantsAll {
-			b.backlog.beginPass(now)
+		if first.Token.WasWoken {
+			b.noteWoken(now)
 		}
 		state, _ := b.findCircuit(first, now)
 		switch {
@@ -63,7 +73,7 @@ func (b *Breaker) queueProbes(batches [][]*lease.Lease) (healthy [][]*lease.Leas
 			behind = append(behind, batch[1:]...)
 		case first.Token.WasHeld:
 			b.noteTrouble(now)
-			b.backlog.usedAt = now
+			b.backlog.keepPolling(now)
 			returned = append(returned, batch)
 		default:
 			healthy = append(healthy, batch)
@@ -91,9 +101,9 @@ func (b *Breaker) ChooseFetchSize(wanted int, pace Pace) int {
 	switch {
 	case pace == OneInRound:
 		return 1
-	case b == nil || b.extraFetch == 0:
+	case b == nil || b.fetches.extraEvents == 0:
 		return wanted
 	}
-	enlarged := min(wanted+b.extraFetch, b.config.Leases.CountFree(), store.MaxBatch)
+	enlarged := min(wanted+b.fetches.extraEvents, b.config.Leases.CountFree(), store.MaxBatch)
 	return max(wanted, enlarged)
 }

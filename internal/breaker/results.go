@@ -69,14 +69,14 @@ func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 		b.noteSlow(l, &call, now)
 	}
 	if call.WasDeferred {
-		b.backlog.workedAt = now
+		b.backlog.noteSuccess(now)
 	}
 	if l.IsProbe() {
 		b.bulkhead.noteResult(&call, false, now)
 	}
 	// Slow events are woken only if the bulkhead runs out of them, or they would just be deferred again.
 	if call.WasDeferred && (!call.IsSlow || len(b.bulkhead.queue) == 0) {
-		b.waker.wantsAll = true
+		b.waker.requestPass()
 		b.noteTrouble(now)
 	}
 }
@@ -110,7 +110,7 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.
 	if isOpen {
 		b.noteTrouble(now)
 		failingSince = cause.Since
-		cause.DeferredAt = now
+		cause.WakeOnRecovery()
 		d.IsQuiet = true // the log names the hold instead
 	}
 	if d.IsBackoff {
@@ -125,7 +125,7 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.
 			d.Delay = b.planDeferral(probe{Lease: l, cause: b.circuits.Everything}, now) + longBackoff
 		case isOpen, call.IsSlow, isDistant && mayBeOutage, b.staysDeferred(call, group):
 			d.IsDeferred = true
-			b.backlog.usedAt = now
+			b.backlog.keepPolling(now)
 		case isDistant:
 			b.noteDistantRetry(l, now.Add(d.Delay))
 		}
@@ -136,7 +136,7 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.
 
 	isLast := group.MaxAttempts > 0 && l.Event.Attempt >= group.MaxAttempts
 	mayBeSpared := (isOpen || call.WasDeferred) && group.OrderedPartitions == 0 // or one bad event would stop its partition
-	if isLast && mayBeSpared && b.circuits.IsOutage(&call.Event, b.backlog.count()+b.backlog.polled.InFlight, now) {
+	if isLast && mayBeSpared && b.circuits.IsOutage(&call.Event, b.backlog.countUnfinished(), now) {
 		d.Outcome = store.Release
 		d.IsDeferred = d.IsBackoff
 	}
@@ -146,5 +146,5 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *holds.Call, group *holds.
 // Without it, its retries would count for no circuit, and escape the budget.
 func (b *Breaker) staysDeferred(call *holds.Call, group *holds.Group) bool {
 	countsForKey := b.circuits.CountFailures(call.Key) >= holds.SeveralEvents
-	return call.WasDeferred && group.HasBacklog && !countsForKey && b.backlog.workedAt.Before(b.incidentBegan)
+	return call.WasDeferred && group.HasBacklog && !countsForKey && !b.backlog.hasWorkedSince(b.incidentBegan)
 }

@@ -11,8 +11,21 @@ import (
 // This file counts each slow call once: while it runs, or else at its end. Their number limits the bulkhead, and the
 // places of MaxConcurrent that this process can give up.
 
-// scanInterval is the least time between two looks at the running calls.
-const scanInterval = 250 * time.Millisecond
+const (
+	// scanInterval is the least time between two looks at the running calls.
+	scanInterval  = 250 * time.Millisecond
+	cleanInterval = 10 * time.Second
+)
+
+// slowCalls needs the breaker's lock.
+type slowCalls struct {
+	counted map[*lease.Lease]bool // by the circuits; a scan removes the leases that have ended
+}
+
+// scanTimes belongs to the fetch loop.
+type scanTimes struct {
+	scannedAt, cleanedAt time.Time
+}
 
 // isSlow reports whether a call that has not failed is slow. The time of a batch says nothing about one of its keys.
 // And no event could overtake a slow one in an ordered partition, or with a single handler.
@@ -26,8 +39,8 @@ func (b *Breaker) isSlow(took time.Duration) bool {
 // noteSlow counts a slow call, unless it was counted while it ran.
 func (b *Breaker) noteSlow(l *lease.Lease, call *holds.Call, now time.Time) {
 	b.noteTrouble(now)
-	if !b.slowCalls[l] {
-		b.slowCalls[l] = true
+	if !b.slow.counted[l] {
+		b.slow.counted[l] = true
 		b.circuits.NoteSlow(call, now)
 	}
 }
@@ -35,22 +48,22 @@ func (b *Breaker) noteSlow(l *lease.Lease, call *holds.Call, now time.Time) {
 // scanIfDue counts the running calls that have become slow, and forgets what is old.
 func (b *Breaker) scanIfDue() {
 	now := time.Now()
-	if now.Sub(b.scannedAt) < scanInterval {
+	if now.Sub(b.scans.scannedAt) < scanInterval {
 		return
 	}
-	b.scannedAt = now
+	b.scans.scannedAt = now
 	leases := b.config.Leases.List()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.slowCalls, func(l *lease.Lease, _ bool) bool { return !b.config.Leases.Has(l) })
+	maps.DeleteFunc(b.slow.counted, func(l *lease.Lease, _ bool) bool { return !b.config.Leases.Has(l) })
 	for _, l := range leases {
 		if took := l.TimeSinceBegin(); !l.IsDecided() && b.isSlow(took) {
 			b.noteSlow(l, &holds.Call{Event: describeEvent(l), Took: took, IsSlow: true}, now)
 		}
 	}
 	b.speed.MeasureLoad(now)
-	if now.Sub(b.cleanedAt) >= cleanInterval {
-		b.cleanedAt = now
+	if now.Sub(b.scans.cleanedAt) >= cleanInterval {
+		b.scans.cleanedAt = now
 		b.circuits.ForgetUnused(now)
 	}
 }
@@ -66,7 +79,7 @@ func (b *Breaker) CountSlow() int {
 }
 
 func (b *Breaker) countSlow() (n int) {
-	for l := range b.slowCalls {
+	for l := range b.slow.counted {
 		if !l.IsProbe() && !l.IsDecided() {
 			n++
 		}

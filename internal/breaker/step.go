@@ -15,9 +15,8 @@ import (
 // events always come back by themselves.
 
 const (
-	stepInterval  = time.Second // while events are queued or to be woken
-	cleanInterval = 10 * time.Second
-	roundTime     = 2 * time.Second
+	stepInterval = time.Second     // while events are queued or to be woken
+	roundTime    = 2 * time.Second // between fetches while everything fails; also the minimum of timePerPass
 	// yieldTime is how long a consumer lets others go first, before it competes for events again to learn whether it works.
 	yieldTime = 30 * time.Second
 )
@@ -59,7 +58,9 @@ func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 	if b == nil {
 		return Plan{}
 	}
-	b.othersWait = b.othersWait && !status.IsIdle
+	if status.IsIdle {
+		b.fetches.noteIdle()
+	}
 	b.scanIfDue()
 	if !b.HasIncident() && !b.saved.needsCheck() {
 		return Plan{}
@@ -97,9 +98,8 @@ func (b *Breaker) planStep(ctx context.Context, status Status) (plan Plan, unwan
 	plan.Pace = b.choosePace(now)
 	if len(b.bulkhead.queue) > 0 || b.waker.isBusy() {
 		plan.Next = timing.After(stepInterval)
-	} else if now.Sub(b.lastTrouble) > holds.QuietTime {
-		b.hasIncident.Store(false)
-		clear(b.bulkhead.eventsByKey)
+	} else {
+		b.endIncidentIfQuiet(now)
 	}
 	return plan, healthy[n:], deferred
 }

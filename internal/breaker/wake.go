@@ -51,18 +51,27 @@ func (w *waker) stop() {
 
 func (w *waker) isBusy() bool { return w.wantsAll || w.isCalling }
 
+// requestPass has all deferred events woken once the next pass is due. The caller holds the lock.
+func (w *waker) requestPass() { w.wantsAll = true }
+
+// noteWoken notes that a fetch has brought a woken event. If this process has no recent or planned pass, it counts
+// as the pass of another one. The caller holds the lock.
+func (b *Breaker) noteWoken(now time.Time) {
+	if b.backlog.isPassDue(now) && !b.waker.wantsAll {
+		b.backlog.beginPass(now)
+	}
+}
+
 // noteRecovery plans the wake-up for a circuit whose state has become better. The caller holds the lock.
 func (b *Breaker) noteRecovery(c *holds.Circuit, now time.Time) {
-	if c.DeferredAt.IsZero() {
-		return
-	}
-	c.DeferredAt = time.Time{}
 	w := &b.waker
-	w.wantsAll = true
-	if now.Sub(c.WokenAt) < passesPerRecovery*b.backlog.timePerPass() {
+	isNeeded, isUrgent := c.TakeWake(passesPerRecovery*b.backlog.timePerPass(), now)
+	if isNeeded {
+		w.requestPass()
+	}
+	if !isUrgent {
 		return
 	}
-	c.WokenAt = now
 	if c.Field == holds.Key && len(w.keys) < store.MaxBatch {
 		w.keys = append(w.keys, c.Value)
 	} else {
@@ -111,7 +120,7 @@ func (b *Breaker) wakeEvents(ctx context.Context, request store.RepairRequest) {
 	w.isCalling = false
 	w.nextCallAt = time.Now().Add(wakeInterval)
 	if errkind.IsTemporary(err) { // a refusal would only be repeated
-		w.wantsAll = true
+		w.requestPass()
 		w.skipsWait = true
 	}
 }

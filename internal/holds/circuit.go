@@ -25,7 +25,8 @@ const (
 )
 
 const (
-	// Threshold is how many quick failures in a row open a circuit.
+	// Threshold is how many quick failures in a row open a circuit. The other rules of this package and of package
+	// breaker take it as the measure of "many events", too.
 	Threshold = 20
 	// slowThreshold is the same for slow calls, and slowKeyThreshold for the slow failures of a key.
 	slowThreshold    = 4
@@ -41,19 +42,14 @@ const (
 type Circuit struct {
 	Scope
 	State State
-	Since time.Time     // of the state
-	Took  time.Duration // by its last slow or failed call
-
-	// Package breaker notes here what it has done with the events of the scope.
-	TriedAt, DeferredAt, DeferredAgainAt, WokenAt time.Time
-	// One event was deferred at ProbePlannedAt so that it comes back soon, at ProbeDueAt.
-	ProbePlannedAt, ProbeDueAt time.Time
+	Since time.Time // of the state
+	usage
+	history history
 
 	streak    streak
 	slowCalls int // in a row
 	doublings int
-	workedAt  time.Time // when its last quick success began
-	usedAt    time.Time
+	workedAt  time.Time // when its last quick success began; slow calls that began earlier do not count
 }
 
 // streak describes the failures of a scope since its last success.

@@ -31,6 +31,12 @@ type Call struct {
 	Reason string // of a failure
 }
 
+// usage is the part of a circuit that [Circuits] maintains.
+type usage struct {
+	Took   time.Duration // by its last slow or failed call; the breaker expects as much of the next
+	usedAt time.Time
+}
+
 // Circuits has the circuits of one consumer. It is not safe for concurrent use.
 type Circuits struct {
 	// Everything is the circuit of all events. It is never slow, because that would leave no events to prefer.
@@ -215,7 +221,7 @@ func (all *Circuits) ListHolds(now time.Time) (list []Hold) {
 	var earlier []Hold
 	for _, c := range all.byScope {
 		isOpen := c.State == Open && now.Sub(c.usedAt) < QuietTime && !all.hasNarrowerCause(c)
-		isDeferring := c.State == Slow && c.DeferredAgainAt.After(c.Since) && now.Sub(c.DeferredAgainAt) < QuietTime
+		isDeferring := c.State == Slow && c.isPilingUp(now)
 		switch {
 		case c.Field != Earlier && (isOpen || isDeferring):
 			list = append(list, c.Describe())

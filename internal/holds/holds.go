@@ -8,6 +8,7 @@
 //   - The circuit of a scope counts its slow and failed calls in a row. It is closed, slow or open.
 //   - A hold is a circuit as operators see it.
 //   - To defer an event is to give it back to the store with a delay and a mark.
+//   - A probe is an event that is tried although its circuit is not closed.
 //   - To wake a deferred event is to make it due before its delay is over.
 //
 // The package has no I/O, no clock and no lock. Each consumer has its own circuits, and stores only their holds.
@@ -18,7 +19,7 @@ import "time"
 // Field says what the events of a [Scope] have in common.
 type Field string
 
-// The fields of scopes.
+// The fields of scopes. They are converted to rheo.HoldKind and stored, so their texts must equal its constants.
 const (
 	Key        Field = "key"
 	Type       Field = "type"
@@ -85,6 +86,6 @@ type Group struct {
 	OrderedPartitions int
 	// Failed is about how many events of the group wait for a retry, in all processes together.
 	Failed int64
-	// HasBacklog is true if events are deferred, and many wait.
+	// HasBacklog is true if events are deferred, and many wait. The breaker fills it in, and its consumer the rest.
 	HasBacklog bool
 }

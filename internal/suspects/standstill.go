@@ -65,11 +65,24 @@ func (c *Consumer) waitOrPoll(until, now time.Time) Step {
 	return c.waitOrPoll(until, now)
 }
 
+// yields remembers for how long a process has ended its isolations early.
+type yields struct {
+	hasYielded bool      // in its last isolation
+	since      time.Time // and in all since then
+}
+
+func (y *yields) noteIsolationEnd(hasYielded bool, now time.Time) {
+	if hasYielded && !y.hasYielded {
+		y.since = now
+	}
+	y.hasYielded = hasYielded
+}
+
 // mayYield reports whether the consumer may end the isolation of its process early. It may not once the process has cut every isolation short for a
 // minute. Other processes may be so slow that they only seem to have stopped, and the suspects must not starve (TestSuspectBesideSlowProcess).
 func (c *Consumer) mayYield(now time.Time) bool {
 	p := c.process
-	hasYieldedLong := p.hasYielded && now.Sub(p.yieldsSince) >= maxAloneTime // one minute
+	hasYieldedLong := p.yields.hasYielded && now.Sub(p.yields.since) >= maxAloneTime // one minute
 	// A process may have several consumers. Only the one that runs the isolation may end it.
 	return p.isolating == c && !hasYieldedLong
 }

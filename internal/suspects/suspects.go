@@ -47,8 +47,7 @@ type Process struct {
 	isolating    *Consumer // nil if all consumers may fetch
 	since        time.Time // when that isolation began
 	cooldownEnds time.Time // when the next isolation may begin
-	hasYielded   bool      // it has ended its last isolation early, for the sake of other processes
-	yieldsSince  time.Time // since when it has ended all of them early
+	yields       yields
 }
 
 // EndCooldown lets the next isolation begin at once. Call it if the process has nothing else to do.
@@ -204,8 +203,8 @@ func (c *Consumer) waitForSuspect(status Status, now time.Time) Step {
 	if end := c.aloneSince.Add(longest); now.Before(end) {
 		return c.waitOrPoll(end, now)
 	}
-	// Without a yield, this suspect has taken a minute. The store hides the remaining suspects from other processes for only 30 seconds.
-	// Those processes probably have them by now, so the consumer forgets them.
+	// Without a yield, this suspect has taken a minute. The store hides the remaining suspects from other processes for only 30 seconds
+	// (ledger.SuspectDelay). Those processes probably have them by now, so the consumer forgets them.
 	if !c.watch.mustYield {
 		c.hasSuspects = false
 	}
@@ -227,8 +226,5 @@ func (c *Consumer) freeProcess(now time.Time) {
 	}
 	p.isolating = nil
 	p.cooldownEnds = now.Add(min(cooldownFactor*now.Sub(p.since), maxAloneTime))
-	if c.watch.mustYield && !p.hasYielded {
-		p.yieldsSince = now
-	}
-	p.hasYielded = c.watch.mustYield
+	p.yields.noteIsolationEnd(c.watch.mustYield, now)
 }
