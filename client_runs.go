@@ -2,6 +2,7 @@ package rheo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -59,6 +60,17 @@ func (c *Client) forgetRun(r *consumer.Run) (unused *maintenance.Tasks) {
 		c.maintenance = nil
 	}
 	return unused
+}
+
+// noteEnd remembers for Ready that a run has ended with an error.
+func (c *Client) noteEnd(r *consumer.Run, err error) {
+	wasDeleted := errors.Is(err, ErrNotFound) && r.HasFoundGroup()
+	if err == nil || wasDeleted || r.IsDrain() {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failedRuns[r.Name] = checkHealth(r)
 }
 
 // listRunning returns the groups that have a consumer or a receiver in this process.

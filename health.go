@@ -62,17 +62,6 @@ func checkHealth(r *consumer.Run) error {
 	return groupOf(r).wrapError("consume", r.Health.Status(r).Err)
 }
 
-// noteEnd remembers for Ready that a run has ended with an error.
-func (c *Client) noteEnd(r *consumer.Run, err error) {
-	wasDeleted := errors.Is(err, ErrNotFound) && r.HasFoundGroup()
-	if err == nil || wasDeleted || r.IsDrain() {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.failedRuns[r.Name] = checkHealth(r)
-}
-
 // Consumers describes the consumers and receivers that run in this process, sorted by stream and group. Use it for a health
 // endpoint that shows all of them. For a readiness probe, use [Client.Ready].
 func (c *Client) Consumers() []Health {

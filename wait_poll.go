@@ -231,11 +231,3 @@ func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
 	}
 	return nil
 }
-
-func withoutDone(waiters []*waiter) []*waiter {
-	return slices.DeleteFunc(slices.Clone(waiters), func(w *waiter) bool { return w.isDone })
-}
-
-func lacksSequences(w *waiter) bool {
-	return slices.ContainsFunc(w.events, func(e awaitedEvent) bool { return e.sequence == 0 })
-}
