@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/maintenance"
@@ -15,22 +16,34 @@ import (
 // A run is a consumer or receiver at work. A client knows its runs, so that they can share their background work
 // (maintenance.go) and report an outage of the store once. The first run starts that work, and the last one stops it.
 
+// clientRuns changes only in this file. Reports, such as [Client.Ready], read it under its lock.
+type clientRuns struct {
+	mu          sync.Mutex
+	running     map[*consumer.Run]struct{}
+	failed      map[store.GroupName]error // of each group whose last consumer has ended with an error
+	maintenance *maintenance.Tasks        // nil if nothing runs
+}
+
+func newClientRuns() clientRuns {
+	return clientRuns{running: make(map[*consumer.Run]struct{}), failed: make(map[store.GroupName]error)}
+}
+
 // addRun registers a consumer or receiver that begins to run. It refuses a second consumer of a group, because more Concurrency
 // does the same for less.
 func (c *Client) addRun(ctx context.Context, r *consumer.Run) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for other := range c.running {
+	c.runs.mu.Lock()
+	defer c.runs.mu.Unlock()
+	for other := range c.runs.running {
 		if r.IsConsumer && other.IsConsumer && r.Name.Group == other.Name.Group && r.Name.Stream == other.Name.Stream {
 			return fmt.Errorf("%w: this process already runs a consumer of the group; raise Concurrency instead", ErrInvalid)
 		}
 	}
-	c.running[r] = struct{}{}
-	delete(c.failedRuns, r.Name)
-	if c.maintenance == nil {
-		c.maintenance = c.startMaintenance(context.WithoutCancel(ctx))
+	c.runs.running[r] = struct{}{}
+	delete(c.runs.failed, r.Name)
+	if c.runs.maintenance == nil {
+		c.runs.maintenance = c.startMaintenance(context.WithoutCancel(ctx))
 	}
-	c.maintenance.NoteNewRun()
+	c.runs.maintenance.NoteNewRun()
 	c.consumers.Add(r)
 	return nil
 }
@@ -51,13 +64,13 @@ func (c *Client) removeRun(r *consumer.Run) {
 
 // forgetRun returns the maintenance if nothing else runs.
 func (c *Client) forgetRun(r *consumer.Run) (unused *maintenance.Tasks) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.running, r)
+	c.runs.mu.Lock()
+	defer c.runs.mu.Unlock()
+	delete(c.runs.running, r)
 	c.consumers.Remove(r)
-	if len(c.running) == 0 {
-		unused = c.maintenance
-		c.maintenance = nil
+	if len(c.runs.running) == 0 {
+		unused = c.runs.maintenance
+		c.runs.maintenance = nil
 	}
 	return unused
 }
@@ -68,16 +81,16 @@ func (c *Client) noteEnd(r *consumer.Run, err error) {
 	if err == nil || wasDeleted || r.IsDrain() {
 		return
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.failedRuns[r.Name] = checkHealth(r)
+	c.runs.mu.Lock()
+	defer c.runs.mu.Unlock()
+	c.runs.failed[r.Name] = checkHealth(r)
 }
 
 // listRunning returns the groups that have a consumer or a receiver in this process.
 func (c *Client) listRunning() []store.GroupName { return maintenance.GroupsOf(c.listRuns()) }
 
 func (c *Client) listRuns() []*consumer.Run {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Collect(maps.Keys(c.running))
+	c.runs.mu.Lock()
+	defer c.runs.mu.Unlock()
+	return slices.Collect(maps.Keys(c.runs.running))
 }

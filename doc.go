@@ -56,7 +56,7 @@
 //
 // The place of an event is its partition and its number there, the sequence. An event is pending while a group has
 // begun it and not finished it. If retention removes a pending event or a dead letter, the store keeps a copy beside
-// the log: a kept event. A hold is an open circuit breaker.
+// the log: a kept event. A hold is an open circuit breaker. A look is one check of which events a group has finished.
 //
 // # Conventions
 //

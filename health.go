@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
-	"github.com/rheo-go/rheo/store"
 )
 
 // This file says whether the consumers and receivers of this process work. It does not ask the store.
@@ -31,27 +30,24 @@ type Health struct {
 	HandlerTime time.Duration `json:"handler_time,omitempty"`
 }
 
-// failedRuns has the error of each group whose last consumer has ended with one.
-type failedRuns map[store.GroupName]error
-
 // Ready returns nil if all consumers and receivers of the client run and reach the store. Use it for a readiness
 // probe; package rheohttp has a handler for that. Otherwise the error names each group that does not work, and why.
 //
 // It returns [ErrClosed] while none runs, and after [Consumer.Run] has ended with an error, until that group runs
 // again. A consumer that you have stopped does not count, nor one whose group was deleted while it ran.
 func (c *Client) Ready() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.runs.mu.Lock()
+	defer c.runs.mu.Unlock()
 	var errs []error
-	for _, err := range c.failedRuns {
+	for _, err := range c.runs.failed {
 		errs = append(errs, err)
 	}
-	for r := range c.running {
+	for r := range c.runs.running {
 		if err := checkHealth(r); err != nil {
 			errs = append(errs, err)
 		}
 	}
-	if len(errs) == 0 && len(c.running) == 0 {
+	if len(errs) == 0 && len(c.runs.running) == 0 {
 		return fmt.Errorf("rheo: %w: no consumer or receiver runs", ErrClosed)
 	}
 	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
@@ -65,10 +61,10 @@ func checkHealth(r *consumer.Run) error {
 // Consumers describes the consumers and receivers that run in this process, sorted by stream and group. Use it for a health
 // endpoint that shows all of them. For a readiness probe, use [Client.Ready].
 func (c *Client) Consumers() []Health {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	all := make([]Health, 0, len(c.running))
-	for r := range c.running {
+	c.runs.mu.Lock()
+	defer c.runs.mu.Unlock()
+	all := make([]Health, 0, len(c.runs.running))
+	for r := range c.runs.running {
 		all = append(all, describeHealth(groupOf(r), r.Health, r))
 	}
 	slices.SortFunc(all, func(a, b Health) int {

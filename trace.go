@@ -49,7 +49,7 @@ type TracedEvent struct {
 	// them, trace this event.
 	OtherEffects int `json:"other_effects,omitempty"`
 
-	cause *TracedEvent
+	cause *TracedEvent // the found event that it names as its cause, or nil
 }
 
 // TraceGap says how many events of a stream a search has left out.
@@ -86,9 +86,9 @@ const maxTraced = 500
 // [Trace].NotSearched what it has left out. To see its progress, use [WithSearchProgress]. In a stream with more than 20,000 events, it looks
 // for effects only from a minute before the timestamp of their first cause.
 func (c *Client) Trace(ctx context.Context, text string, options *TraceOptions) (*Trace, error) {
-	return c.runTrace(ctx, text, options, func(ctx context.Context, t *tracer) error {
+	return c.runTrace(ctx, text, options, func(ctx context.Context, t *tracer) (*Trace, error) {
 		if err := t.findMatches(ctx, text); err != nil {
-			return err
+			return nil, err
 		}
 		return t.completeTrace(ctx, text)
 	})
@@ -96,14 +96,14 @@ func (c *Client) Trace(ctx context.Context, text string, options *TraceOptions) 
 
 // TraceEvent is like [Client.Trace] for one event that a query, an append or a consumer has given you.
 func (c *Client) TraceEvent(ctx context.Context, event Event, options *TraceOptions) (*Trace, error) {
-	return c.runTrace(ctx, event.ID, options, func(ctx context.Context, t *tracer) error {
+	return c.runTrace(ctx, event.ID, options, func(ctx context.Context, t *tracer) (*Trace, error) {
 		stream := c.Stream(event.Stream)
 		if err := cmp.Or(stream.checkCall(ctx), stream.checkFindable(&event)); err != nil {
-			return err
+			return nil, err
 		}
 		traced, err := stream.readTraced(ctx, &event)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		traced.IsMatch = true
 		t.addTraced(traced)
@@ -117,59 +117,58 @@ type tracer struct {
 	options  TraceOptions
 	streams  []StreamInfo
 	deadline time.Time // zero if there is none
-	report   func(searched, total int64)
-	searched int64
 
 	found     []*TracedEvent // all that the searches have found; the trace shows some of them
 	foundByID map[string][]*TracedEvent
-	askedIDs  map[streamAndID]bool
-	kept      map[string]*keptSample // by stream
-	trace     Trace
+
+	searches searchMemory
+	notes    traceNotes
 }
 
-func (c *Client) runTrace(ctx context.Context, name string, options *TraceOptions, fill func(context.Context, *tracer) error) (*Trace, error) {
+func (c *Client) runTrace(
+	ctx context.Context, name string, options *TraceOptions, fill func(context.Context, *tracer) (*Trace, error),
+) (*Trace, error) {
+	var trace *Trace
 	t, err := c.newTracer(ctx, options)
 	if err == nil {
-		err = fill(WithSearchProgress(ctx, nil), t) // the trace reports for all its queries together
+		trace, err = fill(WithSearchProgress(ctx, nil), t) // the trace reports for all its queries together
 	}
 	if err != nil {
 		return nil, fmt.Errorf("rheo: trace %q: %w", excerpt.Of(name), err)
 	}
-	trace := t.trace // a copy, which does not keep the other events in memory
-	return &trace, nil
+	return trace, nil
 }
 
 // completeTrace adds all that belongs to the matches. Text is that of [Client.Trace], or empty.
-func (t *tracer) completeTrace(ctx context.Context, text string) error {
+func (t *tracer) completeTrace(ctx context.Context, text string) (*Trace, error) {
 	l, err := t.findLineage(ctx, text)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	shown := append(l.listEvents(), t.selectRelatives(l)...)
-	if err := t.findScheduled(ctx, text, l.own); err != nil {
-		return err
+	scheduled, err := t.findScheduled(ctx, text, l.own)
+	if err != nil {
+		return nil, err
 	}
 	if err := t.countSiblings(ctx, l.causes, shown); err != nil {
-		return err
+		return nil, err
 	}
 	if err := t.addStates(ctx, shown); err != nil {
-		return err
+		return nil, err
 	}
-	t.trace.Events = buildTree(shown)
-	t.noteCuts(l)
+	roots := buildTree(shown)
+	t.noteLineageCuts(l)
 	t.noteGaps()
-	t.noteMissing()
-	return nil
+	t.noteMissing(roots)
+	return &Trace{Events: roots, Scheduled: scheduled, IsCut: t.notes.isCut, NotSearched: t.notes.gaps, Notes: t.notes.texts}, nil
 }
 
 func (c *Client) newTracer(ctx context.Context, options *TraceOptions) (*tracer, error) {
 	t := &tracer{
 		client:    c,
 		foundByID: make(map[string][]*TracedEvent),
-		askedIDs:  make(map[streamAndID]bool),
-		kept:      make(map[string]*keptSample),
+		searches:  newSearchMemory(search.ProgressOf(ctx)),
 	}
-	t.report = search.ProgressOf(ctx)
 	o := &t.options
 	if options != nil {
 		*o = *options
@@ -249,8 +248,7 @@ func (t *tracer) findMatches(ctx context.Context, text string) error {
 	byKey = slices.CompactFunc(byKey, func(a, b Event) bool { return compareTraced(&a, &b) == 0 })
 	if len(byKey) > t.options.Limit {
 		byKey = byKey[:t.options.Limit]
-		t.trace.IsCut = true
-		t.addNote("More events have this key. These are the latest %d.", t.options.Limit)
+		t.noteCut("More events have this key. These are the latest %d.", t.options.Limit)
 	}
 	for _, e := range slices.Concat(byID, byKey) {
 		t.addEvent(&e).IsMatch = true

@@ -9,21 +9,31 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-// The notes of a trace tell people what it has left out or could not find. Each step of a trace may call addNote and
-// noteGap. The other notes here are written at its end. Nothing here asks the store.
+// The notes of a trace tell people what it has left out or could not find. Each step of a trace may call addNote,
+// noteCut and noteGap. The other notes here are written at its end. Nothing here asks the store.
 
-func (t *tracer) addNote(format string, args ...any) {
-	t.trace.Notes = append(t.trace.Notes, fmt.Sprintf(format, args...))
+// traceNotes becomes Notes, NotSearched and IsCut of the [Trace].
+type traceNotes struct {
+	texts []string
+	gaps  []TraceGap
+	isCut bool
 }
 
-func (t *tracer) noteCuts(l *lineage) {
+func (t *tracer) addNote(format string, args ...any) {
+	t.notes.texts = append(t.notes.texts, fmt.Sprintf(format, args...))
+}
+
+func (t *tracer) noteCut(format string, args ...any) {
+	t.notes.isCut = true
+	t.addNote(format, args...)
+}
+
+func (t *tracer) noteLineageCuts(l *lineage) {
 	if l.hasMoreEvents {
-		t.trace.IsCut = true
-		t.addNote("There are more events than the %d that a trace can have.", maxTraced)
+		t.noteCut("There are more events than the %d that a trace can have.", maxTraced)
 	}
 	if l.hasMoreCauses {
-		t.trace.IsCut = true
-		t.addNote("There are more than %d generations of causes. To see earlier ones, trace a cause.", maxTraceSteps)
+		t.noteCut("There are more than %d generations of causes. To see earlier ones, trace a cause.", maxTraceSteps)
 	}
 }
 
@@ -31,7 +41,7 @@ func (t *tracer) noteGaps() {
 	for _, subject := range []string{forIDs, forKey, forEffects, forScheduled} {
 		var streams []string
 		var events int64
-		for _, gap := range t.trace.NotSearched {
+		for _, gap := range t.notes.gaps {
 			if gap.For == subject {
 				streams = append(streams, gap.Stream)
 				events += gap.Events
@@ -44,9 +54,9 @@ func (t *tracer) noteGaps() {
 }
 
 // noteMissing names the causes that were not found, and what retention may have hidden.
-func (t *tracer) noteMissing() {
+func (t *tracer) noteMissing(roots []*TracedEvent) {
 	var missing, trimmed []string
-	for _, e := range t.trace.Events {
+	for _, e := range roots {
 		id := e.Metadata[causationID]
 		isCycle := slices.ContainsFunc(t.foundByID[id], func(c *TracedEvent) bool { return c != e && c.followsFrom(e) })
 		if id != "" && e.cause == nil && !isCycle {
@@ -60,12 +70,12 @@ func (t *tracer) noteMissing() {
 		if wasTrimmed(&t.streams[i]) {
 			trimmed = append(trimmed, t.streams[i].Name)
 		}
-		if sample := t.kept[t.streams[i].Name]; sample != nil && sample.isCut {
+		if sample := t.searches.kept[t.streams[i].Name]; sample != nil && sample.isCut {
 			t.addNote("Of the events that retention keeps beside the log of %s, only the first %s were fully searched.",
 				t.streams[i].Name, wording.Number(int64(len(sample.events))))
 		}
 	}
-	if len(trimmed) > 0 && (len(t.trace.Events) == 0 || len(missing) > 0) {
+	if len(trimmed) > 0 && (len(roots) == 0 || len(missing) > 0) {
 		t.addNote("Retention has removed old events of %s.", listSome(trimmed))
 	}
 }
@@ -84,10 +94,10 @@ func quoteExcerpt(text string) string { return fmt.Sprintf("%q", excerpt.Of(text
 
 // noteGap keeps the largest gap of the searches for one subject.
 func (t *tracer) noteGap(stream, subject string, events int64) {
-	gaps := t.trace.NotSearched
+	gaps := t.notes.gaps
 	if at := slices.IndexFunc(gaps, func(g TraceGap) bool { return g.Stream == stream && g.For == subject }); at >= 0 {
 		gaps[at].Events = max(gaps[at].Events, events)
 	} else if events > 0 {
-		t.trace.NotSearched = append(t.trace.NotSearched, TraceGap{Stream: stream, For: subject, Events: events})
+		t.notes.gaps = append(t.notes.gaps, TraceGap{Stream: stream, For: subject, Events: events})
 	}
 }

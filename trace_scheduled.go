@@ -12,9 +12,9 @@ import (
 // scheduledCost is how much of MaxSearched a scheduled event uses up. The store cannot filter them, and sends each.
 const scheduledCost = 20
 
-// findScheduled adds the scheduled events that have text as their ID, key or correlation ID, that have the key of a
+// findScheduled returns the scheduled events that have text as their ID, key or correlation ID, that have the key of a
 // match, or whose cause is one of the events.
-func (t *tracer) findScheduled(ctx context.Context, text string, events []*TracedEvent) error {
+func (t *tracer) findScheduled(ctx context.Context, text string, events []*TracedEvent) ([]ScheduledEvent, error) {
 	keys := map[string]bool{text: true}
 	for _, e := range events {
 		if e.IsMatch {
@@ -36,12 +36,10 @@ func (t *tracer) findScheduled(ctx context.Context, text string, events []*Trace
 			hasMore = true
 		}
 	})
-	t.trace.Scheduled = found
 	if hasMore {
-		t.trace.IsCut = true
-		t.addNote("More events are scheduled. These are the next %d.", len(found))
+		t.noteCut("More events are scheduled. These are the next %d.", len(found))
 	}
-	return err
+	return found, err
 }
 
 // visitScheduled calls visit for the scheduled events of all streams, as far as the budget and the time go.

@@ -31,6 +31,18 @@ const (
 	leastStepCost = 1000
 )
 
+// searchMemory is what the searches of one trace pass on to each other.
+type searchMemory struct {
+	report   func(searched, total int64) // may be nil
+	searched int64                       // the progress so far, for report
+	askedIDs map[streamAndID]bool
+	kept     map[string]*keptSample // by stream; the notes of the trace name those that are cut
+}
+
+func newSearchMemory(report func(searched, total int64)) searchMemory {
+	return searchMemory{report: report, askedIDs: make(map[streamAndID]bool), kept: make(map[string]*keptSample)}
+}
+
 // traceSearch says what to look for in all streams.
 type traceSearch struct {
 	subject string
@@ -118,9 +130,9 @@ type streamAndID struct{ stream, id string }
 // findIDs returns the events with those of the IDs that it was not asked for before.
 func (t *tracer) findIDs(ctx context.Context, wanted []streamAndID) (found []Event, err error) {
 	byStream := make(map[string][]string)
-	wanted = slices.DeleteFunc(wanted, func(w streamAndID) bool { return t.askedIDs[w] || checkName("id", w.id) != nil })
+	wanted = slices.DeleteFunc(wanted, func(w streamAndID) bool { return t.searches.askedIDs[w] || checkName("id", w.id) != nil })
 	for _, w := range wanted {
-		t.askedIDs[w] = true
+		t.searches.askedIDs[w] = true
 		byStream[w.stream] = append(byStream[w.stream], w.id)
 	}
 	end := t.chooseEnd()
@@ -206,13 +218,13 @@ func (t *tracer) findKept(ctx context.Context, info *StreamInfo, filter Filter) 
 		return nil, nil
 	}
 	s := t.client.Stream(info.Name)
-	sample := t.kept[info.Name]
+	sample := t.searches.kept[info.Name]
 	if sample == nil {
 		sample, err = s.readKeptSample(ctx, info)
 		if err != nil {
 			return nil, err
 		}
-		t.kept[info.Name] = sample
+		t.searches.kept[info.Name] = sample
 	}
 	candidates := slices.Clip(sample.events)
 	var places []place
@@ -301,7 +313,7 @@ func (t *tracer) visitEvents(ctx context.Context, s *traceSearch, visit func(*Ev
 	for i := range queue {
 		planned += max(queue[i].countEvents(), leastStepCost)
 	}
-	total := t.searched + min(planned, t.options.MaxSearched)
+	total := t.searches.searched + min(planned, t.options.MaxSearched)
 	counts := make(map[string]int)
 	left := make(map[string]int64)
 	for budget := t.options.MaxSearched; len(queue) > 0; queue = queue[1:] {
@@ -314,12 +326,12 @@ func (t *tracer) visitEvents(ctx context.Context, s *traceSearch, visit func(*Ev
 			left[name] += part.countEvents()
 			continue
 		}
-		if t.report != nil {
-			t.report(min(t.searched, total), total)
+		if t.searches.report != nil {
+			t.searches.report(min(t.searches.searched, total), total)
 		}
 		where, cost := part.takeStep(budget)
 		budget -= cost
-		t.searched += cost
+		t.searches.searched += cost
 		filter := s.filter
 		filter.Where = slices.Concat(filter.Where, where)
 		for e, err := range t.client.Stream(name).query(ctx, filter, QueryOptions{Descending: s.subject == forKey, Limit: s.limit}) {
@@ -336,7 +348,7 @@ func (t *tracer) visitEvents(ctx context.Context, s *traceSearch, visit func(*Ev
 			queue = append(queue, part)
 		}
 	}
-	t.searched = total
+	t.searches.searched = total
 	for _, name := range slices.Sorted(maps.Keys(left)) {
 		t.noteGap(name, s.subject, left[name])
 	}

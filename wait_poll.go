@@ -2,7 +2,6 @@ package rheo
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -25,7 +24,7 @@ type groupWatches struct {
 	byGroup map[store.GroupName]*groupWatch
 }
 
-// groupWatch looks at one group (group_look.go). Its first waiter starts its goroutine. The last one stops it, and waits for it.
+// groupWatch looks at one group. Its first waiter starts its goroutine. The last one stops it, and waits for it.
 type groupWatch struct {
 	group   *Group
 	waiters map[*waiter]struct{}
@@ -46,12 +45,7 @@ func (ws *groupWatches) wait(ctx context.Context, g *Group, w *waiter) error {
 			watch.running.Wait()
 		}
 	}()
-	select {
-	case err := <-w.result:
-		return err
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %s", ctx.Err(), w.obstacle.Load().String())
-	}
+	return w.awaitResult(ctx)
 }
 
 func (ws *groupWatches) add(g *Group, w *waiter) *groupWatch {
@@ -147,7 +141,7 @@ func (ws *groupWatches) lookRegularly(ctx context.Context, watch *groupWatch) {
 			}
 		default:
 			for _, w := range waiters {
-				w.obstacle.Store(&waitObstacle{err: err})
+				w.noteFailedLook(err)
 			}
 			failures++
 			timing.WaitUnlessEnded(timing.StoreBackoff.Delay(failures), ctx.Done())
@@ -195,7 +189,7 @@ func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
 		ctx = store.AllowPending(ctx)
 	}
 	// By its second look, the group has usually reached the events of a waiter, unless its filter excludes them.
-	if slices.ContainsFunc(waiters, func(w *waiter) bool { return w.looks == 1 }) {
+	if slices.ContainsFunc(waiters, isAtSecondLook) {
 		ctx = storehook.MarkAwaited(ctx)
 	}
 	info, err := g.readInfo(ctx)

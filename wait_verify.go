@@ -2,14 +2,13 @@ package rheo
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/rheo-go/rheo/store"
 )
 
-// A look (group_look.go) knows events by their places. But a failover can lose event 87, and the next append then gets
+// A look knows events by their places. But a failover can lose event 87, and the next append then gets
 // that sequence. So before a waiter receives the result or the error at a place, the look checks which event is there.
 
 // verifyPlaces ends the waiters whose event is lost. If the event was appended again at another place, its waiter goes on there.
@@ -39,16 +38,8 @@ func (g *Group) verifyPlaces(ctx context.Context, waiters []*waiter, look *group
 	}
 	for w, events := range toVerify {
 		for _, e := range events {
-			id, isKnown := ids[e.place]
-			sequence, isElsewhere := sequences[eventID{e.partition, e.id}]
-			switch {
-			case !isKnown || id == e.id: // retention or an erasure can have removed it
-				e.verifiedError = look.pending[e.place].LastError
-			case isElsewhere:
-				e.sequence = sequence
-			default:
-				w.end(fmt.Errorf("%w: the stream does not have %v, and another event has its sequence; the database has lost it, "+
-					"as in a failover, so append it again", ErrNotFound, e))
+			if err := e.verifyPlace(sequences, ids, look.pending[e.place].LastError); err != nil {
+				w.end(err)
 			}
 		}
 	}
