@@ -76,6 +76,7 @@ type GroupConfig struct {
 // Ordering says which events of a group may be handled at the same time.
 type Ordering string
 
+// These texts are stored. The consumer and the stores have copies of them, also in SQL and Lua.
 const (
 	// OrderingKey handles events with the same key one after the other, in the order of the stream, even if several processes share the
 	// work. Other keys go on in parallel. If an event fails, the later ones of its key wait until it is finished or a dead letter. Events

@@ -12,6 +12,8 @@ import (
 // Each unfinished event is in exactly one of five counts. A store can tell most of them apart by its own state. But whether an event
 // without a delay is ready or waits for its key depends on the keys of all events before it, and reading these would cost as much as the
 // backlog is long. So a store may mark a partition as Estimated, and this file corrects the estimate by the settings of the group.
+//
+// The lag views of PostgreSQL and MySQL repeat these rules. TestLagViewHasTheCountsOfInfo compares them.
 
 // completeGroups adds what a store keeps apart from its groups: their processes and throttles. It follows completeCounts.
 func (c *Client) completeGroups(ctx context.Context, infos []GroupInfo, askedAt time.Time) error {

@@ -14,6 +14,8 @@ import (
 // A position is a text in one of four forms: empty, "end", a time, or a sequence for each partition. ResolvePosition turns
 // each of them into the last form. "12.7" in a stream with two partitions means after event 12 of the first and after
 // event 7 of the second.
+//
+// Users store these texts. The command rheo repeats the last form: cli/flags.go matches it, and cli/wait.go builds it.
 
 // Position is a place in a stream. It is text, so that you can keep it in a file, a column or a cookie. [Stream.Tail] sets it to the
 // sequence of each partition and the ID of the stream: "12.7@3k9x0c1mz8w2p".

@@ -17,6 +17,8 @@ import (
 //
 // A waiting event is found by its key and name, and not by its ID. The log accepts an ID only once, but the customer
 // "alice" may get the event with the name "reminder" again and again.
+//
+// The SQL function append of pgstore repeats the defaults, the checks and the choice of the partition.
 
 // ScheduledEvent is an event that waits outside the log, and is appended when it is due. Until then, groups, queries and retention do
 // not see it. If its Timestamp is zero, it gets the time at which it is appended.

@@ -31,12 +31,12 @@ const (
 	leastStepCost = 1000
 )
 
-// searchMemory is what the searches of one trace pass on to each other.
+// searchMemory carries state from one search of a trace to the next.
 type searchMemory struct {
 	report   func(searched, total int64) // may be nil
 	searched int64                       // the progress so far, for report
 	askedIDs map[streamAndID]bool
-	kept     map[string]*keptSample // by stream; the notes of the trace name those that are cut
+	kept     map[string]*keptSample // by stream; the notes of the trace name each cut sample
 }
 
 func newSearchMemory(report func(searched, total int64)) searchMemory {

@@ -11,6 +11,8 @@ import (
 // An event without an ID gets a UUIDv7, which begins with the time. Random IDs would write to a random page of the
 // database's index for each event. Rising IDs all go to its last page. [ScheduledEvent].Version is such an ID, too, so
 // the order of scheduled events with the same time relies on the rise.
+//
+// The SQL function append of pgstore makes the same form. Redis needs no index for rising UUIDv7s in lower case.
 
 // idSource makes event IDs: UUIDv7s (RFC 9562, method 3: twelve bits of sub-millisecond
 // time) that rise from one to the next, so that an index over them grows at one end. The

@@ -15,6 +15,9 @@ import (
 // Each database has other limits: PostgreSQL refuses a NUL character, and MySQL limits the length of an index key. The
 // client checks the strictest of them for all stores. So an event that one store accepts can be copied to any other,
 // and a test in memory fails where production would.
+//
+// For appends from SQL, event_problem.sql and name_problem.sql of pgstore repeat the checks of an event, in the same
+// words. TestSQLHasTheLimitsOfGo compares them.
 
 var (
 	minTimestamp = time.Date(1, 1, 1, 0, 0, 0, 0, time.UTC)
