@@ -20,3 +20,21 @@ func TestKeyRuleKeepsItsStateToItself(t *testing.T) {
 		}
 	}
 }
+
+func TestFetchStateChangesOnlyInItsOwnFile(t *testing.T) {
+	t.Parallel()
+	owned := map[string]*regexp.Regexp{
+		"fetch_batch.lua":    regexp.MustCompile(`\bbatch\.\w+(\[.*\])? = `),
+		"fetch_due.lua":      regexp.MustCompile(`\bdecisions\.\w+(\[.*\])? = `),
+		"fetch_parking.lua":  regexp.MustCompile(`\bfetch\.(lanes|must_park_more) = `),
+		"fetch_progress.lua": regexp.MustCompile(`\bprogress\.(\w+ = |stored)|\bchange_field\(`),
+	}
+	for _, file := range addWithIncludes(nil, "fetch.lua") {
+		for owner, use := range owned {
+			found := use.FindString(readLua(file))
+			if found != "" && file != owner {
+				t.Errorf("%s has %q: call a function of %s, or return the value", file, found, owner)
+			}
+		}
+	}
+}

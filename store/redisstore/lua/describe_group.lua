@@ -33,7 +33,7 @@ end
 -- count_parked_due estimates how many of the parked events are due. A due lane has at least one. If more than MOST_WAITING (64) lanes are due, or
 -- one is overdue, consumers do not get to them, so all events count. A negative score is no time: the lane is due, and in a round-robin queue.
 local function count_parked_due(count)
-  local OVERDUE = 10000 -- ms
+  local OVERDUE = 10000 -- ms; as in splitWaiting of storekit/group.go
   local due_lanes = call('ZCOUNT', turns, '-inf', now)
   local is_backed_up = due_lanes > MOST_WAITING or call('ZCOUNT', turns, 0, now - OVERDUE) > 0
   return is_backed_up and count or min(due_lanes, count)

@@ -9,9 +9,9 @@
 --   5. tidy_up           saves which keys are leased or must wait    fetch_keys_stored.lua, fetch_parking.lua
 --   6. save_progress     writes the group's hash                     fetch_progress.lua
 --
--- "fetch" is the request and the state that the phases pass on; fetch_state.lua has its fields, KEYS and ARGV. A fetch
--- with wants_suspect leases one suspect and nothing else. In a group with a filter, the reply "compare" asks Rheo for a
--- selection.
+-- "fetch" is the request (fetch_state.lua), to which run adds the state. Each part of that is changed only by the file
+-- that creates it. A fetch with wants_suspect leases one suspect and nothing else. In a group with a filter, the reply
+-- "compare" asks Rheo for a selection.
 --
 -- Three settings choose the path. progress.is_ordered: the whole partition is handled in order. progress.has_key_rule:
 -- events may have to wait for others of their key. fetch.round_robin: keys are served in turn, for a rate limit per
@@ -37,11 +37,11 @@ local function choose_pending(fetch)
   if fetch.lanes or needs_lanes(fetch) then
     begin_parking(fetch)
   end
-  if fetch.round_robin and progress.position < progress.last and not batch.must_park_more then
+  if fetch.round_robin and progress.position < progress.last and not fetch.must_park_more then
     local is_parked = park_new(fetch)
     if not is_parked then -- nothing is leased until Rheo has sent a selection, so that new keys get their turn, too
-      batch.events_left = 0
-      batch.compare_after = progress.position
+      Batch.limit_room(batch, 0)
+      Batch.ask_for_selection(batch, progress.position)
     end
   end
 
@@ -81,10 +81,10 @@ local function lease_new(fetch)
   elseif is_selection_valid(fetch) then
     new = lease_selected(fetch)
   elseif progress.position < progress.last then
-    fetch.batch.compare_after = progress.position
+    Batch.ask_for_selection(fetch.batch, progress.position)
   end
   if progress.position == progress.last and progress.cursor > progress.last then
-    progress.position = progress.cursor -- a replay has ended, in a group that begins after an event that does not exist yet
+    Progress.advance(fetch, progress.cursor) -- a replay has ended, in a group that begins after an event that does not exist yet
   end
   return new
 end
@@ -92,7 +92,7 @@ end
 -- save_batches updates the hash of untouched batches: fencing token of a fetch → its range of new events, for as long as none of their leases has
 -- changed. settle.lua acknowledges these without checking each lease.
 local function save_batches(fetch, new)
-  for token in pairs(fetch.batch.ended_tokens) do
+  for token in pairs(fetch.decisions.ended_tokens) do
     call('HDEL', fetch.batches, format_integer(token))
   end
   if new.count > 1 and new.first then
@@ -113,13 +113,11 @@ local function tidy_up(fetch, new)
   else
     save_behind(fetch, behind)
   end
-  if #batch.missing > 0 then -- Trim keeps pending events and Erase finishes them, so somebody else has deleted these
+  if #batch.missing > 0 then
     finish_events(fetch, batch.missing, {})
-    batch.skipped = batch.skipped + #batch.missing
-    batch.deleted = batch.deleted + #batch.missing
   end
-  if fetch.lanes and end_parking(fetch) then
-    fetch.lanes = nil
+  if fetch.lanes then
+    end_parking(fetch)
   end
   return next_parked
 end
@@ -128,7 +126,7 @@ end
 local function new_reply(fetch, parts)
   parts.last = fetch.progress.last
   parts.position = fetch.progress.position
-  parts.limits = fetch.progress.stored.limits
+  parts.limits = fetch.progress.limits
   local reply = {}
   for name, value in pairs(parts) do
     local is_empty = not value or value == 0 or value == '' or (type(value) == 'table' and #value == 0)
@@ -146,16 +144,16 @@ local function run(fetch)
     return failure
   end
   fetch.progress = progress
-  if is_paused(progress.stored.paused_until, fetch.now) or is_paused(progress.stored.seeks_until, fetch.now) then -- a seek under way pauses, too
+  if progress.is_paused then
     return new_reply(fetch, {})
   end
-  if progress.had_parked then
-    fetch.lanes = lanes_of(progress.stored.ranks or 'none', fetch.lane_keys) -- ranks sorts a lane; it is unset if parking was only requested so far
-  end
-  fetch.batch = new_batch(fetch)
+  load_lanes(fetch)
+  local only_parks = fetch.round_robin and fetch.round_robin.per_key == 0
+  fetch.batch = Batch.new(only_parks and 0 or fetch.max_events, fetch.max_bytes)
+  fetch.decisions = Decisions.new()
   fetch.keys = Keys.new(progress.orders_keys, progress.max_per_key)
   if progress.has_key_rule then
-    fetch.first_unparked = find_first_unparked(fetch)
+    fetch.first_unparked = find_first_unparked(fetch) -- all earlier events are finished or parked
   end
   if progress.is_ordered and has_valid_lease(fetch) then -- an ordered partition is leased to one fetch at a time
     return new_reply(fetch, {})
@@ -163,11 +161,11 @@ local function run(fetch)
 
   local scan, took_all = choose_pending(fetch)
   local dead, again = write_pending(fetch) -- the new dead letters, and the redeliveries
-  local suspect_due = false
+  local suspect_due, next_suspect_report = false, nil
   if fetch.wants_suspect then
-    again = lease_suspect(fetch)
+    again, next_suspect_report = lease_suspect(fetch)
   else
-    suspect_due = report_suspects(fetch)
+    suspect_due, next_suspect_report = report_suspects(fetch)
   end
   local new = may_lease_new(fetch, took_all) and lease_new(fetch) or {count = 0}
 
@@ -178,15 +176,15 @@ local function run(fetch)
   end
 
   local next_parked = tidy_up(fetch, new)
-  if took_all then
-    postpone_scans(fetch, scan) -- later fetches need not scan the pending list until something is due
+  local covered = progress.is_ordered and 'all' or scan -- take_in_order has looked at leases and retries
+  if took_all and covered then -- later fetches need not scan the pending list until something is due
+    Progress.postpone_scans(fetch, covered, find_quiet_time(fetch, covered))
   end
-  progress.next_retry = next_parked or progress.next_retry -- after postpone_scans, which does not see parked events
-  save_progress(fetch, has_leased, scan ~= nil)
+  save_progress(fetch, has_leased, scan ~= nil, next_parked, next_suspect_report)
 
   local batch = fetch.batch
   return new_reply(fetch, {
-    expires = has_leased and fetch.expires, ordering = has_leased and progress.stored.ordered,
+    expires = has_leased and fetch.expires, ordering = has_leased and progress.ordering,
     again = again, dead = dead, new = new.events, first = new.first, sequences = new.sequences,
     suspect_due = suspect_due, key_waits = batch.key_waits, parked_so_far = batch.parked_so_far,
     skipped = batch.skipped + batch.stale, missed = batch.missed + batch.deleted, deleted = batch.deleted,

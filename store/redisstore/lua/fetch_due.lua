@@ -3,17 +3,41 @@
 -- parked, fetch_turns.lua finds the due retries.
 --
 -- An expired lease costs no attempt, but gives its event a strike, because the event may have crashed its process. An event that was handled
--- alone gets four. Package ledger has the same rules:
+-- alone gets four. ledger/claim_open.go, ledger/strikes.go and PostgreSQL's lock_expired.sql and choose_open.sql
+-- have the same rules, and the same reasons for dead letters:
 --
 --   strikes afterwards  the event
 --   1                   is redelivered
 --   2 to 9              is a suspect: a possible poison message, which only a fetch with wants_suspect leases, and alone
 --   10 or more          becomes a dead letter
 --
--- Other phases redeliver through this file, too, and fetch_progress.lua uses its scan (find_quiet_time).
--- This file only notes its decisions in fetch.batch (fetch_state.lua). Keep it free of writes: fetch_write.lua makes
--- them, in an order that matters.
--- Includes: fetch_state.lua, strikes.lua
+-- Other phases redeliver through this file, too. It notes what it decides in fetch.decisions, which no other file
+-- changes. Keep it free of writes to Redis: fetch_write.lua makes them, in an order that matters.
+-- Includes: fetch_state.lua, fetch_batch.lua, strikes.lua
+
+local Decisions = {}
+
+function Decisions.new()
+  return {
+    redeliveries = {},            -- tables with attempt, sequence and event
+    dead = {},                    -- new dead letters: tables with sequence, attempts and reason
+    suspected = new_event_list(), -- new suspects
+    returned = new_event_list(),  -- events whose expired lease this fetch ends without delivering them
+    strikes = {},                 -- sequence and strikes of events that have got a strike, as arguments for HSET
+    ended_tokens = {},            -- the set of the tokens of the expired leases
+  }
+end
+
+function Decisions.sort_redeliveries(decisions)
+  table.sort(decisions.redeliveries, function(a, b) return a.sequence < b.sequence end)
+end
+
+-- Decisions.take_strikes returns the strikes that it has not returned before.
+function Decisions.take_strikes(decisions)
+  local strikes = decisions.strikes
+  decisions.strikes = {}
+  return strikes
+end
 
 -- The functions that decide about an event return nil if it stays as it is, and otherwise an outcome:
 --   'leased'    this fetch redelivers it
@@ -22,14 +46,14 @@
 --   'finished'  it becomes a dead letter, or the log no longer has it
 
 local function redeliver(fetch, sequence, attempt)
-  local batch = fetch.batch
+  local decisions = fetch.decisions
   local event = event_at(fetch, sequence)
-  use_room(batch, event or '') -- lowers events_left and bytes_left, which is how much more the fetch may lease
+  Batch.use_room(fetch.batch, event or '') -- lowers events_left and bytes_left, which is how much more the fetch may lease
   if not event then
-    batch.missing[#batch.missing + 1] = sequence
+    Batch.note_missing(fetch.batch, sequence)
     return 'finished'
   end
-  batch.redeliveries[#batch.redeliveries + 1] = {attempt = attempt, sequence = sequence, event = event}
+  decisions.redeliveries[#decisions.redeliveries + 1] = {attempt = attempt, sequence = sequence, event = event}
   return 'leased'
 end
 
@@ -38,7 +62,7 @@ local function take_expired(fetch, row, must_return)
   local MAX_STRIKES = 10
   local ALONE_STRIKES = 4 -- for an event that was handled alone, because it is almost surely the cause
   local MAX_DEAD = 1000   -- dead letters in one fetch, because other clients wait meanwhile
-  local batch = fetch.batch
+  local decisions = fetch.decisions
   local sequence, failures = sequence_of(row[ID]), attempt_of(row) - 1
   local field = call('HGET', fetch.strikes, sequence) or '0'
   local was_alone = string.find(field, ALONE, 1, true) -- the field is a number, and has this suffix while the event is leased as a suspect
@@ -46,17 +70,17 @@ local function take_expired(fetch, row, must_return)
 
   local outcome
   if strikes >= MAX_STRIKES then -- or an operator has ordered the event to become a dead letter, which sets its strikes to GIVEN_UP_STRIKES (15)
-    if #batch.dead == MAX_DEAD then
+    if #decisions.dead == MAX_DEAD then
       return nil
     end
     local reason = count_strikes(field) == GIVEN_UP_STRIKES and GIVEN_UP or 'its process ended each time it was handled'
-    batch.dead[#batch.dead + 1] = {sequence = sequence, attempts = failures, reason = reason}
+    decisions.dead[#decisions.dead + 1] = {sequence = sequence, attempts = failures, reason = reason}
     outcome = 'finished'
   elseif strikes >= SUSPECT_STRIKES then
-    add_event(batch.suspected, sequence, failures)
+    add_event(decisions.suspected, sequence, failures)
     outcome = 'suspect'
   elseif must_return then
-    add_event(batch.returned, sequence, failures)
+    add_event(decisions.returned, sequence, failures)
     outcome = 'returned'
   elseif fetch.wants_suspect then
     return nil
@@ -65,10 +89,10 @@ local function take_expired(fetch, row, must_return)
   end
 
   if strikes < MAX_STRIKES then
-    batch.strikes[#batch.strikes + 1] = sequence
-    batch.strikes[#batch.strikes + 1] = strikes
+    decisions.strikes[#decisions.strikes + 1] = sequence
+    decisions.strikes[#decisions.strikes + 1] = strikes
   end
-  batch.ended_tokens[token_of(row)] = true -- the leases of one fetch share a token; settle.lua may no longer acknowledge them unchecked
+  decisions.ended_tokens[token_of(row)] = true -- the leases of one fetch share a token; settle.lua may no longer acknowledge them unchecked
   return outcome
 end
 

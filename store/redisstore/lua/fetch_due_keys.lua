@@ -5,7 +5,7 @@
 --   - the events that only wait for others with their key. These have the owner BEHIND .. key and are never due
 --
 -- For example, if the retry of event 5 is due and 6 waits behind it, one fetch takes both, in that order. Like
--- fetch_due.lua, this file only notes its decisions, in fetch.batch, fetch.keys and fetch.progress.
+-- fetch_due.lua, this file only notes its decisions, and writes nothing to Redis.
 --
 -- It must visit the events in the order of the log, or a later event of a key could overtake. The group "keys" of
 -- package storetest checks that.
@@ -26,7 +26,7 @@ local function take_by_key(fetch, row)
   end
 
   if not may_redeliver(fetch, key, sequence) then
-    fetch.batch.key_waits = true -- tells the consumer to fetch again when it has finished an event
+    Batch.note_busy_key(fetch.batch) -- tells the consumer to fetch again when it has finished an event
     Keys.note_due(keys, key, sequence, nil)
     if row[OWNER] == WAITING then -- otherwise each scan would find it due again. An expired lease stays as it is
       Keys.put_behind(keys, key, sequence, row[FAILURES])
@@ -50,7 +50,7 @@ local function list_behind(fetch, has_scan)
     end
   end
   if #waiting_keys == 0 then
-    change_field(fetch, 'behind', 0) -- clears the stored flag for has_behind, so that later fetches skip this function
+    Progress.note_behind(fetch, false) -- so that later fetches skip this function
   end
   load_keys(fetch, waiting_keys)
 
@@ -60,7 +60,7 @@ local function list_behind(fetch, has_scan)
     -- Without a scan, an event that waits for a retry stays where it is, and so must the later events of its key.
     local stop_at = has_scan and NEVER or Keys.find_first_waiting(keys, key)
     if is_busy or stop_at < NEVER then
-      fetch.batch.key_waits = true
+      Batch.note_busy_key(fetch.batch)
     end
     if not is_busy then
       local last = stop_at < NEVER and stop_at or '+'

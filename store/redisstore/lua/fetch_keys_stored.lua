@@ -3,7 +3,7 @@
 -- The pending list cannot be searched by key. So the hash fetch.last_leased has the sequences of the events that were
 -- leased last, by key, such as "5 9". It must have each leased event. It can also have finished ones, so an event
 -- counts only if it has a row. The format is stored, and configure_group.lua writes it, too.
--- Includes: fetch_state.lua, fetch_keys.lua, lanes.lua
+-- Includes: fetch_state.lua, fetch_progress.lua, fetch_keys.lua, lanes.lua
 
 -- find_first_unparked returns a sequence before which all events are finished or parked.
 local function find_first_unparked(fetch)
@@ -120,6 +120,6 @@ end
 local function save_behind(fetch, behind)
   for key, events in pairs(behind) do
     set_waiting(fetch.log, fetch.group, BEHIND .. key, events, NEVER, 'FORCE')
-    change_field(fetch, 'behind', 1)
+    Progress.note_behind(fetch, true)
   end
 end

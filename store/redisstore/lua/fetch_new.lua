@@ -1,24 +1,22 @@
 -- The part of the fetch script (fetch.lua) that leases new events from the log, for a group without a filter.
 -- fetch_selected.lua and fetch_park_new.lua use the helpers at the beginning, too.
 --
--- It changes the position in fetch.progress, and the room and the counts in fetch.batch (fetch_state.lua).
---
 -- With a key rule, an event's key can be busy. Keys.take_new in fetch_keys.lua then makes the event wait. For example,
 -- at position 10, if only the key of 12 is busy, a fetch of two events leases 11 and 13, leaves 12 pending without a
 -- lease, and moves the position to 13.
 --
 -- The position must move only over events that the fetch has leased or made pending, or that the log lacks: no later fetch sees them as new. The
 -- model of package storetest checks that. BenchmarkKeys measures the loop of choose_from_page, which is much of what an event costs the server.
--- Includes: fetch_keys_stored.lua
+-- Includes: fetch_batch.lua, fetch_keys_stored.lua
 
 -- skip_trimmed moves the position over events that retention has removed. Those that the group has never had count as missed.
 local function skip_trimmed(fetch)
   local batch, progress = fetch.batch, fetch.progress
   local last_trimmed = progress.first - 1
   if progress.position < last_trimmed then
-    batch.missed = max(0, last_trimmed - max(progress.position, progress.cursor))
-    batch.skipped = batch.skipped + last_trimmed - progress.position
-    progress.position = last_trimmed
+    local missed = max(0, last_trimmed - max(progress.position, progress.cursor))
+    Batch.note_trimmed(batch, last_trimmed - progress.position, missed)
+    Progress.advance(fetch, last_trimmed)
   end
 end
 
@@ -27,14 +25,14 @@ end
 local function count_gap(fetch, first, last)
   first = max(first, fetch.progress.cursor + 1, fetch.progress.first)
   if first <= last then
-    fetch.batch.deleted = fetch.batch.deleted + last - first + 1 - call('ZCOUNT', fetch.erased, first, last)
+    Batch.note_deleted(fetch.batch, last - first + 1 - call('ZCOUNT', fetch.erased, first, last))
   end
 end
 
 -- pass_gap moves the position to a sequence, over events that the log does not have.
 local function pass_gap(fetch, last)
   count_gap(fetch, fetch.progress.position + 1, last)
-  fetch.progress.position = last
+  Progress.advance(fetch, last)
 end
 
 -- move_before passes the gap before an entry. It returns false if the entry is not Rheo's, whose IDs are "<sequence>-0".
@@ -99,12 +97,12 @@ local function choose_from_page(fetch, search, entries)
       local event = fields[1] == 'e' and fields[2] or '' -- as in event_of
       local key = entry_keys and entry_keys[i]
       local is_chosen = not key or Keys.take_new(fetch.keys, key, sequence)
-      progress.position = sequence
+      Progress.advance(fetch, sequence)
       bytes = bytes + #event
       if is_chosen then
         chosen = chosen + 1
         ids[chosen], events[chosen] = id, event
-        use_room(batch, event)
+        Batch.use_room(batch, event)
         if batch.events_left == 0 then
           return bytes, true
         end
@@ -136,7 +134,9 @@ local function search_log(fetch)
     end
     fitting = max(2, floor(batch.bytes_left * #entries / (bytes + 1)) + 1) -- the bytes left, divided by the average size
   end
-  batch.key_waits = batch.key_waits or search.passed > 0
+  if search.passed > 0 then
+    Batch.note_busy_key(batch)
+  end
   return search.ids, search.events
 end
 
@@ -148,7 +148,7 @@ local function lease_from_log(fetch)
   for_each_page(ids, function(page)
     lease_first_time(fetch, page)
   end)
-  fetch.batch.skipped = fetch.batch.skipped + fetch.progress.position - before - #ids
+  Batch.note_skipped(fetch.batch, fetch.progress.position - before - #ids)
 
   local is_in_a_row = #ids > 0 and sequence_of(ids[#ids]) - sequence_of(ids[1]) == #ids - 1
   if is_in_a_row then

@@ -28,7 +28,7 @@ local function pass_next(fetch)
     for _, entry in ipairs(entries) do
       if move_before(fetch, entry[ID]) then -- false for an entry that Rheo has not written
         local event = event_of(entry)
-        progress.position = progress.position + 1
+        Progress.advance(fetch, progress.position + 1)
         events[#events + 1] = new_parked(progress.position, event)
         bytes = bytes + #event
       end
@@ -60,9 +60,9 @@ local function park_new(fetch)
   end
   park_events(fetch, events)
 
-  fetch.batch.skipped = fetch.batch.skipped + progress.position - before - #events
+  Batch.note_skipped(fetch.batch, progress.position - before - #events)
   if progress.position < progress.last then
-    fetch.batch.parked_so_far = #events
+    Batch.note_partly_parked(fetch.batch, #events)
   end
   return true
 end

@@ -4,15 +4,25 @@
 --
 -- A fetch calls these functions, in this order:
 --
+--   load_lanes      sets fetch.lanes if events are parked already
 --   needs_lanes     says that parking begins: more than MOST_WAITING (64) events wait, or keys are served round-robin (for a rate limit per key)
 --   begin_parking   sets fetch.lanes, and parks at most PAGE (1,000) events, so that it does not block the server
 --                   (then fetch_turns.lua takes due events out of the lanes)
 --   finish_parking  parks the events whose key this fetch has found busy
 --   end_parking     ends parking if the lanes are empty
 --
--- An ordered partition calls unpark_first instead of the first two. fetch_park_new.lua calls park_events directly.
+-- An ordered partition calls unpark_first instead of needs_lanes and begin_parking. fetch_park_new.lua calls park_events directly.
 -- Parking must change only where an event waits, never when it is due. TestLanesAgainstModel checks that, and TestWaitingIsFree the cost.
--- Includes: fetch_state.lua, lanes.lua
+-- Includes: fetch_state.lua, fetch_batch.lua, fetch_progress.lua, lanes.lua
+
+-- load_lanes declares the two fields that only this file sets.
+local function load_lanes(fetch)
+  fetch.lanes = nil            -- the index of the parked events, or nil while there are none
+  fetch.must_park_more = false -- the backlog is so large that later fetches must go on parking it
+  if fetch.progress.had_parked then
+    fetch.lanes = lanes_of(fetch.progress.lane_order or 'none', fetch.lane_keys)
+  end
+end
 
 -- add_to_lanes indexes events. Each has a lane, a sequence, a cause and a due time.
 local function add_to_lanes(lanes, events)
@@ -34,7 +44,7 @@ local function park_events(fetch, events)
   -- In the pending list, all are due AT_ONCE. Redis 8 sorts that list by time, and would otherwise walk past parked events to insert a lease.
   local is_missing = {} -- the events that the log no longer has
   for _, sequence in ipairs(set_waiting(fetch.log, fetch.group, PARKED, list, AT_ONCE, 'FORCE')) do
-    table.insert(fetch.batch.missing, sequence)
+    Batch.note_missing(fetch.batch, sequence)
     is_missing[sequence] = true
   end
   local parked = {}
@@ -85,10 +95,8 @@ local function park_waiting(fetch)
   park_events(fetch, events)
 
   local has_more = #events == PAGE
-  if progress.has_behind and not has_more then
-    progress.has_behind = false
-    progress.next_cleanup = AT_ONCE -- the Redis consumers BEHIND .. key are empty now
-    call('HDEL', fetch.state, 'behind')
+  if not has_more then
+    Progress.note_all_parked(fetch)
   end
   return has_more
 end
@@ -157,20 +165,20 @@ end
 -- says what sorts a lane, and must fit the group's ordering. lanes.members (the events) and lanes.turns (the lanes, by when to serve them)
 -- are the two sorted sets.
 local function prepare_lanes(fetch)
-  local stored, lane_keys = fetch.progress.stored, fetch.lane_keys
-  local ranks = fetch.progress.orders_keys and 'sequence' or 'due'
+  local progress, lane_keys = fetch.progress, fetch.lane_keys
+  local ranks = progress.orders_keys and 'sequence' or 'due'
   local lanes = lanes_of(ranks, lane_keys)
   if not fetch.lanes then -- parking begins, and keys that are left from earlier are stale
     call('UNLINK', unpack(lane_keys))
     call('HDEL', fetch.state, 'sorted')
     call('HSET', fetch.state, 'ranks', ranks)
     return lanes, nil
-  elseif ranks ~= stored.ranks then -- the ordering has changed
+  elseif ranks ~= progress.lane_order then -- the ordering has changed
     call('UNLINK', lanes.members, lanes.turns)
     call('HSET', fetch.state, 'ranks', ranks)
     return lanes, 0
-  elseif stored.sorted then -- an earlier fetch has begun to rebuild them
-    return lanes, tonumber(stored.sorted)
+  elseif progress.rebuilt_through then -- an earlier fetch has begun to rebuild them
+    return lanes, progress.rebuilt_through
   elseif call('EXISTS', unpack(lane_keys)) < #lane_keys then -- Redis has lost a key
     call('UNLINK', lanes.members, lanes.turns)
     return lanes, 0
@@ -178,23 +186,23 @@ local function prepare_lanes(fetch)
   return lanes, nil
 end
 
--- begin_parking sets batch.must_park_more if it leaves work to later fetches, and then lets this fetch lease less.
+-- begin_parking sets fetch.must_park_more if it leaves work to later fetches, and then lets this fetch lease less.
 local function begin_parking(fetch)
   local batch = fetch.batch
   begin_writes(fetch.state)
   local lanes, rebuild_after = prepare_lanes(fetch)
   fetch.lanes = lanes
   if rebuild_after then
-    batch.must_park_more = rebuild_lanes(fetch, rebuild_after)
+    fetch.must_park_more = rebuild_lanes(fetch, rebuild_after)
   end
-  if not batch.must_park_more then
-    batch.must_park_more = park_waiting(fetch)
+  if not fetch.must_park_more then
+    fetch.must_park_more = park_waiting(fetch)
   end
-  if batch.must_park_more and fetch.progress.orders_keys then
-    batch.events_left = 0 -- until the lanes have all events, nobody knows which one comes first for its key
-  elseif batch.must_park_more then
+  if fetch.must_park_more and fetch.progress.orders_keys then
+    Batch.limit_room(batch, 0) -- until the lanes have all events, nobody knows which one comes first for its key
+  elseif fetch.must_park_more then
     -- Parking must be faster than leasing: Redis 8 walks past all unparked events for each one that it parks (TestParkingKeepsUp).
-    batch.events_left = min(batch.events_left, PAGE / 2)
+    Batch.limit_room(batch, PAGE / 2)
   end
 end
 
@@ -209,15 +217,15 @@ local function finish_parking(fetch, behind, has_leased_new)
   park_events(fetch, events)
 
   local new_events_had_turn = has_leased_new or progress.position >= progress.last
-  if new_events_had_turn and progress.stored.odd ~= '1' then
-    change_field(fetch, 'odd', 1) -- the lanes get the extra event of the next odd-sized batch; see reserve_for_new in fetch_turns.lua
+  if new_events_had_turn then
+    Progress.note_new_served(fetch)
   end
-  if batch.must_park_more then
-    batch.parked_so_far = PAGE
+  if fetch.must_park_more then
+    Batch.note_partly_parked(batch, PAGE)
   end
 
-  -- batch.returned has the events whose expired lease this fetch has ended without delivering them. Their owner is now WAITING.
-  local may_wait_outside_lanes = batch.must_park_more or #batch.returned.sequences > 0 or progress.is_ordered
+  -- decisions.returned has the events whose expired lease this fetch has ended without delivering them. Their owner is now WAITING.
+  local may_wait_outside_lanes = fetch.must_park_more or #fetch.decisions.returned.sequences > 0 or progress.is_ordered
   if may_wait_outside_lanes then
     return AT_ONCE
   end
@@ -225,12 +233,12 @@ local function finish_parking(fetch, behind, has_leased_new)
   return max(AT_ONCE, math.ceil(first_score)) -- a negative score is due now, and that of a blocked (rate-limited or paused) key has a fraction
 end
 
--- end_parking removes the index if nothing is parked any more, and returns whether it has.
+-- end_parking removes the index if nothing is parked any more.
 local function end_parking(fetch)
   if #call('XPENDING', fetch.log, fetch.group, '-', '+', 1, PARKED) > 0 then
-    return false
+    return
   end
   call('UNLINK', unpack(fetch.lane_keys))
   call('HDEL', fetch.state, 'ranks')
-  return true
+  fetch.lanes = nil
 end

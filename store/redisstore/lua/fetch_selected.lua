@@ -21,7 +21,7 @@ local function is_selection_valid(fetch)
   local selection, progress = fetch.selection, fetch.progress
   if not selection or selection.fence ~= progress.fence then
     return false
-  elseif #fetch.batch.redeliveries > 0 then -- they take a part of the batch's limit in bytes, and the selection was made for all of it
+  elseif #fetch.decisions.redeliveries > 0 then -- they take a part of the batch's limit in bytes, and the selection was made for all of it
     return false
   elseif selection.through <= progress.position or selection.through > progress.last then
     return false
@@ -44,7 +44,7 @@ local function pass_selection(fetch, through)
   for first, last in string.gmatch(fetch.selection.gaps, '(%d+):(%d+)') do
     count_gap(fetch, max(tonumber(first), fetch.progress.position + 1), min(tonumber(last), through))
   end
-  fetch.progress.position = through
+  Progress.advance(fetch, through)
 end
 
 -- choose_selected returns the selected events that the fetch leases, and the new position.
@@ -63,7 +63,7 @@ local function choose_selected(fetch)
       if not key or Keys.take_new(fetch.keys, key, sequence) then
         chosen[#chosen + 1] = sequence
       else
-        fetch.batch.key_waits = true
+        Batch.note_busy_key(fetch.batch)
       end
     end
   end
@@ -85,6 +85,6 @@ local function lease_selected(fetch)
     end
   end)
   pass_selection(fetch, through)
-  fetch.batch.skipped = fetch.batch.skipped + through - before - #leased
+  Batch.note_skipped(fetch.batch, through - before - #leased)
   return {count = #leased, sequences = leased}
 end

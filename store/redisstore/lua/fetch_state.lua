@@ -1,19 +1,13 @@
--- The state of the fetch script, which leases events of one partition (fetch.lua), and the reads that all its phases need.
+-- The request of the fetch script, which leases events of one partition (fetch.lua), and its reads of the log and of
+-- the pending list.
 --
--- The phases get the table "fetch". The fields that read_request fills never change. fetch.lua adds these:
+-- read_request returns the table "fetch", which all phases get. Its fields never change, except for the cache of
+-- event_at. State that changes belongs to the file that gives it its meaning, and fetch.lua adds it to the table.
 --
---   progress        the group's hash in this partition; see read_progress. fetch_progress.lua writes it back
---   batch           what the fetch has chosen so far; see new_batch
---   keys            which keys are busy. Only the functions of fetch_keys.lua look into it
---   lanes           the index of the parked events, or nil while there are none; see lanes.lua
---   first_unparked  with a key rule: when the fetch began, all earlier events were finished or parked
---
--- The phases change progress and batch, and begin_parking also sets lanes.
--- Declare new state here, with a comment. If you change KEYS or ARGV, change leaseEvents in fetch.go, too.
--- Includes: group_state.lua, pending_rows.lua, key_digest.lua
+-- If you change KEYS or ARGV, change leaseEvents in fetch.go, too.
+-- Includes: pending_rows.lua, key_digest.lua
 
--- read_selection returns the new events that match the group's filter, or nil. The Go code applies the filter, and passes the result as a selection.
--- The type selection in select.go explains the fields.
+-- read_selection returns the new events that match the group's filter, or nil. select.go makes the selection.
 local function read_selection(first_argument)
   if #ARGV < first_argument then
     return nil
@@ -24,8 +18,11 @@ local function read_selection(first_argument)
     sequences[#sequences + 1] = tonumber(ARGV[i])
   end
   return {
-    after = tonumber(after), through = tonumber(through), last = tonumber(last), beginning = beginning, gaps = gaps,
-    fence = tonumber(fence), sequences = sequences,
+    after = tonumber(after), through = tonumber(through), -- the range that was compared with the filter
+    sequences = sequences,                                -- the events that match
+    gaps = gaps,                                          -- the ranges that the log lacks, as "first:last"
+    last = tonumber(last), beginning = beginning,         -- the last event that was read, or 0, and its first bytes
+    fence = tonumber(fence),                              -- the group's count of changes before the comparison
   }
 end
 
@@ -65,110 +62,19 @@ local function read_request()
     prefers_waiting = ARGV[12] == '1', -- reserve no share of the batch for new events
     round_robin = read_round_robin(ARGV[13]),
     selection = read_selection(14),
+
+    cached_sequence = nil, cached_event = nil, -- only for event_at
   }
-end
-
--- read_progress returns the bounds of the partition and the group's hash, or nil and an error reply. group_state.lua explains the stored fields.
-local function read_progress(fetch)
-  local high, first = unpack(call('HMGET', fetch.meta, 'high', 'first'))
-  if not high then
-    return nil, missing_key('LOSTMETA', fetch.meta)
-  end
-  local names = {
-    'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id', 'attempts', 'filter', 'ranks', 'sorted',
-    'odd', 'seeks_until', 'limits', 'fence',
-  }
-  local stored = {}
-  for i, value in ipairs(call('HMGET', fetch.state, unpack(names))) do
-    stored[names[i]] = value
-  end
-  if not stored.position then
-    return nil, missing_key('LOSTGROUP', fetch.state)
-  end
-  if stored.id and stored.id ~= fetch.group_id then
-    return nil, other_id(stored.id, fetch.state)
-  end
-  local next_expiry, had_parked = parse_lapses(stored.lapses)
-  -- Older versions change a group without updating "filter". They write "attempts" without the +, which shows that the digest may be stale.
-  local is_digest_current = string.sub(stored.attempts, 1, 1) == '+' and stored.filter ~= false
-  local is_same_filter = stored.filter == fetch.filter_digest
-  local orders_keys = stored.ordered == 'key'
-  local max_per_key = orders_keys and 1 or tonumber(string.match(stored.ordered, '^max (%d+)$'))
-  return {
-    -- These stay as they are.
-    stored = stored,                    -- the fields as text, or false
-    first = tonumber(first or 1),       -- first and last sequence of the partition
-    last = tonumber(high),
-    old_position = tonumber(stored.position),
-    cursor = tonumber(stored.cursor),   -- the highest sequence that the group has had; above the position after a replay
-    is_ordered = stored.ordered == '1', -- the whole partition is handled in order
-    orders_keys = orders_keys,          -- the events of each key are handled in order
-    max_per_key = max_per_key or NEVER, -- the cap on the leases of a key
-    -- Without a key rule, the fetch does not read keys. After a cap was removed, events may still wait for theirs.
-    has_key_rule = max_per_key ~= nil or stored.behind == '1',
-    had_parked = had_parked,            -- events were parked when the fetch began
-    fence = tonumber(stored.fence or 0),
-    is_filter_confirmed = is_digest_current and is_same_filter,
-    -- Another digest means that the process has cached an old filter. The fetch then asks for a selection, and Rheo first reloads the group.
-    has_filter = fetch.knows_filter or (is_digest_current and not is_same_filter),
-
-    -- These change.
-    position = tonumber(stored.position),                     -- later events are new
-    next_retry = tonumber(stored.waits),                      -- no retry is due before this time
-    next_expiry = next_expiry,                                -- no lease expires before this time
-    next_suspect_report = tonumber(stored.suspects or NEVER), -- NEVER if there are no suspects
-    next_cleanup = tonumber(stored.sweep),                    -- when to remove the Redis consumers that are gone
-    has_behind = stored.behind == '1',                        -- events may wait for their key without being parked
-    changes = {},                                             -- further fields and values to write; see change_field
-  }
-end
-
-local function change_field(fetch, field, value)
-  local changes = fetch.progress.changes
-  changes[#changes + 1] = field
-  changes[#changes + 1] = value
-end
-
-local function new_batch(fetch)
-  local only_parks = fetch.round_robin and fetch.round_robin.per_key == 0
-  return {
-    -- How much more the fetch may lease.
-    events_left = only_parks and 0 or fetch.max_events,
-    bytes_left = fetch.max_bytes,
-    -- What the fetch has decided about pending events.
-    redeliveries = {},            -- tables with attempt, sequence and event
-    dead = {},                    -- new dead letters: tables with sequence, attempts and reason
-    suspected = new_event_list(), -- new suspects
-    returned = new_event_list(),  -- events whose expired lease this fetch ends without delivering them
-    missing = {},                 -- sequences of events that the log no longer has
-    strikes = {},                 -- sequence and strikes of events that have got a strike, as arguments for HSET
-    ended_tokens = {},            -- the set of the tokens of the expired leases
-    must_park_more = false,       -- the backlog is so large that later fetches must go on parking it
-    -- For the reply; store.FetchReport explains them. Here missed does not include deleted.
-    skipped = 0, missed = 0, deleted = 0, key_waits = false,
-    stale = 0,           -- members of lanes whose event was no longer parked
-    parked_so_far = 0,   -- the events that this fetch has parked, if it leaves others for the next fetch to park
-    compare_after = nil, -- the position after which Rheo must compare events with the filter
-    -- The cache of event_at.
-    cached_sequence = nil, cached_event = nil,
-  }
-end
-
--- use_room notes that the fetch returns an event. The event that crosses max_bytes is still returned, so that a large one cannot block the group.
-local function use_room(batch, event)
-  batch.bytes_left = batch.bytes_left - #event
-  batch.events_left = batch.bytes_left > 0 and batch.events_left - 1 or 0
 end
 
 -- event_at returns the event with a sequence, or nil if the log no longer has it. Callers often ask for the same one twice.
 local function event_at(fetch, sequence)
-  local batch = fetch.batch
-  if sequence ~= batch.cached_sequence then
+  if sequence ~= fetch.cached_sequence then
     local entry = call('XRANGE', fetch.log, sequence, format_integer(sequence) .. '-0')[1]
-    batch.cached_sequence = sequence
-    batch.cached_event = entry and event_of(entry)
+    fetch.cached_sequence = sequence
+    fetch.cached_event = entry and event_of(entry)
   end
-  return batch.cached_event
+  return fetch.cached_event
 end
 
 -- key_at returns the digest of an event's key. If the log no longer has the event, it counts as an event without a key.

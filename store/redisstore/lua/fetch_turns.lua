@@ -6,8 +6,8 @@
 -- score of 0 or more in lanes.turns is the time at which the lane is due. Due lanes form "the queue": their scores are
 -- negative, the lowest is served first, and a lane that was served goes to the end.
 --
--- take_from_lanes, at the end, is the entry point. It removes the events from the index, and notes them in fetch.batch
--- (fetch_state.lua) for fetch_write.lua to lease. The optional fetch.round_robin caps the events per key, and lists the
+-- take_from_lanes, at the end, is the entry point. It removes the events from the index, and passes them to redeliver
+-- (fetch_due.lua), for fetch_write.lua to lease. The optional fetch.round_robin caps the events per key, and lists the
 -- keys that a rate limit or a pause has closed. With it, new events are parked, too (fetch_park_new.lua), so the lanes
 -- may fill the whole batch. NO_KEY is the lane of keyless events.
 --
@@ -63,7 +63,7 @@ local function visit_lane(fetch, lane)
   end
   local key = key_of_lane(fetch, lane)
   if key and not Keys.may_lease(fetch.keys, key, sequence) then
-    fetch.batch.key_waits = true -- tells the consumer to fetch again when an event is finished
+    Batch.note_busy_key(fetch.batch) -- tells the consumer to fetch again when an event is finished
     return 'busy'
   end
   return 'free'
@@ -103,7 +103,7 @@ end
 local function take_parked(fetch, key, sequence)
   local row = call('XPENDING', fetch.log, fetch.group, sequence, sequence, 1, PARKED)[1]
   if not row then -- the index was stale: the event is no longer parked
-    fetch.batch.stale = fetch.batch.stale + 1
+    Batch.note_stale_member(fetch.batch)
     return false
   end
   local outcome = redeliver(fetch, sequence, row[FAILURES] + 1)
@@ -177,15 +177,15 @@ local function take_from_lane(fetch, lane, count, has_room)
   return true
 end
 
--- reserve_for_new returns how many events of the batch the lanes leave to new events: half. If the number is odd, the stored field "odd" says who
--- gets the extra one: the lanes if it is 1, and otherwise new events. It becomes 1 when a new event was leased or the log ends, and 0 when the lanes
--- were served. So fetches of a single event alternate. With fetch.prefers_waiting, the caller has asked to reserve nothing.
+-- reserve_for_new returns how many events of the batch the lanes leave to new events: half. The two sides alternate in
+-- getting the extra one of an odd number. With fetch.prefers_waiting, the caller has asked to reserve nothing.
+-- ledger/claim_shares.go and PostgreSQL's spares_half.sql have the same rule.
 local function reserve_for_new(fetch)
   if fetch.prefers_waiting or fetch.round_robin then -- with round_robin, new events are in the lanes
     return 0
   end
   local progress = fetch.progress
-  local extra = progress.stored.odd == '1' and 0 or 1
+  local extra = progress.lanes_get_extra and 0 or 1
   return min(max(0, progress.last - progress.position), floor((fetch.batch.events_left + extra) / 2))
 end
 
@@ -218,9 +218,9 @@ local function take_from_lanes(fetch)
     round = next_round
   end
 
-  table.sort(batch.redeliveries, function(a, b) return a.sequence < b.sequence end)
+  Decisions.sort_redeliveries(fetch.decisions)
   local lanes_had_turn = batch.events_left < left_before
-  if lanes_had_turn and fetch.progress.stored.odd == '1' then
-    change_field(fetch, 'odd', 0)
+  if lanes_had_turn then
+    Progress.note_lanes_served(fetch)
   end
 end

@@ -1,5 +1,5 @@
--- The part of the fetch script (fetch.lua) that stores what it has decided about pending events. fetch_due.lua and
--- fetch_turns.lua have noted the decisions in fetch.batch (fetch_state.lua): new leases for retries and expired events,
+-- The part of the fetch script (fetch.lua) that stores what it has decided about pending events. fetch_due.lua
+-- has noted that in fetch.decisions: new leases for retries and expired events,
 -- dead letters, and strikes.
 --
 -- write_pending, at the end, is the entry point. It returns two parts of the reply, which fetch_reply.go reads by position.
@@ -8,27 +8,27 @@
 -- Redis does not undo a script that fails. A server that is out of memory refuses HSET or ZADD, unless the script has
 -- already written. It accepts changes of the pending list (pending.lua), so make those first. TestOutOfMemory checks
 -- that.
--- Includes: fetch_due.lua, fetch_keys.lua
+-- Includes: fetch_due.lua, fetch_keys.lua, fetch_progress.lua
 
--- finish_events removes events from the pending list, with their last errors and strikes. The stored field "floor" caches the committed offset.
+-- finish_events removes events from the pending list, with their last errors and strikes.
 local function finish_events(fetch, sequences, dead_letters)
   remove_pending(fetch.log, fetch.group, sequences)
   add_dead_letters(fetch.dead, dead_letters, fetch.now)
   remove_fields(fetch.reasons, sequences)
   remove_fields(fetch.strikes, sequences)
-  change_field(fetch, 'floor', find_frontier(fetch.log, fetch.group, fetch.progress.position))
+  Progress.note_finished(fetch)
 end
 
 -- write_dead_letters returns the part "dead" of the reply. For each event it has the sequence, the attempts, and 1 if an operator made it fail.
 local function write_dead_letters(fetch)
   local sequences, reply = {}, {}
-  for i, letter in ipairs(fetch.batch.dead) do
+  for i, letter in ipairs(fetch.decisions.dead) do
     sequences[i] = letter.sequence
     reply[#reply + 1] = letter.sequence
     reply[#reply + 1] = letter.attempts
     reply[#reply + 1] = letter.reason == GIVEN_UP and 1 or 0
   end
-  finish_events(fetch, sequences, fetch.batch.dead)
+  finish_events(fetch, sequences, fetch.decisions.dead)
   return reply
 end
 
@@ -36,7 +36,7 @@ end
 -- the sequence, the event, and a mark: 'held' if a circuit breaker has deferred the event, 'woken' if that wait was ended early, or ''.
 -- The mark shares a hash field with the strikes. It is reported only once, so this function removes it from the field.
 local function write_redeliveries(fetch)
-  local redeliveries, sequences, by_attempt = fetch.batch.redeliveries, {}, {}
+  local redeliveries, sequences, by_attempt = fetch.decisions.redeliveries, {}, {}
   for i, redelivery in ipairs(redeliveries) do
     local attempt = redelivery.attempt
     sequences[i] = redelivery.sequence
@@ -72,52 +72,48 @@ local function write_redeliveries(fetch)
 end
 
 -- hide_suspects sets the owner of new suspects in the pending list to SUSPECT, so that ordinary fetches skip them. It begins at first_index of
--- batch.suspected, and returns the sequences that the log no longer has.
+-- decisions.suspected, and returns the sequences that the log no longer has.
 local function hide_suspects(fetch, first_index)
-  local suspected, hidden = fetch.batch.suspected, new_event_list()
+  local suspected, hidden = fetch.decisions.suspected, new_event_list()
   for i = first_index, #suspected.sequences do
     add_event(hidden, suspected.sequences[i], suspected.attempts[i])
-  end
-  if #hidden.sequences > 0 then
-    fetch.progress.next_suspect_report = AT_ONCE -- when to tell a process that there are suspects
   end
   return set_waiting(fetch.log, fetch.group, SUSPECT, hidden, NEVER)
 end
 
 -- end_later_leases keeps the order of a key. If this fetch has leased an event, or found that it is a suspect, it ends the expired leases of the later
--- events with that key. Otherwise their old owner could still renew or finish them, ahead of the earlier event. It adds to fetch.batch.
+-- events with that key. Otherwise their old owner could still renew or finish them, ahead of the earlier event.
 local function end_later_leases(fetch)
-  local batch = fetch.batch
+  local decisions = fetch.decisions
   local may_have_expired = fetch.progress.next_expiry <= fetch.now
   if not fetch.progress.orders_keys or not may_have_expired then
     return
   end
-  local suspects_before = #batch.suspected.sequences
+  local suspects_before = #decisions.suspected.sequences
   for _, row in ipairs(Keys.take_later_expired(fetch.keys)) do
-    take_expired(fetch, row, true) -- adds a strike, and notes the event in batch.dead, suspected or returned
+    take_expired(fetch, row, true) -- adds a strike, and notes the event in decisions.dead, suspected or returned
   end
   hide_suspects(fetch, suspects_before + 1)
-  set_waiting(fetch.log, fetch.group, WAITING, batch.returned, AT_ONCE) -- the others whose lease has ended become retries that are due
+  set_waiting(fetch.log, fetch.group, WAITING, decisions.returned, AT_ONCE) -- the others whose lease has ended become retries that are due
 end
 
 local function save_strikes(fetch)
-  call_in_pages('HSET', fetch.strikes, fetch.batch.strikes)
-  fetch.batch.strikes = {}
+  call_in_pages('HSET', fetch.strikes, Decisions.take_strikes(fetch.decisions))
 end
 
 -- write_pending returns the parts "dead" and "again" of the reply.
 local function write_pending(fetch)
-  local batch, dead, again = fetch.batch, {}, {}
+  local decisions, dead, again = fetch.decisions, {}, {}
   end_later_leases(fetch) -- first, because it can add dead letters and strikes
-  if #batch.dead > 0 then
+  if #decisions.dead > 0 then
     dead = write_dead_letters(fetch)
   end
-  if #batch.suspected.sequences > 0 then
+  if #decisions.suspected.sequences > 0 then
     for _, sequence in ipairs(hide_suspects(fetch, 1)) do
-      table.insert(batch.missing, sequence) -- deleted from the log; fetch.lua finishes these events
+      Batch.note_missing(fetch.batch, sequence) -- deleted from the log; fetch.lua finishes these events
     end
   end
-  if #batch.redeliveries > 0 then
+  if #decisions.redeliveries > 0 then
     again = write_redeliveries(fetch)
   end
   save_strikes(fetch) -- last, because it begins with HSET

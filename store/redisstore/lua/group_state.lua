@@ -15,7 +15,7 @@
 --   suspects      when a fetch next reports that there are possible poison messages (strikes.lua); NEVER if there are none
 --   behind        1 if events may wait for others with the same key (fetch_keys.lua)
 --
--- Configuration:
+-- Configuration, in the texts that group_config.go makes:
 --   id            ID of the group, which tells it from an earlier one with the same name. It can be missing
 --   attempts      the largest number of attempts, with a + before it if the field "filter" is up to date. Older releases write no +
 --   filter        digest of the filter, or '' if there is none; the stream's hash of all groups (groups.go) has the filter itself

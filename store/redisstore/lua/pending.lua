@@ -18,7 +18,7 @@
 -- is "<sequence>-0".
 
 local TEN_YEARS = 315360000000 -- ms
-local ATTEMPTS = 1048576       -- 2^20, which fits a Lua number together with a token of 33 bits
+local ATTEMPTS = 1048576       -- 2^20, which fits a Lua number together with a token of 33 bits (tokenBits in leases.go)
 local WAITING = '\0waiting'    -- the name of a process never begins with a NUL
 local SUSPECT = '\0suspect'
 local BEHIND = '\0behind '

@@ -5,7 +5,8 @@
 -- The sort key is the due time in µs with TIME_DIGITS digits, and then the version. So the sorted set is in the order in which the events are due.
 --
 -- A script must change both Redis keys together. The formats are stored, and must match schedule.go and schedule_list.go.
-local TIME_DIGITS = 18
+-- storekit.ScheduledPlace makes the sort key, and MongoDB stores it, too.
+local TIME_DIGITS = 18 -- as placeDigits in storekit/schedule.go
 
 local function sort_key_of(value)
   return string.sub(value, 1, string.find(value, '\0', 1, true) - 1)

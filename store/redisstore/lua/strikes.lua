@@ -15,7 +15,7 @@
 
 local SUSPECT_STRIKES = 2
 local GIVEN_UP_STRIKES = 15         -- more than an event can get otherwise, so it becomes a dead letter if its lease expires
-local GIVEN_UP = 'given up by hand' -- the reason of that dead letter
+local GIVEN_UP = 'given up by hand' -- the reason of that dead letter, as ledger.ReasonGivenUp and in SQL
 local ALONE = ' alone'
 
 -- count_strikes returns the number in a field, which may be missing.
