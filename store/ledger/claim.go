@@ -91,3 +91,11 @@ func newLeasedRun(claim uint64, consumer string, expires int64, s Span) Run {
 		Strikes: s.Strikes, Alone: s.Alone,
 	}
 }
+
+func (c *claimer) reject(e *editor, run *Run, reason string) {
+	count := min(run.len(), c.rejectionsLeft)
+	c.rejectionsLeft -= count
+	dead := Dead{From: run.From, To: run.From + count - 1, Attempts: run.Attempt, Reason: reason}
+	c.result.Dead = appendDead(c.result.Dead, dead)
+	e.dropThrough(dead.To)
+}

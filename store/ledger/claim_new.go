@@ -102,19 +102,3 @@ func (c *claimer) leaseNewByKey(l *Ledger, r Range) {
 		}
 	}
 }
-
-// skipTo finishes the new events up to a sequence, and returns how many.
-func (l *Ledger) skipTo(last int64) (skipped int64) {
-	if last <= l.cursor {
-		return 0
-	}
-	skipped = last - l.cursor
-	l.cursor = last
-	return skipped
-}
-
-// addNewRun adds a run that begins right after the cursor, and moves the cursor to its end.
-func (l *Ledger) addNewRun(run *Run) {
-	l.runs.push(run)
-	l.cursor = run.To
-}

@@ -178,11 +178,3 @@ func (c *claimer) leaseAgain(e *editor, run *Run) {
 	}
 	e.replaceThrough(span.To, c.lease(span))
 }
-
-func (c *claimer) reject(e *editor, run *Run, reason string) {
-	count := min(run.len(), c.rejectionsLeft)
-	c.rejectionsLeft -= count
-	dead := Dead{From: run.From, To: run.From + count - 1, Attempts: run.Attempt, Reason: reason}
-	c.result.Dead = appendDead(c.result.Dead, dead)
-	e.dropThrough(dead.To)
-}

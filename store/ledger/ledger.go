@@ -5,7 +5,8 @@ import (
 	"strconv"
 )
 
-// This file has the type Ledger and the methods that only read it. A ledger with the cursor 4500 might have these runs:
+// This file has the type Ledger and the methods that read it or move its cursor. A ledger with the cursor 4500
+// might have these runs:
 //
 //	4001..4100  leased     until 09:00:15
 //	4351..4351  available  from 09:01:00, after one failed attempt
@@ -189,4 +190,39 @@ func (l *Ledger) Count(now int64) Counts {
 // Clone returns a copy that shares nothing that changes.
 func (l *Ledger) Clone() *Ledger {
 	return &Ledger{cursor: l.cursor, missed: l.missed, runs: l.runs.clone(), rows: l.rows}
+}
+
+// skipTo finishes the new events up to a sequence, and returns how many.
+func (l *Ledger) skipTo(last int64) (skipped int64) {
+	if last <= l.cursor {
+		return 0
+	}
+	skipped = last - l.cursor
+	l.cursor = last
+	return skipped
+}
+
+// addNewRun adds a run that begins right after the cursor, and moves the cursor to its end.
+func (l *Ledger) addNewRun(run *Run) {
+	l.runs.push(run)
+	l.cursor = run.To
+}
+
+// Rewind moves the cursor back to last. Call it if the log has lost the events after last, because new events will reuse their sequences.
+func (l *Ledger) Rewind(last int64) {
+	last = max(last, 0)
+	if last < l.cursor {
+		l.Finish([]Range{{last + 1, l.cursor}})
+		l.cursor = last
+		l.missed = min(l.missed, last) // the decoder refuses a count above the cursor
+	}
+}
+
+// AddMissed adds n to [Ledger.Missed], the number of events that were gone from the log before the group got them. It never exceeds the cursor.
+func (l *Ledger) AddMissed(n int64) { l.missed = min(l.missed+max(n, 0), l.cursor) }
+
+// Reset makes the ledger one that [New] returns: everything up to cursor is
+// finished, and everything above has never been offered.
+func (l *Ledger) Reset(cursor int64) {
+	*l = *New(cursor)
 }

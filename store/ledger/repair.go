@@ -83,16 +83,3 @@ func (l *Ledger) Finish(ranges []Range) (changed bool) {
 	l.runs.tightenDue()
 	return changed
 }
-
-// Rewind moves the cursor back to last. Call it if the log has lost the events after last, because new events will reuse their sequences.
-func (l *Ledger) Rewind(last int64) {
-	last = max(last, 0)
-	if last < l.cursor {
-		l.Finish([]Range{{last + 1, l.cursor}})
-		l.cursor = last
-		l.missed = min(l.missed, last) // the decoder refuses a count above the cursor
-	}
-}
-
-// AddMissed adds n to [Ledger.Missed], the number of events that were gone from the log before the group got them. It never exceeds the cursor.
-func (l *Ledger) AddMissed(n int64) { l.missed = min(l.missed+max(n, 0), l.cursor) }

@@ -47,9 +47,3 @@ func (l *Ledger) reopenRange(e *editor, r Range) {
 		e.overwriteRange(Run{From: from, To: to, State: Available})
 	}
 }
-
-// Reset makes the ledger one that [New] returns: everything up to cursor is
-// finished, and everything above has never been offered.
-func (l *Ledger) Reset(cursor int64) {
-	*l = *New(cursor)
-}

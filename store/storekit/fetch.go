@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 )
@@ -211,4 +212,19 @@ func (f *Fetch) leaseIDs(partition int, spans []ledger.Span, n int) (ids string,
 		}
 	}
 	return string(buf), ends
+}
+
+// init lets package delivery mark the claim of a fetch, which is no part of the contract for stores.
+func init() {
+	storehook.TagClaim = func(plan any, tag uint16) {
+		f := plan.(*Fetch)
+		f.claim = f.claim&^(0xffff<<storehook.TagShift) | uint64(tag)<<storehook.TagShift
+	}
+	storehook.MarkClaim = func(plan any, isMarked bool) {
+		f := plan.(*Fetch)
+		f.claim &^= storehook.ClaimMark
+		if isMarked {
+			f.claim |= storehook.ClaimMark
+		}
+	}
 }

@@ -21,7 +21,7 @@ const claimDigits = 16
 
 // newClaim returns a number that no other fetch has. It is random and not counted: a store that loses its last writes in a crash
 // would count to the same number again, and could not tell an old lease from a new one. Package delivery overwrites
-// some bits (claim_mark.go).
+// some bits (init in fetch.go).
 func newClaim() uint64 {
 	for {
 		if claim := rand.Uint64(); claim != 0 {

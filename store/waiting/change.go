@@ -149,3 +149,20 @@ func (c *change) readUnknownHeads(ctx context.Context) error {
 		}
 	}
 }
+
+// setOrderPerKey begins to sort the rows again, if the group's ordering is not the one by which they are sorted. The summary's InOrder means
+// order per key.
+func (f *fetch) setOrderPerKey(hasOrderPerKey bool) {
+	if f.summary.InOrder == hasOrderPerKey {
+		return
+	}
+	f.summary.InOrder = hasOrderPerKey
+	if f.hasRows() {
+		f.summary.Unranked = f.summary.Floor // the lowest sequence in a row
+	}
+}
+
+// allSorted is the summary's Unranked if no row needs sorting. Otherwise that is the sequence at which sorting goes on.
+const allSorted = 0
+
+func (c *change) isSorting() bool { return c.summary.Unranked != allSorted }

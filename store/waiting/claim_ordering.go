@@ -17,23 +17,6 @@ import (
 // No event may be leased from a lane that is sorted in the wrong way, or it could overtake an earlier event of its key.
 // TestWaitingRowsAgreeWithAModel in package delivery changes the ordering at random.
 
-// setOrderPerKey begins to sort the rows again, if the group's ordering is not the one by which they are sorted. The summary's InOrder means
-// order per key.
-func (f *fetch) setOrderPerKey(hasOrderPerKey bool) {
-	if f.summary.InOrder == hasOrderPerKey {
-		return
-	}
-	f.summary.InOrder = hasOrderPerKey
-	if f.hasRows() {
-		f.summary.Unranked = f.summary.Floor // the lowest sequence in a row
-	}
-}
-
-// allSorted is the summary's Unranked if no row needs sorting. Otherwise that is the sequence at which sorting goes on.
-const allSorted = 0
-
-func (c *change) isSorting() bool { return c.summary.Unranked != allSorted }
-
 // sortPage gives the next page of rows their new rank, which is the sort key in a lane. It leases nothing.
 func (f *fetch) sortPage(ctx context.Context) (claimed ledger.Claimed, w *Write, err error) {
 	rows, err := f.source.Rows(ctx, f.summary.Set, f.summary.Unranked, pageRows)

@@ -87,20 +87,6 @@ func (c *change) findWrite() *Write {
 
 func (c *change) hasChanged(lane int64) bool { return c.lanes[lane] != nil && c.lanes[lane].isChanged }
 
-// joinRows makes one row of neighbours in the same state.
-func joinRows(rows []Row) []Row {
-	joined := rows[:0]
-	for _, r := range rows {
-		last := len(joined) - 1
-		if last >= 0 && joined[last].canJoin(&r) {
-			joined[last].To = r.To
-		} else {
-			joined = append(joined, r)
-		}
-	}
-	return joined
-}
-
 // chooseDue returns the summary's new Due. Before that time, fetches do not look at the rows.
 func (c *change) chooseDue(hasWrite bool) int64 {
 	if c.isSorting() { // the group's ordering has changed, and fetches sort the lanes again, a page each. They must keep coming

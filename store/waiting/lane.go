@@ -134,3 +134,17 @@ func (l *lane) takeDelayed(list []Row, wanted, now int64) (extended []Row, taken
 	l.isChanged = l.isChanged || delayed.isChanged
 	return list, taken
 }
+
+// joinRows makes one row of neighbours in the same state.
+func joinRows(rows []Row) []Row {
+	joined := rows[:0]
+	for _, r := range rows {
+		last := len(joined) - 1
+		if last >= 0 && joined[last].canJoin(&r) {
+			joined[last].To = r.To
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	return joined
+}

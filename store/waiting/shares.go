@@ -20,6 +20,14 @@ import (
 // Loading is not leasing: the ledger checks each key again, and what it does not lease is parked again. So a mistake in the shares costs
 // fairness, but not the order. TestLanesTakeTurns in package delivery checks them.
 
+// A dueLane has its turn.
+type dueLane struct {
+	id   int64
+	room int64 // how many more events the fetch could lease from it
+}
+
+func (d dueLane) hasNoRoom() bool { return d.room == 0 }
+
 // serveLanes fills up to so many places of the claim from the lanes, which come in the order of their turns. The ledger fills the others.
 // No key gives more than perKey events.
 func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueLane, places, perKey int64) (ledger.Claimed, error) {
@@ -42,8 +50,6 @@ func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueL
 	f.parkLoaded() // those that the claim has not leased
 	return claimed, nil
 }
-
-func (d dueLane) hasNoRoom() bool { return d.room == 0 }
 
 // loadShares loads events of the lanes in rounds, until the places are filled or no lane has a due event left.
 // Delayed events get half of their lane's share. CoinFlip is 0 or 1, and rounds that half down or up.

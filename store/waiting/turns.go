@@ -23,12 +23,6 @@ import (
 // Nothing here changes a row, and the claim checks each key again. So a mistake here costs fairness or reads, but not
 // the order. TestLanesTakeTurns and TestTakingFromLanesReadsFewRows in package delivery check fairness and reads.
 
-// A dueLane has its turn.
-type dueLane struct {
-	id   int64
-	room int64 // how many more events the fetch could lease from it
-}
-
 const unlimitedRoom = math.MaxInt64
 
 // findDueLanes returns the lanes that have their turn, in that order, and how many places they may fill together.
