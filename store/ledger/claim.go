@@ -76,6 +76,13 @@ func (c *claimer) hasKeys() bool { return c.request.Keys != nil }
 // placesForOpenEvents returns how many more open events the claim may lease.
 func (c *claimer) placesForOpenEvents() int64 { return c.placesLeft - c.plan.placesForNewEvents }
 
+// fillPlaces returns as much of the range as the claim has places for, and uses them up without a lease.
+func (c *claimer) fillPlaces(r Range) Range {
+	r = r.first(c.placesLeft)
+	c.placesLeft -= r.len()
+	return r
+}
+
 // lease adds a span to the result, and uses up its places. It returns the run that the caller must put into the ledger.
 func (c *claimer) lease(s Span) Run {
 	c.placesLeft -= s.To - s.From + 1

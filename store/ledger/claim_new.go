@@ -9,11 +9,11 @@ package ledger
 //	available   it waits for its key, or OpenNew opened it  in a run
 //
 // An event up to the cursor that is in no run counts as finished, so a cursor that moves too far loses events. That is why only
-// skipTo and addNewRun move it here. TestOperationsAgainstModel checks that no event is lost.
+// skipMissed, skipTo and addNewRun move it here. TestOperationsAgainstModel checks that no event is lost.
 
 // claimNewEvents leases new events, as long as the claim has places.
 func (c *claimer) claimNewEvents(l *Ledger) {
-	c.skipMissed(l)
+	c.result.Missed = l.skipMissed(c.request.First)
 	take := func(r Range) { c.leaseNew(l, r) }
 	switch {
 	case c.hasKeys() && c.request.Keys.Late: // lease events of any key, and let the caller check them afterwards
@@ -29,19 +29,12 @@ func (c *claimer) claimNewEvents(l *Ledger) {
 func (l *Ledger) OpenNew(c Claim) Claimed {
 	c.Keys = nil // without a lease, it does not matter whether a key is busy
 	opener := claimer{request: c, placesLeft: int64(c.Max)}
-	opener.skipMissed(l)
+	opener.result.Missed = l.skipMissed(c.First)
 	opener.walkNewEvents(l, func(r Range) {
-		r = r.first(opener.placesLeft)
-		opener.placesLeft -= r.len()
+		r = opener.fillPlaces(r)
 		l.addNewRun(&Run{From: r.From, To: r.To, State: Available})
 	})
 	return opener.result
-}
-
-// skipMissed moves the cursor past the events that the partition no longer has.
-func (c *claimer) skipMissed(l *Ledger) {
-	c.result.Missed = l.skipTo(c.request.First - 1)
-	l.missed += c.result.Missed
 }
 
 // walkNewEvents calls take for each range of new events that the group wants, and skips the events between them. A range begins right

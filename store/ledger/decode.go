@@ -95,9 +95,7 @@ func (d *decoder) readLedger(version byte) Ledger {
 		l.rows = d.readRows()
 	}
 	count := d.readUint(uint64(len(d.unread))) // each run takes a byte at least
-	if count > 0 {
-		l.runs.spare = make([]Run, 0, min(count, chunkRuns)) // the buffer for the first chunk of runs
-	}
+	l.runs.reserve(count)
 	var previous, run Run
 	for range count {
 		d.readRun(&run)
@@ -200,7 +198,7 @@ func (d *decoder) readLeasedRun(run *Run, flags uint64) {
 		d.fail("a lease without an attempt")
 	}
 	if flags&flagSameLease == 0 {
-		d.leases.lastUsed = d.readLease()
+		d.leases.use(d.readLease())
 	} else if d.leases.added == 0 {
 		d.fail("a lease like the one before the first")
 	}

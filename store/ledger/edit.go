@@ -45,13 +45,10 @@ func (r *runList) newEditor() editor {
 	return editor{runs: r, out: r.scratch[:0]}
 }
 
-// close applies the remaining changes. It leaves its buffer to the next editor, unless the buffer is much larger than the list.
+// close applies the remaining changes.
 func (e *editor) close() {
 	e.leaveChunk()
-	e.runs.scratch = nil
-	if cap(e.out) <= max(shortBuffer, 2*e.runs.count) {
-		e.runs.scratch = e.out
-	}
+	e.runs.recycleBuffer(e.out)
 }
 
 // seek moves forward to sequence, and keeps all events before it. An editor cannot move back. If the event is open, current begins
@@ -179,7 +176,7 @@ func (e *editor) enterChunk(i int, sequence int64) {
 	e.chunk = 0
 	e.firstRead = 0
 	e.position = 0
-	if len(e.runs.chunks) == 0 { // leaveChunk creates chunk 0 if it has runs for it
+	if len(e.runs.chunks) == 0 { // replaceRuns creates chunk 0 if there are runs for it
 		return
 	}
 	e.chunk = min(i, len(e.runs.chunks)-1)
@@ -222,9 +219,6 @@ func (e *editor) leaveChunk() {
 		if e.hasCurrent { // a part of it may have been passed, so the remainder must be written, too
 			e.writeRun(&e.current)
 			endOfRead++
-		}
-		if len(e.runs.chunks) == 0 {
-			e.runs.chunks = append(e.runs.chunks, chunk{runs: e.runs.takeBuffer()})
 		}
 		e.runs.replaceRuns(e.chunk, e.firstRead, endOfRead, e.out)
 	}

@@ -130,7 +130,7 @@ func leaseOf(run *Run) lease { return lease{claim: run.Claim, expires: run.At, c
 
 // writeLease refers back to a recent lease, or writes a new one in full.
 func (e *encoder) writeLease(l lease) {
-	e.leases.lastUsed = l
+	e.leases.use(l)
 	distance, found := e.leases.findDistance(l)
 	if found {
 		e.writeUint(uint64(distance))

@@ -40,6 +40,9 @@ func (r *recentLeases) findDistance(l lease) (distance int, found bool) {
 	return 0, false
 }
 
+// use notes the lease of a run, which the next leased run can repeat with a flag.
+func (r *recentLeases) use(l lease) { r.lastUsed = l }
+
 func (r *recentLeases) isLastUsed(l lease) bool { return r.added > 0 && r.lastUsed == l }
 
 // newestExpiry returns the expiry of the newest lease, or 0. The expiry of the next new lease is stored as a difference to it.

@@ -202,6 +202,21 @@ func (l *Ledger) skipTo(last int64) (skipped int64) {
 	return skipped
 }
 
+// skipMissed finishes the new events before the partition's first one, counts them as missed, and returns how many.
+func (l *Ledger) skipMissed(first int64) int64 {
+	missed := l.skipTo(first - 1)
+	l.missed += missed
+	return missed
+}
+
+// restoreCursor repeats the move of a recorded claim, unless the ledger has it already.
+func (l *Ledger) restoreCursor(cursor, missed int64) {
+	if cursor > l.cursor {
+		l.missed += missed
+		l.cursor = cursor
+	}
+}
+
 // addNewRun adds a run that begins right after the cursor, and moves the cursor to its end.
 func (l *Ledger) addNewRun(run *Run) {
 	l.runs.push(run)

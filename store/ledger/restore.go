@@ -35,10 +35,7 @@ func (l *Ledger) Restore(r Record) error {
 	if err := l.checkRecord(&r); err != nil {
 		return err
 	}
-	if r.After > l.cursor { // otherwise the ledger has the claim already
-		l.missed += r.Missed
-		l.cursor = r.After
-	}
+	l.restoreCursor(r.After, r.Missed)
 	var runs []Run
 	for _, span := range r.Spans {
 		runs = append(runs, newLeasedRun(r.Claim, r.Consumer, r.Expires, span))

@@ -177,6 +177,9 @@ func (r *runList) pushUnmerged(run *Run) {
 // replaceRuns replaces runs[from:to] of chunk i, and restores what the list promises
 // of its chunks: none empty, none too long, none that ought to be merged.
 func (r *runList) replaceRuns(i, from, to int, with []Run) {
+	if len(r.chunks) == 0 {
+		r.chunks = append(r.chunks, chunk{runs: r.takeBuffer()})
+	}
 	c := &r.chunks[i]
 	r.count += len(with) - (to - from)
 	r.work += len(c.runs) + len(with)
@@ -259,6 +262,21 @@ func (r *runList) takeBuffer() []Run {
 	spare := r.spare
 	r.spare = nil
 	return spare
+}
+
+// recycleBuffer keeps an editor's buffer for the next editor, unless it is much larger than the list.
+func (r *runList) recycleBuffer(buffer []Run) {
+	r.scratch = nil
+	if cap(buffer) <= max(shortBuffer, 2*r.count) {
+		r.scratch = buffer
+	}
+}
+
+// reserve allocates the first chunk's buffer for an empty list that is about to get so many runs.
+func (r *runList) reserve(count uint64) {
+	if count > 0 {
+		r.spare = make([]Run, 0, min(count, chunkRuns))
+	}
 }
 
 // shrinkBuffer copies runs to a smaller buffer if they use less than a quarter of theirs. TestMemoryFollowsTheRuns needs it.

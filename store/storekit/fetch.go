@@ -106,8 +106,13 @@ type PartitionLog struct {
 // Apply claims events on the ledger of a partition. If the ledger has changed, write it together with the dead letters, and then call Took.
 func (f *Fetch) Apply(l *ledger.Ledger, log PartitionLog) ledger.Claimed {
 	claimed := l.Claim(f.newClaimRequest(log))
-	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits // even if the ledger has not changed
+	f.noteApplied(&claimed)
 	return claimed
+}
+
+// noteApplied adds to the report what counts even if the claim has not changed the ledger.
+func (f *Fetch) noteApplied(claimed *ledger.Claimed) {
+	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits
 }
 
 func (f *Fetch) newClaimRequest(log PartitionLog) ledger.Claim {

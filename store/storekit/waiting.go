@@ -24,7 +24,7 @@ func (f *Fetch) NeedsRows(l *ledger.Ledger) bool {
 func (f *Fetch) ApplyWithRows(ctx context.Context, l *ledger.Ledger, log PartitionLog, s waiting.Storage) (ledger.Claimed, *waiting.Write, error) {
 	s.Turns = f.describeTurns()
 	claimed, w, err := waiting.Claim(ctx, l, f.newClaimRequest(log), s)
-	f.report.KeyWaits = f.report.KeyWaits || claimed.KeyWaits
+	f.noteApplied(&claimed)
 	return claimed, w, err
 }
 

@@ -33,7 +33,7 @@ type change struct {
 
 	stored map[int64]Row   // the rows that were read, as the store has them, by their last sequence (Row.To)
 	lanes  map[int64]*lane // the lanes that the change has met (looked up with meetLane), as they are now
-	loaded []Row           // the rows whose events it has moved into the ledger, ascending
+	loaded loadedRows
 	// nextHeads has the stored heads whose turn is next. It is nil unless a fetch has read them.
 	nextHeads *heads
 }
@@ -49,6 +49,12 @@ func newChangeWithoutClock(l *ledger.Ledger, source Source) *change { return new
 // hasRows reports whether the store had rows when the change began.
 func (c *change) hasRows() bool { return c.summary.Count > 0 }
 
+// readNextHeads gets at least the wanted number of stored heads, or all, from the cache or the store.
+func (c *change) readNextHeads(ctx context.Context, cache *Memory, wanted int) (err error) {
+	c.nextHeads, err = cache.readHeads(ctx, c.source, c.summary, wanted, c.now)
+	return err
+}
+
 // knowsAllLanes reports whether nextHeads has the head of each stored lane.
 func (c *change) knowsAllLanes() bool { return c.nextHeads != nil && c.nextHeads.areAll() }
 
@@ -62,7 +68,7 @@ func (c *change) isKnownEmpty(id int64) bool {
 }
 
 // meetLane returns a lane, and adds it to c.lanes if it is not there. It never reads, but uses what nextHeads says of the lane.
-// A lane's readDepth is how many of its first rows were asked for, and isComplete says that none of its stored rows is unread.
+// A lane's readDepth is how many of its first rows were asked for.
 func (c *change) meetLane(id int64) *lane {
 	l := c.lanes[id]
 	if l == nil {
@@ -75,11 +81,10 @@ func (c *change) meetLane(id int64) *lane {
 	head, hasHead := c.nextHeads.byLane[id]
 	if hasHead {
 		c.addStored(l, head)
-		l.sortRows()
-		l.readDepth = 1
-		l.lastRead = head
+		l.advanceRead(head)
+		l.endRead(1, 1)
 	} else if c.nextHeads.areAll() {
-		l.isComplete = true
+		l.noteNothingStored()
 	}
 	return l
 }
@@ -90,10 +95,7 @@ func (c *change) addStored(l *lane, r Row) {
 		return
 	}
 	c.stored[r.To] = r
-	l.rows = append(l.rows, r)
-	if r.isHead() {
-		l.storedHead = r
-	}
+	l.addStored(r)
 }
 
 // readLanes reads further into lanes that the change has met. A Source reads a lane only from its front, so this asks for the rows that were
@@ -111,19 +113,16 @@ func (c *change) readLanes(ctx context.Context, ids []int64, more int) error {
 	if err != nil {
 		return err
 	}
-	slices.SortFunc(rows, compareInLane) // so that lastRead ends as the last row of each lane
+	slices.SortFunc(rows, compareInLane) // advanceRead needs this order
 	counts := make(map[int64]int, len(ids))
 	for _, r := range rows {
 		l := c.lanes[r.Lane]
 		c.addStored(l, r)
-		l.lastRead = r
+		l.advanceRead(r)
 		counts[r.Lane]++
 	}
 	for _, id := range ids {
-		l := c.lanes[id]
-		l.sortRows()
-		l.readDepth = depth
-		l.isComplete = counts[id] < depth
+		c.lanes[id].endRead(depth, counts[id])
 	}
 	return nil
 }
@@ -152,13 +151,13 @@ func (c *change) readUnknownHeads(ctx context.Context) error {
 
 // setOrderPerKey begins to sort the rows again, if the group's ordering is not the one by which they are sorted. The summary's InOrder means
 // order per key.
-func (f *fetch) setOrderPerKey(hasOrderPerKey bool) {
-	if f.summary.InOrder == hasOrderPerKey {
+func (c *change) setOrderPerKey(hasOrderPerKey bool) {
+	if c.summary.InOrder == hasOrderPerKey {
 		return
 	}
-	f.summary.InOrder = hasOrderPerKey
-	if f.hasRows() {
-		f.summary.Unranked = f.summary.Floor // the lowest sequence in a row
+	c.summary.InOrder = hasOrderPerKey
+	if c.hasRows() {
+		c.summary.Unranked = c.summary.Floor // the lowest sequence in a row
 	}
 }
 
@@ -166,3 +165,12 @@ func (f *fetch) setOrderPerKey(hasOrderPerKey bool) {
 const allSorted = 0
 
 func (c *change) isSorting() bool { return c.summary.Unranked != allSorted }
+
+// noteSorted moves the sorting past a page of rows. A page that is not full is the last.
+func (c *change) noteSorted(page []Row) {
+	c.summary.Due = dueAtOnce // a lane may have another first row now, so the next fetch must look at the lanes
+	c.summary.Unranked = allSorted
+	if len(page) == pageRows {
+		c.summary.Unranked = page[pageRows-1].To + 1
+	}
+}

@@ -72,8 +72,7 @@ func Claim(ctx context.Context, l *ledger.Ledger, claim ledger.Claim, s Storage)
 type fetch struct {
 	*change // the ledger, and the rows that were read; see change.go
 	storage Storage
-	// hasEventBehindRow says that an event in the ledger waits for a parked event of its key. Blocked events are then parked even if they are few.
-	hasEventBehindRow bool
+	waits   keyWaits
 }
 
 func newFetch(l *ledger.Ledger, s Storage, now int64) *fetch {

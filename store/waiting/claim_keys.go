@@ -57,6 +57,12 @@ func (f *fetch) addWaits(ctx context.Context, keys *ledger.Keys, claim *ledger.C
 	return f.readUnknownHeads(ctx)
 }
 
+// keyWaits has what the calls of Keys.Waits have found during a fetch.
+type keyWaits struct {
+	// hasEventBehindRow says that an event in the ledger waits for a parked event of its key. Blocked events are then parked even if they are few.
+	hasEventBehindRow bool
+}
+
 // waitsBehindRow implements Keys.Waits. If an event waits, it notes that for the fetch, which then parks the event, too.
 func (f *fetch) waitsBehindRow(sequence int64, key uint64) bool {
 	if f.isKnownEmpty(laneOf(key)) { // the usual case, which needs no allocation (BenchmarkBesideParked in package memstore)
@@ -67,7 +73,7 @@ func (f *fetch) waitsBehindRow(sequence int64, key uint64) bool {
 	if l.knowsHead() && !hasEarlierRow {
 		return false
 	}
-	f.hasEventBehindRow = true
+	f.waits.hasEventBehindRow = true
 	return true
 }
 

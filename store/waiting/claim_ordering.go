@@ -28,12 +28,7 @@ func (f *fetch) sortPage(ctx context.Context) (claimed ledger.Claimed, w *Write,
 		rows[i].Rank = f.findRank(&rows[i])
 	}
 	f.parkRows(rows)
-
-	f.summary.Due = dueAtOnce // a lane may have another first row now, so the next fetch must look at the lanes
-	f.summary.Unranked = allSorted
-	if len(rows) == pageRows {
-		f.summary.Unranked = rows[pageRows-1].To + 1
-	}
+	f.noteSorted(rows)
 	askToFetchAgain(&claimed, int64(len(rows)))
 	w, err = f.commit(ctx)
 	return claimed, w, err

@@ -116,7 +116,7 @@ func (f *fetch) chooseBlocked(blocked []ledger.Range, hasRows bool) (runs []ledg
 		few = fewBlockedWithRows
 	}
 	few = max(few, min(2*countLeasedRuns(f.ledger), maxBlockedBesideLeases))
-	if count <= few && !f.hasEventBehindRow {
+	if count <= few && !f.waits.hasEventBehindRow {
 		return nil
 	}
 	return runs

@@ -58,7 +58,7 @@ func (c *change) findWrite() *Write {
 		if !l.isChanged {
 			continue
 		}
-		l.rows = joinRows(l.rows)
+		l.joinRows()
 		for i, r := range l.rows {
 			r.Turn = noTurn
 			if i == 0 {

@@ -21,9 +21,7 @@ func (c *change) readDelayed(ctx context.Context, lanes []dueLane, limit int) er
 	}
 	var ids []int64
 	for _, d := range lanes {
-		l := c.lanes[d.id]
-		if !c.isOrdered(d.id) && !l.isComplete && !l.hasReadDelayed && l.lastRead.Rank == firstRank {
-			l.hasReadDelayed = true
+		if !c.isOrdered(d.id) && c.lanes[d.id].tryBeginDelayedRead() {
 			ids = append(ids, d.id)
 		}
 	}

@@ -2,12 +2,12 @@ package waiting
 
 import "slices"
 
-// This file has what one operation, such as a fetch, knows of one lane. It does no I/O. The methods of change add and
-// remove rows, and commit.go computes the write for each lane with isChanged.
+// This file has what one operation, such as a fetch, knows of one lane. It does no I/O. Only its methods change a
+// lane, and commit.go computes the write for each lane with isChanged.
 //
 // Rows are sorted by due time, or by sequence if the key must stay in order (findRank in move.go). A lane may have a
 // million rows, so an operation reads only its beginning. The head carries the lane's turn: the time from which a fetch
-// may serve it, or a position (position.go). Fetches serve the lanes by their turns, so findTurn and findSortKey decide
+// may serve it, or a position. Fetches serve the lanes by their turns, so findTurn and findSortKey decide
 // their order.
 //
 // Two rules must hold, which TestWaitingRowsAgreeWithAModel in package delivery checks: take rows from the front only while knowsHead is
@@ -24,7 +24,7 @@ type lane struct {
 	lastRead   Row  // valid if readDepth > 0; all unread rows come after it
 	isComplete bool // no stored row is unread
 
-	hasReadDelayed bool // see delayed.go
+	hasReadDelayed bool // the delayed rows behind the backlog were asked for, too
 
 	// What the next turn depends on.
 	storedHead  Row // valid if its isHead is true; otherwise the lane is new, or its head was not read
@@ -41,6 +41,46 @@ const (
 	turnClosed              // its key must wait, as for a rate limit
 	turnReopened            // that wait has ended early
 )
+
+// addStored adds a row that the store has. That is no change.
+func (l *lane) addStored(r Row) {
+	l.rows = append(l.rows, r)
+	if r.isHead() {
+		l.storedHead = r
+	}
+}
+
+// advanceRead notes that a read from the front has returned all stored rows up to r.
+func (l *lane) advanceRead(r Row) { l.lastRead = r }
+
+// endRead ends a read from the front, which has asked for so many rows, and found so many.
+func (l *lane) endRead(asked, found int) {
+	l.sortRows()
+	l.readDepth = asked
+	l.isComplete = found < asked
+}
+
+func (l *lane) noteNothingStored() { l.isComplete = true }
+
+// tryBeginDelayedRead reports whether unread backlog may hide delayed rows. It is true only once: the caller reads them.
+func (l *lane) tryBeginDelayedRead() bool {
+	if l.isComplete || l.hasReadDelayed || l.lastRead.Rank != firstRank {
+		return false
+	}
+	l.hasReadDelayed = true
+	return true
+}
+
+func (l *lane) park(r Row) {
+	l.rows = append(l.rows, r)
+	l.isChanged = true
+}
+
+// takeRows removes whole rows, which isTaken names by their last sequence.
+func (l *lane) takeRows(isTaken map[int64]bool) {
+	l.rows = slices.DeleteFunc(l.rows, func(r Row) bool { return isTaken[r.To] })
+	l.isChanged = true
+}
 
 func (l *lane) markServed() {
 	l.turnChange = turnServed
@@ -136,9 +176,9 @@ func (l *lane) takeDelayed(list []Row, wanted, now int64) (extended []Row, taken
 }
 
 // joinRows makes one row of neighbours in the same state.
-func joinRows(rows []Row) []Row {
-	joined := rows[:0]
-	for _, r := range rows {
+func (l *lane) joinRows() {
+	joined := l.rows[:0]
+	for _, r := range l.rows {
 		last := len(joined) - 1
 		if last >= 0 && joined[last].canJoin(&r) {
 			joined[last].To = r.To
@@ -146,5 +186,5 @@ func joinRows(rows []Row) []Row {
 			joined = append(joined, r)
 		}
 	}
-	return joined
+	l.rows = joined
 }

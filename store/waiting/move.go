@@ -9,10 +9,10 @@ import (
 // This file loads and parks events. Only the ledger can lease or change them. For example, a fetch loads 101..105 of
 // the row 101..900, leases 101..103, and parks 104..105 again.
 //
-// All this happens in memory, on the state in change.go. Its method commit then computes the write for each lane with isChanged.
+// All this happens in memory, on the state in change.go. Its method commit then computes the write for each changed lane.
 //
-// An unfinished event must be in the ledger or in one row, never in both or in neither. So each function here changes both sides, and sets
-// isChanged. TestWaitingRowsAgreeWithAModel in package delivery checks that.
+// An unfinished event must be in the ledger or in one row, never in both or in neither. So each function here changes both sides.
+// TestWaitingRowsAgreeWithAModel in package delivery checks that.
 
 // firstRank sorts before all times. Rows with the same rank are sorted by sequence.
 const firstRank = 0
@@ -28,14 +28,20 @@ func (c *change) findRank(r *Row) int64 {
 // isOrdered reports whether the events of a lane must stay in the order of their sequences.
 func (c *change) isOrdered(lane int64) bool { return c.summary.InOrder && lane != laneWithoutKey }
 
+// loadedRows has the rows whose events a change has moved into the ledger, ascending.
+type loadedRows []Row
+
+func (l *loadedRows) add(rows []Row) {
+	*l = append(*l, rows...)
+	slices.SortFunc(*l, compareSequences)
+}
+
 // load moves events into the ledger that the caller has taken out of their lanes.
 func (c *change) load(rows []Row) {
-	c.loaded = append(c.loaded, rows...)
-	slices.SortFunc(c.loaded, compareSequences)
+	c.loaded.add(rows)
 	runs := make([]ledger.Run, len(rows))
 	for i, r := range slices.SortedFunc(slices.Values(rows), compareSequences) {
 		runs[i] = r.Run()
-		c.lanes[r.Lane].isChanged = true
 	}
 	c.ledger.Load(runs)
 }
@@ -51,7 +57,7 @@ func (c *change) loadStored(rows []Row) {
 		lanes[l] = true
 	}
 	for l := range lanes {
-		l.rows = slices.DeleteFunc(l.rows, func(r Row) bool { return isTaken[r.To] })
+		l.takeRows(isTaken)
 	}
 	c.load(rows)
 }
@@ -59,9 +65,7 @@ func (c *change) loadStored(rows []Row) {
 // parkRows moves events from the ledger into their lanes. The rows are ascending, and have their ranks.
 func (c *change) parkRows(rows []Row) {
 	for _, r := range rows {
-		l := c.meetLane(r.Lane)
-		l.rows = append(l.rows, r)
-		l.isChanged = true
+		c.meetLane(r.Lane).park(r)
 	}
 	c.ledger.Finish(rangesOf(rows)) // only takes them out of the ledger: they stay unfinished, because commit counts them in its summary
 }

@@ -27,7 +27,7 @@ func MakeRoom(ctx context.Context, l *ledger.Ledger, s Storage, inOrder bool, no
 	}
 	f := newFetch(l, s, now)
 	if !f.hasRows() { // otherwise the new rows must be sorted like the others, until a fetch sorts all again
-		f.summary.InOrder = inOrder
+		f.setOrderPerKey(inOrder)
 	}
 	if _, err := f.parkRuns(ctx, firstParkable(l, anyRun), nil); err != nil {
 		return nil, err

@@ -32,7 +32,7 @@ func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []d
 	// Each place may go to another lane, and so needs a head. A head may be of no use if its key is busy, or if this fetch has
 	// parked events in its lane. One more head tells when the next lane has its turn.
 	wantedHeads := int(places) + len(busy) + len(f.lanes) + 1
-	if err := f.readNextHeads(ctx, wantedHeads); err != nil {
+	if err := f.readUsefulHeads(ctx, wantedHeads); err != nil {
 		return nil, 0, err
 	}
 	heads := f.listDueHeads()
@@ -51,13 +51,12 @@ func (f *fetch) findDueLanes(ctx context.Context, claim ledger.Claim) (lanes []d
 // mayStoredLaneBeDue is false if the ledger's summary of the rows shows that no lane has its turn.
 func (f *fetch) mayStoredLaneBeDue() bool { return f.hasRows() && f.summary.Due <= f.now }
 
-// readNextHeads sets f.nextHeads, the stored heads with the earliest turns, if the fetch has a use for them. It also reads the heads of
+// readUsefulHeads reads the stored heads with the earliest turns, if the fetch has a use for them. It also reads the heads of
 // f.lanes: the lanes that the fetch has met, which means looked up, for example to park events.
-func (f *fetch) readNextHeads(ctx context.Context, wanted int) (err error) {
+func (f *fetch) readUsefulHeads(ctx context.Context, wanted int) error {
 	helpsKeepOrder := f.hasRows() && f.summary.InOrder // with order per key, the heads also tell which events wait behind a row
 	if f.mayStoredLaneBeDue() || helpsKeepOrder {
-		f.nextHeads, err = f.storage.Memory.readHeads(ctx, f.source, f.summary, wanted, f.now)
-		if err != nil {
+		if err := f.readNextHeads(ctx, f.storage.Memory, wanted); err != nil {
 			return err
 		}
 	}
