@@ -19,7 +19,8 @@ import (
 // next Claim goes on with the others. TestClaimRejectsABoundedNumberAtOnce checks it.
 const MaxDeadPerClaim = 1000
 
-// The reasons of dead letters that have no other reason.
+// The reasons of dead letters that have no other reason. choose_open.sql of pgstore repeats both texts, and
+// fetch_due.lua of redisstore the first.
 const (
 	ReasonProcessEnded   = "its process ended each time it was handled"
 	ReasonNoAttemptsLeft = "no attempts left"

@@ -21,6 +21,7 @@ import (
 
 // FewDelayed is how many events of a partition may wait for a time before a claim with [Claim.TakesTurns] changes its order.
 // It is a promise: up to this number, events come in the order of the log. The model of package storetest checks it.
+// SQL of pgstore (few_events) and Lua of redisstore (MOST_WAITING) have the same number.
 const FewDelayed = 64
 
 // A turnPlan restricts a claim. The zero value restricts nothing.

@@ -44,6 +44,11 @@
 //   - An event is held if a circuit breaker has deferred it, and woken if that wait was ended early.
 //   - The editor (edit.go) is the iterator that splits and joins runs.
 //
+// # Copies in SQL and Lua
+//
+// Redis and PostgreSQL repeat the rules of claims, renewals, settlements and repairs. docs/design/rules.md names the
+// files that change together. SQL of pgstore and mysqlstore also decodes ledgers, and that of pgstore encodes them.
+//
 // # Invariants
 //
 // These are true after every method, with any arguments:

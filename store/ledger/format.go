@@ -7,8 +7,10 @@ import "hash/crc32"
 // only a few bytes: the format has deltas in place of sequences and times, and refers back to repeated leases and
 // strings.
 //
-// Processes of the last release read this format, and so does SQL of pgstore and mysqlstore. So no constant here may change. New state needs
-// a new version, which only ledgers with that state get. TestEncodingIsPinned guards the old ones.
+// Processes of the last release read this format, and so do the view rheo_lag of mysqlstore and the functions in
+// pgstore/sql/functions/ledger. add_leases.sql and write_stand_in.sql of pgstore also write it. So no constant here may
+// change. New state needs a new version, which only ledgers with that state get. TestEncodingIsPinned guards the old
+// ones.
 
 // The encoding of a ledger. Numbers are uvarints in their shortest form unless
 // said otherwise; a delta is a difference, zigzag coded, that wraps around.

@@ -163,7 +163,8 @@ func (l *Ledger) OpenIn(first, last int64) iter.Seq[int64] {
 	}
 }
 
-// Count counts the open events as they stand at now. It looks at every run.
+// Count counts the open events as they stand at now. It looks at every run. The SQL views of the lag in pgstore
+// (count_ledger.sql) and mysqlstore count in the same way.
 func (l *Ledger) Count(now int64) Counts {
 	counts := Counts{
 		Waiting: l.rows.Count,
@@ -224,6 +225,7 @@ func (l *Ledger) addNewRun(run *Run) {
 }
 
 // Rewind moves the cursor back to last. Call it if the log has lost the events after last, because new events will reuse their sequences.
+// It sees only the runs, and not the rows of package waiting.
 func (l *Ledger) Rewind(last int64) {
 	last = max(last, 0)
 	if last < l.cursor {

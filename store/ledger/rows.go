@@ -22,7 +22,9 @@ type Rows struct {
 	Count, Failed, PutOff int64
 	// Floor is the lowest sequence in any row.
 	Floor int64
-	// Due is a time before which no row can be leased, or a position, which is always due (waiting/position.go).
+	// Due is a time before which no row can be leased, or a position in the queue of keys, which is always due. A
+	// position is at most 1<<48: the time at which the key has joined the queue, divided by 16. waiting/position.go makes
+	// it, and storekit/group.go, count_ledger.sql of pgstore and the view rheo_lag of mysqlstore decode it.
 	Due int64
 	// InOrder says that the rows of a key are sorted by sequence, and not by due time.
 	InOrder bool

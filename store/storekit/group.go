@@ -10,6 +10,9 @@ import (
 // This file has the settings of a group in the form that fetches need, and computes the figures of GroupInfo from a
 // ledger. For example, a partition ends at 5000, the frontier is 4000 and the cursor 4500, and 101 events are open.
 // Then Lag is 1000, and Unfinished is 601: the 500 new events and the 101 open ones.
+//
+// The SQL views of the lag repeat these figures: count_ledger.sql of pgstore, and rheo_lag of mysqlstore.
+// TestLagViewHasTheCountsOfInfo compares them.
 
 // Group has the settings of a group that the plans of this package use.
 type Group struct {
@@ -77,7 +80,7 @@ func PartitionInfo(partition int, l *ledger.Ledger, first, last int64, maxRuns i
 func splitWaiting(info *rheo.PartitionInfo, l *ledger.Ledger, now time.Time) {
 	const (
 		overdue = 10 * time.Second
-		// See position.go in package waiting.
+		// Copies from waiting/position.go. A Due up to lastPosition is always due, and says since when in coarser units.
 		microsecondsPerPosition = 16
 		lastPosition            = 1 << 48
 	)

@@ -12,7 +12,7 @@ import (
 
 // Scheduled events wait beside the log, sorted by their time and version. This file has what the stores share to sort
 // them and to read them in pages. For a database that sorts only texts, a place is both in one string: 18 digits of
-// microseconds, and then the version.
+// microseconds, and then the version. Redis and MongoDB store places, so their form must not change.
 
 // CompareScheduled orders scheduled events as [rheo.Scheduler] returns them.
 func CompareScheduled(a, b *rheo.ScheduledEvent) int {
@@ -55,7 +55,8 @@ func EventsOf(scheduled []rheo.ScheduledEvent) []rheo.Event {
 	return events
 }
 
-// placeDigits is the length of the time in a place: microseconds since 1970, up to the year 10000.
+// placeDigits is the length of the time in a place: microseconds since 1970, up to the year 10000. scheduled.lua of
+// redisstore has it as TIME_DIGITS.
 const placeDigits = 18
 
 // ScheduledPlace returns a text that sorts like [CompareScheduled]: the time, and then the version.

@@ -12,7 +12,8 @@ import (
 // fetch: with a limit of 8 MiB and events of 1 MiB, it leases 8, even if it may take 500. If the guess was too low, it
 // gives the rest back.
 
-// EventBytes returns the size of an event as [store.FetchRequest].MaxBytes and [store.MaxPageBytes] count it.
+// EventBytes returns the size of an event as [store.FetchRequest].MaxBytes and [store.MaxPageBytes] count it. Stores that
+// end a fetch in SQL or Lua measure events there; see docs/design/rules.md.
 func EventBytes(e *rheo.Event) int {
 	n := len(e.Payload) + len(e.Key)
 	if len(e.Metadata) == 0 { // the usual case, and much faster than the loop

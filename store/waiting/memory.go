@@ -39,7 +39,7 @@ type heads struct {
 	stamp  int64
 	asked  int // how many heads the read has asked for
 	rows   []Row
-	later  []Row // if rows has only past positions (position.go), the first heads beyond the present position
+	later  []Row // if rows has only past positions, the first heads beyond the present position
 	byLane map[int64]Row
 }
 

@@ -16,6 +16,9 @@
 // is closed if its turn was put off because its key must wait, as for a rate limit. An operation meets a lane when it
 // first looks it up (meetLane). A place is room for one event in a claim.
 //
+// The backlog of a lane is its rows without a due time. If a lane waits for nothing, its turn is a position in the
+// queue: a number below all times, so that the lane stays due if the clock is set back.
+//
 //	lane   events    due    turn
 //	acme   101..900  09:00  09:00  the head of acme
 //	acme   950       09:02
@@ -32,6 +35,8 @@
 //   - Rows change only together with their ledger. So rows may be read without a lock: if the ledger still has its
 //     version when it is written, they were current.
 //   - The ledger has a summary of its rows, [ledger.Rows], so its frontier (committed offset), count and due time include them.
+//   - Redis and PostgreSQL repeat the rules for lanes and turns in Lua and SQL. docs/design/rules.md names the files
+//     that change together.
 //
 // A ledger names its rows by a random number, the set. Rows of a set that no ledger names are orphans, for example
 // after a seek or the deletion of a group. Nobody reads them, and no ledger will name them again. The store removes
@@ -53,7 +58,7 @@ type Row struct {
 	// Rank sorts the rows of a lane, together with To. It is a due time, or 0 if the row has none or the key must stay in
 	// the order of its sequences.
 	Rank    int64
-	Turn    int64 // when the lane may be served, or its position (position.go); 0 unless this is the head
+	Turn    int64 // when the lane may be served, or its position; 0 unless this is the head
 	Due     int64 // in microseconds; 0 is at once
 	Attempt int   // how many attempts have failed
 	Reason  string
