@@ -18,6 +18,27 @@ import (
 // one call too few, and never one too many. And each charge whose event never begins is refunded: the handlers may be stuck, an earlier event of its batch
 // may fail, or the process may stop. At one event an hour, its key would otherwise wait an hour for nothing.
 
+// admittedEvents has the events from Admit until their permit ends.
+type admittedEvents struct {
+	unchecked [][]*lease.Lease  // events between Admit and their check
+	checkAt   time.Time         // when to check them
+	checkTime timing.RecentTime // the latency of a check
+	grants    []*grant          // the checks whose permits may need a refund, the oldest first
+}
+
+func (a *admittedEvents) awaitsCheck() bool { return len(a.unchecked) > 0 }
+
+// findNextStep returns when advanceAdmitted has something to do.
+func (a *admittedEvents) findNextStep() (next timing.Deadline) {
+	if a.awaitsCheck() {
+		next.Tighten(timing.At(a.checkAt))
+	}
+	if len(a.grants) > 0 {
+		next.Tighten(a.grants[0].ends)
+	}
+	return next
+}
+
 // grant is the result of one check. The limiter keeps it until its permit ends, for the refund.
 type grant struct {
 	charges map[rates.Scope]rates.Charge // that are stored
@@ -31,14 +52,39 @@ func (m *Limiter) Admit(batches [][]*lease.Lease) {
 		m.dispatch(batches)
 		return
 	}
-	m.unchecked = append(m.unchecked, batches...)
-	m.checkAt = time.Now()
+	m.admitted.unchecked = append(m.admitted.unchecked, batches...)
+	m.admitted.checkAt = time.Now()
+}
+
+// advanceAdmitted makes the refunds and the check that are due.
+func (m *Limiter) advanceAdmitted(ctx context.Context) error {
+	for len(m.admitted.grants) > 0 && m.admitted.grants[0].ends.IsDue() {
+		expired := m.admitted.grants[0]
+		m.admitted.grants = slices.Delete(m.admitted.grants, 0, 1)
+		if err := m.refundUnstarted(ctx, expired); err != nil {
+			return err
+		}
+	}
+	if m.admitted.awaitsCheck() && !time.Now().Before(m.admitted.checkAt) {
+		return m.checkEvents(ctx)
+	}
+	return nil
+}
+
+// releaseAdmitted gives back and refunds all events that have not begun.
+func (m *Limiter) releaseAdmitted(ctx context.Context) {
+	m.config.Leases.ReleaseUnstarted(slices.Concat(m.admitted.unchecked...))
+	m.admitted.unchecked = nil
+	for _, g := range slices.Backward(m.admitted.grants) { // only the last charge of a scope can be undone
+		_ = m.refundUnstarted(ctx, g) // Health and the log have the errors
+	}
+	m.admitted.grants = nil
 }
 
 // checkEvents passes on the unchecked events that may go, and gives back the others.
 func (m *Limiter) checkEvents(ctx context.Context) error {
-	batches := m.unchecked
-	m.unchecked = nil
+	batches := m.admitted.unchecked
+	m.admitted.unchecked = nil
 	leases := slices.Concat(batches...)
 	// If an event was lost or given back while it has waited, the order of its batch is in doubt. mayHandleGroup is false if the group may be paused.
 	if slices.ContainsFunc(leases, (*lease.Lease).IsDecided) || !m.mayHandleGroup(ctx) {
@@ -68,7 +114,7 @@ func (m *Limiter) checkEvents(ctx context.Context) error {
 
 func (m *Limiter) dispatchGrant(g *grant, checkBegan time.Time) {
 	m.issuePermit(g, checkBegan)
-	m.grants = append(m.grants, g)
+	m.admitted.grants = append(m.admitted.grants, g)
 	m.dispatch(g.going)
 }
 
@@ -115,9 +161,9 @@ func (m *Limiter) chargeEvents(ctx context.Context, batches [][]*lease.Lease) (*
 // noteCharge schedules a fetch for when a charged scope has quota again. Only the process that has charged it does so: the others would fetch in vain.
 func (m *Limiter) noteCharge(scope rates.Scope, s *rates.Snapshot) {
 	state := s.States[scope]
-	m.sweepAt.Tighten(timing.After(state.Expires().Sub(s.Now) + sweepDelay)) // to remove the record when it has expired
+	m.sweep.noteExpiry(state.Expires().Sub(s.Now))
 	if scope.IsGroup {
-		m.groupWait = groupWait{ownStart: state.Start} // this process has won, so its backoff ends (fetch.go)
+		m.groupWait.noteOwnCharge(state.Start)
 		m.planPoll(s)
 		return
 	}
@@ -132,11 +178,11 @@ func (m *Limiter) noteCharge(scope rates.Scope, s *rates.Snapshot) {
 func (m *Limiter) issuePermit(g *grant, checkBegan time.Time) {
 	now := time.Now()
 	// Lateness is how long after its charge an event may begin. The usual latency of a check is added: it delays all events alike, so it causes no burst.
-	ends := checkBegan.Add(m.checkTime.Estimate + m.rule.Lateness())
-	statusEnds := timing.Later(m.status.Load().ends, now.Add(minStatusTime)) // the store's last "not paused" counts until then (begin.go)
+	ends := checkBegan.Add(m.admitted.checkTime.Estimate + m.rule.Lateness())
+	statusEnds := timing.Later(m.status.last.Load().ends, now.Add(minStatusTime)) // the store's last "not paused" counts until then (begin.go)
 	ends = timing.Earlier(ends, statusEnds)
 	g.ends = timing.At(ends)
-	m.checkTime.Add(now.Sub(checkBegan))
+	m.admitted.checkTime.Add(now.Sub(checkBegan))
 	batchWait := ends.Sub(now) / 2 // how long events may wait for a batch handler's batch to fill up; the other half is left to begin
 	if m.rule.HasRate() {          // then they wait only for the rest of their fetch, or an ordered key would not use its rate
 		batchWait = min(batchWait, 10*time.Millisecond)
@@ -164,8 +210,8 @@ func (m *Limiter) refuseBatch(batch []*lease.Lease, s *rates.Snapshot) {
 	switch {
 	case waitsOnlyForGroupRate && (first.IsProbe() || isSuspect), isSuspect && wait <= maxSuspectWait:
 		// If given back, a suspect or a probe (a circuit breaker's test event) would lose that role. So it stays leased, and is checked again.
-		m.unchecked = append(m.unchecked, batch)
-		m.checkAt = m.clock.readAt.Add(min(wait, pollInterval))
+		m.admitted.unchecked = append(m.admitted.unchecked, batch)
+		m.admitted.checkAt = m.clock.readAt.Add(min(wait, pollInterval))
 		return
 	case isSuspect:
 		m.config.Leases.ReleaseLater(first, suspectDelay)
@@ -198,7 +244,7 @@ func (m *Limiter) refundUnstarted(ctx context.Context, g *grant) error {
 		}
 		g.charges[scope].Refund(s, begun[scope])
 	}
-	m.groupWait.pollAt = time.Now() // the group may have quota again
+	m.groupWait.noteRefund()
 	return m.callStore(ctx, func(ctx context.Context) error {
 		if err := m.group.Records.Edit(ctx, undo, slices.Collect(maps.Keys(g.charges))...); err != nil {
 			return err

@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/lease"
@@ -27,6 +28,12 @@ type status struct {
 	ends      time.Time
 }
 
+// statusCache is safe for concurrent use.
+type statusCache struct {
+	last   atomic.Pointer[status] // set by each fetch with events, and so before an event needs it
+	asking chan struct{}          // a lock that a context can interrupt, so that only one caller of mayHandleGroup asks
+}
+
 // MayBegin reports whether a handler may begin with the event now. If not, give the event back. Any goroutine may call it.
 func (m *Limiter) MayBegin(ctx context.Context, l *lease.Lease) bool {
 	if l.Permit != nil {
@@ -37,16 +44,16 @@ func (m *Limiter) MayBegin(ctx context.Context, l *lease.Lease) bool {
 
 // mayHandleGroup reports whether the group is not paused. It also returns false if the store fails, or has limits that the run did not know of.
 func (m *Limiter) mayHandleGroup(ctx context.Context) bool {
-	if last := m.status.Load(); time.Until(last.ends) > 0 {
+	if last := m.status.last.Load(); time.Until(last.ends) > 0 {
 		return last.mayHandle
 	}
 	select {
-	case m.asking <- struct{}{}:
-		defer func() { <-m.asking }()
+	case m.status.asking <- struct{}{}:
+		defer func() { <-m.status.asking }()
 	case <-ctx.Done():
 		return false
 	}
-	if last := m.status.Load(); time.Until(last.ends) > 0 { // another goroutine has asked meanwhile
+	if last := m.status.last.Load(); time.Until(last.ends) > 0 { // another goroutine has asked meanwhile
 		return last.mayHandle
 	}
 	began := time.Now()
@@ -63,5 +70,5 @@ func (m *Limiter) setStatus(mayHandle bool, callBegan time.Time) {
 	if mayHandle {
 		lasts = max(lasts, statusTime-time.Since(callBegan))
 	}
-	m.status.Store(&status{mayHandle: mayHandle, ends: time.Now().Add(lasts)})
+	m.status.last.Store(&status{mayHandle: mayHandle, ends: time.Now().Add(lasts)})
 }

@@ -26,6 +26,11 @@ const (
 	manyClosedKeys = 1000 // with so many, rememberTime is halved, and it shrinks further, so that requests stay small
 )
 
+type closedKeys struct {
+	byKey     map[string]closedKey
+	refreshAt timing.Deadline // when to call refreshAfterFetch; set while the read after a fetch is outstanding
+}
+
 // closedKey is a key that the next fetches name.
 type closedKey struct {
 	until, forgetAt rates.Time // the end of its wait, and when fetches stop naming it
@@ -35,13 +40,13 @@ type closedKey struct {
 func (m *Limiter) closeKey(key string, s *rates.Snapshot) {
 	wait := min(m.rule.Wait(rates.Key(key), s), MaxClosedTime)
 	if wait > 0 {
-		remember := min(rememberTime/time.Duration(1+len(m.closed)/manyClosedKeys), wait)
-		m.closed[key] = closedKey{until: max(m.closed[key].until, s.Now.Add(wait)), forgetAt: s.Now.Add(remember)}
+		remember := min(rememberTime/time.Duration(1+len(m.closed.byKey)/manyClosedKeys), wait)
+		m.closed.byKey[key] = closedKey{until: max(m.closed.byKey[key].until, s.Now.Add(wait)), forgetAt: s.Now.Add(remember)}
 	}
 }
 
 func (m *Limiter) listLongWaits() (keys []string) {
-	for key, k := range m.closed {
+	for key, k := range m.closed.byKey {
 		if k.until > m.clock.now().Add(shortWait) {
 			keys = append(keys, key)
 		}
@@ -51,15 +56,20 @@ func (m *Limiter) listLongWaits() (keys []string) {
 
 // listClosed forgets old keys, plans the read after the fetch, and returns [store.Turns].Closed for a fetch. Call refreshWaits right before.
 func (m *Limiter) listClosed() map[string]int64 {
-	maps.DeleteFunc(m.closed, func(_ string, k closedKey) bool { return k.forgetAt <= m.clock.now() })
-	named := make(map[string]int64, len(m.closed))
-	for key, k := range m.closed {
+	maps.DeleteFunc(m.closed.byKey, func(_ string, k closedKey) bool { return k.forgetAt <= m.clock.now() })
+	named := make(map[string]int64, len(m.closed.byKey))
+	for key, k := range m.closed.byKey {
 		named[key] = int64(k.until)
 	}
 	if len(m.listLongWaits()) > 0 {
-		m.refreshAt = timing.After(pollInterval) // an operator may end a wait between the read and this fetch
+		m.closed.refreshAt = timing.After(pollInterval) // an operator may end a wait between the read and this fetch
 	}
 	return named
+}
+
+func (m *Limiter) refreshAfterFetch(ctx context.Context) error {
+	m.closed.refreshAt = timing.After(pollInterval) // in case it fails
+	return m.callStore(ctx, m.refreshWaits)
 }
 
 // refreshWaits reads the group's own record, and those of the keys with long waits. If a key's wait has become shorter, it opens the queue.
@@ -71,14 +81,14 @@ func (m *Limiter) refreshWaits(ctx context.Context) error {
 	}
 	var tooLong []string
 	for _, key := range keys {
-		if s.Now.Add(m.rule.Wait(rates.Key(key), &s.Snapshot)) < m.closed[key].until {
+		if s.Now.Add(m.rule.Wait(rates.Key(key), &s.Snapshot)) < m.closed.byKey[key].until {
 			tooLong = append(tooLong, key)
 		}
 	}
 	if err := m.openKeys(ctx, tooLong); err != nil {
 		return err
 	}
-	m.refreshAt = timing.Deadline{}
+	m.closed.refreshAt = timing.Deadline{}
 	return nil
 }
 
@@ -91,7 +101,7 @@ func (m *Limiter) openKeys(ctx context.Context, keys []string) error {
 		return err
 	}
 	for _, key := range keys {
-		delete(m.closed, key)
+		delete(m.closed.byKey, key)
 	}
 	return nil
 }

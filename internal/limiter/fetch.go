@@ -38,6 +38,17 @@ type groupWait struct {
 	losses   int        // how many reads in a row have found the rate used up by another process
 }
 
+// noteOwnCharge ends the backoff, because this process has won the quota.
+func (w *groupWait) noteOwnCharge(start rates.Time) { *w = groupWait{ownStart: start} }
+
+// noteRefund allows a poll at once, because the group may have quota again.
+func (w *groupWait) noteRefund() { w.pollAt = time.Now() }
+
+// backOff delays the next poll after some failed calls in a row.
+func (w *groupWait) backOff(failures int) {
+	w.pollAt = time.Now().Add(timing.StoreBackoff.Delay(failures))
+}
+
 // planPoll sets groupWait from a state of the group that was just read or written.
 func (m *Limiter) planPoll(s *rates.Snapshot) {
 	w := &m.groupWait
@@ -96,8 +107,8 @@ func (m *Limiter) PlanFetch(ctx context.Context, wanted, perKey int) (Plan, erro
 	case !m.IsLimited():
 		return Plan{Max: wanted}, nil
 	}
-	hasGroupRate := m.rule.Rate.Events > 0                                                // a rate for each key does not stop fetches
-	mayFetch := len(m.unchecked) == 0 && !time.Now().Before(m.groupWait.pollAt)           // unchecked: fetched events that admit.go has yet to check
+	hasGroupRate := m.rule.Rate.Events > 0 // a rate for each key does not stop fetches
+	mayFetch := !m.admitted.awaitsCheck() && !time.Now().Before(m.groupWait.pollAt)
 	if mayFetch && (hasGroupRate || m.groupWait.mustWait || len(m.listLongWaits()) > 0) { // an operator may have ended a key's long wait
 		if err := m.callStore(ctx, m.refreshWaits); err != nil {
 			return Plan{Retry: timing.At(m.groupWait.pollAt)}, err
@@ -108,7 +119,7 @@ func (m *Limiter) PlanFetch(ctx context.Context, wanted, perKey int) (Plan, erro
 		return m.planTurns(wanted, perKey), nil
 	case hasGroupRate && (m.lastFetch.hasMore || time.Since(m.lastFetch.at) >= pollInterval):
 		return m.planQueueing(), nil
-	case len(m.unchecked) > 0: // they go first, in a later TakeStep
+	case m.admitted.awaitsCheck(): // those events go first, in a later TakeStep
 		return Plan{}, nil
 	}
 	return Plan{Retry: timing.At(m.groupWait.pollAt)}, nil
@@ -142,32 +153,15 @@ func (m *Limiter) planTurns(wanted, perKey int) Plan {
 
 // NoteFetch takes the result of a fetch that began at the given time, and has leased so many events.
 func (m *Limiter) NoteFetch(plan Plan, began time.Time, leased int, report *store.FetchReport) {
-	limits := report.Limits
-	m.noteMaxConcurrent(limits.MaxConcurrent, began)
-	m.mu.Lock()
-	limits.WaitsUntil = max(limits.WaitsUntil, m.group.Limits.WaitsUntil) // this process may have stored a throttle since the fetch began
-	m.group.Limits = limits
-	m.mu.Unlock()
-	rule := rates.Rule{Rate: limits.Rate, PerKey: limits.RatePerKey}
-	if rule != m.rule { // the waits follow from the old rates
-		m.rule = rule
+	hasNewRates := m.adoptLimits(report.Limits, began)
+	if hasNewRates { // the waits follow from the old rates
 		m.groupWait = groupWait{}
 	}
 	m.lastFetch.at = time.Now()
 	m.lastFetch.isOrdered = report.Ordering == "partition"
-	mustLookAhead := leased < plan.Max || rule.Rate.Events > 0 || m.hasMaxConcurrent() // otherwise a full fetch gets to the other keys by itself
-	m.lastFetch.hasMore = report.Skipped > 0 && mustLookAhead                          // Skipped is not 0 if the fetch has left new events unqueued
+	mustLookAhead := leased < plan.Max || m.rule.Rate.Events > 0 || m.hasMaxConcurrent() // otherwise a full fetch gets to the other keys by itself
+	m.lastFetch.hasMore = report.Skipped > 0 && mustLookAhead                            // Skipped is not 0 if the fetch has left new events unqueued
 	if leased > 0 {
 		m.setStatus(true, began) // a paused group delivers nothing (begin.go)
 	}
-}
-
-// noteMaxConcurrent takes the limit that a fetch has reported. If there is none, only the group's settings prove that
-// it was removed: Redis reports a copy, which a process of an earlier release rewrites without this field.
-func (m *Limiter) noteMaxConcurrent(limit int, fetchBegan time.Time) {
-	if limit > 0 {
-		m.config.Places.SetLimit(limit, fetchBegan)
-		return
-	}
-	m.isLimitInDoubt = m.config.Places.isLimitStale()
 }

@@ -7,7 +7,8 @@
 //  4. What rheo.Group.Limits announces is what happens. Both ask [rates.Rule.Until], and no process reserves a time ahead.
 //
 // A run is a consumer or a receiver. A permit is the deadline by which a handler must begin an event. A closed key is
-// one that fetches ask the store to skip. Package rates defines scope and charge, and package places place and turn.
+// one that fetches ask the store to skip. A scope is a key or the whole group, and a charge uses some of its quota. A
+// place is the right to run one handler under MaxConcurrent, and a run's share is the places that it may use.
 //
 // An event takes this way:
 //
@@ -21,9 +22,7 @@ package limiter
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/lease"
@@ -59,29 +58,23 @@ type Group struct {
 
 // Limiter belongs to the fetch loop. Only the methods that say so may be called by other goroutines.
 type Limiter struct {
-	config Config
-	status atomic.Pointer[status] // set by each fetch with events, and so before an event needs it
-	asking chan struct{}          // a lock that a context can interrupt, so that only one goroutine calls ReadStatus
+	config         Config
+	dispatch       func(batches [][]*lease.Lease)
+	rule           rates.Rule // a copy of the rates in group.Limits, for use without mu
+	isLimitInDoubt bool       // see noteMaxConcurrent
 
-	mu      sync.Mutex           // handlers and the settler, which sends their outcomes to the store, also use the next fields
-	group   Group                // after Start only Limits changes, so the fetch loop reads the other fields without mu
-	clock   storeClock           // only the fetch loop writes it, and so may read it without mu
-	unsaved map[rates.Scope]bool // throttles that the settler has yet to store
+	mu      sync.Mutex // handlers and the settler, which sends their outcomes to the store, also use the next fields
+	group   Group      // after Start only Limits changes, so the fetch loop reads the other fields without mu
+	clock   storeClock // only the fetch loop writes it, and so may read it without mu
+	unsaved unsavedThrottles
 
-	dispatch  func(batches [][]*lease.Lease)
-	rule      rates.Rule        // a copy of the rates in group.Limits, for use without mu; Start and NoteFetch set both
-	unchecked [][]*lease.Lease  // events between Admit and their check
-	checkAt   time.Time         // when to check them
-	checkTime timing.RecentTime // the latency of a check
-	grants    []*grant          // the checks whose permits may need a refund, the oldest first (admit.go)
-	groupWait groupWait         // when the group gets events again (fetch.go)
+	// Each of these, like unsaved, is changed only in the file that declares its type.
+	status    statusCache
+	admitted  admittedEvents
+	groupWait groupWait
 	lastFetch lastFetch
-	closed    map[string]closedKey // the keys that wait, which fetches ask the store to skip (closed.go)
-	refreshAt timing.Deadline      // when to read the records of closed keys again
-	sweepAt   timing.Deadline      // when to remove expired records
-	hadLimits bool                 // at the last call of planSweep
-
-	isLimitInDoubt bool // see noteMaxConcurrent
+	closed    closedKeys
+	sweep     sweepPlan
 }
 
 // storeClock estimates the store's clock from its last reading. Before the first one, its time is long past, so any Limits.WaitsUntil causes a read.
@@ -96,8 +89,8 @@ func (c *storeClock) now() rates.Time { return c.reading.Add(time.Since(c.readAt
 // New returns a limiter that knows of no limits. Call Start before the first fetch.
 func New(c *Config) *Limiter {
 	return &Limiter{
-		config: *c, asking: make(chan struct{}, 1), clock: storeClock{readAt: time.Now()},
-		unsaved: make(map[rates.Scope]bool), closed: make(map[string]closedKey),
+		config: *c, status: statusCache{asking: make(chan struct{}, 1)}, clock: storeClock{readAt: time.Now()},
+		unsaved: unsavedThrottles{scopes: make(map[rates.Scope]bool)}, closed: closedKeys{byKey: make(map[string]closedKey)},
 	}
 }
 
@@ -113,38 +106,23 @@ func (m *Limiter) Start(g *Group, dispatch func(batches [][]*lease.Lease)) {
 
 // Stop gives back the events that have not begun, and leaves nothing in the store that would delay another process.
 func (m *Limiter) Stop(ctx context.Context) {
-	m.config.Leases.ReleaseUnstarted(slices.Concat(m.unchecked...))
-	m.unchecked = nil
-	for _, g := range slices.Backward(m.grants) { // only the last charge of a scope can be undone
-		_ = m.refundUnstarted(ctx, g) // Health and the log have the errors
-	}
-	m.grants = nil
-	if m.refreshAt.IsSet() {
+	m.releaseAdmitted(ctx)
+	if m.closed.refreshAt.IsSet() {
 		_ = m.callStore(ctx, m.refreshWaits) // calls OpenKeys for the keys whose wait has become shorter since a fetch closed them
 	}
 }
 
 // TakeStep does what is due. After an error it goes on by itself, so the caller need only decide whether the error ends the run.
 func (m *Limiter) TakeStep(ctx context.Context) error {
-	for len(m.grants) > 0 && m.grants[0].ends.IsDue() {
-		expired := m.grants[0]
-		m.grants = slices.Delete(m.grants, 0, 1)
-		if err := m.refundUnstarted(ctx, expired); err != nil {
-			return err
-		}
-	}
-	if len(m.unchecked) > 0 && !time.Now().Before(m.checkAt) {
-		if err := m.checkEvents(ctx); err != nil {
-			return err
-		}
+	if err := m.advanceAdmitted(ctx); err != nil {
+		return err
 	}
 	switch {
 	case m.isLimitInDoubt:
 		m.isLimitInDoubt = false
 		_, _, _ = m.config.ReadStatus(ctx) // after an error, the limit stays, and the next fetch raises the doubt again
-	case m.refreshAt.IsDue():
-		m.refreshAt = timing.After(pollInterval) // in case it fails
-		return m.callStore(ctx, m.refreshWaits)
+	case m.closed.refreshAt.IsDue():
+		return m.refreshAfterFetch(ctx)
 	case m.planSweep().IsDue():
 		return m.callStore(ctx, m.sweepRecords)
 	}
@@ -154,14 +132,41 @@ func (m *Limiter) TakeStep(ctx context.Context) error {
 // NextStep returns when TakeStep has something to do.
 func (m *Limiter) NextStep() timing.Deadline {
 	next := m.planSweep()
-	next.Tighten(m.refreshAt)
-	if len(m.unchecked) > 0 {
-		next.Tighten(timing.At(m.checkAt))
-	}
-	if len(m.grants) > 0 {
-		next.Tighten(m.grants[0].ends)
-	}
+	next.Tighten(m.closed.refreshAt)
+	next.Tighten(m.admitted.findNextStep())
 	return next
+}
+
+// adoptLimits takes the limits that a fetch has reported.
+func (m *Limiter) adoptLimits(limits store.Limits, fetchBegan time.Time) (hasNewRates bool) {
+	m.noteMaxConcurrent(limits.MaxConcurrent, fetchBegan)
+	m.mu.Lock()
+	limits.WaitsUntil = max(limits.WaitsUntil, m.group.Limits.WaitsUntil) // this process may have stored a throttle since the fetch began
+	m.group.Limits = limits
+	m.mu.Unlock()
+	rule := rates.Rule{Rate: limits.Rate, PerKey: limits.RatePerKey}
+	if rule == m.rule {
+		return false
+	}
+	m.rule = rule
+	return true
+}
+
+// noteMaxConcurrent takes the limit that a fetch has reported. If there is none, only the group's settings prove that
+// it was removed: Redis reports a copy, which a process of an earlier release rewrites without this field.
+func (m *Limiter) noteMaxConcurrent(limit int, fetchBegan time.Time) {
+	if limit > 0 {
+		m.config.Places.SetLimit(limit, fetchBegan)
+		return
+	}
+	m.isLimitInDoubt = m.config.Places.isLimitStale()
+}
+
+// noteAnnouncedWait applies a WaitsUntil that this process has stored. Any goroutine may call it.
+func (m *Limiter) noteAnnouncedWait(announced rates.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.group.Limits.WaitsUntil = max(m.group.Limits.WaitsUntil, int64(announced))
 }
 
 // IsLimited reports whether events need a permit. Any goroutine may call it.
@@ -178,7 +183,7 @@ func (m *Limiter) needsRecords() bool {
 	return l.Rate.Events > 0 || l.RatePerKey.Events > 0 || l.HasPausedKeys || mayWait
 }
 
-// readRecords returns the states of the group and of some keys. It also sets clock and groupWait.
+// readRecords returns the states of the group and of some keys. It also sets clock, and plans the next poll.
 func (m *Limiter) readRecords(ctx context.Context, keys []string) (*ratestate.Snapshot, error) {
 	scopes := []rates.Scope{rates.Group}
 	for _, key := range keys {
@@ -202,7 +207,7 @@ func (m *Limiter) callStore(ctx context.Context, call func(context.Context) erro
 	end()
 	failures := m.config.Calls.Record(ctx, err)
 	if err != nil {
-		m.groupWait.pollAt = time.Now().Add(timing.StoreBackoff.Delay(failures))
+		m.groupWait.backOff(failures)
 	}
 	return err
 }

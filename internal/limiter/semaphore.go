@@ -13,11 +13,14 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// This file keeps a consumer or receiver within its share of the group's MaxConcurrent. Package places has the terms
-// and the rule. The fetch loop says with Ask how many places it could use, and each call of a handler lies between
+// This file keeps a consumer or receiver within its share of the group's MaxConcurrent. Package places has
+// the rule. The fetch loop says with Ask how many places it could use, and each call of a handler lies between
 // Acquire and Release. None of them calls the store: a goroutine leases the places meanwhile (semaphore_lease.go).
 //
 // Calls are counted without a limit, too, because an operator may set one while they run.
+
+// limitInterval is how often a run that fetches no events asks whether the limit has changed.
+const limitInterval = 2 * time.Second
 
 // SemaphoreConfig has all that a [Semaphore] knows of its consumer or receiver.
 type SemaphoreConfig struct {
@@ -51,19 +54,41 @@ type Semaphore struct {
 	hasAnswer bool      // the store has said what the share is
 	running   int
 	waiters   []chan bool // the calls of Acquire that wait, the oldest first
-
-	// These describe the demand.
-	capacity          int // the last argument of Ask
-	asked, used       recentPeak
-	shortAt, pinnedAt time.Time     // when it last had too few places, and when Pin was last called
-	turn              time.Duration // see chooseTurn; each sign of demand counts for so long
+	capacity  int         // the last argument of Ask
+	demand    recentDemand
 }
 
 // NewSemaphore returns a semaphore without a limit. Call Start next.
 func NewSemaphore(c *SemaphoreConfig) *Semaphore {
 	const idLength = 10 // 50 bits
 	return &Semaphore{
-		config: *c, id: rand.Text()[:idLength], wake: make(chan struct{}, 1), startLeaser: func() {}, turn: minTurn,
+		config: *c, id: rand.Text()[:idLength], wake: make(chan struct{}, 1), startLeaser: func() {},
+		demand: recentDemand{turn: minTurn},
+	}
+}
+
+// Start lets the semaphore lease places. Call stop when no handler runs any more: it gives the places back, unless its
+// context is cancelled first. The places of handlers that still run are left to expire.
+func (s *Semaphore) Start(ctx context.Context) (stop func(context.Context)) {
+	leasing, endLeasing := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	var goroutines sync.WaitGroup
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.startLeaser = sync.OnceFunc(func() {
+		l := &leaser{semaphore: s, expiry: time.NewTimer(0)}
+		goroutines.Go(func() { l.watchExpiry(leasing, ended) })
+		goroutines.Go(func() { l.updateRegularly(leasing, ended) })
+	})
+	return func(ctx context.Context) {
+		defer endLeasing()
+		forget := context.AfterFunc(ctx, endLeasing)
+		defer forget()
+		s.mu.Lock()
+		s.startLeaser = func() {}
+		s.mu.Unlock()
+		close(ended)
+		goroutines.Wait()
 	}
 }
 
@@ -71,6 +96,12 @@ func (s *Semaphore) setRecords(records ratestate.Records) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.records = records
+}
+
+func (s *Semaphore) loadRecords() ratestate.Records {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.records
 }
 
 // Limit returns the group's MaxConcurrent, or 0.
@@ -125,20 +156,19 @@ func (s *Semaphore) Ask(capacity int) int {
 	if s.limit == 0 {
 		return capacity
 	}
-	if capacity > s.asked.read(s.turn) {
+	if s.demand.noteAsk(capacity) {
 		timing.TrySend(s.wake)
 	}
-	s.asked.note(capacity, s.turn)
 	s.noteUse()
 	return min(s.countPlaces(), capacity)
 }
 
-// Pin keeps one place from the requests of other processes for a turn, and reports whether a place is free. A possible
-// poison message needs that while it waits for the other work of its process to end.
+// Pin keeps one place from the requests of other processes for some seconds, and reports whether a place is free. A
+// possible poison message needs that while it waits for the other work of its process to end.
 func (s *Semaphore) Pin() (isFree bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.pinnedAt = time.Now()
+	s.demand.notePin()
 	return s.hasFreePlace()
 }
 
@@ -205,6 +235,77 @@ func (s *Semaphore) Release() {
 	timing.TrySend(s.config.Room)
 }
 
+// The leaser calls planUpdate before it writes the stored table of places, and adoptShare after it.
+
+// planUpdate changes the table. If the share becomes smaller, that applies at once.
+func (s *Semaphore) planUpdate(table *ratestate.Places, readTime time.Duration) (d places.Demand, share places.Share, isChanged bool) {
+	slow, hasIncident := s.config.CountSlow() // before the lock, because the circuit breaker calls Share
+	leaseTime := s.config.Leases.LeaseTime()
+	hasEvents := s.config.Leases.Len() > 0
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.demand.adaptTurn(readTime)
+	d = places.Demand{
+		ID: s.id, Limit: s.limit, Lease: leaseTime, Capacity: s.capacity, Wanted: s.countWanted(hasIncident),
+		Used: s.running, KnowsSlow: hasIncident, Pinned: slow,
+	}
+	if s.limit > 0 {
+		d.Running = s.running
+	}
+	if hasEvents { // they may wait for their batch to fill up
+		d.Used = max(d.Used, 1)
+	}
+	needsPlaceForSlow := hasIncident && s.share.ForSlow == 0
+	s.demand.addTo(&d, needsPlaceForSlow, table.Now)
+
+	share, isChanged = table.Update(&d, table.Now)
+	s.lowerShare(share.Places, share.ForSlow)
+	return d, share, isChanged
+}
+
+// adoptShare lets the handlers use a share that is stored. It returns false if the limit has changed meanwhile.
+func (s *Semaphore) adoptShare(share places.Share, stored, limit int, validTill time.Time, expiry *time.Timer) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if limit != s.limit {
+		return false
+	}
+	s.demand.noteStored(s.stored, stored)
+	if !s.hasAnswer || share.Places > s.countPlaces() || share.ForSlow > s.share.ForSlow {
+		s.wakeFetchLoop()
+	}
+	if stored > max(share.Places, s.running) { // a handler has returned during the write
+		timing.TrySend(s.wake)
+	}
+	s.hasAnswer = true
+	s.share = share
+	s.stored = stored
+	s.validTill = validTill
+	expiry.Reset(time.Until(validTill))
+	s.answerWaiters()
+	return true
+}
+
+func (s *Semaphore) wantsPlaces() bool {
+	_, hasIncident := s.config.CountSlow()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.countWanted(hasIncident) > 0
+}
+
+// dropExpired gives up the share if its lease is over, and reports whether handlers still use it.
+func (s *Semaphore) dropExpired() (isInUse bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stored == 0 || time.Until(s.validTill) > 0 {
+		return false
+	}
+	s.stored = 0
+	s.lowerShare(0, 0)
+	return s.limit > 0 && s.running > 0
+}
+
 // The callers of the next methods hold the lock.
 
 // countPlaces looks at the clock, because a process that was frozen may get here before the timer of the lease fires.
@@ -244,38 +345,25 @@ func (s *Semaphore) noteUse() {
 	if s.limit == 0 {
 		return
 	}
-	s.used.note(s.running, pollInterval)
+	s.demand.noteRunning(s.running)
 	if s.running < s.share.Places || s.share.Places >= s.capacity {
 		return
 	}
-	if time.Since(s.shortAt) >= s.turn {
+	if s.demand.noteShortage() {
 		timing.TrySend(s.wake)
 	}
-	s.shortAt = time.Now()
 }
 
-// recentPeak is the highest value of the last one or two periods.
-type recentPeak struct {
-	current, previous int
-	began             time.Time // the current period
-}
-
-func (p *recentPeak) note(value int, period time.Duration) {
-	p.advance(period)
-	p.current = max(p.current, value)
-}
-
-func (p *recentPeak) read(period time.Duration) int {
-	p.advance(period)
-	return max(p.current, p.previous)
-}
-
-func (p *recentPeak) advance(period time.Duration) {
-	age := time.Since(p.began)
-	switch {
-	case age >= 2*period:
-		*p = recentPeak{began: time.Now()}
-	case age >= period:
-		*p = recentPeak{previous: p.current, began: p.began.Add(period)}
+// countWanted returns how many places the run has a use for.
+func (s *Semaphore) countWanted(hasIncident bool) int {
+	select {
+	case <-s.config.Stopping:
+		return 0
+	default:
 	}
+	wanted := max(s.demand.readPeak(), s.running)
+	if hasIncident { // the circuit breaker begins calls without a fetch
+		wanted = max(wanted, s.capacity)
+	}
+	return min(wanted, s.limit)
 }

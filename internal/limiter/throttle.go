@@ -15,6 +15,11 @@ import (
 // key's limit record, where all processes find it. Until then, the key is "unsaved": this process fetches nothing, and begins no event of it.
 // So each batch that NoteThrottles gets must also reach SaveThrottles, or the process never fetches again.
 
+// unsavedThrottles has the throttles that the settler has yet to store. Limiter.mu guards it.
+type unsavedThrottles struct {
+	scopes map[rates.Scope]bool
+}
+
 // findThrottle returns the scope (the key, or the whole group) for which a handler has asked for a throttle, if it has.
 func findThrottle(p *lease.Settlement) (scope rates.Scope, ok bool) {
 	ok = p.Decision.IsThrottle && p.Decision.Delay > 0 && !p.Lease.IsDuplicate() // a duplicate settles an event again, and has no key
@@ -29,7 +34,7 @@ func (m *Limiter) NoteThrottles(batch []lease.Settlement) {
 	for i := range batch {
 		if scope, ok := findThrottle(&batch[i]); ok {
 			m.mu.Lock()
-			m.unsaved[scope] = true
+			m.unsaved.scopes[scope] = true
 			m.mu.Unlock()
 		}
 	}
@@ -38,13 +43,13 @@ func (m *Limiter) NoteThrottles(batch []lease.Settlement) {
 func (m *Limiter) isJustThrottled(key string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.unsaved[rates.Group] || m.unsaved[rates.Key(key)]
+	return m.unsaved.scopes[rates.Group] || m.unsaved.scopes[rates.Key(key)]
 }
 
 func (m *Limiter) hasUnsaved() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.unsaved) > 0
+	return len(m.unsaved.scopes) > 0
 }
 
 // SaveThrottles stores the throttles of a batch. The settler calls it before it gives their events back. These then need no delay of their own,
@@ -73,7 +78,7 @@ func (m *Limiter) SaveThrottles(ctx context.Context, batch []lease.Settlement) {
 	m.config.Leases.ReleaseUnstarted(slices.DeleteFunc(m.config.Leases.List(), isFree)) // the throttled events, while unsaved still keeps them from beginning
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	maps.DeleteFunc(m.unsaved, func(scope rates.Scope, _ bool) bool { return delays[scope] > 0 })
+	maps.DeleteFunc(m.unsaved.scopes, func(scope rates.Scope, _ bool) bool { return delays[scope] > 0 })
 	timing.TrySend(m.config.Room) // tells the fetch loop that it may fetch again
 }
 
@@ -106,8 +111,6 @@ func (m *Limiter) writeThrottles(ctx context.Context, delays map[rates.Scope]tim
 		m.config.Logger.InfoContext(ctx, "a handler has throttled a key, so it waits in all processes; rheo group info lists all such keys",
 			"delay", delays[scopes[0]], "key", scopes[0].Key)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.group.Limits.WaitsUntil = max(m.group.Limits.WaitsUntil, int64(announced))
+	m.noteAnnouncedWait(announced)
 	return nil
 }
