@@ -296,7 +296,7 @@ func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *Stream) 
 	var done retention.Result
 	err := t.config.callStore(ctx, &t.failures, func(ctx context.Context) (err error) {
 		done, err = info.Log.TrimOld(ctx, pace)
-		s.kept.added += done.Copied
+		s.kept.noteCopies(done.Copied)
 		if err != nil || !s.kept.isDue() {
 			return err
 		}
@@ -314,7 +314,7 @@ func (t *trimmer) takeTurn(ctx context.Context, s *trimmedStream, info *Stream) 
 	s.lookAt = t.planLook(s.chooseInterval())
 	if s.left > 0 {
 		s.lookAt = time.Now()
-	} else if s.kept.callsLeft > 0 {
+	} else if s.kept.isUnderWay() {
 		s.lookAt = t.planLook(busyTrimInterval)
 	}
 }

@@ -40,6 +40,7 @@ var Group = Scope{IsGroup: true}
 func Key(key string) Scope { return Scope{Key: key} }
 
 // State has the facts about one scope that all processes share. It is stored as JSON. The zero value lets events go at once.
+// limitState in package cutoff repeats some of the JSON names, and places.Table must share none of them.
 type State struct {
 	// Key is only for people to see.
 	Key string `json:"key,omitempty"`
