@@ -169,6 +169,19 @@ func (b *batch) findDelivery(partition int, sequence int64) *rheo.Delivery {
 	return deliveries[i]
 }
 
+// countLeadingBytes returns the size of the events before the first unread one.
+func (b *batch) countLeadingBytes() (bytes int) {
+	for _, c := range b.claims {
+		for _, d := range b.deliveriesOf(c) {
+			if !isRead(d) {
+				return bytes
+			}
+			bytes += storekit.EventBytes(&d.Event)
+		}
+	}
+	return bytes
+}
+
 // findClaim returns the claim in a partition, or nil.
 func (b *batch) findClaim(partition int) *claim {
 	for _, c := range b.claims {

@@ -136,6 +136,34 @@ func (f *fetch) newClaims(s *step, plan *storekit.Fetch) (claims []claim, lacksM
 	return claims, lacksMatches
 }
 
+// prepareRows gives each claim that needs waiting rows a reader for them. A failed fetch must leave all its ledgers unchanged. So if one claim
+// needs rows, all claims get copies of their ledgers.
+func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err error) {
+	needsCopies := false
+	for i := range claims {
+		c := &claims[i]
+		if !plan.NeedsRows(c.Ledger) {
+			continue
+		}
+		c.rows, err = s.rowsOf(c.Change)
+		if err != nil {
+			return err
+		}
+		needsCopies = needsCopies || c.rows != nil
+		// In a flood, one hot key fills the log, so most new events must wait. To find other keys, the claim then reads the keys of Skim more events.
+		// It must not lease events before their keys are known (LateKeys). TestFewFetchesGetPastAFlood needs that.
+		flood := &f.partitions[c.Partition].rows // a waiting.Memory: it knows from earlier fetches whether there is a flood
+		c.log.Skim += flood.Skim(c.Ledger)
+		c.log.LateKeys = c.log.LateKeys && flood.AllowsLateKeys(c.Ledger)
+	}
+	if needsCopies {
+		for i := range claims {
+			claims[i].Ledger = claims[i].Ledger.Clone()
+		}
+	}
+	return nil
+}
+
 // findExpired returns attempt.expired. TookLeases is set when the step begins, from Query.TakesLeases. Such a step has read the notes, so it may
 // take expired leases. Only a Swapper (a store with compare-and-swap) keeps notes, so on other stores each step may take them.
 func (f *fetch) findExpired(s *step, now time.Time) (partitions []int) {
@@ -173,6 +201,31 @@ func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c 
 	c.isChanged = c.isChanged || c.claimed.Changed()
 	if c.claimed.Unselected > 0 { // the cursor has passed filtered-out events, which nobody reads, so the store must check that the log has them
 		c.Passed = c.cursorAfter
+	}
+	return nil
+}
+
+// claimWithRows leases events of one partition, from its ledger and its waiting rows. It sets c.claimed and c.Waiting.
+func (f *fetch) claimWithRows(ctx context.Context, reader Reader, plan *storekit.Fetch, c *claim) (err error) {
+	log := c.log
+	if c.keys != nil {
+		log.Keys = c.keys.copyKeys() // a copy, so that the cache of event keys is not locked during a round trip
+	}
+	before := c.Ledger
+	if c.hasUncheckedKeys() {
+		c.Ledger = before.Clone()
+	}
+	c.claimed, c.Waiting, err = plan.ApplyWithRows(ctx, c.Ledger, log, f.newRowStorage(reader, c.Partition, c.rows))
+	if err != nil || c.Waiting == nil || len(c.Waiting.Add) == 0 {
+		return err
+	}
+	if err := c.checkKeys(ctx, reader); err != nil {
+		return err
+	}
+	if c.hasUncheckedKeys() { // they are wrong, so the next pass reads them again
+		c.Ledger = before
+		c.Waiting = nil
+		c.claimed = ledger.Claimed{KeyUnknown: true}
 	}
 	return nil
 }

@@ -74,19 +74,6 @@ func (b *batch) findUnread() (unread []Range) {
 	return unread
 }
 
-// countLeadingBytes returns the size of the events before the first unread one.
-func (b *batch) countLeadingBytes() (bytes int) {
-	for _, c := range b.claims {
-		for _, d := range b.deliveriesOf(c) {
-			if !isRead(d) {
-				return bytes
-			}
-			bytes += storekit.EventBytes(&d.Event)
-		}
-	}
-	return bytes
-}
-
 // readAgain is the second read. It ends the leases of the events that it does not find, and sets the loss of each partition of the step.
 func (b *batch) readAgain(ctx context.Context, s *step, unread []Range, losses map[int]loss) error {
 	b.received = readSize{bytes: b.countLeadingBytes()}
