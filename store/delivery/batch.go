@@ -25,6 +25,7 @@ import (
 //
 // A change must keep two rules. Only an event that was read and checked becomes a delivery. And no event overtakes an earlier one that it
 // must follow. TestFaultAtEachCall checks both.
+// The limit in bytes has twins in pgstore's fetched.sql and in redisstore's fetch scripts.
 
 // batch has the events that one step of a fetch leases.
 type batch struct {
@@ -37,6 +38,12 @@ type batch struct {
 	lastClaim *claim   // of the event that was received last; the next one is probably there, too
 }
 
+// claimDeliveries is the part of a batch in one claim.
+type claimDeliveries struct {
+	deliveries []*rheo.Delivery // nil until deliveriesOf makes them
+	nextToRead int              // the index of the delivery whose event probably comes next
+}
+
 type readSize struct{ events, bytes int }
 
 // isRead reports whether receiveEvent has put the event into its delivery.
@@ -45,6 +52,12 @@ func isRead(d *rheo.Delivery) bool { return d.Sequence != 0 }
 func isErased(d *rheo.Delivery) bool { return isRead(d) && d.Payload == nil }
 
 func (b *batch) isFull(bytes int) bool { return b.maxBytes > 0 && bytes >= b.maxBytes }
+
+// endStep drops the claims that the step has not written, and takes over its reader.
+func (b *batch) endStep(s *step) {
+	b.claims = slices.DeleteFunc(b.claims, func(c *claim) bool { return !c.Written })
+	b.reader = s.reader
+}
 
 // finishBatch reads and checks the leased events. It returns those that handlers may have, and ends the leases of the others.
 func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, error) {
@@ -167,6 +180,21 @@ func (b *batch) findDelivery(partition int, sequence int64) *rheo.Delivery {
 	}
 	c.nextToRead = i + 1
 	return deliveries[i]
+}
+
+// dropDeliveries removes the deliveries of a claim whose leases were ended.
+func (b *batch) dropDeliveries(c *claim, ended []store.Range) {
+	c.deliveries = slices.DeleteFunc(b.deliveriesOf(c), func(d *rheo.Delivery) bool { return storekit.InRanges(ended, d.Lease.Sequence) })
+}
+
+// readRanges reads events that an earlier read has not returned. It stops early at the limit in bytes.
+func (b *batch) readRanges(ctx context.Context, reader Reader, unread []Range) (stoppedEarly bool, err error) {
+	b.received = readSize{bytes: b.countLeadingBytes()}
+	request := ReadRequest{Ranges: unread, MaxBytes: max(b.maxBytes-b.received.bytes, 0), Receive: b.receiveEvent}
+	if err := readAll(ctx, reader, request); err != nil {
+		return false, err
+	}
+	return b.isFull(b.received.bytes), nil
 }
 
 // countLeadingBytes returns the size of the events before the first unread one.

@@ -27,11 +27,23 @@ const (
 	maxGrace        = 2 * time.Minute
 )
 
+// contention is what a process has noticed of the competition for a group's ledgers.
+type contention struct {
+	foreignWrites atomic.Int64 // how often it has noticed a write of another process
+	grace         gracePeriod
+}
+
 // knownVersions has the versions of a ledger that are no news to this process.
 type knownVersions struct {
 	seen atomic.Int64
 	sent atomic.Int64 // by its last write, which may be stored even after an error
 }
+
+// noteSent must precede each write of this process, or the write may count as that of another one.
+func (k *knownVersions) noteSent(version int64) { k.sent.Store(version) }
+
+// noteWritten follows a write that the store has accepted.
+func (k *knownVersions) noteWritten(version int64) { k.seen.Store(version) }
 
 // noteVersions counts the ledgers that another process has written since this one has last seen them.
 func (g *Group) noteVersions(rows []Row) {

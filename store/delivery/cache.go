@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"weak"
 
 	"github.com/rheo-go/rheo/store/storekit"
@@ -20,6 +21,13 @@ import (
 // A change must keep this: a cached ledger is exactly what the store has or had under its version. Then a stale or lost entry only costs
 // round trips, which TestSimulatedFleet counts. A step that has read its ledgers may take only step 3: skipping the
 // lock also costs only round trips.
+
+// ledgerCache is the cache of one partition.
+type ledgerCache struct {
+	swapLock storekit.Mutex
+	cached   atomic.Pointer[cachedRow] // the ledger as this process last saw it, or nil
+	isQueued atomic.Bool               // the partition is in the evictionQueue
+}
 
 // cachedRow is a row with a decoded ledger.
 type cachedRow struct {
@@ -44,10 +52,10 @@ func (r *cachedRow) newChange() *Change {
 }
 
 // takeCached removes the partition's ledger from the cache, and returns it, or nil.
-func (p *partition) takeCached() *cachedRow { return p.cached.Swap(nil) }
+func (c *ledgerCache) takeCached() *cachedRow { return c.cached.Swap(nil) }
 
 // mergeCached returns the rows of a read, with the cached ledger where that is the same or newer. It leaves out the rows for which neither
-// has a ledger, and returns their partitions. A tick is a time on the logical clock of the group in this process.
+// has a ledger, and returns their partitions.
 func (m *memory) mergeCached(rows []Row, readBegan tick) (merged []Row, omitted []int) {
 	merged = make([]Row, 0, len(rows))
 	for _, r := range rows {
@@ -88,7 +96,7 @@ func (g *Group) cacheLedgers(ledgers []*Change) {
 			cached.Version = c.NewVersion
 			cached.writtenAt = g.nextTick()
 			p.cached.Store(cached)
-			p.versions.seen.Store(c.NewVersion)
+			p.versions.noteWritten(c.NewVersion)
 		case c.isChanged || mayHaveGuessedEnd: // not written, so it may differ from what the store has
 			continue
 		default: // only read

@@ -3,10 +3,12 @@ package delivery
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
@@ -38,18 +40,35 @@ type claim struct {
 
 	// What the claim works with.
 	log          storekit.PartitionLog // what it knows of the log: its bounds, the filter's matches and the keys
-	keys         *keyCache             // nil unless the group needs keys
 	rows         waiting.Source        // nil unless it needs events that wait outside the ledger
 	cursorBefore int64
-	unchecked    eventIdentity // the event that the log must still have, if keys are reused; see lookahead.go
+	claimKeys
+	keyCheck
 
 	// What it has done. After the write, other calls may change the ledger, so these fields have all that is needed of it.
 	claimed     ledger.Claimed
 	cursorAfter int64
 
-	// The batch sets these when it reads the events, and removes deliveries of lost events (missing.go).
-	deliveries []*rheo.Delivery
-	nextToRead int // the index of the delivery whose event probably comes next
+	claimDeliveries // filled when the batch reads the events
+}
+
+// plannedLeases has the leases of a fetch's last step.
+type plannedLeases struct {
+	planned atomic.Pointer[batch] // after an error, the storage may still run the step that sets it
+}
+
+// listPlannedLeases returns the leases that a failed fetch may have written.
+func (p *plannedLeases) listPlannedLeases(context.Context) (leases []store.Lease, _ error) {
+	b := p.planned.Load()
+	if b == nil {
+		return nil, nil
+	}
+	for _, c := range b.claims {
+		for _, d := range b.plan.Deliveries(nil, c.Partition, c.claimed.Spans, func(int64, *rheo.Event) {}) {
+			leases = append(leases, d.Lease)
+		}
+	}
+	return leases, nil
 }
 
 // claimBySwap runs a step that writes with compare-and-swap. It also returns attempt.expired.
@@ -75,7 +94,7 @@ func (f *fetch) claimBySwap(ctx context.Context, s *step) (result found, expired
 
 // claimEvents claims events on the ledgers of a step, in their order.
 func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
-	if s.config.pause.IsActive(s.now) {
+	if s.config.pause.IsActive(s.now) { // as in pgstore's lease_events.sql and redisstore's fetch.lua
 		return attempt{}, nil
 	}
 	r := f.request
@@ -89,11 +108,11 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 	if len(a.expired) > 0 { // their events come before all others
 		return a, nil
 	}
-	if err := f.prepareRows(s, plan, claims); err != nil { // before learnKeys, because it decides how many keys to read
+	if err := f.prepareRows(s, plan, claims); err != nil { // before assignKeys, because it decides how many keys to read
 		return attempt{}, err
 	}
-	if plan.NeedsKeys() && !f.reuseKeys(plan, claims) {
-		if err := f.learnKeys(ctx, s.reader, plan, claims); err != nil {
+	if plan.NeedsKeys() {
+		if err := f.assignKeys(ctx, s.reader, plan, claims); err != nil {
 			return attempt{}, err
 		}
 	}
@@ -245,8 +264,7 @@ func (f *fetch) keepWritten(s *step, a attempt) found {
 		return result
 	}
 	f.report.KeyWaits = f.report.KeyWaits || b.plan.Report().KeyWaits // an event waits for its busy key; also counts for unchanged ledgers
-	b.claims = slices.DeleteFunc(b.claims, func(c *claim) bool { return !c.Written })
-	b.reader = s.reader
+	b.endStep(s)
 	for _, c := range b.claims {
 		storekit.AddClaimed(f.report, c.Partition, c.claimed)
 		if len(c.claimed.Spans) > 0 {

@@ -3,6 +3,7 @@ package delivery
 import (
 	"encoding/json"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
@@ -11,7 +12,7 @@ import (
 )
 
 // This file decodes the configuration of a group: its ordering, filter, limits and pause. The store sends it as JSON in the Snapshot (the result of
-// a read) if the Query asks for it. The type memory, the process's cache of the group, keeps the result. It is decoded again only if the text changes.
+// a read) if the Query asks for it. It is decoded again only if the text changes.
 //
 // An operator can change the configuration at any time, so the remembered one may be stale. A call that relies on it must either read it
 // (Query.WithConfig), or let the store check it with the write (Write.Config). TestSettleFollowsMaxAttempts tries that.
@@ -26,7 +27,12 @@ type config struct {
 	limits   store.Limits
 }
 
-// EncodeConfig returns the configuration of a group for a [Snapshot].
+// configCache has the configuration of a group as this process has read it last.
+type configCache struct {
+	config atomic.Pointer[config] // never nil after NewGroup
+}
+
+// EncodeConfig returns the configuration of a group for a [Snapshot]. [settings.DecodeGroup] reads this format.
 func EncodeConfig(c rheo.GroupConfig, pause storekit.Pause) string {
 	encoded, err := json.Marshal(storekit.StoredGroup{GroupConfig: c, Pause: pause})
 	if err != nil {

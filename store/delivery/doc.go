@@ -14,14 +14,18 @@
 //
 //   - A ledger is a group's state in one partition: a cursor, after which events are new, and the open (unfinished)
 //     events with their leases. A [Row] is a stored ledger with its random version.
-//   - A step is one try to read, change and write ledgers.
+//   - A step is one try to read, change and write ledgers. Its edit fills in the options of one [Write], and a
+//     [Change] for each ledger. Only a ledger that is marked as changed is written.
 //   - A swap is a compare-and-swap on the version of a row.
 //   - A poll reads, without locks, which partitions have work.
-//   - A claim is the part of a fetch that leases events in one partition.
+//   - A claim is the part of a fetch that leases events in one partition. A batch has the claims of one step.
+//   - A skipped event is finished or set aside without a handler, and counted in the fetch's report. That is progress,
+//     so it ends the fetch.
 //   - A suspect is a possible poison message, which is leased alone; see [ledger.MaxStrikes].
 //   - A note is an acknowledgement that a user's transaction has stored, and that is not yet in the ledger.
 //   - Waiting rows have the events that were moved out of a ledger while they wait. The rows of one key are a lane.
 //   - A pass is one try of a fetch over its partitions, in one or more steps.
+//   - A tick is a time on a logical clock that orders a process's reads and writes of one group.
 //   - A group is shared if other processes had leases at the last fetch of this one.
 //
 // # What a store provides
@@ -40,6 +44,9 @@
 // A storage that is also a [WaitingReader] lets any number of events wait.
 //
 // # The rules
+//
+// PostgreSQL repeats the rules of delivery in SQL, and Redis in Lua. Change all three: docs/design/rules.md has the
+// files for each rule.
 //
 // An event counts as finished only with proof. A fetch finishes an event without a handler in three cases: the stored filter
 // excludes it, the store returns it as erased, or a read does not find it after its lease was written. An earlier read is no

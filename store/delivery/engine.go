@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
@@ -90,30 +89,20 @@ type memory struct {
 	eviction      *evictionQueue // of the engine
 	allPartitions []int          // 0, 1, 2, …
 	partitions    []partition
-	tag           uint16 // is in each fencing token of this process; see sharing.go
 
-	config        atomic.Pointer[config] // as it was read last; see config.go
-	ticks         atomic.Uint64          // the logical clock that orders the reads and writes of this process; see log_end.go
-	fetchCount    atomic.Uint64          // chooses the partition with which a fetch begins
-	isIdle        atomic.Bool            // the last fetch has found nothing
-	others        atomic.Int64           // how many other processes had leases at the last fetch; see sharing.go
-	foreignWrites atomic.Int64           // how often it has noticed a write of another process; see busy.go
-	grace         gracePeriod            // for expired leases; see busy.go
-	lastPoll      storekit.LastLook      // limits how long fetches rely on cached ledgers without a poll
-	sizes         storekit.EventSizes    // the mean size of events, to turn a limit in bytes into a number of events
-
-	unreturned storeparts.UnreturnedLeases
+	// Each part is safe for concurrent use. Add a field to the part whose file changes it.
+	configCache
+	logicalClock
+	fetchHistory
+	peers
+	contention
 }
 
 // partition has what a process remembers of a group in one partition.
 type partition struct {
-	// See cache.go.
-	swapLock storekit.Mutex            // keeps the calls of this process from failing each other's compare-and-swaps
-	cached   atomic.Pointer[cachedRow] // the ledger as this process last saw it, or nil
-	isQueued atomic.Bool               // the partition is in the evictionQueue
-
-	keys     atomic.Pointer[keyCache] // the keys of events, or nil
-	rows     waiting.Memory           // of the events that wait outside the ledger
+	ledgerCache
+	partitionKeys
+	rows     waiting.Memory // of the events that wait outside the ledger
 	end      logEnd
 	versions knownVersions
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -35,6 +36,15 @@ const (
 	lockAtOnce
 )
 
+// fetchHistory is what the fetches of a group in this process leave for the later ones.
+type fetchHistory struct {
+	fetchCount atomic.Uint64               // chooses the partition with which a fetch begins
+	isIdle     atomic.Bool                 // the last fetch has found nothing
+	lastPoll   storekit.LastLook           // limits how long fetches rely on cached ledgers without a poll
+	sizes      storekit.EventSizes         // the mean size of events, to turn a limit in bytes into a number of events
+	unreturned storeparts.UnreturnedLeases // no consumer has got them, so the next fetch ends them
+}
+
 // fetch is the state of one call of Fetch.
 type fetch struct {
 	*Group
@@ -43,17 +53,16 @@ type fetch struct {
 	start    int                // the partition to try first
 	matches  filterMatches      // if the group has a filter
 	began    callStart
-	passes   int               // how many have ended without a result
-	left     map[int]int64     // see sharing.go
-	keysRead map[int]*keyCache // by partition; see lookahead.go
-	// planned has the leases of the last step. After an error, the storage may still run the step that sets it.
-	planned atomic.Pointer[batch]
+	passes   int // how many have ended without a result
+	left     eventsLeft
+	keysRead keptKeys
+	plannedLeases
 }
 
 // found is the result of a pass over the partitions, or of a part of it.
 type found struct {
 	batch      *batch // the events that were leased, or nil
-	hasSkipped bool   // events were finished or set aside without a handler, for example by the filter
+	hasSkipped bool
 	// isIncomplete says that there may be events although the pass has found none, so another pass must follow.
 	isIncomplete bool
 }
@@ -79,8 +88,8 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		}
 		f := &fetch{Group: g, request: r, report: &report, began: g.beginCall()}
 		if g.swapper != nil {
-			f.left = make(map[int]int64)
-			f.keysRead = make(map[int]*keyCache)
+			f.left = make(eventsLeft)
+			f.keysRead = make(keptKeys)
 		}
 		f.request.Max = g.sizes.LimitCount(r)
 		deliveries, err := f.fetchDeliveries(ctx)
@@ -106,20 +115,6 @@ func (f *fetch) fetchDeliveries(ctx context.Context) ([]*rheo.Delivery, error) {
 	}
 	deliveries, err := f.finishBatch(ctx, leased)
 	return deliveries, markAmbiguous(err, true) // the leases are written, even if the call fails now
-}
-
-// listPlannedLeases returns the leases that a failed fetch may have written.
-func (f *fetch) listPlannedLeases(context.Context) (leases []store.Lease, _ error) {
-	b := f.planned.Load()
-	if b == nil {
-		return nil, nil
-	}
-	for _, c := range b.claims {
-		for _, d := range b.plan.Deliveries(nil, c.Partition, c.claimed.Spans, func(int64, *rheo.Event) {}) {
-			leases = append(leases, d.Lease)
-		}
-	}
-	return leases, nil
 }
 
 // settleUnreturned ends leases that no consumer has got.

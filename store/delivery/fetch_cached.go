@@ -14,7 +14,7 @@ import (
 // A change must keep two rules:
 //
 //   - The cache cannot show that there is nothing to fetch. So the result is marked incomplete: a poll must follow, unless events were leased
-//     or skipped (finished or set aside without a handler).
+//     or skipped.
 //   - The fetch must not go past a partition that may have events which only a poll finds. That could starve the partition.
 //
 // TestSimulatedFleet/cached_ledgers measures the gain, and TestOwnAppendsNeedNoRead covers guessLast.

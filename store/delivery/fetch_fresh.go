@@ -23,7 +23,7 @@ const (
 func (f *fetch) claimFresh(ctx context.Context, partitions []int, onExpired expiredLeases) (result found, err error) {
 	var retries backoff
 	for len(partitions) > 0 {
-		began := f.nextTick() // a logical time, which orders this read among others of the process
+		began := f.nextTick()
 		s, a, err := f.runFreshStep(ctx, partitions, onExpired)
 		if err != nil || s.config.pause.IsActive(s.now) {
 			return result, err

@@ -25,7 +25,7 @@ type poll struct {
 	Snapshot
 	query  *Query
 	config *config
-	began  tick // on the process's logical clock, which orders its reads and writes
+	began  tick
 }
 
 // claimPolled asks which partitions have something to fetch, and claims events in them.

@@ -15,6 +15,7 @@ import (
 //
 // A match that is used wrongly skips events for good, so find must keep all its checks. TestMatchesAreRenewedIfTheCursorGoesBack and
 // TestFaultAtEachCall try them.
+// Twins: pgstore's read_page.sql and lease_live.sql, and redisstore's fetch_selected.lua.
 
 // filterMatches has the matches that one fetch has found.
 type filterMatches struct {

@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -20,6 +21,36 @@ import (
 // After a failover of the database, a sequence may belong to another event, and its cached key would break the order. So a change must keep two checks:
 // learnKeys checks the cache before the claim, and confirmKeys compares it with the leased events afterwards. TestManyKeysAreCheckedAfterAFailover and
 // TestKeysChangeDuringAFetch try them.
+
+// partitionKeys has the key cache that the fetches of a process share in one partition.
+type partitionKeys struct {
+	keys atomic.Pointer[keyCache] // or nil
+}
+
+// followWrite keeps the key cache valid across a write of this process.
+func (p *partitionKeys) followWrite(c *Change) {
+	keys := p.keys.Load()
+	if keys != nil {
+		keys.followVersion(c.Version, c.NewVersion)
+	}
+}
+
+// claimKeys has the keys on which a claim relies.
+type claimKeys struct {
+	keys *keyCache // nil unless the group needs keys
+}
+
+// assignKeys gives each claim its keys: those of an earlier step if they suffice, and otherwise current ones.
+func (f *fetch) assignKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
+	if !f.keysRead.covers(plan, claims) {
+		return f.learnKeys(ctx, reader, plan, claims)
+	}
+	for i := range claims {
+		c := &claims[i]
+		c.keys = f.keysRead.reuseFor(c)
+	}
+	return nil
+}
 
 // leasesBeforeKeys reports whether the fetch takes the way "lease first". It saves a round trip
 // (TestSimulatedFleet/late_keys), unless the fetch must read the keys of other processes' leases anyway.

@@ -1,6 +1,9 @@
 package delivery
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // This file notices that the log of a partition has become shorter, as after a failover that has lost commits. A fetch reports that, so that
 // the consumer can warn. The process remembers the highest last sequence that its fetches have read, and compares each read with it.
@@ -12,10 +15,12 @@ import "sync"
 //
 // So take the tick before you send the read. TestShorterLogIsReportedOnce checks the report.
 
-// tick is a time on the logical clock of a group in this process. The first tick is 1.
+// tick counts from 1. The cache of ledgers compares ticks, too, and takes 0 for "never".
 type tick uint64
 
-func (m *memory) nextTick() tick { return tick(m.ticks.Add(1)) }
+type logicalClock struct{ ticks atomic.Uint64 }
+
+func (c *logicalClock) nextTick() tick { return tick(c.ticks.Add(1)) }
 
 // logEnd is the end of a partition's log, as far as the fetches of this process have seen it.
 type logEnd struct {

@@ -20,6 +20,14 @@ import (
 //
 // TestReusedKeysAreCheckedAfterAFailover tries both.
 
+// keptKeys has the keys that the earlier steps of a pass have read, by partition. Each pass begins without any.
+type keptKeys map[int]*keyCache
+
+// keyCheck is the check that a claim with reused keys has yet to pass.
+type keyCheck struct {
+	unchecked eventIdentity // the event that the log must still have; zero if no check is open
+}
+
 // countAhead returns how many new events the fetch looks at beyond those that it wants: what six other fetches may take
 // meanwhile. It doubles with each pass, so that a slow process does not lose forever.
 func (f *fetch) countAhead() int {
@@ -40,21 +48,23 @@ func (f *fetch) keepKeys(c *claim) {
 	}
 }
 
-// reuseKeys gives the claims the keys that an earlier step has read, if those suffice for all of them.
-func (f *fetch) reuseKeys(plan *storekit.Fetch, claims []claim) bool {
+// covers reports whether the keys suffice for all claims.
+func (k keptKeys) covers(plan *storekit.Fetch, claims []claim) bool {
 	for i := range claims {
 		c := &claims[i]
-		kept := f.keysRead[c.Partition]
+		kept := k[c.Partition]
 		if kept == nil || !kept.covers(plan, c.Ledger, c.log) {
 			return false
 		}
 	}
-	for i := range claims {
-		c := &claims[i]
-		c.keys = f.keysRead[c.Partition]
-		c.unchecked = c.keys.newest
-	}
 	return true
+}
+
+// reuseFor returns the keys for a claim that they cover, and begins its check.
+func (k keptKeys) reuseFor(c *claim) *keyCache {
+	kept := k[c.Partition]
+	c.unchecked = kept.newest
+	return kept
 }
 
 // hasUncheckedKeys reports whether the claim relies on reused keys that have not passed their check.

@@ -3,9 +3,7 @@ package delivery
 import (
 	"context"
 	"math"
-	"slices"
 
-	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -22,11 +20,12 @@ import (
 //	lies beyond the log's end        the database has lost commits          new again: the cursor goes back
 //
 // A finished event is acknowledged without a delivery. "Missed" (the group has lost it) and "deleted" are counters in
-// the fetch's report. A batch has the events that the fetch has leased.
+// the fetch's report.
 //
 // Only the second read is a proof. It cannot lag, because it is part of a step that first reads the ledger with the new
 // leases, and then writes that ledger. A change must finish no event without that proof. The group "missing" of package
 // storetest checks it on each store.
+// Twins: pgstore's read_page.sql and lease_open.sql, and redisstore's fetch_new.lua.
 
 // loss says what has become of the leased events of a partition that the log does not have.
 type loss struct {
@@ -51,7 +50,7 @@ func (f *fetch) resolveUnread(ctx context.Context, b *batch) error {
 		}
 		for _, c := range b.claims {
 			lost := losses[c.Partition]
-			c.deliveries = slices.DeleteFunc(b.deliveriesOf(c), func(d *rheo.Delivery) bool { return storekit.InRanges(lost.ended, d.Lease.Sequence) })
+			b.dropDeliveries(c, lost.ended)
 			f.reportLoss(c.Partition, lost)
 		}
 	}
@@ -76,12 +75,10 @@ func (b *batch) findUnread() (unread []Range) {
 
 // readAgain is the second read. It ends the leases of the events that it does not find, and sets the loss of each partition of the step.
 func (b *batch) readAgain(ctx context.Context, s *step, unread []Range, losses map[int]loss) error {
-	b.received = readSize{bytes: b.countLeadingBytes()}
-	request := ReadRequest{Ranges: unread, MaxBytes: max(b.maxBytes-b.received.bytes, 0), Receive: b.receiveEvent}
-	if err := readAll(ctx, s.reader, request); err != nil {
+	stoppedEarly, err := b.readRanges(ctx, s.reader, unread)
+	if err != nil {
 		return err
 	}
-	stoppedEarly := b.isFull(b.received.bytes)
 	for _, c := range s.ledgers {
 		if stoppedEarly { // so it proves nothing
 			losses[c.Partition] = loss{}

@@ -18,8 +18,9 @@ import (
 //
 // A new action needs a case in repairLedger or in [storekit.Repair]. It must do a bounded part, and return the ranges that remain in Repaired.Rest;
 // repair.go calls it again until none remain. It may leave the ledger half changed after an error, because it gets a copy.
+// It also needs twins: in pgstore's repair_events.sql or repair_queued.sql, and in a script of redisstore.
 
-// repairLedger replaces the ledger of c with a repaired copy. The receiver is what the process remembers of the group (engine.go).
+// repairLedger replaces the ledger of c with a repaired copy.
 func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.RepairRequest, ranges []store.Range) (storekit.Repaired, error) {
 	rows, err := s.rowsOf(c)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 // the new cursor is 99, because the events up to there cannot come again as new ones. So event 40 must be open in the new ledger, too.
 //
 // A seek is also the way out of a damaged ledger, so it must not fail on one. TestSeekRepairsADamagedLedger checks that.
+// Twins: pgstore's seek_cursor.sql and redisstore's seek_group.lua.
 
 // Seek implements [rheo.Store]. The group continues in partition p after the sequence after[p].
 func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) error {

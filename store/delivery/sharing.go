@@ -25,11 +25,17 @@ const (
 	manyOthers = 3
 )
 
+// peers is what a process knows of the others in its group.
+type peers struct {
+	tag    uint16       // tells its leases from theirs: storehook.TagClaim puts it into each fencing token
+	others atomic.Int64 // how many had leases at the last fetch
+}
+
 // isShared reports whether other processes had leases at the last fetch.
-func (m *memory) isShared() bool { return m.others.Load() > 0 }
+func (p *peers) isShared() bool { return p.others.Load() > 0 }
 
 // expectsConflicts reports whether only a ledger that was just read is worth a swap.
-func (m *memory) expectsConflicts() bool { return m.others.Load() >= manyOthers }
+func (p *peers) expectsConflicts() bool { return p.others.Load() >= manyOthers }
 
 // holder is a process that has leases. Clients with the same name differ in the tag of their fencing tokens.
 type holder struct {
@@ -45,11 +51,14 @@ var (
 
 func newTag() uint16 { return uint16(1 + (firstTag+tagCount.Add(1))%math.MaxUint16) }
 
+// eventsLeft counts the events that a step or a fetch leaves for the next fetch, by partition.
+type eventsLeft map[int]int64
+
 // sharing describes the other processes, from the ledgers of one step.
 type sharing struct {
 	others  int
-	blocked int           // events that wait for a busy key
-	left    map[int]int64 // how many events the step leaves for the next fetch, by partition
+	blocked int // events that wait for a busy key
+	left    eventsLeft
 }
 
 // describeSharing looks at ledgers on which a plan has claimed events.
@@ -59,7 +68,7 @@ func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
 	}
 	now := plan.Now().UnixMicro()
 	others := make(map[holder]bool)
-	left := make(map[int]int64, len(claims))
+	left := make(eventsLeft, len(claims))
 	blocked := 0
 	for i := range claims {
 		c := &claims[i]

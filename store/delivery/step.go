@@ -123,8 +123,7 @@ func (g *Group) newStep(q *Query, snapshot *Snapshot) (*step, error) {
 	return s, nil
 }
 
-// finishWrite adds the changed ledgers to the write of a step, and returns it, or nil if there are none. It tells the cache of event keys (key_cache.go)
-// their new versions, so that the cache stays valid after this process's own write.
+// finishWrite adds the changed ledgers to the write of a step, and returns it, or nil if there are none.
 func (g *Group) finishWrite(s *step) *Write {
 	w := &s.write
 	w.Ordered = s.config.settings.Ordered
@@ -133,13 +132,11 @@ func (g *Group) finishWrite(s *step) *Write {
 			continue
 		}
 		w.Changes = append(w.Changes, c)
-		g.partitions[c.Partition].versions.sent.Store(c.NewVersion)
+		g.partitions[c.Partition].versions.noteSent(c.NewVersion)
 		if len(c.Rejected) > 0 { // dead letters must survive a crash, so the store must wait for the disk
 			w.FlushLater = false
 		}
-		if keys := g.partitions[c.Partition].keys.Load(); keys != nil {
-			keys.followVersion(c.Version, c.NewVersion)
-		}
+		g.partitions[c.Partition].followWrite(c)
 	}
 	if len(w.Changes) == 0 {
 		return nil

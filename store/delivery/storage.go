@@ -140,6 +140,7 @@ type Due struct {
 const MaxDue = 64
 
 // InTurn yields the partitions in the order in which a fetch tries them. For other steps, it is the ascending order.
+// The engine's sortRows and pgstore's queries for due ledgers repeat this order.
 func (q *Query) InTurn() iter.Seq[int] {
 	start := 0
 	if q.Due != nil {
@@ -155,6 +156,7 @@ func (q *Query) InTurn() iter.Seq[int] {
 }
 
 // Wants reports whether the query needs the ledger of a partition whose last event has this sequence.
+// The stores for SQL databases and MongoDB repeat this condition in their queries.
 func (q *Query) Wants(l *ledger.Ledger, last int64, now time.Time) bool {
 	if q.Due == nil {
 		return true
@@ -206,7 +208,7 @@ type Row struct {
 	// ledger, as Swap has left it.
 	Own any
 
-	writtenAt tick // when this process has written the version; 0 if another one has
+	writtenAt tick // when this process has written the version; 0 if another one has. Only the cache uses it
 }
 
 // countLikely returns how many events a row that is due probably has for a fetch.
