@@ -27,7 +27,7 @@ const (
 	maxGrace        = 2 * time.Minute
 )
 
-// contention is what a process has noticed of the competition for a group's ledgers.
+// contention tracks the competition of other processes for the ledgers of a group.
 type contention struct {
 	foreignWrites atomic.Int64 // how often it has noticed a write of another process
 	grace         gracePeriod

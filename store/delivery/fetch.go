@@ -36,7 +36,7 @@ const (
 	lockAtOnce
 )
 
-// fetchHistory is what the fetches of a group in this process leave for the later ones.
+// fetchHistory carries state from one fetch of a group in this process to the next.
 type fetchHistory struct {
 	fetchCount atomic.Uint64               // chooses the partition with which a fetch begins
 	isIdle     atomic.Bool                 // the last fetch has found nothing

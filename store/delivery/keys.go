@@ -42,7 +42,7 @@ type claimKeys struct {
 
 // assignKeys gives each claim its keys: those of an earlier step if they suffice, and otherwise current ones.
 func (f *fetch) assignKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
-	if !f.keysRead.covers(plan, claims) {
+	if !f.keysRead.coversClaims(plan, claims) {
 		return f.learnKeys(ctx, reader, plan, claims)
 	}
 	for i := range claims {

@@ -48,8 +48,8 @@ func (f *fetch) keepKeys(c *claim) {
 	}
 }
 
-// covers reports whether the keys suffice for all claims.
-func (k keptKeys) covers(plan *storekit.Fetch, claims []claim) bool {
+// coversClaims reports whether the keys suffice for all claims.
+func (k keptKeys) coversClaims(plan *storekit.Fetch, claims []claim) bool {
 	for i := range claims {
 		c := &claims[i]
 		kept := k[c.Partition]

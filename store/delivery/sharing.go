@@ -25,9 +25,9 @@ const (
 	manyOthers = 3
 )
 
-// peers is what a process knows of the others in its group.
+// peers counts the other processes in a group.
 type peers struct {
-	tag    uint16       // tells its leases from theirs: storehook.TagClaim puts it into each fencing token
+	tag    uint16       // marks the leases of this process: storehook.TagClaim puts it into each fencing token
 	others atomic.Int64 // how many had leases at the last fetch
 }
 
