@@ -6,9 +6,9 @@ require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.23.1
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/rheo-go/rheo v0.0.0-20261230094623-be6c0b6257c5
-	github.com/rheo-go/rheo/store/filestore v0.0.0-20261230094623-be6c0b6257c5
-	github.com/rheo-go/rheo/store/pgstore v0.0.0-20261230094623-be6c0b6257c5
+	github.com/rheo-go/rheo v0.0.0-20261230125141-8c1162b54375
+	github.com/rheo-go/rheo/store/filestore v0.0.0-20261230125141-8c1162b54375
+	github.com/rheo-go/rheo/store/pgstore v0.0.0-20261230125141-8c1162b54375
 	go.uber.org/goleak v1.3.0
 )
 
