@@ -77,10 +77,11 @@ func (f *fetch) claimBySwap(ctx context.Context, s *step) (result found, expired
 	if err != nil {
 		return found{}, nil, err
 	}
-	expectsConflicts := f.expectsConflicts() // if so, the step has looked ahead
-	f.reportSharing(a.sharing)               // even if the swap runs out of time
+	expectedConflictsBefore := f.expectsConflicts() // if so, the step has read ahead in the log (lookahead.go)
+	f.reportSharing(a.sharing)                      // updates expectsConflicts, even if the swap runs out of time
 	hasReadLog := f.hasFilter(s.config) || s.config.settings.NeedsKeys()
-	if hasReadLog && expectsConflicts && f.expectsConflicts() { // the ledgers are too old by now, so the step only prepares the next one
+	if hasReadLog && expectedConflictsBefore && f.expectsConflicts() {
+		// The ledgers are too old by now. So nothing is sent, and the changes count as conflicts for the next step.
 		f.finishWrite(s)
 		f.cacheLedgers(s.ledgers)
 	} else if err := f.swapLedgers(ctx, s); err != nil {
@@ -102,7 +103,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 	claimTime := f.chooseClaimTime(s)
 	r.LeaseDuration += s.now.Sub(claimTime)
 	plan := storekit.NewFetch(r, s.config.settings, claimTime)
-	storehook.TagClaim(plan, f.tag)
+	storehook.TagClaim(plan, f.tag) // sets bits of the fencing token, which a ledger also calls "claim"
 	claims, lacksMatches := f.newClaims(s, plan)
 	a := attempt{expired: f.findExpired(s, claimTime), isIncomplete: lacksMatches}
 	if len(a.expired) > 0 { // their events come before all others
@@ -116,7 +117,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 			return attempt{}, err
 		}
 	}
-	f.markClaim(s, plan)
+	f.markClaim(s, plan) // decides one more bit of the fencing token, which must not change afterwards
 	a.batch = &batch{plan: plan, maxBytes: r.MaxBytes}
 	for i := 0; i < len(claims) && !plan.Done(); i++ {
 		c := &claims[i]

@@ -134,7 +134,8 @@ func (k *keyCache) copyKeys() *storekit.KeyMemory {
 	return k.known.Clone()
 }
 
-// clone returns a copy that no other fetch changes.
+// clone returns a copy that no other fetch changes, so lookahead.go reads it without the mutex. The copy has no
+// version: its only proof is newest, which lookahead.go checks.
 func (k *keyCache) clone() *keyCache {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -149,6 +150,12 @@ func (k *keyCache) covers(plan *storekit.Fetch, l *ledger.Ledger, log storekit.P
 	if l.Cursor() < k.newest.sequence && l.Rows().Count == 0 { // without rows, other fetches open only new events
 		return true
 	}
-	missing := plan.Missing(k.known.Clone(), l, log) // it forgets the keys of new events, and so lists them all
-	return len(missing) == 0 || l.Cursor() < missing[0].From && missing[0].From <= k.newest.sequence
+	// Missing first deletes the keys of new events from the copy. So it also lists new events whose keys the cache has.
+	missing := plan.Missing(k.known.Clone(), l, log)
+	if len(missing) == 0 {
+		return true
+	}
+	coversOpenEvents := l.Cursor() < missing[0].From
+	coversNextNewEvent := missing[0].From <= k.newest.sequence
+	return coversOpenEvents && coversNextNewEvent
 }

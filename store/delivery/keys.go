@@ -18,9 +18,10 @@ import (
 //	keys first    read their keys, lease those whose key is free, read the events
 //	lease first   lease them, read the events, release those whose key turns out to be busy (Options.LateKeys)
 //
-// After a failover of the database, a sequence may belong to another event, and its cached key would break the order. So a change must keep two checks:
+// After a failover of the database, a sequence may belong to another event, and its cached key would break the order. So a change must keep each check:
 // learnKeys checks the cache before the claim, and confirmKeys compares it with the leased events afterwards. TestManyKeysAreCheckedAfterAFailover and
-// TestKeysChangeDuringAFetch try them.
+// TestKeysChangeDuringAFetch try them. Keys that are reused from an earlier step (f.keysRead) skip learnKeys.
+// lookahead.go keeps them, and has a third check for them.
 
 // partitionKeys has the key cache that the fetches of a process share in one partition.
 type partitionKeys struct {

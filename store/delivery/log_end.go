@@ -29,6 +29,7 @@ type logEnd struct {
 	foundAt  tick
 }
 
+// highest returns the remembered end. fetch_cached.go uses it to decide whether a partition needs a poll.
 func (e *logEnd) highest() int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -36,6 +37,7 @@ func (e *logEnd) highest() int64 {
 }
 
 // noteEnd notes the last sequence of a partition, as a read has returned it, and reports whether the log has become shorter.
+// If so, it lowers the remembered end. missing.go relies on that, so that a loss is reported only once.
 func (m *memory) noteEnd(partition int, last int64, readBegan tick) (isShorter bool) {
 	e := &m.partitions[partition].end
 	e.mu.Lock()

@@ -12,6 +12,7 @@ func (e *Engine) RewriteLedgers(ctx context.Context, stream, group string) error
 		return g.updateLedgers(ctx, Query{Partitions: g.allPartitions, WithConfig: true}, func(_ context.Context, s *step) error {
 			s.write.Wakes = true
 			for _, c := range s.ledgers {
+				// kvstore's SetOrdering and mongostore's replaceConfig do this themselves, without RewriteLedgers.
 				c.Ledger.WakeRows()
 				c.isChanged = true
 			}

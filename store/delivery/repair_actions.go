@@ -93,7 +93,8 @@ func openKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys
 	return repaired, err
 }
 
-// listLanes returns the lanes of the keys, ascending.
+// listLanes returns the lanes of the keys, ascending. They must equal the stored lanes, which laneOf in package waiting
+// makes of the same hash. Otherwise Wake and OpenKeys find nothing, and report no error.
 func listLanes(keys []string) []int64 {
 	lanes := make([]int64, len(keys))
 	for i, key := range keys {

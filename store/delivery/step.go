@@ -18,7 +18,7 @@ import (
 // storage.go defines both, and the Query, Snapshot and Write that they exchange with a step. update.go repeats steps after conflicts.
 //
 // Each write of the engine comes through finishWrite. A change must keep its ascending order of partitions, or
-// processes deadlock. And it must cache ledgers only after the store has answered without an error. TestFaultAtEachCall
+// processes deadlock. And it must cache changed ledgers only after the store has answered without an error. TestFaultAtEachCall
 // fails each call of the store in turn.
 
 // step is one try to change ledgers: read, edit, write.
@@ -124,6 +124,7 @@ func (g *Group) newStep(q *Query, snapshot *Snapshot) (*step, error) {
 }
 
 // finishWrite adds the changed ledgers to the write of a step, and returns it, or nil if there are none.
+// Its effects must be harmless if the write is never sent: claimBySwap also calls it to give up a step.
 func (g *Group) finishWrite(s *step) *Write {
 	w := &s.write
 	w.Ordered = s.config.settings.Ordered
@@ -145,7 +146,8 @@ func (g *Group) finishWrite(s *step) *Write {
 	return w
 }
 
-// conflicts returns the partitions that the step has changed and the store has not accepted, ascending.
+// conflicts returns the partitions that the step has changed and not written, ascending. Either the store has refused
+// them, or claimBySwap has not sent them.
 func (s *step) conflicts() (partitions []int) {
 	for _, c := range s.write.Changes {
 		if !c.Written {
