@@ -22,6 +22,7 @@ import (
 // FewDelayed is how many events of a partition may wait for a time before a claim with [Claim.TakesTurns] changes its order.
 // It is a promise: up to this number, events come in the order of the log. The model of package storetest checks it.
 // SQL of pgstore (few_events) and Lua of redisstore (MOST_WAITING) have the same number.
+// It also affects storage: if more events are delayed, package waiting moves them into rows.
 const FewDelayed = 64
 
 // A turnPlan restricts a claim. The zero value restricts nothing.

@@ -12,7 +12,8 @@ package ledger
 //	woken  microsecond 999,979 of 1970, so the event is due at once   endWait
 //	none   any other time                                             DueAt, which avoids the held microsecond
 //
-// Only this file knows that encoding: other code asks isHeld and isWoken. The two numbers are stored, so they must not change.
+// Other code of this package asks isHeld and isWoken. ledger_to_rows.go of pgstore recognizes the held mark because
+// DueAt(t, false) changes no other time. The two numbers are stored, so they must not change.
 // TestOnlyHeldEventsAreWoken checks the marks.
 
 const (

@@ -11,8 +11,10 @@ package ledger
 //
 // If a key is unknown, the claim must stop and never guess: a wrong guess breaks the order. TestOperationsAgainstModel checks the rules.
 
-// MaxBehind is how many events of a partition may wait behind others with the same key, or for their next attempt, before the group gets no
-// new events from it. That bounds the work of a claim; see TestFetchEndsBehindTooManyEvents in package delivery.
+// MaxBehind is how many events in a ledger may wait behind others with the same key, or for their next attempt, before
+// a claim with Keys stops and takes no new events. Events in rows do not count. That bounds the work of a claim; see
+// TestFetchEndsBehindTooManyEvents in package delivery. Fetch.Missing of storekit repeats the rule to choose the keys
+// that it asks for, and package waiting moves at most so many events into rows in one step (maxParked).
 const MaxBehind = 10_000
 
 // Keys limits how many events with the same key are leased at the same time.

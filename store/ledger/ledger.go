@@ -43,6 +43,9 @@ func (s State) String() string {
 }
 
 // A Run is a range of open events in one state.
+//
+// Some values are marks, so never round or cap a field. Certain microseconds of At mark held and woken events
+// (held.go). If Strikes is 15, the events were given up, and the bits of Claim are inverted (give_up.go).
 type Run struct {
 	From, To int64 // both included
 	State    State
@@ -52,7 +55,7 @@ type Run struct {
 	At       int64  // leased: when the lease expires; available: not before; 0 is at once
 	Claim    uint64 // leased only: the fencing token of the fetch
 	Consumer string // leased only
-	Reason   string // why the last attempt failed, if one did
+	Reason   string // why the last attempt failed, if one did; or the progress of a [Settlement] with Continues
 }
 
 // dueAtOnce is the At of an available run that has no delay.

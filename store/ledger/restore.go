@@ -11,8 +11,11 @@ import (
 // cursor, after which all events are new. After a restart the store reads the last ledger, applies the later records
 // with Restore, and ends all leases with ExpireAll.
 //
-// Records are stored, so Restore trusts none, and applying one twice must give the same ledger. If a claim gets a new effect,
-// Record needs a field for it. TestRestoreRepeatsAClaim compares the result with that of the claim itself.
+// No store of Rheo writes records. Package filestore applies those that its earlier releases have left (old_claims.go),
+// and otherwise needs only ExpireAll. Stores of other people may use the whole file.
+//
+// Records are stored, so Restore trusts none, and applying one twice must give the same ledger.
+// TestRestoreRepeatsAClaim compares the result with that of the claim itself.
 
 // Record describes the changes of a [Claim], for a store that keeps a log of changes since it last wrote the ledger. It does not have the events
 // that the claim has made dead letters.

@@ -73,7 +73,7 @@ type Settlement struct {
 
 // Settled is the result of a batch of settlements.
 type Settled struct {
-	Held []bool // by the index in the batch: whether the item has settled its lease
+	Held []bool // by the index in the batch: whether the item still held its lease and has settled it; unrelated to held events
 	Dead []Dead // ascending; neighbours with the same attempts and reason are one entry
 	// Early has the indexes of the items that have changed nothing because their event After is not finished. Their leases stay.
 	Early []int

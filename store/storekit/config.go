@@ -72,6 +72,7 @@ func mergeRate(existing, wanted rheo.Rate) rheo.Rate {
 // existing one. The start position of an existing group does not matter. It returns [rheo.ErrConflict] if wanted would
 // change the ordering.
 func MergeGroupConfig(existing *rheo.GroupConfig, wanted rheo.GroupConfig) (rheo.GroupConfig, error) {
+	// mayApplyFilter of package rheo must be true whenever this replaces the filter of a group, so change both.
 	merged := rheo.GroupConfig{
 		Start: wanted.Start, Ordering: cmp.Or(wanted.Ordering, rheo.OrderingNone),
 		MaxAttempts: changes.DefaultMaxAttempts, MinRetryDelay: changes.DefaultMinRetryDelay, MaxRetryDelay: changes.DefaultMaxRetryDelay,

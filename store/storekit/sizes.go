@@ -13,7 +13,7 @@ import (
 // gives the rest back.
 
 // EventBytes returns the size of an event as [store.FetchRequest].MaxBytes and [store.MaxPageBytes] count it. Stores that
-// end a fetch in SQL or Lua measure events there; see docs/design/rules.md.
+// end a fetch in SQL or Lua measure events there; see docs/design/rules.md. Package rheo has a copy, sizeOf.
 func EventBytes(e *rheo.Event) int {
 	n := len(e.Payload) + len(e.Key)
 	if len(e.Metadata) == 0 { // the usual case, and much faster than the loop

@@ -10,6 +10,9 @@ import "slices"
 // may serve it, or a position. Fetches serve the lanes by their turns, so findTurn and findSortKey decide
 // their order.
 //
+// Rank is a row's sort key. It is firstRank for the backlog, and for all rows of a key that must stay in order, even
+// those with a due time. The other rows are "delayed", whether or not they are due: their Rank is their due time.
+//
 // Two rules must hold, which TestWaitingRowsAgreeWithAModel in package delivery checks: take rows from the front only while knowsHead is
 // true, and never let a turn come before the head is due. Times are Unix microseconds.
 

@@ -39,8 +39,11 @@ type heads struct {
 	stamp  int64
 	asked  int // how many heads the read has asked for
 	rows   []Row
-	later  []Row // if rows has only past positions, the first heads beyond the present position
 	byLane map[int64]Row
+
+	// Positions grow with the clock, but sort before all times (position.go). If those up to positionAt(now) fill rows,
+	// later has the first heads beyond it. A fetch merges both lists, so that lanes with a due time do not starve.
+	later []Row
 }
 
 // areAll reports whether the read has returned fewer heads than it asked for. Then a lane that is not among them has no

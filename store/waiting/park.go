@@ -15,7 +15,9 @@ import (
 // A row must keep all that the ledger knew of its events. If Run gets a field that Row lacks, mayPark must refuse the runs that use it.
 // TestWaitingRowsAgreeWithAModel in package delivery checks that no event, attempt or due time is lost.
 
-// maxParked is how many events firstParkable returns. It bounds the size of a write.
+// maxParked is how many events firstParkable returns. It bounds the size of a write. It equals MaxBehind, at which a
+// claim stops: a fetch that has parked so many asks for another one (claim_usual.go). all_lanes.go sizes its claim to
+// stay below it.
 const maxParked = ledger.MaxBehind
 
 // MakeRoom parks events of a ledger that has half as many runs as it may have, so that a replay, which reopens finished events, can

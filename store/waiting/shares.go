@@ -52,7 +52,8 @@ func (f *fetch) serveLanes(ctx context.Context, claim ledger.Claim, lanes []dueL
 }
 
 // loadShares loads events of the lanes in rounds, until the places are filled or no lane has a due event left.
-// Delayed events get half of their lane's share. CoinFlip is 0 or 1, and rounds that half down or up.
+// Events whose delay is over, such as due retries, get half of their lane's share if they stand behind a backlog, so
+// that it cannot starve them (delayed.go). CoinFlip is 0 or 1, and rounds that half down or up.
 func (c *change) loadShares(ctx context.Context, lanes []dueLane, places, coinFlip int64) error {
 	var rows []Row
 	for len(lanes) > 0 && places > 0 {
