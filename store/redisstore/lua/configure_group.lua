@@ -21,6 +21,7 @@ local position, old_order, lapses, old_attempts, old_digest = unpack(
 if not position then -- the group exists in the partition only if this field does
   return missing_key('LOSTGROUP', state)
 end
+-- A + before the attempts says that the field "filter" is up to date. ARGV has it, but older releases write none.
 local is_digest_current = old_digest and string.sub(old_attempts, 1, 1) == '+'
 if changes_filter ~= '1' and is_digest_current then
   filter_digest = old_digest
@@ -87,7 +88,7 @@ local function rebuild_last_leased(rows)
 end
 
 call('HSET', state, 'attempts', attempts, 'ordered', order, 'filter', filter_digest, 'limits', limits)
-call('HINCRBY', state, 'fence', 1)
+call('HINCRBY', state, 'fence', 1) -- fetches under way must apply the filter again (fetch_selected.lua)
 if order ~= old_order then
   local rows = list_unparked()
   release_behind(rows)

@@ -1,4 +1,5 @@
--- Reports the progress and the backlog of a group in one partition, for monitoring.
+-- Reports the progress and the backlog of a group in one partition. Besides monitoring, Wait, drains and retention
+-- rely on the sequences, the pending count and the time since "seen". So estimate only why events wait.
 -- KEYS: metadata, log, the group's hash, dead letters, parked, turns
 -- ARGV: group, time in tests
 -- Returns the list in the last statement. parseDescription in describe.go reads it in that order, so change both together.

@@ -64,6 +64,7 @@ local function has_held_mark(event, strike_field, now)
 end
 
 -- end_waits makes the events due for which is_chosen(event, is_held) returns true, and returns how many. The list has up to PAGE events.
+-- If there are any, the caller must call request_scan or set "waits" as it does, or fetches may overlook the events.
 local function end_waits(group, lanes, now, events, is_chosen)
   local sequences = {}
   for i, event in ipairs(events) do

@@ -22,6 +22,7 @@
 --
 -- Keep the order of the phases: a new event must not overtake a due one, and save_progress writes what all others have noted. The rules of delivery
 -- are those of package ledger, and TestConformance compares the two.
+-- A new reason to deliver an event must also go into may_fetch.lua and find_due.lua, by which consumers skip fetches.
 -- Includes: fetch_due_keys.lua, fetch_park_new.lua, fetch_turns.lua, fetch_suspects.lua, fetch_progress.lua
 
 -- choose_pending returns what it has scanned of the pending list ('all', only 'retries', or nil), and whether it has dealt with all due events.

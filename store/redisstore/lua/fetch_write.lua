@@ -3,7 +3,9 @@
 -- dead letters, and strikes.
 --
 -- write_pending, at the end, is the entry point. It returns two parts of the reply, which fetch_reply.go reads by position.
--- After it, fetch_suspects.lua and tidy_up call single steps again, so end_later_leases and save_strikes can run twice.
+-- After it, fetch_suspects.lua and tidy_up call single steps again, so finish_events, write_redeliveries,
+-- end_later_leases and save_strikes have other callers. A dead letter that end_later_leases notes then is not written:
+-- its lease stays expired in the pending list, and a later fetch decides about it again.
 --
 -- Redis does not undo a script that fails. A server that is out of memory refuses HSET or ZADD, unless the script has
 -- already written. It accepts changes of the pending list (pending.lua), so make those first. TestOutOfMemory checks

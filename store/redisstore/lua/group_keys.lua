@@ -4,7 +4,8 @@
 --
 -- Apart from the Redis pending list (pending.lua), a group knows about an unfinished event in several Redis keys. If you add such a key, add it to
 -- groupKeys.own in keys.go, and to GROUP_KEYS, new_group and forget_all_pending here. It also shifts the KEYS of
--- read_request in fetch_state.lua.
+-- read_request in fetch_state.lua. Each script that finishes events must remove them from it, as from "reasons".
+-- settle.lua, list_pending.lua and other scripts get only the keys that their Go callers list by hand.
 -- Includes: pending_rows.lua
 
 local GROUP_KEYS = 9

@@ -6,7 +6,8 @@
 --   id                 ID of the stream, which tells it from an earlier one with the same name
 --   high               last sequence
 --   first              sequence of the first event; missing while that is 1
---   kept               exists while the log has entries before "first" that a trim has kept for a group (trim.lua)
+--   kept               exists while the log has entries before "first" that a trim has kept for a group (trim.lua);
+--                      its value is the sequence after which the next trim checks them, or 0
 --   fence              how often the stream's settings have changed; missing while that is 0 (fence_trims.lua)
 --   latest             latest timestamp
 --

@@ -147,7 +147,7 @@ if replay.count > 0 then
   call('HSET', group.state, 'position', replay.position, 'floor', find_frontier(group.log, group.name, replay.position))
 end
 if not dead_only then -- the replay relies on the present filter for the events that are still to come
-  call('HINCRBY', group.state, 'fence', 1)
+  call('HINCRBY', group.state, 'fence', 1) -- fetches under way must apply the filter again (fetch_selected.lua)
 end
 if replay.reopened > 0 or lanes then -- the next fetch must look for due events; after a rewind, an event key may have another first one
   request_scan(group)

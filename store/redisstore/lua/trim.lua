@@ -35,6 +35,7 @@ local had_kept = stored_kept ~= false
 
 -- find_allowed returns the last sequence that the present settings and cursors allow to remove.
 local function find_allowed()
+  -- "fence" counts changes of the stream's settings (fence_trims.lua). After one, the caller's plan is out of date.
   if (call('HGET', meta, 'fence') or '0') ~= known_fence then
     return 0
   end
