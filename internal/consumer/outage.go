@@ -114,3 +114,10 @@ func (l *outageLog) forgetRun(run *callMonitor) {
 	defer l.mu.Unlock()
 	delete(l.failing, run)
 }
+
+// HasOutage reports whether the store fails for some run.
+func (c *Client) HasOutage() bool {
+	c.outages.mu.Lock()
+	defer c.outages.mu.Unlock()
+	return len(c.outages.failing) > 0
+}
