@@ -34,7 +34,7 @@ func (r *Consumer) countCapacity() (handlers, mostSlow int) {
 	return handlers, mostSlow
 }
 
-// ListHolds returns the open circuits of the run, the widest scope first.
+// ListHolds returns the holds of the run; see [holds.Circuits.ListHolds].
 func (r *Run) ListHolds() []holds.Hold { return r.breaker.ListHolds() }
 
 // breakerOwner implements [breaker.Owner].

@@ -22,12 +22,13 @@ func newLeftovers(lastFetched map[int]int64, open openPartitions) leftovers {
 	return lastFetched
 }
 
-// preferLeftovers changes a request while a leftover can still get a whole run.
+// preferLeftovers changes a request while a leftover can still get nearly all the time up to the deadline: until
+// firstCallTime after the drain's work began. If the deadline interrupts so early a call, that counts as a failure.
 func (d *Drain) preferLeftovers(request *store.FetchRequest) {
 	if d == nil || request.Alone {
 		return
 	}
-	d.mu.Lock()
+	d.mu.Lock() // for d.deadline; d.leftovers belongs to the fetch loop
 	defer d.mu.Unlock()
 	if d.deadline.isPastFirstCalls() {
 		clear(d.leftovers)
@@ -44,7 +45,8 @@ func (d *Drain) releaseNew(batches [][]*lease.Lease, kind fetchKind) (kept [][]*
 	if d == nil || kind == suspectFetch || len(d.leftovers) == 0 {
 		return batches, false
 	}
-	isPartial = len(d.leftovers) < len(d.ends)
+	partitionCount := len(d.ends)
+	isPartial = len(d.leftovers) < partitionCount
 	if isPartial {
 		d.distrustEmptyFetch()
 	}

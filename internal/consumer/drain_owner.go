@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file connects a drain (drain.go) with its run. Keep rules out of here.
+// This file connects a drain (drain.go) with its run. It answers the questions, and the drain decides.
 
 // drainOwner has the calls of a [Drain] to its run. Any goroutine may call groupConfig, and only the fetch loop the others.
 type drainOwner interface {
@@ -20,6 +20,8 @@ type drainOwner interface {
 	wakeDeferred(ctx context.Context, ranges map[int][]store.Range) error
 	// retryNow ends the delay of events that have failed.
 	retryNow(ctx context.Context, ranges map[int][]store.Range) error
+	// isDisturbed reports whether the run cannot tell what is due: suspects are handled, its Health has an error, or it
+	// has yet to learn its places. Drain.chooseStep does not end the drain meanwhile.
 	isDisturbed() bool
 	hasOwnRate() bool // ConsumerOptions.RateLimit
 	isLimited() bool  // by the limiter

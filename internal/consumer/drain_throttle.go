@@ -43,6 +43,7 @@ func (t *drainThrottles) noteThrottle(s *lease.Settlement, wait time.Duration) b
 	t.since = cmp.Or(t.since, now)
 	end := now.Add(s.Decision.Delay)
 	if end.Sub(t.since) > wait {
+		// The throttle of an event without a key stops the whole group. This repeats findThrottle of package limiter.
 		t.stopsAll = t.stopsAll || s.Decision.IsForGroup || s.Lease.Key == ""
 		return false
 	}

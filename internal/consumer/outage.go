@@ -20,7 +20,10 @@ import (
 //	callMonitor  one for each run (a running consumer or receiver)  decides when its outage begins and ends, and tells the observer
 //	outageLog    one for each client                                logs when the first run's outage begins, and the last one's ends
 //
-// Both only report, and change no call. A monitor calls the log with its own lock held, so the log must never call a monitor.
+// While [Client.HasOutage] is true, the client leaves out other warnings, and may skip the last writes of a run that
+// ends: its heartbeat, and the record of a drain. So the times below also decide that.
+//
+// A monitor calls the log with its own lock held, so the log must never call a monitor.
 
 const (
 	// An outage ends when all operations work again, and none has failed for recoveryTime. Otherwise the log would fill up if one call of ten fails.

@@ -16,10 +16,11 @@ import (
 //	idle      a fetch that has left nothing                      a notification, a due retry, or the next poll
 //
 // A notification may be lost, so each wait must have a time at which it ends (TestWithoutHints). The schedule has no lock and does no I/O.
+// With Config.IsPolled, pollInterval is a whole day, and the poller of package maintenance wakes an idle loop instead.
 
 // schedule knows when a consumer may fetch next. A time in the past, such as the zero time, delays nothing.
 type schedule struct {
-	backoffEnds time.Time
+	backoffEnds time.Time // of the backoff or the spacing; each overwrites the other
 	pace        *timing.Pace
 	rate        rateLimit
 

@@ -70,6 +70,7 @@ func (r *Consumer) giveUpHandlers(ctx context.Context) {
 // decideInterrupted returns how to settle an event whose handler has outlasted StopTimeout.
 func (r *Consumer) decideInterrupted(l *lease.Lease, minDelay time.Duration) lease.Decision {
 	if !r.drain.hasOutlasted(l, r.stopTimeout) {
+		// Leave Reason empty: activity.Meter tells an interruption from a handler's own release by that.
 		return lease.Decision{Outcome: store.Release, Delay: minDelay}
 	}
 	delay := max(r.config.Load().retryDelay(l), minDelay)

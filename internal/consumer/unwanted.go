@@ -95,6 +95,7 @@ func (r *Run) refuseEvent(ctx context.Context, l *lease.Lease) {
 	r.report.warnOfUnwanted(ctx, l)
 	decision := decisionFor(r.Group.RetryForOtherVersion(l, errUnwanted), l, r.config.Load())
 	refusal := []lease.Settlement{{Lease: l, Decision: decision}}
+	// This repeats Run.submit without the breaker and the limiter.
 	r.Activity.NoteResults(refusal)
 	r.drain.noteFailures(refusal)
 	r.drain.noteDecisions(refusal)
