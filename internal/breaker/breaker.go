@@ -5,12 +5,13 @@
 //	Filter        after a fetch: healthy events go on, and the others queue for the bulkhead   filter.go
 //	MustWait      right before the handler, because a circuit may have changed meanwhile       filter.go
 //	JudgeResults  after the handler                                                            results.go
-//	TakeStep      in each round of the fetch loop: begins, defers and wakes events             step.go
+//	TakeStep      in each iteration of the fetch loop: begins, defers and wakes events         step.go
 //
 // Each key and type has a circuit, and so have deferred events and everything. It is closed (healthy), slow or open
 // (failing). A hold is a circuit as operators see it. To defer an event is to give it back to the store with a delay,
 // and to wake it is to end that delay. The bulkhead is a short queue whose events get only some of the handlers.
 // An event that goes through the bulkhead is called a probe, because its call tells whether such events work again.
+// A lane is the part of that queue whose probes wait for the same kind of reason.
 // A pass wakes all deferred events. An incident lasts from the first slow call, probe or deferred event until there has
 // been none for [holds.QuietTime]. The store says "held" for deferred.
 package breaker

@@ -15,6 +15,9 @@ import (
 // This file tells people of the holds of a consumer: in its log, through its observer, and by a copy in the store that
 // other processes can show. The copy expires, so a killed process leaves nothing behind. Nothing here changes which
 // events are handled. Operators search logs for these messages and attributes, and the guides quote them.
+//
+// Package diagnosis derives findings from the copy, so what is saved, and when, changes them. An erasure deletes the
+// copy without telling the consumer, so unchanged holds are then missing for up to about renewHoldsTime.
 
 const (
 	// Thousands of keys can fail at once, and a hold can end within a second. So the log names at most maxLogged holds at

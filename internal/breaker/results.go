@@ -24,6 +24,9 @@ const longBackoff = 30 * time.Second
 
 // JudgeResults takes the results of one call of the handler. It changes the decisions of failed events in place. Any
 // goroutine may call it.
+//
+// A Retry may become a Release. So code that counts failures must see the batch before this call, and code that needs
+// the stored outcome after it. Run.submit in package consumer has that order.
 func (b *Breaker) JudgeResults(batch []lease.Settlement) {
 	if b == nil {
 		return

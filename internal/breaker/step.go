@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// This file does the timed work of the breaker, in each round of the fetch loop. No error ends the consumer: deferred
-// events always come back by themselves.
+// This file does the timed work of the breaker, in each iteration of the fetch loop. No error ends the consumer:
+// deferred events always come back by themselves.
 
 const (
 	stepInterval = time.Second     // while events are queued or to be woken
@@ -69,16 +69,18 @@ func (b *Breaker) TakeStep(ctx context.Context, status Status) Plan {
 	b.hurryRetry(ctx)
 	b.logOutage(ctx)
 	nextSave := b.reportHoldsIfDue(ctx)
-	plan, unwanted, deferred := b.planStep(ctx, status)
+	plan, surplus, deferred := b.planStep(ctx, status)
 	plan.Next.Tighten(nextSave)
-	if len(unwanted)+len(deferred) > 0 {
-		b.config.Leases.ReleaseUnstarted(unwanted)
+	if len(surplus)+len(deferred) > 0 {
+		b.config.Leases.ReleaseUnstarted(surplus)
 		b.config.Owner.Submit(deferred...)
 	}
 	return plan
 }
 
-func (b *Breaker) planStep(ctx context.Context, status Status) (plan Plan, unwanted []*lease.Lease, deferred []lease.Settlement) {
+// planStep takes events out of the bulkhead's queue, starts a wake-up that is due, and ends a quiet incident. The
+// caller must submit deferred, and release surplus: the events that are healthy again, but exceed MaxEvents.
+func (b *Breaker) planStep(ctx context.Context, status Status) (plan Plan, surplus []*lease.Lease, deferred []lease.Settlement) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()

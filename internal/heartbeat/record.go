@@ -27,7 +27,7 @@ import (
 const (
 	// Interval is the time between two saves of a process.
 	Interval = 15 * time.Second
-	// KeepAliveInterval is the time between two calls of KeepAlive for a group.
+	// KeepAliveInterval is the time between two calls of KeepAlive for a group. It must be a multiple of Interval.
 	KeepAliveInterval = time.Minute
 	// longestSilence is the age from which a record no longer shows that its process runs.
 	longestSilence = 3 * Interval

@@ -38,6 +38,8 @@ func (g *Group) CountsAttempt(e *Event, since time.Time, delay time.Duration, no
 // Waiting is the number of events that wait in the group. If they are few, they may just be bad.
 func (all *Circuits) IsOutage(e *Event, waiting int64, now time.Time) bool {
 	for c := range all.circuitsOf(e) {
+		// A few bad events do not explain it if everything fails, if a deferred event fails its first attempt, or if
+		// many events wait.
 		isWide := c == all.Everything && c.State == Open || c.Scope == untried || waiting >= Threshold
 		hasOnlyFailed := all.LastSuccess.Before(e.Time) || c.State == Open && !all.LastSuccess.After(c.streak.began)
 		if isWide && hasOnlyFailed && c.streak.failures > 0 {

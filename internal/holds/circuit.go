@@ -13,6 +13,10 @@ import (
 //	slow    1 slow call                       4 slow calls
 //	open    20 failures, or 2 slow failures   20 failures, or 4 slow failures
 //	closed  1 quick success                   1 quick success
+//
+// [Circuits] chooses which calls count, and leaves out most failed retries. With few ordered partitions, it lowers the
+// 20 for the circuit of everything. A slow success makes an open circuit slow, but closes that of everything, which is
+// never slow.
 
 // State is the state of a [Circuit].
 type State int

@@ -57,7 +57,8 @@ func (c *Circuit) PlanProbe(delay time.Duration, allWokenAt, now time.Time) time
 func (c *Circuit) WakeOnRecovery() { c.history.needsWake = true }
 
 // TakeWake is for a circuit whose state has become better. It reports whether WakeOnRecovery was called since the last
-// time. At most one such wake-up in each interval is urgent.
+// time. At most one such wake-up in each interval is urgent: the breaker does it without the wait that it keeps between
+// two wake-ups of all deferred events.
 func (c *Circuit) TakeWake(interval time.Duration, now time.Time) (isNeeded, isUrgent bool) {
 	h := &c.history
 	isNeeded = h.needsWake

@@ -4,6 +4,7 @@
 // The terms:
 //
 //   - A scope is a set of events: those of one key, those of one type, deferred events, or everything.
+//     Deferred events have the field [Earlier], and two scopes: untried at their first attempt, and retried after it.
 //   - A call is slow if it takes much longer than is usual for its consumer (speed.go).
 //   - The circuit of a scope counts its slow and failed calls in a row. It is closed, slow or open.
 //   - A hold is a circuit as operators see it.

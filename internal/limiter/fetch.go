@@ -11,7 +11,7 @@ import (
 )
 
 // This file keeps a consumer from fetching events that a rate limit, throttle or pause would make it give back. It fetches only while the group may get
-// events, and only a burst of them (rates.Share: 10 at 100 a second). This only saves store calls: admit.go decides which events reach a handler.
+// events, and only a burst of them (rates.Share: 10 at 100 a second). This saves store calls, and admit.go decides which events reach a handler.
 // But NoteFetch is how the limiter learns of new limits and that the group is not paused, so a run that waits fetches, too.
 //
 // If twenty processes fetched each time the group's rate allows an event, nineteen would give theirs back. So the process that has last charged the group
@@ -71,6 +71,8 @@ func (m *Limiter) planPoll(s *rates.Snapshot) {
 	w.pollAt = time.Now().Add(min(wait, pollInterval))
 }
 
+// lastFetch describes the latest fetch. From closed and isOrdered, refuseBatch (admit.go) also decides whether it gives
+// an event back with a delay.
 type lastFetch struct {
 	at        time.Time
 	closed    map[string]int64 // the keys that it has asked the store to skip, and until when (closed.go)

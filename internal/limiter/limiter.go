@@ -15,6 +15,8 @@
 //	PlanFetch ──> fetch ──> NoteFetch ──> Admit ──> TakeStep: read, charge ──> dispatch ──> MayBegin ──> handler
 //
 // The store has a record for the group and each limited key. Without limits, no record is read, and Admit passes events on. See docs/design/rates.md.
+// A throttle or timed pause is in these records, so Limits.WaitsUntil says until when they must be read even so. A
+// limiter's copy of that time only grows after Start: by the report of a fetch, or by a throttle of its own.
 //
 // A [Semaphore] applies the group's MaxConcurrent. Under it, events take the same way, but need no read and no charge.
 package limiter
@@ -183,7 +185,8 @@ func (m *Limiter) needsRecords() bool {
 	return l.Rate.Events > 0 || l.RatePerKey.Events > 0 || l.HasPausedKeys || mayWait
 }
 
-// readRecords returns the states of the group and of some keys. It also sets clock, and plans the next poll.
+// readRecords returns the states of the group and of some keys. It also sets clock, and groupWait, so each read
+// changes when PlanFetch next allows a read or a fetch of events.
 func (m *Limiter) readRecords(ctx context.Context, keys []string) (*ratestate.Snapshot, error) {
 	scopes := []rates.Scope{rates.Group}
 	for _, key := range keys {
@@ -200,7 +203,8 @@ func (m *Limiter) readRecords(ctx context.Context, keys []string) (*ratestate.Sn
 	return s, nil
 }
 
-// callStore gives some calls for the records a timeout, and reports their result. After an error, fetches back off.
+// callStore gives some calls for the records a timeout, and reports their result. After an error, fetches back off
+// (groupWait).
 func (m *Limiter) callStore(ctx context.Context, call func(context.Context) error) error {
 	timed, end := m.config.Calls.WithTimeout(ctx, timing.MaxCallTime)
 	err := call(timed)

@@ -15,11 +15,12 @@ const minTurn = 3 * time.Second
 // recentDemand remembers how many places a run has lately needed, so that it keeps them between two calls. It affects
 // who gets places, but not the limit. The lock of its Semaphore guards it.
 type recentDemand struct {
-	turn        time.Duration // asked, shortAt and pinnedAt count for so long
-	asked, used recentPeak
-	shortAt     time.Time  // when the run last had too few places
-	shortSince  rates.Time // when it began to wait for more, or 0; of equal requests, the oldest is served
-	pinnedAt    time.Time  // when it last wanted to keep one place from all requests
+	turn       time.Duration // asked, shortAt and pinnedAt count for so long
+	asked      recentPeak    // of the places that the run could use, as it tells [Semaphore.Ask]
+	used       recentPeak    // of the handlers that run
+	shortAt    time.Time     // when the run last had too few places
+	shortSince rates.Time    // when it began to wait for more, or 0; of equal requests, the oldest is served
+	pinnedAt   time.Time     // of the last [Semaphore.Pin], which keeps one place for a possible poison message
 }
 
 // adaptTurn makes turns longer on a slow store, so that the round trips of a handover stay a small part of them.

@@ -12,6 +12,9 @@ import (
 
 // sendHeartbeats saves the heartbeat every 15 seconds, and when a consumer starts. Once a minute it also calls KeepAlive for all groups. In
 // between it names only new groups, so that the start of 2,000 consumers does not write each group many times.
+//
+// Tools list processes by their heartbeats, and retention relies on KeepAlive. The save must come first, or readers
+// take the KeepAlive for that of an earlier release, which saves no heartbeat.
 func sendHeartbeats(ctx context.Context, c *Config, joined <-chan struct{}) {
 	saves := FailureLog{Logger: c.Logger, Message: "cannot save the heartbeat, so tools may not list this process; trying again every 15s"}
 	calls := FailureLog{Logger: c.Logger, Message: "cannot tell the store that consumers run; trying again every minute"}

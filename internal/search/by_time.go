@@ -17,7 +17,7 @@ import (
 // the page is full and all other candidates begin after it.
 func (s *Search[E]) readByTime(ctx context.Context, r store.QueryRequest) ([]E, bool, error) {
 	f := s.finder
-	defer f.Pause()
+	defer f.Pause() // a failover may come before the next page, so no later mark may rest on these reads
 	page := timePage[E]{log: &s.log, limit: r.Limit, descending: r.Descending}
 	isReady := func(c *marks.Candidate) bool { return f.IsNarrow(c) || page.endsBefore(c.Begin(r.Descending)) }
 	isToRead := func(c *marks.Candidate) bool { return f.IsNarrow(c) && !page.endsBefore(c.Begin(r.Descending)) }
@@ -36,9 +36,10 @@ func (s *Search[E]) readByTime(ctx context.Context, r store.QueryRequest) ([]E, 
 			}
 			continue
 		}
+		// The budget limits the events in the ranges. It grows with the waste, so that rare matches take few calls.
 		s.budget = max(firstBudget+int64(r.Limit), wasted)
 		within := s.chooseRanges(isToRead, r.Descending)
-		events, more, err := s.log.Query(ctx, page.narrowRequest(r), within)
+		events, more, err := s.log.Query(ctx, page.restrictRequest(r), within)
 		if f.SlowDown(err) {
 			continue
 		}
@@ -83,8 +84,8 @@ func (p *timePage[E]) endsBefore(place marks.Place) bool {
 	return p.isFull && marks.Compare(p.log.PlaceOf(p.events[len(p.events)-1]), place, p.descending) < 0
 }
 
-// narrowRequest returns a request without the times for which the page has no room.
-func (p *timePage[E]) narrowRequest(r store.QueryRequest) store.QueryRequest {
+// restrictRequest returns a request without the times for which the page has no room.
+func (p *timePage[E]) restrictRequest(r store.QueryRequest) store.QueryRequest {
 	if !p.isFull {
 		return r
 	}

@@ -3,7 +3,8 @@
 // selects or sorts by time, package marks tells it which ranges it can leave out.
 //
 // A time mark has the oldest and the newest timestamp of a block of events. A candidate is a block that the search has
-// neither read nor ruled out.
+// neither read nor ruled out. To refine it is to split it or measure its times. It is narrow if marks can say no more
+// about it, also if it has no mark, and wanted if the query selects all its times. It is ready if it need not be refined.
 //
 // A search must return what one statement would return, in the same order. search_test.go in the root checks that.
 package search
@@ -31,8 +32,8 @@ type Search[E any] struct {
 	log    Log[E]
 	finder *marks.Finder
 	total  int64 // the number of events in the ranges that the query began with
-	done   int64
-	budget int64 // how many events the next call may read; it grows up to finder.Step
+	done   int64 // the most that reportProgress has reported
+	budget int64 // how many events chooseRanges may choose; readBySequence and readByTime each have a rule for it
 }
 
 // firstBudget is small, because marks usually lead right to the wanted events.
@@ -65,7 +66,7 @@ func (s *Search[E]) ReadPage(ctx context.Context, r store.QueryRequest) (page []
 // readBySequence returns the events of the next ranges that have any.
 func (s *Search[E]) readBySequence(ctx context.Context, r store.QueryRequest) (page []E, more bool, err error) {
 	f := s.finder
-	defer f.Pause()
+	defer f.Pause() // a failover may come before the next page, so no later mark may rest on these reads
 	isReady := func(c *marks.Candidate) bool { return f.IsNarrow(c) || f.IsWanted(c) }
 	for len(page) == 0 && len(f.Candidates) > 0 {
 		s.reportProgress(ctx)
