@@ -40,7 +40,7 @@
 //   - A queue is closed while fetches must skip its key, as for a rate limit. It is delayed if it was closed or its
 //     head has a due time, and otherwise ready. A key is busy while its leases block its other events.
 //   - A renewal is a row with the new expiry of a lease, whose own row keeps the first expiry.
-//   - Searches begin at the low-water marks in cursors, so one that is too high hides rows: expiry_floor for
+//   - Searches begin at the low-water marks in cursors, so a mark that is too high hides rows: expiry_floor for
 //     in_flight, sweep_at for renewals, and first_* for queued and queues.
 //   - The argument request is a fetchRequest (rows_fetch.go). A switch changes the layout of a group.
 //   - A notice is the payload of a notification (notice.go). A watcher is a reader or consumer that waits for them.

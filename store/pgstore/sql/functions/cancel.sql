@@ -1,6 +1,7 @@
 -- cancel removes the scheduled event with a key and a name when the present transaction commits, as CancelTx does. If
 -- it returns true, the event is never appended. Like append, it runs with the rights of its owner. Users call it from
--- SQL, so its parameters are public (TestCancelWithSQL).
+-- SQL, so its parameters are public (TestCancelWithSQL). CancelTx does not call it: Stream.cancelIn of package rheo has
+-- the same steps, so change both.
 CREATE OR REPLACE FUNCTION {cancel}(stream text, key text DEFAULT NULL, name text DEFAULT NULL) RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER AS $$
 DECLARE
     failure constant text := format('rheo: cancel an event of stream "%s": ', stream);

@@ -6,9 +6,12 @@
 -- It finds rows again by their ctid, which is fast even with wrong statistics. In a partitioned table several rows have the same ctid, so it also
 -- compares the primary key. "+ 0" keeps PostgreSQL from using an index for that.
 --
--- The mark of a stream, its row in "moved", holds only on the server that has written it. Logical replication and dumps copy the row, but not the
--- transaction IDs, and perhaps not the sequence of the serials. A copy has another xmin than its writer. It is ignored, and removed when all events
--- have moved, because until then serials may come from the other server.
+-- The mark of a stream, its row in "moved", is a low-water mark: only serials above its column through are searched,
+-- and candidate is the next value for through. For raise_moved, nothing may write or lock a row before last_serial is
+-- read. has_pending and sql/append_one.sql repeat the lookup of the mark. A mark holds only on the server that has
+-- written it. Logical replication and dumps copy the row, but not the transaction IDs, and perhaps not the sequence of
+-- the serials. A copy has another xmin than its writer. It is ignored, and removed when all events have moved, because
+-- until then serials may come from the other server.
 CREATE OR REPLACE FUNCTION {move_events}(
     of_stream bigint, waits boolean, max_events integer, max_bytes integer, OUT last_serial bigint, OUT newest_serial bigint, OUT dropped json,
     OUT types text[]

@@ -2,9 +2,11 @@
 -- on two things: who inserts a pending event has a transaction ID before the event gets its serial, and the caller has
 -- none before it has read last_serial.
 --
--- That row, in the table moved, is a low-water mark: has_pending and move_events look for staged events only above its
--- column through. So a mark that is too high hides events. The candidate is the next value for through. move_events
--- calls it under its advisory lock.
+-- That row, in the table moved, is a low-water mark: has_pending, move_events and sql/append_one.sql look for staged
+-- events only above its column through. So a mark that is too high hides events. The candidate is the next value for
+-- through. The writer is the transaction that wrote the row; readers compare it with xmin to detect a copied row.
+-- move_events calls the function under its advisory lock. The argument events is the size of its batch, and sets the
+-- chance that pg_locks is read.
 CREATE OR REPLACE FUNCTION {raise_moved}(of_stream bigint, mark {moved}, last_serial bigint, events integer) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     IF mark.writer >= pg_snapshot_xmin(pg_current_snapshot()) AND mark.writer < pg_snapshot_xmax(pg_current_snapshot()) THEN

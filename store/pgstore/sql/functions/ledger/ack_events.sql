@@ -2,7 +2,8 @@
 -- the leases, and the events that were noted before. The ledgers must be read last: if another transaction has
 -- acknowledged an event, either its note is still there, or the ledger no longer has the lease.
 --
--- It runs in your transaction, so it must not lock a ledger. The result is a txAcked (ledger_tx.go).
+-- It runs in your transaction, so it must not lock a ledger. The result is a txAcked (ledger_tx.go). ack_event repeats
+-- these steps for a single event, so change both.
 CREATE OR REPLACE FUNCTION {ack_events}(of_stream text, of_group text, events jsonb) RETURNS json LANGUAGE plpgsql
 SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE

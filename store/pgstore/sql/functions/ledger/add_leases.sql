@@ -1,6 +1,6 @@
 -- add_leases adds first attempts behind the last run of a ledger, and moves its cursor to the end of the last one. The
--- result is the encoding that package ledger would write. Its file encode.go has the format, and ledger.Tail explains
--- the tail.
+-- result is the encoding that package ledger would write. Its file format.go defines the format and its versions, and
+-- ledger.Tail explains the tail.
 --
 -- Each lease is an object such as {"from": 21, "to": 30, "expires": 1700000000000000, "claim": "HEX", "consumer":
 -- "HEX"}.

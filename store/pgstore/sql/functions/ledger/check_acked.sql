@@ -7,6 +7,9 @@
 --     -3         the ledger has the lease in the snapshot of the transaction; see note_in_snapshot
 --
 -- To set search_path at each call would take long, so format gives the names their schema.
+--
+-- The counter is ledgers.taken, which rises when leases may be taken away (ledger_notes.go). The column leases has a
+-- number for each leased event. has_lease explains its formula, which is also here, in is_early and in listLeases.
 DO $do$
 DECLARE
     ledgers    text := (pg_identify_object('pg_class'::regclass, $n${ledgers}$n$::regclass, 0)).identity;

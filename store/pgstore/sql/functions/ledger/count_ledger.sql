@@ -1,6 +1,15 @@
 -- count_ledger counts the open events of a ledger as storekit.PartitionInfo does. It reads none of its waiting rows: if
--- the first one has just become due, one counts as ready, and if it has been due for ten seconds, all do. Only the view
+-- the first one has just become due, one counts as due, and if it has been due for ten seconds, all do. Only the view
 -- lag calls it. TestLagViewHasTheCountsOfInfo compares the counts with those of Go.
+--
+--     in_flight         events with a lease that has not expired
+--     retrying          all other open events, whether they have failed or not. The next three are parts of it
+--     behind            events with neither an attempt nor a due time, in the ledger or in its waiting rows
+--     waiting_for_time  events that are not due yet
+--     waiting_for_key   the waiting rows that count neither as due nor as waiting for a time
+--     estimated         the last two counts may be inexact
+--
+-- The first byte is the version of the format (store/ledger/format.go). It is 4 if the ledger has waiting rows.
 CREATE OR REPLACE FUNCTION {count_ledger}(
     ledger bytea, now bigint, OUT in_flight bigint, OUT retrying bigint, OUT behind bigint, OUT waiting_for_time bigint,
     OUT waiting_for_key bigint, OUT estimated boolean)

@@ -1,11 +1,12 @@
 -- lease_new leases the events after the cursor, in one partition after the other, until it has as many as are wanted.
--- It is the usual fetch, and stops if a partition needs a decision in Go: something is due, events are missed, or the
--- ledger has no tail. See delivery.Leaser.
+-- It stops if a partition needs a decision in Go: something is due, events are missed, or the ledger has no tail for
+-- its version. A tail says how the encoding ends (ledger.Tail). With passes_due, open events that are due do not stop
+-- it.
 --
 -- The holder is a lease for add_leases, without the numbers. The setting rheo.leased gets the ranges, so that the next
 -- statement can read the events.
 --
--- Only earlier releases call it, so its behaviour must stay.
+-- Only earlier releases call it, as their usual fetch, so its behaviour must stay.
 CREATE OR REPLACE FUNCTION {lease_new}(
     of_stream bigint, of_group bigint, in_partitions integer[], with_config text, test_time bigint,
     wanted bigint, holder jsonb, duration bigint, new_version bigint, passes_due boolean

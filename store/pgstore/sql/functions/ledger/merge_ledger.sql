@@ -1,6 +1,8 @@
 -- merge_ledger is for a settlement or renewal whose ledger no longer has the version that the process has read. If
 -- lease_new has made all changes since, it adds these leases to the new ledger, and writes that. In any case it returns
--- the ledger that the row has now.
+-- the ledger that the row has now. The column tail says how the encoding ends (ledger.Tail), and is valid only if its
+-- "version" is that of the row. Its list "added" has the leases of lease_new: "expires" is the expiry of each, and
+-- "after" the version to which it was added.
 --
 -- Only earlier releases call it, so its behaviour must stay.
 CREATE OR REPLACE FUNCTION {merge_ledger}(

@@ -5,7 +5,8 @@
 -- It does not read the notes: at SERIALIZABLE, transactions that read and write the same page of an index make each
 -- other fail.
 --
--- ack_event and ack_events call it, and check_acked checks its notes again at the commit.
+-- ack_event and ack_events call it, and check_acked checks its notes again at the commit. The -3 in taken tells it that
+-- the ledger has the lease in the snapshot. The trigger take_with_note needs a value below -1, too.
 CREATE OR REPLACE FUNCTION {note_in_snapshot}(of_group bigint, events jsonb) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
     IF EXISTS (SELECT FROM jsonb_to_recordset(events) AS e(partition integer, sequence bigint, claim bigint)

@@ -19,6 +19,8 @@
 --
 -- If is_simple_scan holds, one scan by sequence takes the place of a lookup for each lane. BenchmarkTuning/retries needs that.
 --
+-- The reason "given up by hand" must equal ledger.ReasonGivenUp, which has other copies in SQL, Lua and Go.
+--
 -- Locks: the caller has locked the cursor.
 CREATE OR REPLACE FUNCTION {choose_open}(
     progress {cursors}, expired {queued}[], request {fetch_request}, wanted integer, with_delayed boolean,

@@ -1,6 +1,7 @@
--- commit_event acknowledges an event inside your transaction, just before the commit, by deleting its lease. It makes the transaction fail if the lease
--- is lost or given up, or if after names an earlier event that is still unfinished (0 names none). It serves notes, and
--- HandlePgxTx, which writes none and calls it directly (rows_tx.go).
+-- commit_event acknowledges an event inside your transaction, by deleting its lease. It makes the transaction fail if
+-- the lease is lost or given up, or if after names an earlier event that is still unfinished (0 names none). The
+-- trigger commit_noted and HandlePgxTx (rows_tx.go) call it just before the commit. If that trigger would not fire,
+-- note_acks calls it at once, and the lease stays locked for the rest of the transaction.
 --
 -- The DELETE fences at each isolation level: under a snapshot, PostgreSQL refuses it if somebody has changed the row since. At SERIALIZABLE the function
 -- does not check the earlier event, because handlers would then make each other fail.

@@ -1,8 +1,10 @@
--- due_lanes returns the keys whose queued events a fetch may lease now, each as its lane: the hash of the key.
+-- due_lanes returns the keys whose queued events a fetch may lease now, each as its lane: the hash of the key. Each
+-- comes with its first sequence, its turn and its room (see lane_room). next_by_lane decides their order.
 --
--- It returns up to max_lanes whose queue is ready, longest wait first. With with_delayed, it adds as many delayed ones.
--- So neither kind can crowd out the other.
--- A queue that is not delayed can have its turn in the future, after the clock was set back. It comes first, and so gets a new turn.
+-- It returns up to max_lanes whose queue is ready, and picks the keys with the longest wait. With with_delayed, it adds
+-- as many delayed ones. So neither kind can crowd out the other. A queue that is not delayed can have its turn in the
+-- future, after the clock was set back. Up to max_lanes of these are added with the turn 0, so that round-robin serves
+-- them first, and they get a new turn.
 --
 -- It skips the lanes that their leases block. There are at most as many of these as leases, so a million events behind a busy key cost nothing;
 -- TestWaitingEventsCostOthersNoRows checks that.

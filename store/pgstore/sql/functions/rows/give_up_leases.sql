@@ -2,6 +2,7 @@
 -- become dead letters. An event whose lease has expired becomes one at once. Any other is only flagged, and keeps its
 -- lease until its handler has stopped, so that no later event of its key begins meanwhile. The result counts both
 -- kinds.
+-- The reason "given up by hand" must equal ledger.ReasonGivenUp, which has other copies in SQL, Lua and Go.
 -- Locks: the caller has locked the cursor; this function locks the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {give_up_leases}(progress {cursors}, now bigint, ranges int8multirange) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE

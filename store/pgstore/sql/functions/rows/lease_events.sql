@@ -9,8 +9,8 @@
 --     left_over       about how many events are left; 0 only if another fetch would find nothing
 --     visited         the partitions that had work, and in last_sequences the ends of their logs
 --
--- The other results are the fields of store.FetchReport. Processes of 8ec93c85 call it, too, through fetch_events, so
--- request_json may lack a new field. The SET clauses also hold for all that it calls.
+-- The other results are the fields of store.FetchReport. Processes of an earlier release (commit 8ec93c85) call it,
+-- too, through fetch_events, so request_json may lack a new field. The SET clauses also hold for all that it calls.
 --
 -- Locks: an advisory lock, then cursors in any order. So it waits only in one partition, or two fetches could deadlock.
 CREATE OR REPLACE FUNCTION {lease_events}(

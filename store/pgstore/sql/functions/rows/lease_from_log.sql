@@ -1,5 +1,6 @@
--- lease_from_log leases up to wanted new events, and adds up the results of lease_page. To keep the lock short, it
--- ends once the cursor has passed max_passed events, or the filter has used up the time until the deadline.
+-- lease_from_log leases up to wanted new events, with one lease_page after the other. To keep the lock short, it ends
+-- once the cursor has passed max_passed events, or the filter has used up the time until the deadline. The result
+-- deleted counts the passed events that somebody has deleted by hand, and last_sequence is the end of the log.
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {lease_from_log}(
     INOUT progress {cursors}, request {fetch_request}, wanted integer, deadline timestamptz,

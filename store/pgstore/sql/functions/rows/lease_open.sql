@@ -10,6 +10,9 @@
 --     suspect_due  it has hidden a suspect
 --     has_more     it has stopped early, so that the lock is short
 --
+-- A hidden suspect stays queued for suspect_delay, unless a fetch asks for a suspect. If with_delayed is false, delayed
+-- queues may be left out. Events without a key have a negative lane.
+--
 -- Locks: the caller has locked the cursor and the expired leases, and saves the cursor.
 CREATE OR REPLACE FUNCTION {lease_open}(
     INOUT progress {cursors}, INOUT expired {queued}[], request {fetch_request}, wanted integer, with_delayed boolean,

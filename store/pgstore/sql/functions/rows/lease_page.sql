@@ -12,6 +12,9 @@
 -- unless it is erased. Any other counts as finished. And no new lease may expire before expiry_floor. lease_live does
 -- the same job for a few events, without this function.
 --
+-- In the result of read_page, a null lane marks an event that is erased, or that the filter has not checked. The
+-- sequences may go beyond read_through, but the cursor must not.
+--
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {lease_page}(
     INOUT progress {cursors}, request {fetch_request}, deadline timestamptz, max_read integer, max_leased integer,

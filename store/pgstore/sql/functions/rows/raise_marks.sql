@@ -2,7 +2,8 @@
 -- searches from reading dead rows, so a fetch need not call it each time.
 --
 -- A queue behind a long handler would keep the first turn for as long as that runs. So those of the first queues that
--- are blocked go to the end of the line. That is fair, because their keys are being served.
+-- are blocked go to the end of the line. That is fair, because their keys are being served. A fetch with a max_events
+-- of 0 only queues new events. All queues would look blocked to it, so it moves none.
 --
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {raise_marks}(INOUT progress {cursors}, request {fetch_request}) LANGUAGE plpgsql AS $$

@@ -6,6 +6,8 @@
 --
 -- To change an event, it removes its row and adds a new one, so that change_queued keeps the summaries right.
 --
+-- The reason "given up by hand" must equal ledger.ReasonGivenUp, which has other copies in SQL, Lua and Go.
+--
 -- Locks: the caller has locked the cursor, and saves it.
 CREATE OR REPLACE FUNCTION {repair_queued}(INOUT progress {cursors}, now bigint, action text, selected bigint[], OUT changed bigint) LANGUAGE plpgsql AS $$
 DECLARE

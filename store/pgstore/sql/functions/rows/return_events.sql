@@ -8,6 +8,8 @@
 --
 -- The argument ended has the leases that the caller has deleted. The other arrays have one element for each settlement.
 --
+-- The reason "given up by hand" must equal ledger.ReasonGivenUp, which has other copies in SQL, Lua and Go.
+--
 -- Locks: the caller has locked the cursor. This function saves it, so the caller's progress is outdated afterwards.
 CREATE OR REPLACE FUNCTION {return_events}(
     progress {cursors}, now bigint, ended {in_flight}[],
