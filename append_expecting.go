@@ -21,8 +21,8 @@ import (
 // an order whose state follows from its events: read them with [Stream.Query], decide, and append.
 //
 // Last is the sequence of the last event that you have read, or 0 if there is none. If the key has a later event, AppendExpecting returns
-// [ErrConflict] and stores nothing: read and decide again. Events of other keys do not matter. After any other error, append the returned events
-// again: they have IDs, so they are stored once.
+// [ErrConflict] and stores nothing: read and decide again. Events of other keys do not matter. After [ErrUnavailable] or
+// [ErrAmbiguous], call AppendExpecting again with the same key, the same last and the returned events. They are stored once.
 //
 // Create the stream with [StreamConfig].IndexKeys. Without the index, each call reads all events of the partition after last.
 func (s *Stream) AppendExpecting(ctx context.Context, key string, last int64, events ...Event) ([]Event, error) {

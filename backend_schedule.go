@@ -43,6 +43,8 @@ func (b *backend) Unschedule(ctx context.Context, r store.ScheduleRequest, event
 	}, describeCount)
 }
 
+// AppendScheduled reports the number of appended events as its Count. Package rheootel recognizes the name of the
+// operation, and adds that Count to its metric of appended events.
 func (b *backend) AppendScheduled(ctx context.Context, stream string, events []ScheduledEvent) (int, error) {
 	if err := b.checkScheduler(); err != nil {
 		return 0, err

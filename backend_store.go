@@ -9,6 +9,8 @@ import (
 )
 
 // This file has the methods of Store for a backend. Each tells the observer, and passes the call on.
+//
+// The names of the operations are public, and must stay: rheootel switches on them, and other packages repeat them.
 
 func (b *backend) Capabilities() store.Capabilities { return b.direct.store.Capabilities() }
 

@@ -44,12 +44,14 @@ func (c *Client) addRun(ctx context.Context, r *consumer.Run) error {
 		c.runs.maintenance = c.startMaintenance(context.WithoutCancel(ctx))
 	}
 	c.runs.maintenance.NoteNewRun()
+	// All clients of the process share a second list of runs, to stop fetching while a possible poison message runs
+	// alone.
 	c.consumers.Add(r)
 	return nil
 }
 
 func (c *Client) removeRun(r *consumer.Run) {
-	isStoreDown := c.consumers.HasOutage()
+	isStoreDown := c.consumers.HasOutage() // before forgetRun, which also forgets the outages of r
 	if last := c.forgetRun(r); last != nil {
 		last.Stop()
 	}

@@ -58,6 +58,12 @@
 // begun it and not finished it. If retention removes a pending event or a dead letter, the store keeps a copy beside
 // the log: a kept event. A hold is an open circuit breaker. A look is one check of which events a group has finished.
 //
+// [store.AllowPending] uses "pending" in another sense: it lets a read leave out the events of transactions that have
+// just committed, which have no sequence yet.
+//
+// A trace shows the events with an ID or a key (its matches), the events that led to them (causes), those that followed
+// from them (effects), and what each group has done with each. [Event.CausedBy] makes these links.
+//
 // # Conventions
 //
 // A function whose name begins with New never fails and never connects. If an option is wrong or the store cannot be reached, the

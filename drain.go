@@ -106,7 +106,7 @@ func (g *Group) prepareDrain(ctx context.Context, calls *consumer.DrainCalls) (b
 		p := &info.Partitions[i]
 		backlog.Ends[p.Partition] = p.Last
 		if p.Retrying > 0 {
-			backlog.Leftovers[p.Partition] = cursorOf(p)
+			backlog.Leftovers[p.Partition] = cursorOf(p) // events of earlier fetches wait up to this sequence
 		}
 	}
 	for _, l := range limits {
@@ -150,6 +150,7 @@ func (s *Stream) trimWithTimeouts(ctx context.Context) error {
 
 // countWaiting also works after ctx is cancelled, for 5 more seconds.
 func (c *Consumer) countWaiting(ctx context.Context, calls *consumer.DrainCalls) (waiting int64, err error) {
+	// Drain and docs/guides/deploy.md promise 17 seconds: these 5, the 9 of Run, and the 3 of recordDrain.
 	const lastTime = 5 * time.Second
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

@@ -117,6 +117,7 @@ func (f *Filter) checkSelection(advice string) error {
 }
 
 // parse returns the filter in the form that stores get, or what is wrong with it.
+// Stores keep a hash of the result (digestFilter in settings and redisstore), so its order and form must stay.
 func (f *Filter) parse() ([]store.Predicate, error) {
 	var where []store.Predicate
 	for _, list := range f.listValues() {
@@ -276,12 +277,15 @@ func parseTimestamp(about string, value any) (any, error) {
 	return nil, invalidf(about, "needs a time or a string in RFC 3339, not %T", value)
 }
 
+// maxFilterText is the largest size of a text value, in bytes.
+const maxFilterText = 1 << 20
+
 func parseScalar(about string, value any) (any, error) {
 	switch value := value.(type) {
 	case nil, bool:
 		return value, nil
 	case string:
-		return value, checkText(about, value, defaultMaxPayload)
+		return value, checkText(about, value, maxFilterText)
 	case json.Number:
 		return parseNumber(about, value)
 	}
@@ -296,7 +300,7 @@ func parseScalar(about string, value any) (any, error) {
 	case v.Kind() == reflect.Bool:
 		return v.Bool(), nil
 	case v.Kind() == reflect.String:
-		return v.String(), checkText(about, v.String(), defaultMaxPayload)
+		return v.String(), checkText(about, v.String(), maxFilterText)
 	}
 	return nil, invalidf(about, "has a value of type %T, must be a string, a number, a bool or nil", value)
 }

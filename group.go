@@ -207,6 +207,8 @@ func (g *Group) Name() string { return g.name }
 // Stream returns the stream that the group reads.
 func (g *Group) Stream() *Stream { return g.stream }
 
+// ensureExists creates the group, or merges config into the stored one. It also gives the filter to the consumers of
+// this client (own_filter.go). The role and the start reach the group's document through ctx.
 func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	var c GroupConfig
 	if config != nil {

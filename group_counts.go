@@ -9,7 +9,10 @@ import (
 	"github.com/rheo-go/rheo/internal/rates"
 )
 
-// Each unfinished event is in exactly one of five counts. A store can tell most of them apart by its own state. But whether an event
+// Each unfinished event is in exactly one of five counts: NotReached, Ready, InFlight, WaitingForTime and
+// WaitingForKey. Retrying overlaps them, and Behind is a part of Retrying.
+//
+// A store can tell most of the five apart by its own state. But whether an event
 // without a delay is ready or waits for its key depends on the keys of all events before it, and reading these would cost as much as the
 // backlog is long. So a store may mark a partition as Estimated, and this file corrects the estimate by the settings of the group.
 //
@@ -28,7 +31,8 @@ func (c *Client) completeGroups(ctx context.Context, infos []GroupInfo, askedAt 
 	return nil
 }
 
-// addThrottle finds out whether an announced wait is that of the whole group.
+// addThrottle sets ThrottledUntil to the end of the whole group's throttle, or to zero. The store has put
+// Limits.WaitsUntil there, which may also be the end of the wait of a single key.
 func (c *Client) addThrottle(ctx context.Context, info *GroupInfo) error {
 	if info.ThrottledUntil.IsZero() {
 		return nil

@@ -73,6 +73,7 @@ func (g *Group) readLook(ctx context.Context, info *GroupInfo, places []place) (
 }
 
 // readProgress adds to a description of the group which of the sorted places are pending. It asks only for those between the frontier and the cursor.
+// kept.go also calls it, without the second check of readLook.
 func (g *Group) readProgress(ctx context.Context, info *GroupInfo, places []place) (groupProgress, error) {
 	unsure := slices.DeleteFunc(slices.Clone(places), func(at place) bool {
 		p := &info.Partitions[at.partition]

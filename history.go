@@ -43,6 +43,7 @@ func (g *Group) noteWantedFilter(ctx context.Context, info *GroupInfo, wanted *G
 }
 
 // mayApplyFilter predicts whether the store takes the wanted filter, by the rules of [GroupConfig].Revision.
+// It repeats storekit.MergeGroupConfig and mayWiden of package settings, and may err only towards true.
 func mayApplyFilter(info *GroupInfo, wanted *GroupConfig) bool {
 	stored := &info.Config
 	switch {

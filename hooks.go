@@ -29,6 +29,7 @@ func init() {
 		}
 		return groupOf(consumer.RunOf(d.held)).stream.client.store.innermost(), nil
 	}
+	// The compiler does not check these two signatures. diagnosis/reader.go asserts them, and panics if they differ.
 	storehook.PendingAfter = (*Group).pendingEventsAfter
 	storehook.NextScheduled = (*Client).findNextScheduled
 	testhook.SimulateProcess = func(client any) {

@@ -10,11 +10,16 @@ import (
 )
 
 // This file reads single events, by their ID or by their place. It changes nothing.
+//
+// To find an ID, begin with readByID or readByIDOrKept. They use Scheduler.FindIDs, which is fast, but only a store
+// that can schedule has it. searchLogFor finds what they miss, and may read the whole log. findPlace does both for one
+// event. findLogged is FindIDs alone, for scheduled and recurring events.
 
 // idsPerCall is low enough for the number of values that a database allows in one statement.
 const idsPerCall = 1000
 
 // readByID returns the events that the stream has with these IDs, and perhaps others. Those without a sequence yet have -1.
+// The caller passes at most idsPerCall.
 func (s *Stream) readByID(ctx context.Context, wanted []eventID) ([]Event, error) {
 	var all []string
 	byPartition := make(map[int][]string)
@@ -104,7 +109,7 @@ func (s *Stream) searchLogFor(ctx context.Context, events []keyedID) (map[eventI
 	return places, nil
 }
 
-// checkFindable returns an error unless the event has a sequence or an ID.
+// checkFindable returns an error unless the event has a sequence or an ID. In a user's event, 0 means no sequence.
 func (s *Stream) checkFindable(e *Event) error {
 	switch {
 	case e.Stream != "" && e.Stream != s.name:
@@ -122,6 +127,7 @@ func (s *Stream) checkFindable(e *Event) error {
 	return checkText("key", e.Key, store.MaxKeyBytes)
 }
 
+// findPlace searches the log if the lookup gives no sequence, for example because the store has forgotten an old ID.
 func (s *Stream) findPlace(ctx context.Context, event *Event, partitions int) (place, error) {
 	wanted := eventID{partitionOf(cmp.Or(event.Key, event.ID), partitions), event.ID}
 	events, err := s.readByIDOrKept(ctx, []eventID{wanted})

@@ -123,6 +123,8 @@ func (c *calendar) offsetAt(t time.Time) time.Duration {
 }
 
 // agreeOnTimes returns times that are the same in all processes, although they ask at different moments.
+// A schedule that counts from its argument, such as cron's "@every 5m", gives another answer when asked a nanosecond
+// before its next time. It is replaced by [Every] with the same period.
 func agreeOnTimes(times Recurrence) (Recurrence, error) {
 	if times == nil {
 		return nil, invalidf("times", "must not be nil")

@@ -107,6 +107,9 @@ func (g *Group) seekPosition(ctx context.Context, to Position) error {
 }
 
 // seekAndNote moves the group, and notes the events that it skips. A seek also repairs a group whose progress cannot be read.
+//
+// A trace reads these notes (history.go) to tell skipped events from handled ones. They must never name too few, even
+// after a crash. So Skipped is written before the seek, and RestartedAfter, which clears notes, after it.
 func (g *Group) seekAndNote(ctx context.Context, after []int64) error {
 	info, err := g.readInfo(ctx)
 	if err != nil && !errors.Is(err, ErrRefused) {

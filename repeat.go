@@ -167,7 +167,7 @@ func waitBefore(left time.Duration) time.Duration {
 
 // noteStart sets where the call begins: at the first answer of the store, and again if the name has been given to a new stream.
 func (r *repetition) noteStart(info *StreamInfo, now time.Time) {
-	r.partition = partitionOf(cmp.Or(r.event.Key, r.name), info.Config.Partitions)
+	r.partition = partitionOfNamed(r.event.Key, r.name, info.Config.Partitions)
 	switch {
 	case r.passed.IsZero():
 		r.passed = now.Add(-time.Since(r.calledAt).Truncate(time.Second)) // the store may have been down at first
@@ -348,6 +348,7 @@ func (r *repetition) stillWaits(ctx context.Context) (bool, error) {
 }
 
 // findSequences returns the sequences of the events that the log has of these times, by their IDs.
+// A missing event has no entry. A committed event without a sequence yet has -1.
 func (r *repetition) findSequences(ctx context.Context, times []time.Time) (map[string]int64, error) {
 	events := make([]ScheduledEvent, len(times))
 	for i, at := range times {

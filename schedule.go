@@ -131,7 +131,7 @@ func (s *Stream) prepareScheduled(ctx context.Context, events []ScheduledEvent, 
 			e.Timestamp = time.Time{}
 		}
 		e.At = storedTime(e.At.Add(time.Microsecond - 1)) // rounded up, so that it is never early
-		e.Partition = partitionOf(cmp.Or(e.Key, e.Name), partitions)
+		e.Partition = partitionOfNamed(e.Key, e.Name, partitions)
 		e.Version = s.client.ids.next(now)
 		if events[i].ID != "" {
 			withID = append(withID, *e)
@@ -204,7 +204,7 @@ func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (b
 	named := []ScheduledEvent{{Name: name, Event: Event{Key: key}}}
 	var ids []string
 	err := s.withPartitions(ctx, in, func(partitions int) (err error) {
-		named[0].Partition = partitionOf(cmp.Or(key, name), partitions)
+		named[0].Partition = partitionOfNamed(key, name, partitions)
 		ids, err = in.Unschedule(ctx, store.ScheduleRequest{Stream: s.name, Partitions: partitions}, named)
 		return err
 	})
@@ -310,4 +310,10 @@ func (s *Stream) describeScheduled(ctx context.Context) (info ScheduleInfo, err 
 // checkScheduling returns why no call for scheduled events can be made, if so.
 func (s *Stream) checkScheduling(ctx context.Context) error {
 	return cmp.Or(s.checkCall(ctx), s.client.store.checkScheduler())
+}
+
+// partitionOfNamed returns the partition of a scheduled or recurring event. Processes of all releases must agree on it,
+// because names and IDs are unique only within a partition.
+func partitionOfNamed(key, name string, partitions int) int {
+	return partitionOf(cmp.Or(key, name), partitions)
 }

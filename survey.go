@@ -80,6 +80,7 @@ func (c *Client) describeSchedules(ctx context.Context, names []string) (map[str
 }
 
 // findNextScheduled leaves Waiting zero, because a count reads all scheduled events.
+// Package diagnosis calls it through storehook.NextScheduled, and asserts its signature at run time.
 func (c *Client) findNextScheduled(ctx context.Context, streams []string) (map[string]ScheduleInfo, error) {
 	streams, err := c.checkStreamNames(ctx, streams)
 	if err != nil || len(streams) == 0 || !c.store.canSchedule() {

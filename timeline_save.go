@@ -17,7 +17,10 @@ import (
 // ends. It makes the same few calls for any number of groups, and none while all of them are idle.
 
 // recordDrain stores a drain that has ended. Even one without events counts, because it shows that the job runs.
+// The result tells the caller that a last heartbeat is worth trying. It is false if the timeline could not be read,
+// also on a store that keeps none.
 func (c *Client) recordDrain(r *consumer.Run) (hasReachedStore bool) {
+	// This is a part of the 17 seconds that Drain and docs/guides/deploy.md promise.
 	const longestWait = 3 * time.Second
 	ctx, cancel := context.WithTimeout(context.Background(), longestWait) //nolint:forbidigo // the context of the drain has ended
 	defer cancel()

@@ -28,6 +28,7 @@ func (t *tracer) noteCut(format string, args ...any) {
 	t.addNote(format, args...)
 }
 
+// noteLineageCuts names the limits that the search for causes and effects has reached.
 func (t *tracer) noteLineageCuts(l *lineage) {
 	if l.hasMoreEvents {
 		t.noteCut("There are more events than the %d that a trace can have.", maxTraced)
@@ -54,6 +55,7 @@ func (t *tracer) noteGaps() {
 }
 
 // noteMissing names the causes that were not found, and what retention may have hidden.
+// It reads what the searches and buildTree have left in t and in the roots, so it comes after them.
 func (t *tracer) noteMissing(roots []*TracedEvent) {
 	var missing, trimmed []string
 	for _, e := range roots {
@@ -92,7 +94,7 @@ func listSome(names []string) string {
 
 func quoteExcerpt(text string) string { return fmt.Sprintf("%q", excerpt.Of(text)) }
 
-// noteGap keeps the largest gap of the searches for one subject.
+// noteGap keeps the largest gap of the searches for one subject, which is a value of [TraceGap].For.
 func (t *tracer) noteGap(stream, subject string, events int64) {
 	gaps := t.notes.gaps
 	if at := slices.IndexFunc(gaps, func(g TraceGap) bool { return g.Stream == stream && g.For == subject }); at >= 0 {

@@ -16,7 +16,7 @@ import (
 // each partition in turn. It begins where the wanted events probably are: at the end of the log for a key, and at the time of their cause
 // for effects. What is left when the budget is used up goes into Trace.NotSearched.
 
-// The values of [TraceGap].For.
+// The values of [TraceGap].For. noteGaps in trace_notes.go lists them, too.
 const (
 	forIDs       = "IDs"
 	forKey       = "the key"
@@ -45,7 +45,7 @@ func newSearchMemory(report func(searched, total int64)) searchMemory {
 
 // traceSearch says what to look for in all streams.
 type traceSearch struct {
-	subject string
+	subject string // becomes TraceGap.For; forKey also makes each query return the newest events first
 	filter  Filter
 	// limit ends the search of a stream that has so many of the events.
 	limit int

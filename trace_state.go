@@ -13,6 +13,8 @@ import (
 //
 // The functions here only compute. trace_read.go reads their facts, so a rule that needs a new fact also changes that
 // file. A new State needs a text in event_state.go.
+//
+// waitObstacle in wait_waiter.go explains the same waits to a caller of Wait. A new reason belongs in both.
 
 // eventFacts is all that a group has stored about one event.
 type eventFacts struct {
@@ -39,7 +41,7 @@ func concludeState(e *TracedEvent, facts *eventFacts) EventState {
 func chooseState(e *TracedEvent, facts *eventFacts) EventState {
 	at := place{e.Partition, e.Sequence}
 	history := &facts.group.History
-	isRemoved := e.Payload == nil
+	isRemoved := e.Payload == nil // by retention, unless IsErased; so that case comes first
 	switch {
 	case e.IsErased:
 		return EventState{State: StateErased}

@@ -189,6 +189,7 @@ func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
 		ctx = store.AllowPending(ctx)
 	}
 	// By its second look, the group has usually reached the events of a waiter, unless its filter excludes them.
+	// The mark makes pgstore wake the consumers, so that they skip such events now.
 	if slices.ContainsFunc(waiters, isAtSecondLook) {
 		ctx = storehook.MarkAwaited(ctx)
 	}

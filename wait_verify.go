@@ -10,6 +10,7 @@ import (
 
 // A look knows events by their places. But a failover can lose event 87, and the next append then gets
 // that sequence. So before a waiter receives the result or the error at a place, the look checks which event is there.
+// A waiter is one call of Wait or WaitFor.
 
 // verifyPlaces ends the waiters whose event is lost. If the event was appended again at another place, its waiter goes on there.
 func (g *Group) verifyPlaces(ctx context.Context, waiters []*waiter, look *groupLook) error {
@@ -51,7 +52,7 @@ func (g *Group) verifyPlaces(ctx context.Context, waiters []*waiter, look *group
 func (s *Stream) identifyEvents(ctx context.Context, events []*awaitedEvent) (sequences map[eventID]int64, ids map[place]string, err error) {
 	sequences = make(map[eventID]int64)
 	ids = make(map[place]string)
-	if s.client.store.canSchedule() { // on other stores, to find an ID may read the whole log
+	if s.client.store.canSchedule() { // without Scheduler.FindIDs, to find an ID may read the whole log
 		wanted := make(map[eventID]bool)
 		for _, e := range events {
 			wanted[eventID{e.partition, e.id}] = true
@@ -62,6 +63,7 @@ func (s *Stream) identifyEvents(ctx context.Context, events []*awaitedEvent) (se
 				return nil, nil, err
 			}
 			for i := range found {
+				// A committed event without a sequence has -1. With 0, its waiter looks it up again.
 				sequences[idOf(&found[i])] = max(found[i].Sequence, 0)
 				ids[place{found[i].Partition, found[i].Sequence}] = found[i].ID
 			}
