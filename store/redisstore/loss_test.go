@@ -411,6 +411,18 @@ func TestForeignEntries(t *testing.T) {
 	}
 }
 
+func TestForeignEntriesBeforeFirstEvent(t *testing.T) {
+	t.Parallel()
+	s := newSubject(t, redisstore.Options{})
+	s.createStream(t, "orders", 1, "early")
+	s.do(t, "xadd", s.key("log"), "*", "hello", "world")
+	s.appendEvents(t, newEvents(2)...)
+	got := sequencesOf(s.fetchEvents(t, "early", 20))
+	if !slices.Equal(got, sequencesBetween(1, 2)) {
+		t.Errorf("fetched %v, want 1 and 2", got)
+	}
+}
+
 // If somebody has damaged an event, all others can be read, and the error has the command that removes it.
 func TestDamagedEvent(t *testing.T) {
 	t.Parallel()

@@ -19,7 +19,10 @@ repeat
   count = count + #entries
 until #entries < PAGE
 if redis.REDIS_VERSION_NUM then -- since Redis 7.0, which also counts the entries to show the lag of groups
-  call('XSETID', log, high .. '-0', 'ENTRIESADDED', high, 'MAXDELETEDID', '0-1')
+  -- The last ID may not lie below the highest deleted one. So a call of its own lowers that first, as far as Redis allows.
+  local LOWEST_ID, HIGHEST_ID = '0-1', '18446744073709551615-18446744073709551615'
+  call('XSETID', log, HIGHEST_ID, 'MAXDELETEDID', LOWEST_ID)
+  call('XSETID', log, high == '0' and LOWEST_ID or high .. '-0', 'ENTRIESADDED', high)
 else
   call('XSETID', log, high .. '-0')
 end
