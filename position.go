@@ -122,7 +122,7 @@ func (s *Stream) resolveTime(ctx context.Context, info *StreamInfo, t time.Time)
 	if err := checkTimestamp(t); err != nil {
 		return nil, err
 	}
-	found, err := s.findFirst(ctx, info, info.Last, timesSince(t), false)
+	found, err := s.findFirstUpTo(ctx, info, info.Last, timesSince(t))
 	if err != nil {
 		return nil, err
 	}

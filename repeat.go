@@ -53,7 +53,7 @@ type repetition struct {
 	passed    time.Time    // all times up to here have been added to open
 	open      []time.Time  // the times that have passed, and whose events this process has not seen in the log yet
 	logged    []loggedTime // the latest times whose events it has seen there
-	earliest  int64        // the event of an open time cannot have a lower sequence
+	earliest  int64        // the next sequence before the last time came; once retention is past it, no open time is appended
 
 	scheduled    time.Time // the time of the event that this process has left waiting
 	mayBeOverdue bool      // the waiting event may be one of a missed time, so it must be appended before it is replaced

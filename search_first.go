@@ -10,8 +10,18 @@ import (
 
 // This file finds the first or the last event of each partition in a span of time, for retention and for positions.
 
-// findFirst returns the first event of each partition that has one of the times, or the last one. It looks no further than the sequences in until.
-// The sequence is 0 for a partition without such an event.
+// findFirstUpTo returns the first event of each partition that has one of the times. It looks no further than the
+// sequences in until. The sequence is 0 for a partition without such an event.
+func (s *Stream) findFirstUpTo(ctx context.Context, info *StreamInfo, until []int64, times marks.Times) ([]marks.Found, error) {
+	return s.findFirst(ctx, info, until, times, false)
+}
+
+// findLastUpTo is like findFirstUpTo, for the last such event.
+func (s *Stream) findLastUpTo(ctx context.Context, info *StreamInfo, until []int64, times marks.Times) ([]marks.Found, error) {
+	return s.findFirst(ctx, info, until, times, true)
+}
+
+// findFirst searches from the start of each partition, or with isLast backwards from until.
 func (s *Stream) findFirst(ctx context.Context, info *StreamInfo, until []int64, times marks.Times, isLast bool) ([]marks.Found, error) {
 	log, err := s.client.store.OpenLog(ctx, s.name)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 const scheduledCost = 20
 
 // findScheduled returns the scheduled events that have text as their ID, key or correlation ID, that have the key of a
-// match, or whose cause is one of the events.
+// match, or whose cause is one of the events. These must be events that the tracer has found, and not copies.
 func (t *tracer) findScheduled(ctx context.Context, text string, events []*TracedEvent) ([]ScheduledEvent, error) {
 	keys := map[string]bool{text: true}
 	for _, e := range events {
@@ -48,7 +48,7 @@ func (t *tracer) visitScheduled(ctx context.Context, visit func(*ScheduledEvent)
 	if err != nil {
 		return err
 	}
-	end := t.chooseEnd()
+	end := t.chooseEnd() // half of the time that the trace has left
 	budget := t.options.MaxSearched / scheduledCost
 	for i, name := range streams {
 		share := budget / int64(len(streams)-i)

@@ -22,7 +22,7 @@ func (s *Stream) findTimeToOld(ctx context.Context, info *StreamInfo) (time.Dura
 		return shortest, nil
 	}
 	oldest := storedTime(time.Now().Add(-info.Config.MaxAge))
-	young, err := s.findFirst(ctx, info, info.First, timesBetween(oldest, time.Now().Add(clockSlack)), false)
+	young, err := s.findFirstUpTo(ctx, info, info.First, timesBetween(oldest, time.Now().Add(clockSlack)))
 	if err != nil {
 		return 0, err
 	}
@@ -65,7 +65,7 @@ const clockSlack = time.Minute
 // future counts as old once an old event follows it. Otherwise one wrong timestamp would keep all later events.
 func (s *Stream) findLastAged(ctx context.Context, info *StreamInfo, t time.Time, until []int64) ([]int64, error) {
 	future := time.Now().Add(clockSlack)
-	first, err := s.findFirst(ctx, info, until, timesSince(t), false)
+	first, err := s.findFirstUpTo(ctx, info, until, timesSince(t))
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (s *Stream) findLastAged(ctx context.Context, info *StreamInfo, t time.Time
 	if slices.Max(doubtful) == 0 {
 		return aged, nil
 	}
-	young, err := s.findFirst(ctx, info, doubtful, timesBetween(t, future), false)
+	young, err := s.findFirstUpTo(ctx, info, doubtful, timesBetween(t, future))
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (s *Stream) findLastAged(ctx context.Context, info *StreamInfo, t time.Time
 			doubtful[p] = young[p].Sequence - 1
 		}
 	}
-	last, err := s.findFirst(ctx, info, doubtful, timesBefore(t), true)
+	last, err := s.findLastUpTo(ctx, info, doubtful, timesBefore(t))
 	if err != nil {
 		return nil, err
 	}

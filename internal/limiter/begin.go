@@ -58,8 +58,10 @@ func (m *Limiter) mayHandleGroup(ctx context.Context) bool {
 	}
 	began := time.Now()
 	limitBefore := m.config.Places.Limit()
-	isPaused, hasLimits, err := m.config.ReadStatus(ctx)
-	mayHandle := err == nil && !isPaused && (!hasLimits || m.needsRecords()) && m.config.Places.Limit() == limitBefore
+	isPaused, hasLimits, err := m.config.ReadStatus(ctx) // also gives Places the stored MaxConcurrent
+	hasNewLimits := hasLimits && !m.needsRecords()
+	hasNewMaxConcurrent := m.config.Places.Limit() != limitBefore
+	mayHandle := err == nil && !isPaused && !hasNewLimits && !hasNewMaxConcurrent
 	m.setStatus(mayHandle, began)
 	return mayHandle
 }

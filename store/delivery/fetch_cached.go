@@ -40,7 +40,7 @@ func (f *fetch) claimCached(ctx context.Context, partitions []int) (found, error
 	for _, c := range ledgers {
 		if last := f.guessLast(c, config); last > c.Last {
 			c.Last = last
-			c.Passed = last // the swap then fails if the partition ends before the guess
+			c.Passed = last // the swap then fails if the partition ends before the guess, and only a swap lets the cache keep the guess
 		}
 	}
 	result, _, err := f.claimBySwap(ctx, &step{now: now, config: config, reader: f.storage, ledgers: ledgers})
