@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo/internal/testservers"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
+	"github.com/rheo-go/rheo/store/storetest"
 )
 
 // The server has planned each function while the tables were empty, and has statistics of that time. Then thousands of events wait behind one
@@ -19,7 +20,8 @@ func TestWaitingEventsCostOthersNoRows(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	url := testservers.Postgres(t).Database(t)
-	d := openDatabase(t, url, pgstore.Options{WithoutNotify: true}, func(c *pgxpool.Config) { c.MaxConns = 1 })
+	clock := storetest.NewClock() // the time decides which fetches also call raise_marks
+	d := openDatabase(t, url, pgstore.Options{WithoutNotify: true, Clock: clock}, func(c *pgxpool.Config) { c.MaxConns = 1 })
 	orders := d.createStream(t, "orders", 1)
 	failOn(t, errorOf(orders.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingKey})))
 	for _, table := range []string{"rheo_events", "rheo_cursors", "rheo_in_flight", "rheo_renewals", "rheo_queued", "rheo_queues"} {
@@ -48,6 +50,7 @@ func TestWaitingEventsCostOthersNoRows(t *testing.T) {
 		appendKeys(20, "")
 		before := countRows()
 		for range 2 {
+			clock.Advance(time.Millisecond)
 			deliveries := d.mustFetch(t, "orders", "g", 10)
 			failOn(t, d.renew(ctx, time.Minute, deliveries...))
 			failOn(t, d.settle(ctx, store.Settlement{Outcome: store.Retry, Delay: time.Hour}, deliveries[0]))
