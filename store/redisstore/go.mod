@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20261230125141-8c1162b54375
+	github.com/rheo-go/rheo v0.0.0-20261230133257-e332e908d7cf
 	go.uber.org/goleak v1.3.0
 )
 
