@@ -51,7 +51,7 @@ const (
 	StateHandledOrDiscarded State = "handled_or_discarded"
 	// StateHandledOrSkipped means that the group may have passed the event without a handler: by a seek, an earlier filter, or its start.
 	StateHandledOrSkipped State = "handled_or_skipped"
-	// StateFinished means that a handler has finished the event. The group does not know of a discard or a seek by an earlier release of Rheo.
+	// StateFinished means that a handler has finished the event.
 	StateFinished State = "finished"
 )
 

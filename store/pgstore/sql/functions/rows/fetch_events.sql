@@ -1,5 +1,5 @@
 -- fetch_events wraps lease_events for processes of an earlier release (commit 8ec93c85). This release never calls it.
--- Keep its behaviour while docs/upgrading-commits.md supports upgrades from there. These processes read the results
+-- Keep its behaviour while UPGRADING.md supports upgrades from there. These processes read the results
 -- by position, and take a null in now for a group that is not in rows. Skipped includes 1 for must_repeat, which makes
 -- them fetch again at once. The notification tells their peers that they need not fetch.
 -- Locks: those of lease_events.
