@@ -139,8 +139,7 @@ func copyRecords(ctx context.Context, orders *rheo.Stream, records []Record) err
 
 func ensureTopic(ctx context.Context, client *rheo.Client) (*rheo.Group, error) {
 	orders, err := client.EnsureStream(ctx, "orders", &rheo.StreamConfig{
-		Partitions: 16,
-		MaxAge:     7 * 24 * time.Hour, // was retention.ms
+		MaxAge: 7 * 24 * time.Hour, // was retention.ms
 	})
 	if err != nil {
 		return nil, err
