@@ -31,7 +31,8 @@ type cloudEventsHandler struct {
 // NewCloudEventsHandler returns a handler that appends CloudEvents 1.0 to a stream, in binary mode or as structured JSON. It has no login:
 // mount it behind yours.
 //
-//   - The ID of the event is SOURCE#ID, so a repeated request stores one event. If that is no valid ID, it is a hash of both.
+//   - The ID of the event is SOURCE#ID, so a repeated request stores one event. If that is no valid ID, or the source contains
+//     a #, it is a hash of both.
 //   - The key is the attribute partitionkey, or else subject. Type and timestamp are the attributes type and time.
 //   - The metadata has all attributes, with "ce_" before their names. Traceparent and tracestate keep their names.
 //   - JSON data is the payload. Text becomes a JSON string. Other data becomes a JSON string in base64, and the metadata [MetadataEncoding]

@@ -43,8 +43,8 @@ func divideByPartition(leases []*lease.Lease) (batches [][]*lease.Lease) {
 // lastBatches has the newest batch of each ordered partition.
 type lastBatches map[int]*lease.Batch
 
-// replace links and remembers the new batch of each partition. It returns the batches before them, unless those are gone: the store would not
-// have leased a new one unless those leases were lost.
+// replace links and remembers the new batch of each partition. It returns the leases of the batches before them, which
+// may be settled already. The others are lost, or the store would not have leased a new batch.
 func (b lastBatches) replace(batches [][]*lease.Lease) (lost []*lease.Lease) {
 	for _, batch := range batches {
 		partition := batch[0].Event.Partition

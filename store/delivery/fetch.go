@@ -98,8 +98,8 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		}
 		return deliveries, err
 	})
-	// Suspects, dead letters and skipped events are stored already, so no later fetch would report them. An error would
-	// make the caller discard the report.
+	// Suspects, dead letters and skipped events are stored already, so no later fetch would report them. A caller that
+	// repeats a failed fetch, such as a wrapper of the store, would lose the report.
 	hasStoredFindings := report.SuspectDue || len(report.Dead) > 0 || report.Skipped > 0
 	if hasStoredFindings {
 		return deliveries, report, nil // if an error lasts, the next fetch returns it

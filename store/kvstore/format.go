@@ -26,6 +26,8 @@ import (
 //	GROUP/expiries/...           the IDs of these records, by their expiry
 //	deleted/PREFIX               a prefix whose keys are still to be removed
 //
+// Records are JSON with the names of their Go fields, also those of waiting.Row, store.Heartbeat and store.LimitRecord.
+//
 // Prefixes are random, so that a new stream or group never sees the keys of a deleted one with the same name.
 const (
 	streamsPrefix = "streams/"

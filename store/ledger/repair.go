@@ -12,8 +12,8 @@ import "cmp"
 // To add a repair, pass editRuns a function that changes one run. It does the splitting and merging of runs, with the editor of edit.go.
 // A handler may still work on a leased event, so RetryNow and GiveUp leave those alone; see TestRetryNowAndGiveUp.
 
-// ReasonGivenUp is the reason of an event that was given up by hand before it had failed. The consumer, SQL of pgstore
-// and strikes.lua of redisstore repeat the text.
+// ReasonGivenUp is the reason of an event that was given up by hand in flight, or before it had failed. The consumer,
+// SQL of pgstore and strikes.lua of redisstore repeat the text.
 const ReasonGivenUp = "given up by hand"
 
 // RetryNow ends the delay of events in the ranges: of those that wait for a retry, and of those that are held (deferred by an open circuit

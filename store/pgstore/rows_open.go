@@ -79,7 +79,8 @@ type rowsCounts struct {
 	Estimated      bool   `json:"estimated"`
 }
 
-// describePartition returns the progress in a partition whose log has the sequences from first to last.
+// describePartition returns the progress in a partition whose log has the sequences from first to last. The view lag
+// computes the same counts, and sql/groups.sql the event after the frontier.
 func (c *rowsCounts) describePartition(partition int, first, last int64) rheo.PartitionInfo {
 	reached := max(c.Cursor, first-1) // the next fetch will skip what the log has lost
 	frontier := reached               // all events up to it are finished

@@ -13,8 +13,8 @@ import (
 // Settle records how attempts have ended, and Renew extends leases. Both run one script for each partition that has
 // some of the leases.
 //
-// The script checks each lease by itself, so a lost lease does not fail the others. The rules are in the scripts:
-// this file only writes their arguments, in the order that settle.lua and renew.lua read them.
+// The script checks each lease by itself, so a lost lease does not fail the others. This file writes the arguments,
+// in the order that settle.lua and renew.lua read them. Its only rule is that a plain release gets no check of the order.
 
 var (
 	settleScript = loadScript("settle")

@@ -3,7 +3,7 @@
 -- lowest unfinished event, or null.
 --
 -- This stand-in ledger shows one range, from lowest_open to the cursor, as unfinished: if only 40 and 90 are, and the cursor is 100, it says 40 to 100. It
--- may show finished events as unfinished, but never the reverse. Earlier releases decode the bytes, so these must follow store/ledger/encode.go: a list
+-- may show finished events as unfinished, but never the reverse. Earlier releases decode the bytes, so these must follow store/ledger/format.go: a list
 -- of numbers as uvarints, and a checksum. The version must stay random, because count_for_view uses it as a secret.
 --
 -- Locks: the caller has locked the ledger.
