@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/google/go-cmp v0.7.0
-	github.com/rheo-go/rheo v0.0.0-20261230133257-e332e908d7cf
+	github.com/rheo-go/rheo v0.0.0-20261230182730-0457eeabd3ca
 	go.opentelemetry.io/otel v1.46.0
 	go.opentelemetry.io/otel/metric v1.46.0
 	go.opentelemetry.io/otel/sdk v1.46.0

@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261230133257-e332e908d7cf
+	github.com/rheo-go/rheo v0.0.0-20261230182730-0457eeabd3ca
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
