@@ -227,3 +227,35 @@ func TestSharedFetchSeesTheBacklog(t *testing.T) {
 		t.Errorf("with a backlog, the report is %+v", report)
 	}
 }
+
+// The server sends whole commits, so small fetches must not get the same one again and again.
+func TestFetchesReceiveACommitOnce(t *testing.T) {
+	t.Parallel()
+	const events = 100
+	for _, size := range []int{1 << 20, 3 << 20, 10 << 20} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			writer := newProcess(t, mongostore.Options{})
+			writer.create(t, "orders", 1, "g")
+			batch := make([]rheo.Event, events)
+			for i := range batch {
+				batch[i].Payload = rheo.JSON(strings.Repeat("x", size/events))
+			}
+			if _, err := writer.client.Stream("orders").Append(t.Context(), batch...); err != nil {
+				t.Fatal(err)
+			}
+
+			s := writer.newNeighbor(t)
+			var received atomic.Int64
+			s.proxy.watchReplies(func(body bson.Raw) { received.Add(int64(len(body))) })
+			for range 4 {
+				deliveries, err := s.tryFetch(t.Context(), "orders", 1)
+				if err != nil || len(deliveries) != 1 {
+					t.Fatalf("fetched %d events, %v", len(deliveries), err)
+				}
+			}
+			if times := float64(received.Load()) / float64(size); times < 1 || times > 1.1 {
+				t.Errorf("the server has sent the commit %.1f times, want once", times)
+			}
+		})
+	}
+}

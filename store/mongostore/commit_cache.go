@@ -23,20 +23,15 @@ type partitionName struct {
 	partition int
 }
 
-const (
-	// maxCacheSize limits the cache, and maxCachedCommit a single commit, in bytes.
-	maxCacheSize    = 8 << 20
-	maxCachedCommit = 2 << 20
-)
+// maxCacheSize limits the cache, in bytes. A larger commit stays as the only entry, because the larger a commit is, the
+// more fetches need it (TestFetchesReceiveACommitOnce).
+const maxCacheSize = 8 << 20
 
 func compareFirst(c *commit, first int64) int { return cmp.Compare(c.First, first) }
 
 // add puts a commit into the cache. If the cache is full, the oldest entries go.
 func (r *commitCache) add(c *commit) {
 	size := c.countBytes()
-	if size > maxCachedCommit {
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.commits == nil {
@@ -50,7 +45,7 @@ func (r *commitCache) add(c *commit) {
 	r.commits[name] = slices.Insert(r.commits[name], i, c)
 	r.queue = append(r.queue, c)
 	r.size += size
-	for r.size > maxCacheSize {
+	for r.size > maxCacheSize && len(r.queue) > 1 {
 		r.removeOldest()
 	}
 }

@@ -53,8 +53,12 @@ func TestCommitCacheIsBounded(t *testing.T) {
 	if cache.findCommit("s", 0, n) == nil || cache.findCommit("s", 0, 1) != nil {
 		t.Error("the cache does not have the latest commits")
 	}
-	cache.add(makeCommit("s", 1, 1, 1, maxCachedCommit))
-	if cache.findCommit("s", 1, 1) != nil {
-		t.Error("the cache has a commit that is too large")
+	cache.add(makeCommit("s", 1, 1, 1, maxCacheSize))
+	if cache.findCommit("s", 1, 1) == nil || len(cache.queue) != 1 {
+		t.Errorf("the cache has %d commits, want only the one that exceeds its size", len(cache.queue))
+	}
+	cache.add(makeCommit("s", 1, 2, 1, payload))
+	if cache.size > maxCacheSize {
+		t.Errorf("after the next commit, the cache has %d bytes", cache.size)
 	}
 }
