@@ -121,9 +121,9 @@ func (f *fetch) fetchFrom(ctx context.Context, partitions []int) error {
 			return nil
 		}
 		next, err := f.leaseEvents(ctx, p, nil)
+		var s *selection
 		for err == nil && next != nil && !f.isFull() {
-			var s *selection
-			s, err = f.selectEvents(ctx, p, next)
+			s, err = f.selectEvents(ctx, p, next, countAhead(s, next))
 			if err == nil {
 				next, err = f.leaseEvents(ctx, p, s)
 			}

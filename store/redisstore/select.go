@@ -98,16 +98,27 @@ func (f *fetch) confirmFilter(ctx context.Context) error {
 	return nil
 }
 
-// selectEvents compares new events with the filter of the group, until it has as many as the fetch still needs. It reads them without a
+// countAhead returns how many more matches a selection needs than its fetch, if other fetches have overtaken the last
+// one. They will probably pass as many events again, so the fetch would otherwise lose each race for the same few events.
+func countAhead(last *selection, next *newRange) int {
+	const most = 1000
+	if last == nil {
+		return 0
+	}
+	passed := max(next.after-last.after, 0)
+	return int(min(2*passed, most))
+}
+
+// selectEvents compares new events with the filter of the group, until it has as many as the fetch still needs, and ahead more. It reads them without a
 // script, because Redis then needs a quarter of the time. If another fetch leases them meanwhile, fetch.lua notices.
-func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange) (*selection, error) {
+func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange, ahead int) (*selection, error) {
 	if !next.isFilterKnown {
 		if err := f.confirmFilter(ctx); err != nil {
 			return nil, err
 		}
 	}
 	where := storekit.FilterOf(f.request, f.group.where)
-	wantedEvents := f.request.CountWantedNew() - len(f.deliveries)
+	wantedEvents := f.request.CountWantedNew() - len(f.deliveries) + ahead
 	wantedBytes := cmp.Or(f.bytesLeft(), math.MaxInt)
 	s := &selection{after: next.after, through: min(next.last, next.after+storekit.MaxSelected), fence: next.fence}
 	p := part{f.group.stream, partition}
