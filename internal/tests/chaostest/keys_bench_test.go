@@ -218,21 +218,32 @@ func (l *backlog) findFullShare(histories map[place][]*delivery, process int, fr
 	return 0
 }
 
-// findTakeover returns when other processes had all events that the killed one has held, and the keys of these events.
+// findTakeover returns when other processes had resumed each key of which the killed one has held events, and these keys.
+// The later events of a key do not count, because they take turns with the other keys.
 func (l *backlog) findTakeover(histories map[place][]*delivery, killed int, killedAt int64) (takenAt int64, keys map[string]bool) {
 	keys = make(map[string]bool)
+	retaken := make(map[string][]int64)
 	for at, history := range histories {
+		key := l.keys[at]
 		for i, d := range history {
 			switch {
 			case d.journal != killed || slices.Contains(d.stored[:], true):
 			case i+1 < len(history):
-				takenAt, keys[l.keys[at]] = max(takenAt, history[i+1].heldFrom), true
+				keys[key] = true
+				retaken[key] = append(retaken[key], history[i+1].heldFrom)
 			case d.succeededAt == 0:
-				l.Fatalf("nobody has taken over the event %+v", at)
+				keys[key] = true
 			}
 		}
 	}
-	return max(takenAt, killedAt), keys
+	takenAt = killedAt
+	for key := range keys {
+		if len(retaken[key]) == 0 {
+			l.Fatalf("nobody has taken over the key %s", key)
+		}
+		takenAt = max(takenAt, slices.Min(retaken[key]))
+	}
+	return takenAt, keys
 }
 
 // findLongestPause returns the longest time within a period in which no event of some key was handled.
