@@ -17,6 +17,7 @@ import (
 
 var (
 	rounds    = flag.Int("rounds", 1, "how often to run each case")
+	burst     = flag.Int("burst", 25, "how many `orders` each append of the load live has; lower it if the load fills all cores")
 	chartFile = flag.String("chart", "", "draw the latency of the service into this SVG `file`")
 )
 

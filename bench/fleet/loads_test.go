@@ -15,7 +15,7 @@ import (
 const (
 	backlog = "backlog" // more events wait than the handlers can do; the result is events a second
 	trickle = "trickle" // 20 events a second; the result is the median time until a handler begins
-	live    = "live"    // the same with 500 events a second, in appends of 25
+	live    = "live"    // the same with 500 events a second, in appends of 25; the flag -burst changes both
 	flow    = "flow"    // the same with 1,000 events a second, in appends of 50
 	single  = "single"  // the same with 100 events a second at random times; on PostgreSQL, each in a transaction
 	rare    = "rare"    // one event a second; the result is the round trips for each, without those of idle time
@@ -59,7 +59,7 @@ func (s scene) run(tb testing.TB, running *servers) result {
 	case rare:
 		return s.runRare(tb, running)
 	case live:
-		return s.runLive(tb, running, 25, spreadAppends())
+		return s.runLive(tb, running, *burst, spreadAppends())
 	case flow:
 		return s.runLive(tb, running, 50, spreadAppends())
 	case single:
