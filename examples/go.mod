@@ -9,11 +9,11 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20261230182730-0457eeabd3ca
-	github.com/rheo-go/rheo/rheowatermill v0.0.0-20261230182730-0457eeabd3ca
-	github.com/rheo-go/rheo/store/filestore v0.0.0-20261230182730-0457eeabd3ca
-	github.com/rheo-go/rheo/store/pgstore v0.0.0-20261230182730-0457eeabd3ca
-	github.com/rheo-go/rheo/store/redisstore v0.0.0-20261230182730-0457eeabd3ca
+	github.com/rheo-go/rheo v0.0.0-20261231001457-1a66449a8f45
+	github.com/rheo-go/rheo/rheowatermill v0.0.0-20261231001457-1a66449a8f45
+	github.com/rheo-go/rheo/store/filestore v0.0.0-20261231001457-1a66449a8f45
+	github.com/rheo-go/rheo/store/pgstore v0.0.0-20261231001457-1a66449a8f45
+	github.com/rheo-go/rheo/store/redisstore v0.0.0-20261231001457-1a66449a8f45
 	github.com/robfig/cron/v3 v3.0.1
 	github.com/standard-webhooks/standard-webhooks/libraries v1.3.0
 	go.etcd.io/bbolt v1.5.0

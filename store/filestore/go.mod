@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20261230182730-0457eeabd3ca
+	github.com/rheo-go/rheo v0.0.0-20261231001457-1a66449a8f45
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
