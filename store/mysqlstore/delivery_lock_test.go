@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,11 +26,17 @@ func (p *process) settleLocked(outcome store.Outcome, leases []store.Lease) erro
 	return errors.Join(append(results, err)...)
 }
 
-// waitForLockers waits until so many statements are locking ledgers.
+// waitForLockers waits until so many transactions wait for a lock in the database of the process. The list of processes
+// would not do, because it shows a statement before that has its place in a queue.
 func (p *process) waitForLockers(n int) {
 	p.tb.Helper()
-	const count = "SELECT COUNT(*) FROM information_schema.processlist WHERE db = DATABASE() AND id <> CONNECTION_ID() AND info LIKE '%FOR UPDATE%'"
-	waitUntil(p.tb, fmt.Sprint(n, " statements wait"), func() bool { return queryValue[int](p.tb, p.db, count) == n })
+	database := queryValue[string](p.tb, p.db, "SELECT DATABASE()")
+	lockWait := regexp.MustCompile(`TO BE GRANTED:\n.* of table \W` + regexp.QuoteMeta(database) + `\W`) // the quotes depend on sql_mode
+	waitUntil(p.tb, fmt.Sprint(n, " transactions wait"), func() bool {
+		var engine, name, status string
+		noError(p.tb, p.db.QueryRowContext(p.tb.Context(), "SHOW ENGINE INNODB STATUS").Scan(&engine, &name, &status))
+		return len(lockWait.FindAllString(status, -1)) == n
+	})
 }
 
 // checkQueues lets a settlement arrive behind six transactions. Only the first two may go before it, so the others commit only afterwards.
