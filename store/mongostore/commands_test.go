@@ -234,6 +234,7 @@ func TestFetchesReceiveACommitOnce(t *testing.T) {
 	const events = 100
 	for _, size := range []int{1 << 20, 3 << 20, 10 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			t.Parallel()
 			writer := newProcess(t, mongostore.Options{})
 			writer.create(t, "orders", 1, "g")
 			batch := make([]rheo.Event, events)
