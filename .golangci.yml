@@ -25,7 +25,7 @@ linters:
     - fatcontext # a ctx that grows in a loop: every worker here has one
     - noctx # a database or network call that cannot be cancelled holds up the drain
     # Boundaries.
-    - depguard # one choice for logs, errors and random numbers; which package may import which is in internal/archtest
+    - depguard # one choice for logs, errors and random numbers; which package may import which is in internal/tests/archtest
     - forbidigo # real sleeping, printing, contexts from nowhere
     # Simplicity.
     - funlen # a function fits a screen

@@ -81,7 +81,7 @@ vuln: ## look for known vulnerabilities in the dependencies and in your Go versi
 
 .PHONY: imports
 imports: ## check the import direction, the dependency budget, the modules' files and the docs
-	@go test -count=1 ./internal/archtest
+	@go test -count=1 ./internal/tests/archtest
 
 .PHONY: bench
 bench: ## run every module's benchmarks; BENCH=regexp, BENCHTIME=1s
@@ -162,7 +162,7 @@ demo: ## take the tour on real events
 .PHONY: api
 api: ## compare the exported API, the commands, the flags and the migrations with the last release
 	@bash .ci/api check
-	@go test -vet=off -run '^TestReleased(Flags|Migrations)$$' ./cmd/rheo/internal/cli ./internal/archtest
+	@go test -vet=off -run '^TestReleased(Flags|Migrations)$$' ./cmd/rheo/internal/cli ./internal/tests/archtest
 
 .PHONY: pins
 pins: ## let the modules require each other at HEAD, so that main installs from git; adds a commit
@@ -197,7 +197,7 @@ browser:
 # What several modules need. Otherwise each of those that are tested side by side would compile it.
 .PHONY: compile
 compile: testgate
-	@go build ./cmd/rheo/... ./internal/testservers go.uber.org/goleak
+	@go build ./cmd/rheo/... ./internal/tests/testservers go.uber.org/goleak
 
 .PHONY: testgate
 testgate:

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/rheo-go/rheo/internal/marks"
 	"github.com/rheo-go/rheo/internal/search"
+	"github.com/rheo-go/rheo/internal/search/marks"
 	"github.com/rheo-go/rheo/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/marks"
+	"github.com/rheo-go/rheo/internal/search/marks"
 	"github.com/rheo-go/rheo/store"
 )
 

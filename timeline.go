@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 	"github.com/rheo-go/rheo/internal/timeline"
 	"github.com/rheo-go/rheo/store"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/holds"
+	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -106,7 +106,7 @@ func TestStateOfNamedEventWithoutKey(t *testing.T) {
 
 func TestStateUnderHold(t *testing.T) {
 	t.Parallel()
-	for reason, want := range map[string]string{holds.SlowReason: " are slow: ", "no VAT ID": " fail: "} {
+	for reason, want := range map[string]string{circuits.SlowReason: " are slow: ", "no VAT ID": " fail: "} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTraceShop(t)
 			group, err := s.orders.EnsureGroup(t.Context(), "g", nil)

@@ -26,7 +26,7 @@
 // [Subjects], [SQLiteSubjects], [PostgresSubjects], [MySQLSubjects] and [RedisSubjects] are where subjects are
 // registered. Those in PostgreSQL each have a database of their own, on the server
 // that RHEO_TEST_POSTGRES_URL names or on a throwaway one on the loopback
-// interface, with the settings of internal/testservers. Run them with
+// interface, with the settings of internal/tests/testservers. Run them with
 //
 //	GOWORK=off go run ./cmd/compare --outbox 1.2s --rounds 5
 //	GOWORK=off go run ./cmd/compare --events 50000 --batch 100 --callers 1,8

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // TestSubjects checks that the subjects do the work that is measured: they deliver each event once, with any number of callers.

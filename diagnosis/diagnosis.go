@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 )
 
 // State is what is known about a group at one time. Only Group and Now are needed. The other fields make the findings more precise.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 	"github.com/rheo-go/rheo/internal/heartbeat"
 	"github.com/rheo-go/rheo/internal/timing"
 )

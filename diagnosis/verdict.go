@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 )
 
 // This file judges only whether the work of a group gets done. It runs before there are any findings. work.go

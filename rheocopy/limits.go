@@ -8,7 +8,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/rates"
-	"github.com/rheo-go/rheo/internal/ratestate"
+	"github.com/rheo-go/rheo/internal/rates/ratestate"
 	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )

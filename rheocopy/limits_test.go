@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/places"
-	"github.com/rheo-go/rheo/internal/ratestate"
+	"github.com/rheo-go/rheo/internal/rates/ratestate"
+	"github.com/rheo-go/rheo/internal/rates/semaphore"
 	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/rheocopy"
 	"github.com/rheo-go/rheo/store"
@@ -52,7 +52,7 @@ func TestCopyKeepsMaxConcurrentWithoutItsPlaces(t *testing.T) {
 	source := must(from.stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{MaxConcurrent: 5}))
 	check(source.PauseKey(ctx, "ann", "unpaid", time.Time{}))
 	table := must(recordsOf(from).ReadPlaces(ctx))
-	table.Holders = []places.Holder{{ID: "killed", Places: 5, Expires: table.Now.Add(time.Hour)}}
+	table.Holders = []semaphore.Holder{{ID: "killed", Places: 5, Expires: table.Now.Add(time.Hour)}}
 	must(recordsOf(from).SwapPlaces(ctx, table))
 	must(rheocopy.Copy(ctx, from, to, "s", nil))
 

@@ -7,7 +7,7 @@ import (
 )
 
 // The log has no index on the time. To search by time, a store keeps time marks in its place, such as "the events 257
-// to 512 of partition 0 are from 09:14 to 09:20". Package internal/marks decides which blocks get a mark.
+// to 512 of partition 0 are from 09:14 to 09:20". Package internal/search/marks decides which blocks get a mark.
 
 // TimeMarks are the time marks of a stream: the earliest and the latest timestamp of blocks of events in a row. With them, Rheo finds the
 // events of an hour without reading those of a year. A store only measures and keeps the marks. Rheo chooses the blocks, and decides when.

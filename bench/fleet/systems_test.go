@@ -23,7 +23,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/mongostore"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"

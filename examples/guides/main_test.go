@@ -1,5 +1,5 @@
 // Package guides has the code of the pages in docs/guides, and runs it. If you change code here, change
-// it on the page, too: internal/archtest compares them.
+// it on the page, too: internal/tests/archtest compares them.
 package guides
 
 import (
@@ -11,7 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/rheotest"
 )
 

@@ -13,8 +13,8 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/docpages"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/docpages"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/rheotest"
 	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/pgstore"

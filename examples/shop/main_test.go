@@ -19,7 +19,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/examples/internal/demotest"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/rheotest"
 	"github.com/rheo-go/rheo/store/pgstore/pgstoretest"
 )

@@ -3,7 +3,7 @@ package consumer
 import (
 	"time"
 
-	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 )
 
 // This file describes a run for the heartbeat of its process. Any goroutine may call these methods.

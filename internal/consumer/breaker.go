@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/breaker"
-	"github.com/rheo-go/rheo/internal/holds"
-	"github.com/rheo-go/rheo/internal/lease"
-	"github.com/rheo-go/rheo/internal/places"
+	"github.com/rheo-go/rheo/internal/consumer/breaker"
+	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/rates/semaphore"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -27,22 +27,22 @@ func (r *Consumer) newBreaker(o *Options) *breaker.Breaker {
 
 func (r *Consumer) countCapacity() (handlers, mostSlow int) {
 	handlers = min(r.Concurrency, r.demand.maxInFlight)
-	mostSlow = places.CountForSlow(handlers)
+	mostSlow = semaphore.CountForSlow(handlers)
 	if share, ok := r.places.Share(); ok {
 		return min(handlers, share.Places), min(mostSlow, share.ForSlow)
 	}
 	return handlers, mostSlow
 }
 
-// ListHolds returns the holds of the run; see [holds.Circuits.ListHolds].
-func (r *Run) ListHolds() []holds.Hold { return r.breaker.ListHolds() }
+// ListHolds returns the holds of the run; see [circuits.Circuits.ListHolds].
+func (r *Run) ListHolds() []circuits.Hold { return r.breaker.ListHolds() }
 
 // breakerOwner implements [breaker.Owner].
 type breakerOwner struct{ run *Run }
 
-func (o breakerOwner) DescribeGroup() holds.Group {
+func (o breakerOwner) DescribeGroup() circuits.Group {
 	config := o.run.config.Load()
-	group := holds.Group{
+	group := circuits.Group{
 		MaxAttempts: config.MaxAttempts, MinRetryDelay: config.MinRetryDelay, MaxRetryDelay: config.MaxRetryDelay,
 		Failed: o.run.failedEvents.Load(),
 	}
@@ -63,7 +63,7 @@ func (o breakerOwner) Repair(ctx context.Context, request store.RepairRequest) (
 	return o.run.repairGroup(ctx, request)
 }
 
-func (o breakerOwner) SaveHolds(ctx context.Context, named []holds.Hold, more int, keepFor time.Duration) error {
+func (o breakerOwner) SaveHolds(ctx context.Context, named []circuits.Hold, more int, keepFor time.Duration) error {
 	return o.run.Group.SaveHolds(ctx, named, more, keepFor)
 }
 

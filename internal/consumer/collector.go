@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 )
 
 // A BatchHandler gets many events in one call, for example to write 100 rows with one INSERT. One goroutine, the collector, stands between the fetch

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )

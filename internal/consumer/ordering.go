@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 )
 
 // The fetch loop divides the events of each fetch into batches, and one worker handles a batch from its beginning to its end. That is how a consumer

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/consumer/limiter"
 	"github.com/rheo-go/rheo/internal/errkind"
-	"github.com/rheo-go/rheo/internal/lease"
-	"github.com/rheo-go/rheo/internal/limiter"
 	"github.com/rheo-go/rheo/store"
 )
 
-// Under the group's MaxConcurrent, each call of a handler needs a place (package places), and so does each event of a
+// Under the group's MaxConcurrent, each call of a handler needs a place (package semaphore), and so does each event of a
 // receiver. This file connects a run with the semaphore that has its places. The run fetches only for those, so a
 // process without a place leaves all events to the others. workers.go and receiver_places.go use the places.
 

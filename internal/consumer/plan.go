@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/breaker"
-	"github.com/rheo-go/rheo/internal/limiter"
+	"github.com/rheo-go/rheo/internal/consumer/breaker"
+	"github.com/rheo-go/rheo/internal/consumer/limiter"
 	"github.com/rheo-go/rheo/store"
 )
 

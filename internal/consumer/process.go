@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/suspects"
+	"github.com/rheo-go/rheo/internal/consumer/suspects"
 	"github.com/rheo-go/rheo/store"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/store"
 )
 

@@ -3,7 +3,7 @@ package consumer
 import (
 	"sync"
 
-	"github.com/rheo-go/rheo/internal/lease"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 )
 
 // A receiver has no workers that could hold its places (places.go). So each event takes one when a caller gets it, and

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/errkind"
-	"github.com/rheo-go/rheo/internal/lease"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )

@@ -19,7 +19,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/store"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 	"github.com/rheo-go/rheo/store"
 )
 

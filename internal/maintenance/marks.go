@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/rheo-go/rheo/internal/errkind"
-	"github.com/rheo-go/rheo/internal/marks"
+	"github.com/rheo-go/rheo/internal/search/marks"
 )
 
 // markStreams makes the marks that no append has made: those of events from transactions, from SQL, and from earlier releases. It receives

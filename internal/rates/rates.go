@@ -40,7 +40,7 @@ var Group = Scope{IsGroup: true}
 func Key(key string) Scope { return Scope{Key: key} }
 
 // State has the facts about one scope that all processes share. It is stored as JSON. The zero value lets events go at once.
-// limitState in package cutoff repeats some of the JSON names, and places.Table must share none of them.
+// limitState in package cutoff repeats some of the JSON names, and semaphore.Table must share none of them.
 // The lag SQL of PostgreSQL and MySQL reads throttled_until, so a new reason to wait can need migrations.
 type State struct {
 	// Key lets the root list the limits by key. No rule here reads it, and an erasure must remove it.

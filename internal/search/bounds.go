@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/marks"
 	"github.com/rheo-go/rheo/internal/match"
+	"github.com/rheo-go/rheo/internal/search/marks"
 	"github.com/rheo-go/rheo/store"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/marks"
+	"github.com/rheo-go/rheo/internal/search/marks"
 	"github.com/rheo-go/rheo/store"
 )
 

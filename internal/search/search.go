@@ -13,7 +13,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/rheo-go/rheo/internal/marks"
+	"github.com/rheo-go/rheo/internal/search/marks"
 	"github.com/rheo-go/rheo/store"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/activity"
+	"github.com/rheo-go/rheo/internal/consumer/activity"
 )
 
 const (

@@ -3,7 +3,7 @@ package filestore_test
 import (
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/cutoff"
+	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/store/filestore"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/cutoff"
+	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/store/kvstore"
 )
 

@@ -3,7 +3,7 @@ package memstore_test
 import (
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/cutoff"
+	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 

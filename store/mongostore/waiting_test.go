@@ -7,7 +7,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/rheo-go/rheo/internal/rowstest"
+	"github.com/rheo-go/rheo/internal/tests/rowstest"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // BenchmarkIdleGroups measures what 100 groups without events cost the server. One operation is one second. It needs Linux.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/crashload"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/crashload"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/rheo-go/rheo/internal/cutoff"
+	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 

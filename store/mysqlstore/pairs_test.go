@@ -11,7 +11,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/cutoff"
+	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )

@@ -3,7 +3,7 @@ package mysqlstore_test
 import (
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/rowstest"
+	"github.com/rheo-go/rheo/internal/tests/rowstest"
 )
 
 func TestWaitingRows(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // readDefinitions returns the text of each function of Rheo, by its name and parameters.

@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/rowstest"
+	"github.com/rheo-go/rheo/internal/tests/rowstest"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )

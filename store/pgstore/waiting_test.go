@@ -3,7 +3,7 @@ package pgstore_test
 import (
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/rowstest"
+	"github.com/rheo-go/rheo/internal/tests/rowstest"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 

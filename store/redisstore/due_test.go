@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	circuits "github.com/rheo-go/rheo/internal/holds"
+	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
 )
 
 // Each process says in the document of a group what its circuit breaker holds back (its holds), so that all others can

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/filename"
+	"github.com/rheo-go/rheo/store/sqlitestore/internal/filename"
 )
 
 // If somebody deletes or replaces the database file while a process has it open, SQLite goes on writing to the old file

@@ -22,7 +22,7 @@ import (
 	"os/signal"
 
 	"github.com/rheo-go/rheo/bench"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 func main() {

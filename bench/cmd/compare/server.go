@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo/bench"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // postgres starts the PostgreSQL server of the tests, or uses the one in RHEO_TEST_POSTGRES_URL.

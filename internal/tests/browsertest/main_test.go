@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"go.uber.org/goleak"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 var screenshots = flag.String("screenshots", "", "check every page on all screens, and save its pictures in this `directory`")

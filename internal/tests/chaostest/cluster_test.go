@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // site is where a campaign takes place.

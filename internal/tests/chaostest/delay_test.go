@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 var loopbackAddress = regexp.MustCompile(`127\.0\.0\.1:\d+`)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // Between two drains of one process, a gateway drops all its connections: first with a reset, and then in silence.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // BenchmarkIdle counts for a minute what a process sends whose 200 groups have nothing to do: commands to Redis, and round trips to

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 var measureFlag = flag.Duration("trouble", 0, "let each trouble last so long, use the default options, and print the seconds back to work")

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/ratestate"
+	"github.com/rheo-go/rheo/internal/rates/ratestate"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/store"
 )

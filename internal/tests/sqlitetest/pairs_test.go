@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/cutoff"
+	"github.com/rheo-go/rheo/internal/tests/cutoff"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 

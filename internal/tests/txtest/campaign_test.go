@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // fireFor names a variable with the length of TestCountUnderFire, for example 2m. The default is a few seconds.

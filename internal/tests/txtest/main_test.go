@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // TestMain runs the tests, or a consumer if another test has started this process.

@@ -14,7 +14,7 @@ import (
 	"gorm.io/gorm"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 

@@ -5,7 +5,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 func TestCopyOnMySQL(t *testing.T) {

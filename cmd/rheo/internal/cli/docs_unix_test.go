@@ -18,13 +18,13 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/docpages"
+	"github.com/rheo-go/rheo/internal/tests/docpages"
 	"github.com/rheo-go/rheo/store/filestore"
 )
 
 const docsRoot = "../../../.."
 
-// docCommandsNotRun matches the commands of the docs that TestDocsCommandsRun leaves out. TestDocsCommandsExist and internal/archtest
+// docCommandsNotRun matches the commands of the docs that TestDocsCommandsRun leaves out. TestDocsCommandsExist and internal/tests/archtest
 // still check their flags, targets and packages.
 var docCommandsNotRun = regexp.MustCompile(strings.Join([]string{
 	`^(cd \S+ && )?(\w+=\S+ )*(go|make|git|bash) `,  // build or change a project

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/mysqlstore/mysqlstoretest"
 	"github.com/rheo-go/rheo/store/pgstore/pgstoretest"
 	"github.com/rheo-go/rheo/store/sqlitestore"

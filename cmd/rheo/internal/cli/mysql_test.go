@@ -5,7 +5,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // TestMySQLURL checks that a wrong URL is reported at once, without the password.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // newPostgres returns a shell for a new database without a schema.

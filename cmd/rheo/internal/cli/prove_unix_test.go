@@ -17,7 +17,7 @@ import (
 
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/prove"
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // The tests of each store run the whole suite already, so by default these tests run the topics that use a sandbox in special ways.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 func TestSwitch(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rheo-go/rheo/internal/testservers"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
 )
 
 // The tests with servers are in package cli.

@@ -1,0 +1,166 @@
+package breaker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/observe"
+)
+
+// This file tells people of the holds of a consumer: in its log, through its observer, and by a copy in the store that
+// other processes can show. The copy expires, so a killed process leaves nothing behind. Nothing here changes which
+// events are handled. Operators search logs for these messages and attributes, and the guides quote them.
+//
+// Package diagnosis derives findings from the copy, so what is saved, and when, changes them. An erasure deletes the
+// copy without telling the consumer, so unchanged holds are then missing for up to about renewHoldsTime.
+
+const (
+	// Thousands of keys can fail at once, and a hold can end within a second. So the log names at most maxLogged holds at
+	// a time, and only those that have lasted for logDelay.
+	maxLogged = 100
+	logDelay  = 4 * time.Second
+)
+
+// loggedHolds has the holds whose beginning is in the log, and whose end is not.
+type loggedHolds struct {
+	outageSince time.Time // zero unless the log says that everything fails
+	triesBefore int       // the probes before that
+	byScope     map[circuits.Scope]circuits.Hold
+}
+
+// logOutage reports that everything fails, or that something works again.
+func (b *Breaker) logOutage(ctx context.Context) {
+	b.mu.Lock()
+	all := *b.circuits.Everything
+	tries := b.bulkhead.tries
+	b.mu.Unlock()
+	logged := &b.logged
+	switch {
+	case logged.outageSince.IsZero() && all.State == circuits.Open && time.Since(all.Since) >= logDelay:
+		logged.outageSince = all.Since
+		logged.triesBefore = tries
+		reason := all.Describe().Reason
+		b.config.Logger.WarnContext(ctx, "everything fails, so the circuit breaker opens; the consumer probes a few events from time to "+
+			"time, and goes on by itself when one succeeds", "failures", all.CountFailures(), "error", reason)
+		b.config.Owner.Notify(ctx, observe.Paused, errors.New(reason))
+	case !logged.outageSince.IsZero() && !all.Since.Equal(logged.outageSince):
+		b.config.Logger.InfoContext(ctx, "an event has succeeded, so the circuit breaker closes",
+			"paused", time.Since(logged.outageSince).Round(time.Millisecond), "tries", tries-logged.triesBefore)
+		b.config.Owner.Notify(ctx, observe.Resumed, nil)
+		logged.outageSince = time.Time{}
+	}
+}
+
+// logHolds reports the holds of keys and types that have begun and ended. While everything fails, it names no new ones.
+func (b *Breaker) logHolds(ctx context.Context, present []circuits.Hold) {
+	ended := b.logged.byScope
+	room := maxLogged - len(ended)
+	b.logged.byScope = make(map[circuits.Scope]circuits.Hold)
+	for _, h := range present {
+		before, isLogged := ended[h.Scope]
+		isNews := (h.Field == circuits.Key || h.Field == circuits.Type) && time.Since(h.Since) >= logDelay
+		switch {
+		case isLogged && before.IsSlow == h.IsSlow:
+		case !isLogged && (!isNews || room <= 0 || !b.logged.outageSince.IsZero()):
+			continue
+		case h.IsSlow:
+			room--
+			b.config.Logger.InfoContext(ctx, "the events of one key or type are slow and need more handlers than are spare, so the "+
+				"circuit breaker defers some; the others go on", string(h.Field), h.Value)
+		default:
+			room--
+			b.config.Logger.WarnContext(ctx, "the events of one key or type fail, so the circuit breaker defers them; the others go on",
+				string(h.Field), h.Value, "error", h.Reason)
+		}
+		b.logged.byScope[h.Scope] = h
+		delete(ended, h.Scope)
+	}
+	for _, h := range ended {
+		b.config.Logger.InfoContext(ctx, "an event has succeeded or none is left, so the circuit breaker closes for its key or type",
+			string(h.Field), h.Value, "held", time.Since(h.Since).Round(time.Millisecond))
+	}
+}
+
+// ListHolds returns the holds of the consumer, in the order of [circuits.Circuits.ListHolds]. Any goroutine may call it.
+func (b *Breaker) ListHolds() []circuits.Hold {
+	if !b.HasIncident() {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.backlog.isGone() {
+		return nil
+	}
+	return b.circuits.ListHolds(time.Now())
+}
+
+const (
+	// A consumer compares its holds with the saved ones after each checkHoldsTime. It saves them if they differ, and else after renewHoldsTime.
+	checkHoldsTime = 3 * time.Second
+	renewHoldsTime = time.Minute
+	// keepHoldsTime is how long the store shows the holds of a process that was killed. A live process can miss one renewal.
+	keepHoldsTime = 2*renewHoldsTime + timing.MaxCallTime
+	// maxSavedHolds is how many holds of one process are saved in full. Of the others, only the number is saved.
+	maxSavedHolds = 10
+)
+
+// savedHolds remembers which holds this consumer has saved in the store.
+type savedHolds struct {
+	holds   []circuits.Hold
+	savedAt time.Time
+	// nextCheck is set while events are deferred, and afterwards until the store's copy is removed.
+	nextCheck timing.Deadline
+}
+
+// needsCheck reports whether reportHoldsIfDue must be called although no events are deferred any more.
+func (s *savedHolds) needsCheck() bool { return len(s.holds) > 0 || s.nextCheck.IsSet() }
+
+// isOutdated reports whether the store's copy differs from the present holds, or must be renewed before it expires.
+func (s *savedHolds) isOutdated(present []circuits.Hold) bool {
+	if !slices.Equal(selectNamed(present), s.holds) {
+		return true
+	}
+	return len(present) > 0 && time.Since(s.savedAt) >= renewHoldsTime
+}
+
+// selectNamed returns the holds that are saved in full.
+func selectNamed(all []circuits.Hold) []circuits.Hold { return all[:min(len(all), maxSavedHolds)] }
+
+// reportHoldsIfDue keeps the log and the store's copy of the holds current. It returns when to call it again.
+func (b *Breaker) reportHoldsIfDue(ctx context.Context) timing.Deadline {
+	saved := &b.saved
+	switch {
+	case !saved.nextCheck.IsSet(): // the first call waits, because a hold that ends at once is not worth a write
+		saved.nextCheck = timing.After(checkHoldsTime)
+	case saved.nextCheck.IsDue():
+		present := b.ListHolds()
+		b.logHolds(ctx, present)
+		if saved.isOutdated(present) {
+			b.saveHolds(ctx, present)
+		}
+		saved.nextCheck = timing.After(checkHoldsTime)
+		if len(saved.holds) == 0 && !b.hasIncident.Load() {
+			saved.nextCheck = timing.Deadline{}
+		}
+	}
+	return saved.nextCheck
+}
+
+// saveHolds replaces the holds of this process in the store. If the store cannot be reached, the next check tries again.
+// An error that is not temporary counts as saved, because it would only be repeated.
+func (b *Breaker) saveHolds(ctx context.Context, all []circuits.Hold) {
+	named := selectNamed(all)
+	ctx, end := b.config.Calls.WithTimeout(ctx, timing.MaxCallTime)
+	defer end()
+	err := b.config.Owner.SaveHolds(ctx, named, len(all)-len(named), keepHoldsTime)
+	if errkind.IsTemporary(err) {
+		return
+	}
+	b.saved.holds = named
+	b.saved.savedAt = time.Now()
+}

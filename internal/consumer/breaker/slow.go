@@ -1,0 +1,93 @@
+package breaker
+
+import (
+	"maps"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
+)
+
+// This file counts each slow call once: while it runs, or else at its end. Their number limits the bulkhead, and the
+// places of MaxConcurrent that this process can give up.
+
+const (
+	// scanInterval is the least time between two looks at the running calls.
+	scanInterval  = 250 * time.Millisecond
+	cleanInterval = 10 * time.Second
+)
+
+// slowCalls needs the breaker's lock.
+type slowCalls struct {
+	counted map[*lease.Lease]bool // by the circuits; a scan removes the leases that have ended
+}
+
+// scanTimes belongs to the fetch loop.
+type scanTimes struct {
+	scannedAt, cleanedAt time.Time
+}
+
+// isSlow reports whether a call that has not failed is slow. The time of a batch says nothing about one of its keys.
+// And no event could overtake a slow one in an ordered partition, or with a single handler.
+func (b *Breaker) isSlow(took time.Duration) bool {
+	if !b.speed.IsSlow(took) || b.ignoresTime || b.config.HasBatches {
+		return false
+	}
+	return !b.config.HasOneHandler && b.config.Owner.DescribeGroup().OrderedPartitions == 0
+}
+
+// noteSlow counts a slow call, unless it was counted while it ran.
+func (b *Breaker) noteSlow(l *lease.Lease, call *circuits.Call, now time.Time) {
+	b.noteTrouble(now)
+	if !b.slow.counted[l] {
+		b.slow.counted[l] = true
+		b.circuits.NoteSlow(call, now)
+	}
+}
+
+// scanIfDue counts the running calls that have become slow, and forgets what is old.
+func (b *Breaker) scanIfDue() {
+	now := time.Now()
+	if now.Sub(b.scans.scannedAt) < scanInterval {
+		return
+	}
+	b.scans.scannedAt = now
+	leases := b.config.Leases.List()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.slow.counted, func(l *lease.Lease, _ bool) bool { return !b.config.Leases.Has(l) })
+	for _, l := range leases {
+		if took := l.TimeSinceBegin(); !l.IsDecided() && b.isSlow(took) {
+			b.noteSlow(l, &circuits.Call{Event: describeEvent(l), Took: took, IsSlow: true}, now)
+		}
+	}
+	b.speed.MeasureLoad(now)
+	if now.Sub(b.scans.cleanedAt) >= cleanInterval {
+		b.scans.cleanedAt = now
+		b.circuits.ForgetUnused(now)
+	}
+}
+
+// CountSlow returns how many calls are probes, or have become slow. Any goroutine may call it.
+func (b *Breaker) CountSlow() int {
+	if !b.HasIncident() {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.countSlow()
+}
+
+func (b *Breaker) countSlow() (n int) {
+	for l := range b.slow.counted {
+		if !l.IsProbe() && !l.IsDecided() {
+			n++
+		}
+	}
+	for _, p := range b.bulkhead.running {
+		if !p.IsDecided() {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,141 @@
+package breaker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/store"
+)
+
+// Deferred events may wait for half an hour, and a success does not say which of them work again. So it wakes all, and
+// those whose circuit is still open are deferred again. Such a pass loads the store, so the next one must wait, the
+// longer the more events there are. Only a circuit that has recovered need not wait to wake its own events.
+
+const (
+	// wakeInterval is the least time between two calls of the store.
+	wakeInterval = time.Second
+	// A circuit that keeps opening and closing skips the wait only once in so many passes.
+	passesPerRecovery = 10
+	// maxWakeTime limits one call, on top of the time for a pass. A repeated call would wake the same events again.
+	maxWakeTime = time.Minute
+	// warnAtFailure says which failure in a row is logged, so that a store that is briefly away causes no warning.
+	warnAtFailure = 5
+)
+
+// waker has what is to be woken. A call may take seconds, so it has a goroutine of its own. At most one runs.
+type waker struct {
+	wantsAll   bool
+	skipsWait  bool // for the next pass
+	keys       []string
+	nextCallAt time.Time
+	isCalling  bool
+
+	running  sync.WaitGroup
+	cancel   context.CancelFunc // of the last call; nil before the first
+	failures int                // in a row; only the running call uses it
+}
+
+// stop ends the running call, and waits for it.
+func (w *waker) stop() {
+	if w.cancel != nil {
+		w.cancel()
+	}
+	w.running.Wait()
+}
+
+func (w *waker) isBusy() bool { return w.wantsAll || w.isCalling }
+
+// requestPass has all deferred events woken once the next pass is due. The caller holds the lock.
+func (w *waker) requestPass() { w.wantsAll = true }
+
+// noteWoken notes that a fetch has brought a woken event. If this process has no recent or planned pass, it counts
+// as the pass of another one. The caller holds the lock.
+func (b *Breaker) noteWoken(now time.Time) {
+	if b.backlog.isPassDue(now) && !b.waker.wantsAll {
+		b.backlog.beginPass(now)
+	}
+}
+
+// noteRecovery plans the wake-up for a circuit whose state has become better. The caller holds the lock.
+func (b *Breaker) noteRecovery(c *circuits.Circuit, now time.Time) {
+	w := &b.waker
+	isNeeded, isUrgent := c.TakeWake(passesPerRecovery*b.backlog.timePerPass(), now)
+	if isNeeded {
+		w.requestPass()
+	}
+	if !isUrgent {
+		return
+	}
+	if c.Field == circuits.Key && len(w.keys) < store.MaxBatch {
+		w.keys = append(w.keys, c.Value)
+	} else {
+		w.skipsWait = true
+	}
+}
+
+// wakeIfDue starts a call that makes deferred events due. The caller holds the lock.
+func (b *Breaker) wakeIfDue(ctx context.Context, now time.Time) {
+	w := &b.waker
+	if !w.wantsAll || w.isCalling || now.Before(w.nextCallAt) {
+		return
+	}
+	request := store.RepairRequest{Action: store.Wake}
+	switch {
+	case w.skipsWait || b.backlog.isPassDue(now):
+		w.wantsAll = false
+		w.skipsWait = false
+		b.backlog.beginPass(now)
+	case len(w.keys) > 0:
+		slices.Sort(w.keys)
+		request.Keys = slices.Compact(w.keys)
+	default:
+		return
+	}
+	w.keys = nil
+	if !b.config.CanWake { // the events come when their delay is over
+		return
+	}
+	w.isCalling = true
+	ctx, cancel := context.WithTimeout(ctx, maxWakeTime+b.backlog.timePerPass())
+	w.cancel = cancel
+	w.running.Go(func() {
+		defer cancel()
+		b.wakeEvents(ctx, request)
+	})
+}
+
+func (b *Breaker) wakeEvents(ctx context.Context, request store.RepairRequest) {
+	_, err := b.config.Owner.Repair(ctx, request)
+	b.logWake(ctx, err)
+	timing.TrySend(b.config.Events)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	w := &b.waker
+	w.isCalling = false
+	w.nextCallAt = time.Now().Add(wakeInterval)
+	if errkind.IsTemporary(err) { // a refusal would only be repeated
+		w.requestPass()
+		w.skipsWait = true
+	}
+}
+
+// logWake warns once if the calls keep failing. A refusal is not repeated, so it is logged at once.
+func (b *Breaker) logWake(ctx context.Context, err error) {
+	isStopping := errors.Is(ctx.Err(), context.Canceled)
+	if err == nil || isStopping {
+		b.waker.failures = 0
+		return
+	}
+	b.waker.failures++
+	failures := b.waker.failures
+	isRefusedAtOnce := failures == 1 && !errkind.IsTemporary(err)
+	if failures == warnAtFailure || isRefusedAtOnce {
+		b.config.Logger.WarnContext(ctx, "cannot wake deferred events, so they come when their delay is over", "error", err)
+	}
+}

@@ -1,0 +1,122 @@
+package semaphore
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/rates"
+)
+
+const start = rates.Time(1_800_000_000_000_000)
+
+// newDemand returns a holder with a backlog.
+func newDemand(number, limit, capacity int) Demand {
+	return Demand{
+		ID: fmt.Sprintf("%010d", number), Limit: limit, Lease: time.Hour, Turn: 3 * time.Second,
+		Capacity: capacity, Wanted: min(capacity, limit), ShortSince: start,
+	}
+}
+
+func TestRandomHoldersKeepTheLimit(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		limit := 1 + random.IntN(25)
+		shares := make([]Share, 1+random.IntN(20))
+		running := make([]int, len(shares))
+		var table Table
+		for step := range 200 {
+			i := random.IntN(len(shares))
+			d := newDemand(i, limit, 1+i)
+			d.Wanted = random.IntN(d.Capacity + 1)
+			d.Running = random.IntN(max(shares[i].Places, running[i]) + 1)
+			d.Used = d.Running
+			d.Pinned = random.IntN(d.Running + 1)
+			d.KnowsSlow = random.IntN(2) == 0
+			d.ShortSince = rates.Time(random.IntN(3))
+			running[i] = d.Running
+			shares[i], _ = table.Update(&d, start.Add(time.Duration(step)*time.Second))
+
+			var calls, slow int
+			for i, share := range shares {
+				calls += max(share.Places, running[i])
+				slow += max(share.ForSlow, 0)
+			}
+			if calls > limit || slow > CountForSlow(limit) || shares[i].ForSlow < 0 {
+				t.Fatalf("seed %d: %d calls may run, %d of them slow, under the limit %d: %+v", seed, calls, slow, limit, table)
+			}
+		}
+	}
+}
+
+func TestBusyHoldersGetEvenShares(t *testing.T) {
+	t.Parallel()
+	var table Table
+	got := make([]int, 3)
+	for step := range 60 {
+		d := newDemand(step%3, 5, 10)
+		share, isChanged := table.Update(&d, start.Add(time.Duration(step)*time.Second/2))
+		got[step%3] = share.Places
+		if isChanged && step >= 30 {
+			t.Fatalf("the table still changes at step %d: %+v", step, table)
+		}
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, []int{1, 2, 2}) {
+		t.Errorf("the shares are %v", got)
+	}
+}
+
+// Each holder has one place that slow events may not use, as after the limit was lowered.
+func TestEachHolderGetsAPlaceForSlowEvents(t *testing.T) {
+	t.Parallel()
+	for _, capacity := range []int{1, 2, 10} {
+		var table Table
+		for number := range 3 {
+			table.Holders = append(table.Holders, Holder{ID: newDemand(number, 0, 0).ID, Places: 1, Expires: 2 * start})
+		}
+		hadPlace := make([]bool, 3)
+		for step := range 60 {
+			d := newDemand(step%3, 3, capacity)
+			d.KnowsSlow = true
+			share, _ := table.Update(&d, start.Add(time.Duration(step)*time.Second))
+			hadPlace[step%3] = hadPlace[step%3] || share.ForSlow > 0
+		}
+		if slices.Contains(hadPlace, false) {
+			t.Errorf("capacity %d: %v", capacity, hadPlace)
+		}
+	}
+}
+
+func encodeFullTable(t *testing.T) []byte {
+	t.Helper()
+	table := Table{Request: Request{ID: "0123456789", Has: 1000, Since: start, Expires: 2 * start}, NextTurn: 2 * start}
+	for number := range 1000 {
+		d := newDemand(number, 10_000, 20)
+		table.Update(&d, start)
+	}
+	encoded, err := json.Marshal(table)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return encoded
+}
+
+func TestTableFitsIntoRecord(t *testing.T) {
+	t.Parallel()
+	if size := len(encodeFullTable(t)); size > 16<<10 {
+		t.Errorf("the table has %d bytes", size)
+	}
+}
+
+func TestPlacesLookLikeAKeyWithoutWait(t *testing.T) {
+	t.Parallel()
+	var state rates.State
+	if err := json.Unmarshal(encodeFullTable(t), &state); err != nil || state != (rates.State{}) {
+		t.Errorf("an earlier release reads %+v: %v", state, err)
+	}
+}

@@ -1,0 +1,155 @@
+package archtest
+
+import (
+	"go/ast"
+	"go/types"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// listLibrary returns the files of the packages that users import.
+func (d *docs) listLibrary() []sourceFile {
+	return slices.DeleteFunc(slices.Clone(d.sources), func(s sourceFile) bool {
+		_, l := layerOf(path.Dir(s.Path))
+		return s.Test || slices.Contains([]layer{internal, harness, command, example, bench}, l)
+	})
+}
+
+// listNames returns the names that each package declares, and the fields and methods of each type.
+func (d *docs) listNames() map[string][]string {
+	names := map[string][]string{}
+	add := func(owner string, idents ...*ast.Ident) {
+		for _, ident := range idents {
+			names[owner] = append(names[owner], ident.Name)
+		}
+	}
+	for _, source := range d.listLibrary() {
+		pkg := source.Syntax.Name.Name
+		ast.Inspect(source.Syntax, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.FuncDecl:
+				if n.Recv == nil {
+					add(pkg, n.Name)
+				} else if receiver := strings.TrimPrefix(types.ExprString(n.Recv.List[0].Type), "*"); ast.IsExported(receiver) {
+					add(receiver, n.Name)
+				}
+				return false
+			case *ast.ValueSpec:
+				add(pkg, n.Names...)
+			case *ast.TypeSpec:
+				add(pkg, n.Name)
+				for _, field := range listFields(n) {
+					add(n.Name.Name, field.Names...)
+				}
+			}
+			return true
+		})
+	}
+	names["Delivery"] = append(names["Delivery"], names["Event"]...)
+	return names
+}
+
+// listFields returns the fields of an exported struct, or the methods of an exported interface.
+func listFields(spec *ast.TypeSpec) []*ast.Field {
+	if spec.Name.IsExported() {
+		switch t := spec.Type.(type) {
+		case *ast.StructType:
+			return t.Fields.List
+		case *ast.InterfaceType:
+			return t.Methods.List
+		}
+	}
+	return nil
+}
+
+// checkNames checks names in the prose, such as `pgstore.SQLTx` and `Group.Replay`.
+func (d *docs) checkNames(t *testing.T) {
+	names := d.listNames()
+	delete(names, "store") // pages use it as a variable, too
+	qualified := regexp.MustCompile(`^[*&]?(\w+)\.([A-Z]\w*)`)
+	for _, page := range d.pages {
+		for _, span := range page.Spans() {
+			if m := qualified.FindStringSubmatch(span); len(m) > 2 && names[m[1]] != nil && !slices.Contains(names[m[1]], m[2]) {
+				t.Errorf("%s names %s, which does not exist; if it belongs to another library, begin it with its package", page.Path, m[0])
+			}
+		}
+	}
+}
+
+// checkOptions checks that the reference has a section for each struct of options, and a row for each field.
+func (d *docs) checkOptions(t *testing.T) {
+	reference := d.readFile(t, "docs/options.md")
+	for _, source := range d.listLibrary() {
+		if _, l := layerOf(path.Dir(source.Path)); l == suite || l == kit || l == ledger {
+			continue // only for people who write stores
+		}
+		for n := range ast.Preorder(source.Syntax) {
+			spec, ok := n.(*ast.TypeSpec)
+			if ok && (strings.HasSuffix(spec.Name.Name, "Options") || strings.HasSuffix(spec.Name.Name, "Config")) {
+				name := source.Syntax.Name.Name + "." + spec.Name.Name
+				_, section, _ := strings.Cut(reference, "\n### "+name+"\n")
+				section, _, _ = strings.Cut(section, "\n#")
+				checkRows(t, name, section, listFields(spec))
+			}
+		}
+	}
+}
+
+func checkRows(t *testing.T, name, section string, fields []*ast.Field) {
+	t.Helper()
+	defaults := map[string]string{}
+	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| ([^|]+) \\| [^|]+ \\|$").FindAllStringSubmatch(section, -1) {
+		defaults[row[1]] = row[2]
+	}
+	for _, field := range fields {
+		for _, option := range field.Names {
+			shown, ok := defaults[option.Name]
+			delete(defaults, option.Name)
+			if !ok && option.IsExported() {
+				t.Errorf("docs/options.md needs this row below \"### %s\":\n| `%s` | DEFAULT | WHAT IT DOES. WHEN TO CHANGE IT |", name, option)
+			}
+			for _, want := range findAll(`Default:\s(\d\w*|"[^"]*")`, field.Doc.Text()) {
+				if ok && strings.Trim(strings.Fields(shown)[0], "`,") != want {
+					t.Errorf("docs/options.md: the default of %s.%s is %s, but its comment says %s", name, option, shown, want)
+				}
+			}
+		}
+	}
+	for option := range defaults {
+		t.Errorf("docs/options.md has %s.%s, which does not exist", name, option)
+	}
+}
+
+// runtimePackages are internal, but users see their messages.
+var runtimePackages = []string{"internal/consumer", "internal/consumer/lease", "internal/errkind", "internal/dbpool"}
+
+// checkMessages checks that people can still get the error messages that the guide explains.
+func (d *docs) checkMessages(t *testing.T) {
+	var literals []string
+	sources := d.listLibrary()
+	for _, source := range d.sources {
+		if !source.Test && inOne(path.Dir(source.Path), runtimePackages) {
+			sources = append(sources, source)
+		}
+	}
+	for _, source := range sources {
+		for n := range ast.Preorder(source.Syntax) {
+			if literal, ok := n.(*ast.BasicLit); ok {
+				literals = append(literals, literal.Value)
+			}
+		}
+	}
+	_, table, _ := strings.Cut(d.readFile(t, "docs/guides/operate.md"), "\n## Error messages\n")
+	messages := findAll("`([^`]+)`", strings.Join(findAll(`(?m)^\|([^|]+)`, table), ""))
+	if len(messages) == 0 {
+		t.Error("docs/guides/operate.md has no table of error messages")
+	}
+	for _, message := range messages {
+		if !slices.ContainsFunc(literals, func(l string) bool { return strings.Contains(l, message) }) {
+			t.Errorf("docs/guides/operate.md explains the message %q, which the code no longer has", message)
+		}
+	}
+}
