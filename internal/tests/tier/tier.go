@@ -1,0 +1,42 @@
+// Package tier lets a test say in which runs it takes part, and how large it is in each.
+//
+//	go test -short             the quick tier, for make test
+//	go test                    the ordinary tier, for .ci/run
+//	RHEO_TEST_LONG=1 go test   the long tier, for make test-all
+//
+// Each tier includes the ones above it, so a test that calls nothing here runs in all three.
+package tier
+
+import (
+	"os"
+	"testing"
+)
+
+// IsLong reports whether this run includes the long tier.
+func IsLong() bool {
+	return os.Getenv("RHEO_TEST_LONG") != "" && !testing.Short()
+}
+
+// Ordinary skips the test with -short. Call it in a test that takes more than about a second.
+func Ordinary(tb testing.TB) {
+	tb.Helper()
+	if testing.Short() {
+		tb.Skip("not in this tier: run it without -short")
+	}
+}
+
+// Long skips the test outside the long tier.
+func Long(tb testing.TB) {
+	tb.Helper()
+	if !IsLong() {
+		tb.Skip("not in this tier: run it with RHEO_TEST_LONG=1")
+	}
+}
+
+// Size returns full in the long tier, and small otherwise. Use it for numbers of events and seeds.
+func Size[T any](small, full T) T {
+	if IsLong() {
+		return full
+	}
+	return small
+}
