@@ -113,7 +113,7 @@ const (
 // Cause names the kind of a finding.
 type Cause string
 
-// The causes. The guide docs/guides/operate.md says when each applies.
+// The causes. The page docs/reference/diagnosis.md says when each applies.
 const (
 	BeyondEnd     Cause = "beyond_end"     // the group's position lies after the end of the log
 	NoConsumer    Cause = "no_consumer"    // no process runs the group

@@ -8,7 +8,8 @@
 // if another process handles the event.
 //
 // Metrics count events, lost leases and dead letters, and measure handlers and calls to the store. [Observer.RegisterGauges]
-// adds the progress of your groups. The guide docs/guides/observability.md explains all metrics, and has alerts and a dashboard.
+// adds the progress of your groups. The guide docs/guides/observability.md sets up alerts and a dashboard, and
+// docs/reference/metrics.md lists all metrics.
 //
 // Spans and metrics never contain keys or payloads. The attributes of metrics have few values: names of streams and groups that
 // exist, and fixed words.

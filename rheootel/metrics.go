@@ -13,7 +13,7 @@ import (
 // This file creates the counters and histograms, and updates them from what the observer receives: the end of an
 // operation, or a notice. The metrics that ask the store are in gauges.go.
 
-// metrics are the counters and histograms. Gauges has the rest. The guide docs/guides/observability.md explains each of them.
+// metrics are the counters and histograms. Gauges has the rest. The page docs/reference/metrics.md explains each of them.
 type metrics struct {
 	eventsAppended, eventsAppendedTx, eventsDuplicate metric.Int64Counter
 	eventsFetched, eventsSettled, eventsDeadLettered  metric.Int64Counter

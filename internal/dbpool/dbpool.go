@@ -5,7 +5,7 @@
 // share one connection fewer than it has, and the log names the pool when they wait.
 //
 // limiter.go has that semaphore, advice.go the warning, and meter.go what the heartbeat reports. This file has the description of a pool, which
-// each store makes for its driver, and the error of a full pool. docs/guides/operate.md quotes the text of that error.
+// each store makes for its driver, and the error of a full pool. docs/reference/errors.md quotes the text of that error.
 package dbpool
 
 import (

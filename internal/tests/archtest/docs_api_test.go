@@ -142,14 +142,14 @@ func (d *docs) checkMessages(t *testing.T) {
 			}
 		}
 	}
-	_, table, _ := strings.Cut(d.readFile(t, "docs/guides/operate.md"), "\n## Error messages\n")
+	table := d.readFile(t, "docs/reference/errors.md")
 	messages := findAll("`([^`]+)`", strings.Join(findAll(`(?m)^\|([^|]+)`, table), ""))
 	if len(messages) == 0 {
-		t.Error("docs/guides/operate.md has no table of error messages")
+		t.Error("docs/reference/errors.md has no table of error messages")
 	}
 	for _, message := range messages {
 		if !slices.ContainsFunc(literals, func(l string) bool { return strings.Contains(l, message) }) {
-			t.Errorf("docs/guides/operate.md explains the message %q, which the code no longer has", message)
+			t.Errorf("docs/reference/errors.md explains the message %q, which the code no longer has", message)
 		}
 	}
 }

@@ -67,10 +67,6 @@ func timeToFire(alert string) time.Duration {
 
 func TestShippedRules(t *testing.T) {
 	t.Parallel()
-	inGuide := findCode(t, readFile(t, "docs/guides/observability.md"), "yaml")
-	if strings.TrimSpace(inGuide) != strings.TrimSpace(readFile(t, rulesFile)) {
-		t.Errorf("the guide has other rules than %s", rulesFile)
-	}
 	if output, err := runPromtool(t, "test", "rules", "../../../docs/prometheus/rheo-rules_test.yml"); err != nil {
 		t.Errorf("promtool: %v\n%s", err, output)
 	}

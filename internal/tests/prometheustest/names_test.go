@@ -33,8 +33,8 @@ var labelNames = []string{"rheo_stream", "rheo_group", "rheo_operation", "rheo_o
 func TestNames(t *testing.T) {
 	t.Parallel()
 	served := serveMetrics(t)
-	dashboard, guide := readFile(t, "docs/grafana/rheo.json"), readFile(t, "docs/guides/observability.md")
-	for file, content := range map[string]string{"the dashboard": dashboard, "an alert rule": findCode(t, guide, "yaml")} {
+	dashboard, guide := readFile(t, "docs/grafana/rheo.json"), readFile(t, "docs/reference/metrics.md")
+	for file, content := range map[string]string{"the dashboard": dashboard, "an alert rule": readFile(t, rulesFile)} {
 		names := metricName.FindAllString(content, -1)
 		if len(names) == 0 {
 			t.Errorf("%s uses no metric", file)
@@ -163,7 +163,7 @@ func TestDashboard(t *testing.T) {
 
 var findingExpr = regexp.MustCompile(`rheo_group_finding\{rheo_cause=~?"([\w|]+)"`)
 
-// TestAlertRules checks that Prometheus can load the rules of the guide, and that the guides say what to do for each alert.
+// TestAlertRules checks that Prometheus can load the shipped rules, and that the guides say what to do for each alert.
 func TestAlertRules(t *testing.T) {
 	t.Parallel()
 	var file struct {
@@ -176,10 +176,10 @@ func TestAlertRules(t *testing.T) {
 			}
 		}
 	}
-	guide := readFile(t, "docs/guides/observability.md")
-	_, findings, _ := strings.Cut(readFile(t, "docs/guides/operate.md"), "\n### Findings\n")
+	guide := readFile(t, "docs/guides/operate.md")
+	_, findings, _ := strings.Cut(readFile(t, "docs/reference/diagnosis.md"), "\n## Findings\n")
 	findings, _, _ = strings.Cut(findings, "\n#")
-	decoder := yaml.NewDecoder(strings.NewReader(findCode(t, guide, "yaml")))
+	decoder := yaml.NewDecoder(strings.NewReader(readFile(t, rulesFile)))
 	decoder.KnownFields(true)
 	must(t, decoder.Decode(&file))
 	if len(file.Groups) != 1 || len(file.Groups[0].Rules) < 4 {
@@ -205,17 +205,6 @@ func TestAlertRules(t *testing.T) {
 			}
 		}
 	}
-}
-
-// findCode returns the first block of code in a language.
-func findCode(t *testing.T, markdown, language string) string {
-	t.Helper()
-	_, after, _ := strings.Cut(markdown, "\n```"+language+"\n")
-	block, _, found := strings.Cut(after, "\n```\n")
-	if !found {
-		t.Fatalf("there is no code in %s", language)
-	}
-	return block
 }
 
 func readFile(t *testing.T, file string) string {
