@@ -75,7 +75,7 @@ func newDocShell(t *testing.T) *docShell {
 	t.Helper()
 	dir, bin := t.TempDir(), t.TempDir()
 	program, errProgram := os.Executable()
-	sources, errSources := filepath.Abs(docsRoot + "/cmd") // the README reads the earthquakes there
+	sources, errSources := filepath.Abs(docsRoot + "/cmd") // the command-line guide reads the earthquakes there
 	store := filestore.New(filepath.Join(dir, "shop-data"), nil)
 	err := errors.Join(errProgram, errSources,
 		os.Symlink(program, filepath.Join(bin, "rheo")), os.Symlink(sources, filepath.Join(dir, "cmd")),
