@@ -154,34 +154,27 @@ func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 	return healthy
 }
 
-// countRoom returns how many more probes may begin, and how many of these may be failing ones.
-func (b *Breaker) countRoom(now time.Time) (all, failing int) {
-	const headroom = 1.1
+// measureUse collects the inputs of countRoom.
+func (b *Breaker) measureUse(now time.Time) handlerUse {
 	h := &b.bulkhead
-	handlers, mostSlow := b.config.Capacity()
-	slow := b.countSlow()
-	free := handlers - b.config.CountBusy()
-	if h.isRecovering(now) {
-		return mostSlow - slow, mostSlow - slow
+	handlers, slowLimit := b.config.Capacity()
+	use := handlerUse{
+		handlers:         handlers,
+		slowLimit:        slowLimit,
+		busy:             b.config.CountBusy(),
+		slow:             b.countSlow(),
+		probes:           len(h.running),
+		healthyLoad:      b.speed.MeasureLoad(now),
+		isHealthyWaiting: b.fetches.hasHealthyWaiting,
+		isRecovering:     h.isRecovering(now),
+		isResting:        now.Before(h.restUntil),
 	}
-	hanging := 0
 	for _, p := range h.running {
 		if p.state == circuits.Open {
-			hanging++
+			use.failingProbes++
 		}
 	}
-	if !b.fetches.hasHealthyWaiting {
-		// A handler that is free at this moment is not spare if healthy events need it on average.
-		needed := int(headroom*b.speed.MeasureLoad(now) + 0.9)
-		all = min(free, min(mostSlow, handlers-needed)-slow)
-		failing = min(all, (free+hanging)/2-hanging)
-	}
-	// Probes must not starve, so they can have a tenth of the handlers, unless slow calls have their whole share.
-	least := min(max(handlers/10, 1)-len(h.running), mostSlow-slow)
-	if now.Before(h.restUntil) {
-		least = 0
-	}
-	return max(all, least), max(failing, least)
+	return use
 }
 
 // takeProbes removes up to most events from the queue that may begin now, and returns them.
@@ -190,7 +183,7 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 	refilled := min(h.budget+now.Sub(h.refilledAt).Seconds()/probeInterval.Seconds(), 1)
 	h.budget = min(max(h.budget, refilled), circuits.Threshold)
 	h.refilledAt = now
-	room, roomForFailing := b.countRoom(now)
+	room, roomForFailing := countRoom(b.measureUse(now))
 	for len(taken) < min(room, most) {
 		best := -1
 		for i, p := range h.queue {
