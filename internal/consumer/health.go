@@ -139,6 +139,9 @@ func (r *Run) recordPoll(ctx context.Context, err error) {
 // Polled takes the result of the poll that the client makes for all its idle groups together. It wakes the fetch loop if events are due.
 func (r *Run) Polled(ctx context.Context, isDue bool, err error) {
 	r.recordPoll(ctx, err)
+	if r.failures.isHandingOver() { // this poll must not beat those of the peers; a timer wakes the run afterwards
+		return
+	}
 	if err != nil || isDue { // a fetch may still work, or end the run
 		timing.TrySend(r.wakeups.events)
 	}

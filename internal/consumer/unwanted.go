@@ -97,6 +97,7 @@ func (r *Run) refuseEvent(ctx context.Context, l *lease.Lease) {
 	refusal := []lease.Settlement{{Lease: l, Decision: decision}}
 	// This repeats Run.submit without the breaker and the limiter.
 	r.Activity.NoteResults(refusal)
+	r.failures.noteResults(refusal)
 	r.drain.noteFailures(refusal)
 	r.drain.noteDecisions(refusal)
 	r.leases.Submit(refusal...)

@@ -29,6 +29,7 @@ type Writer struct {
 	name      string
 	// listRunning returns the groups that the client runs now.
 	listRunning func() map[store.GroupName]Work
+	peers       peerCache
 
 	turn        chan struct{} // has a value while a call uses the following fields
 	running     map[store.GroupName]Work

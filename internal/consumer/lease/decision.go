@@ -23,6 +23,8 @@ type Decision struct {
 	Continues bool // store Progress: the handler has returned rheo.Continue, or a rheo.Throttle that saves progress
 	Progress  string
 
+	IsHandover bool // the event is released so that another process retries it
+
 	// For the circuit breaker:
 	IsBackoff  bool // the delay is the ordinary backoff of a failure, and not one that the handler has asked for
 	IsDeferred bool // the breaker has chosen the delay, so the store marks the event, and store.Wake can end the delay early

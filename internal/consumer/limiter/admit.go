@@ -168,7 +168,11 @@ func (m *Limiter) noteCharge(scope rates.Scope, s *rates.Snapshot) {
 		return
 	}
 	wait := m.rule.Wait(scope, s)
-	m.config.FetchAfter(wait - time.Since(m.clock.readAt))
+	delay := wait - time.Since(m.clock.readAt)
+	if m.yields.Load() {
+		delay += peerLead
+	}
+	m.config.FetchAfter(delay)
 	if wait <= shortWait { // a long wait would cost reads, even if the key has no more events
 		m.closeKey(scope.Key, s) // the next fetch asks the store to close the key's queue: to skip the key while it waits (closed.go)
 	}

@@ -24,6 +24,8 @@ const (
 	// ownerLead is how long a process that keeps losing leaves free quota to the one that has charged last. A rate makes up for a delay of 100 ms, so
 	// none is lost. Without it and contentionBackoff, all processes would fetch for each event (TestProcessesDoNotAllCompeteForARate).
 	ownerLead = 50 * time.Millisecond
+	// peerLead is how long a process whose calls all fail leaves free quota to the others. They poll within that time.
+	peerLead = pollInterval * 3 / 2
 	// maxQueuedNew is how many new events one fetch may put into the store's queues, one for each key: 20 fetches reach a key behind a backlog of 100,000.
 	maxQueuedNew = 5000
 )
@@ -54,7 +56,10 @@ func (m *Limiter) planPoll(s *rates.Snapshot) {
 	w := &m.groupWait
 	state := s.States[rates.Group]
 	until := m.rule.Until(rates.Group, state, s.Now)
-	if w.losses > 1 { // after a single loss, it still competes
+	yields := m.yields.Load()
+	if yields {
+		until = max(until, m.rule.RateUntil(rates.Group, state, s.Now).Add(peerLead))
+	} else if w.losses > 1 { // after a single loss, it still competes
 		until = until.Add(ownerLead)
 	}
 	w.mustWait = until > s.Now
@@ -62,6 +67,8 @@ func (m *Limiter) planPoll(s *rates.Snapshot) {
 	switch {
 	case !w.mustWait:
 		wait = 0
+	case yields: // if all processes fail, each gets an even chance to find out that it works again
+		wait += rand.N(ownerLead)
 	case m.group.HasOwnPartitions: // others may never fetch its partitions, so it always competes for the quota, with an even chance
 		wait += rand.N(ownerLead)
 	case state.Start != w.ownStart: // another process has charged the group last
@@ -109,6 +116,7 @@ func (m *Limiter) PlanFetch(ctx context.Context, wanted, perKey int) (Plan, erro
 	case !m.IsLimited():
 		return Plan{Max: wanted}, nil
 	}
+	m.yields.Store(m.rule.HasRate() && m.config.Yields(ctx))
 	hasGroupRate := m.rule.Rate.Events > 0 // a rate for each key does not stop fetches
 	mayFetch := !m.admitted.awaitsCheck() && !time.Now().Before(m.groupWait.pollAt)
 	if mayFetch && (hasGroupRate || m.groupWait.mustWait || len(m.listLongWaits()) > 0) { // an operator may have ended a key's long wait

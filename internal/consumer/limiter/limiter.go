@@ -25,6 +25,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
@@ -42,6 +43,8 @@ type Config struct {
 	ReadStatus func(ctx context.Context) (isPaused, hasLimits bool, err error)
 	// OpenKeys makes the store deliver keys again that a fetch has told it to skip (closed.go), and plans a fetch.
 	OpenKeys func(ctx context.Context, keys []string) error
+	// Yields reports whether the run may use only the quota that other processes leave, because all its calls fail.
+	Yields func(ctx context.Context) bool
 
 	Leases *lease.Manager
 	Places *Semaphore
@@ -60,6 +63,8 @@ type Group struct {
 
 // Limiter belongs to the fetch loop. Only the methods that say so may be called by other goroutines.
 type Limiter struct {
+	yields atomic.Bool // the last result of Config.Yields
+
 	config         Config
 	dispatch       func(batches [][]*lease.Lease)
 	rule           rates.Rule // a copy of the rates in group.Limits, for use without mu

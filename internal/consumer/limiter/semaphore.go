@@ -28,6 +28,8 @@ type SemaphoreConfig struct {
 	CountSlow func() (running int, hasIncident bool)
 	// CancelHandlers is called when the lease of the places is about to expire while handlers run.
 	CancelHandlers func(context.Context)
+	// Yields reports whether all calls of the run fail; see [semaphore.Demand].
+	Yields func() bool
 
 	Leases   *lease.Manager
 	Calls    lease.Monitor
@@ -248,7 +250,7 @@ func (s *Semaphore) planUpdate(table *ratestate.Places, readTime time.Duration) 
 	s.demand.adaptTurn(readTime)
 	d = semaphore.Demand{
 		ID: s.id, Limit: s.limit, Lease: leaseTime, Capacity: s.capacity, Wanted: s.countWanted(hasIncident),
-		Used: s.running, KnowsSlow: hasIncident, Pinned: slow,
+		Used: s.running, KnowsSlow: hasIncident, Pinned: slow, Yields: s.config.Yields(),
 	}
 	if s.limit > 0 {
 		d.Running = s.running

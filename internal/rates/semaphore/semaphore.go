@@ -11,6 +11,7 @@
 //     largest gives up one, provided that the requester has none, or at least two fewer.
 //  4. Slow and failing events may use nine tenths of the places. The rest is the reserve. It stays with a holder that
 //     knows of such events, because a new holder would first have to hang on one to learn of it.
+//  5. A holder whose calls all fail makes no request, and gives up all its places as soon as another holder makes one.
 //
 // For example, the limit is 5, and A has all places. B and C start. After three turns, they have 2, 2 and 1.
 //
@@ -67,6 +68,8 @@ type Demand struct {
 	ShortSince rates.Time
 	// KnowsSlow is true if it knows of slow or failing events.
 	KnowsSlow bool
+	// Yields is true if all its calls fail, so that its places are better used by any other holder.
+	Yields bool
 	// Pinned is how many places besides the reserve no request can have now, such as those of slow calls.
 	Pinned int
 }
@@ -132,13 +135,17 @@ func (t *Table) chooseShare(d *Demand, before Holder, now rates.Time) (share Sha
 		roomForReserve -= h.Places - h.ForSlow
 	}
 	most := max(min(d.Wanted, d.Limit-share.Others), 0)
+	isRequested := t.Request.ID != "" && t.Request.ID != d.ID
+	if d.Yields && isRequested {
+		most = 0
+	}
 	if d.KnowsSlow {
 		ownReserve := d.Capacity - CountForSlow(d.Capacity)
 		share.Reserve = min(before.Places-before.ForSlow, ownReserve, max(roomForReserve, 0), most)
 	}
 
 	target := most
-	if t.Request.ID != "" && t.Request.ID != d.ID && now >= t.NextTurn {
+	if isRequested && now >= t.NextTurn {
 		allButOne := d.Limit - share.Others - 1
 		target = min(most, max(allButOne, t.countKept(d, before.Places, share.Reserve, now)))
 		if d.ShortSince == 0 {
@@ -177,7 +184,7 @@ func (t *Table) updateRequest(d *Demand, before, after Holder, now rates.Time) {
 	}
 	hasGrown := after.Places > before.Places || after.ForSlow > before.ForSlow
 	canUseMore := after.Places < d.Wanted || has == 0 && d.Wanted > 0
-	needsMore := d.ShortSince != 0 && !hasGrown && canUseMore
+	needsMore := d.ShortSince != 0 && !hasGrown && canUseMore && !d.Yields
 	goesFirst := r.ID == "" || has < r.Has || has == r.Has && d.ShortSince < r.Since
 	switch {
 	case isOwn && needsMore:

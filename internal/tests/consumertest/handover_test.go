@@ -1,0 +1,124 @@
+package consumertest
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+)
+
+func failAlways(context.Context, *rheo.Delivery) error { return errHandler }
+
+// With as many attempts as processes, one healthy process is enough to finish every event.
+func TestRetriesGoToOtherProcesses(t *testing.T) {
+	t.Parallel()
+	orderings := []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition}
+	for seed := range uint64(12) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		broken := 1 + random.IntN(2)
+		config := rheo.GroupConfig{MaxAttempts: broken + 1, Ordering: orderings[seed%3]}
+		withStore(t, likePostgres, 1, config, func(b *testbed) {
+			var runs []*running
+			for range broken {
+				runs = append(runs, b.startAnother(failAlways, nil))
+				b.pass(time.Duration(random.IntN(3)) * 300 * time.Millisecond)
+			}
+			runs = append(runs, b.startAnother(newCalls().of(nil), nil))
+			for i := range 15 {
+				b.pass(time.Duration(5000+random.IntN(5000)) * time.Millisecond)
+				b.appendEach(fmt.Sprint("e", i, "-"), 1, withKeys(fmt.Sprint(i, "-"), 1))
+			}
+			b.pass(time.Minute)
+			stopAll(runs)
+			b.expectLag(0)
+			dead := b.deadLetters()
+			if len(dead) > 0 {
+				t.Errorf("seed %d: dead letters beside %d broken processes: %v", seed, broken, dead)
+			}
+		})
+	}
+}
+
+func TestRetriesContinueWithoutHealthyPeer(t *testing.T) {
+	t.Parallel()
+	const attempts = 6
+	for name, test := range map[string]struct {
+		peer    func(b *testbed, failing rheo.Handler) []*running
+		longest time.Duration // between two attempts
+	}{
+		"alone": {func(*testbed, rheo.Handler) []*running { return nil }, 1010 * time.Millisecond},
+		"the peer fails too": {func(b *testbed, failing rheo.Handler) []*running {
+			return []*running{b.startAnother(failing, nil)}
+		}, 2100 * time.Millisecond},
+		"the peer is full": {func(b *testbed, _ rheo.Handler) []*running {
+			b.append("long")
+			long := func(context.Context, *rheo.Delivery) error {
+				b.pass(time.Minute)
+				return nil
+			}
+			return []*running{b.startAnother(long, &rheo.ConsumerOptions{Concurrency: 1})}
+		}, 4100 * time.Millisecond},
+	} {
+		config := rheo.GroupConfig{MaxAttempts: attempts, MinRetryDelay: time.Second, MaxRetryDelay: time.Second}
+		withStore(t, likePostgres, 1, config, func(b *testbed) {
+			seen := newCalls()
+			runs := test.peer(b, seen.of(failAlways))
+			b.pass(time.Second)
+			runs = append(runs, b.start(seen.of(failAlways), nil))
+			b.append("bad")
+			b.pass(time.Minute)
+			stopAll(runs)
+			calls := seen.list()
+			if len(calls) != attempts {
+				t.Errorf("%s: calls %v, want %d", name, calls, attempts)
+			}
+			for i := 1; i < len(calls); i++ {
+				gap := calls[i].at - calls[i-1].at
+				if gap > test.longest {
+					t.Errorf("%s: attempt %d came after %v, want at most %v", name, i+1, gap, test.longest)
+				}
+			}
+		})
+	}
+}
+
+// Each limit allows 150 calls in five minutes, and the broken process has it first.
+func TestBrokenProcessYieldsLimits(t *testing.T) {
+	t.Parallel()
+	rate := rheo.Rate{Events: 30, Per: time.Minute}
+	for name, test := range map[string]struct {
+		config rheo.GroupConfig
+		keys   int
+		call   time.Duration
+	}{
+		"rate":         {rheo.GroupConfig{Rate: rate}, 200, time.Millisecond},
+		"rate per key": {rheo.GroupConfig{RatePerKey: rate}, 1, time.Millisecond},
+		"one slot":     {rheo.GroupConfig{MaxConcurrent: 1}, 200, 2 * time.Second},
+		"two slots":    {rheo.GroupConfig{MaxConcurrent: 2}, 200, 4 * time.Second},
+	} {
+		withStore(t, likePostgres, 1, test.config, func(b *testbed) {
+			b.appendEach("e", 200, withKeys("k", test.keys))
+			broken := b.startAnother(func(context.Context, *rheo.Delivery) error {
+				b.pass(test.call)
+				return errHandler
+			}, nil)
+			b.pass(777 * time.Millisecond)
+			var finished atomic.Int64
+			healthy := b.startAnother(func(context.Context, *rheo.Delivery) error {
+				b.pass(test.call)
+				finished.Add(1)
+				return nil
+			}, nil)
+			b.pass(5 * time.Minute)
+			stopAll([]*running{broken, healthy})
+			t.Log(name, finished.Load())
+			if finished.Load() < 110 {
+				t.Errorf("%s: the healthy process finished %d events, want at least 110", name, finished.Load())
+			}
+		})
+	}
+}
