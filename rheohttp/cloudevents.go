@@ -15,6 +15,7 @@ import (
 // CloudEventsOptions configures [NewCloudEventsHandler].
 type CloudEventsOptions struct {
 	// MaxBytes limits the body of a request. The limit of the client for payloads applies, too. Default: 2 MiB.
+	// If it is negative, the handler logs an error and answers 503, so that senders keep their events until you correct it.
 	MaxBytes int64
 	// Logger receives the errors of the store, which senders do not see. Default: [slog.Default].
 	Logger *slog.Logger
@@ -26,6 +27,7 @@ type CloudEventsOptions struct {
 type cloudEventsHandler struct {
 	stream  *rheo.Stream
 	options CloudEventsOptions
+	invalid error // why the options cannot be used
 }
 
 // NewCloudEventsHandler returns a handler that appends CloudEvents 1.0 to a stream, in binary mode or as structured JSON. It has no login:
@@ -47,6 +49,9 @@ func NewCloudEventsHandler(stream *rheo.Stream, options *CloudEventsOptions) htt
 	}
 	h.options.MaxBytes = cmp.Or(h.options.MaxBytes, 2<<20)
 	h.options.Logger = cmp.Or(h.options.Logger, slog.Default())
+	if h.options.MaxBytes < 0 {
+		h.invalid = fmt.Errorf("%w: CloudEventsOptions.MaxBytes is %d, must not be negative", rheo.ErrInvalid, h.options.MaxBytes)
+	}
 	return h
 }
 
@@ -64,6 +69,10 @@ func refusef(status int, format string, args ...any) error {
 
 // ServeHTTP implements [http.Handler].
 func (h *cloudEventsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if h.invalid != nil {
+		h.answerUnavailable(w, r, h.invalid)
+		return
+	}
 	if r.Method == http.MethodOptions && h.options.AllowedOrigins != "" {
 		h.answerHandshake(w, r)
 		return
@@ -83,12 +92,17 @@ func (h *cloudEventsHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, rheo.ErrConflict):
 		http.Error(w, "an event with this source and id is stored, and has other content; use a new id", http.StatusConflict)
 	default:
-		if r.Context().Err() == nil {
-			h.options.Logger.LogAttrs(r.Context(), slog.LevelError, "cannot append a CloudEvent", slog.Any("error", err))
-		}
-		w.Header().Set("Retry-After", "1")
-		http.Error(w, "the event may not be stored; send it again with the same id", http.StatusServiceUnavailable)
+		h.answerUnavailable(w, r, err)
 	}
+}
+
+// answerUnavailable logs an error that is not the sender's fault, and asks the sender to try again.
+func (h *cloudEventsHandler) answerUnavailable(w http.ResponseWriter, r *http.Request, err error) {
+	if r.Context().Err() == nil {
+		h.options.Logger.LogAttrs(r.Context(), slog.LevelError, "cannot append a CloudEvent", slog.Any("error", err))
+	}
+	w.Header().Set("Retry-After", "1")
+	http.Error(w, "the event may not be stored; send it again with the same id", http.StatusServiceUnavailable)
 }
 
 func (h *cloudEventsHandler) readEvent(w http.ResponseWriter, r *http.Request) (rheo.Event, error) {

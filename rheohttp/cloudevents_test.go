@@ -132,3 +132,16 @@ func FuzzCloudEvents(f *testing.F) {
 		}
 	})
 }
+
+// A 4xx status would make senders drop their events.
+func TestNegativeMaxBytesIsTheServersFault(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	options := &rheohttp.CloudEventsOptions{MaxBytes: -1, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(envelope+"}"))
+	reply := httptest.NewRecorder()
+	rheohttp.NewCloudEventsHandler(nil, options).ServeHTTP(reply, request)
+	if reply.Code != http.StatusServiceUnavailable || !strings.Contains(log.String(), "MaxBytes is -1") {
+		t.Errorf("status %d and log %q, want 503 and the name of the option", reply.Code, log.String())
+	}
+}
