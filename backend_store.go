@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -113,7 +114,13 @@ func (b *backend) Fetch(ctx context.Context, r store.FetchRequest) (all []*Deliv
 	all, err = observeCall(ctx, b, operation, func(ctx context.Context) ([]*Delivery, error) {
 		all, report, err = b.direct.store.Fetch(ctx, r)
 		return all, err
-	}, describeCount)
+	}, func(all []*Delivery, result *observe.Result) {
+		describeCount(all, result)
+		if result.Err == nil {
+			result.Err = report.Err
+			result.Reason = errkind.Reason(report.Err)
+		}
+	})
 	return all, report, err
 }
 

@@ -223,6 +223,9 @@ type FetchReport struct {
 	// OthersKeepUp is true if another process has recently fetched the last new event. Consumers do not need it: a
 	// [GroupNotifier] chooses which of them fetch.
 	OthersKeepUp bool `json:",omitzero"`
+	// Err is an error that cut the fetch short after it had already leased or skipped events. Fetch returns nil in that case, so
+	// that the caller does not discard the result, and the client passes Err to its observer.
+	Err error `json:"-"`
 	// Limits has the limits of the group. A [LimitKeeper] sets it, even if the fetch finds nothing.
 	Limits Limits `json:",omitzero"`
 }

@@ -102,6 +102,7 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 	// repeats a failed fetch, such as a wrapper of the store, would lose the report.
 	hasStoredFindings := report.SuspectDue || len(report.Dead) > 0 || report.Skipped > 0
 	if hasStoredFindings {
+		report.Err = err
 		return deliveries, report, nil // if an error lasts, the next fetch returns it
 	}
 	return deliveries, report, err

@@ -15,6 +15,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/observe"
+	"github.com/rheo-go/rheo/store"
 )
 
 // recorder is an observer that keeps all it gets.
@@ -351,6 +352,32 @@ func TestObservedFailure(t *testing.T) {
 		expectEqual(b.t, "notices", o.noticesOf(observe.Started, observe.Stopping, observe.Stopped), []string{"started", "stopping", "stopped"})
 		if last := o.notices[len(o.notices)-1]; last.Kind != observe.Stopped || !errors.Is(last.Err, rheo.ErrNotFound) {
 			b.t.Errorf("the last notice: %+v", last)
+		}
+	})
+}
+
+// interruptedStore cuts each fetch short after it has leased its events.
+type interruptedStore struct{ rheo.Store }
+
+func (s interruptedStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
+	deliveries, report, err := s.Store.Fetch(ctx, r)
+	report.Err = rheo.ErrUnavailable
+	return deliveries, report, err
+}
+
+func TestObserverSeesInterruptedFetch(t *testing.T) {
+	t.Parallel()
+	withGroup(t, func(b *testbed) {
+		observer := new(recorder)
+		client := inOwnProcess(rheo.New(interruptedStore{b.store}, &rheo.Options{Observer: observer}))
+		b.append("e1")
+		run := b.run(rheo.NewConsumer(groupOf(client), newCalls().of(nil), nil))
+		b.pass(time.Second)
+		run.stop()
+		b.expectLag(0)
+		isFailedFetch := func(o observed) bool { return o.Name == "store.fetch" && errors.Is(o.Err, rheo.ErrUnavailable) }
+		if !slices.ContainsFunc(observer.ends, isFailedFetch) {
+			t.Error("the observer saw no failed fetch")
 		}
 	})
 }
