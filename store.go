@@ -99,6 +99,7 @@ type Store interface {
 	// error. A fetch finishes an event without a handler only if it is surely gone; package delivery has the rules.
 	Fetch(ctx context.Context, r store.FetchRequest) ([]*Delivery, store.FetchReport, error)
 	// Renew extends leases, also expired ones whose event no other consumer has got. It returns nil or [ErrStaleLease] for each.
+	// If only some partitions are unreachable, Renew and Settle may return that error for just their leases.
 	Renew(ctx context.Context, r store.RenewRequest) ([]error, error)
 	// Settle ends leases. It returns nil or [ErrStaleLease] for each. It checks and changes each lease in one atomic step, which
 	// also writes the dead letter if there is one.

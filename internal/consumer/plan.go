@@ -43,7 +43,7 @@ func (l *fetchLoop) fetchIfDue(ctx context.Context, pace breaker.Pace) (*waitFor
 	case plan.HasNoPlace: // it asks for one again only if the store still has events, so a quiet group stays quiet
 		l.schedule.becomeIdle(time.Now())
 		return nil, nil
-	case plan.Max == 0 || l.isRenewalBehind():
+	case plan.Max == 0 || !l.from.hasPartitionToFetch():
 		return &waitFor{room: true, until: plan.Retry.Time()}, nil // until there is room for more events, or the limiter's time to retry
 	case plan.LeasesNothing(): // the limiter allows a fetch, but no event of any key
 		return nil, l.sortNewEvents(ctx, plan)
@@ -76,13 +76,6 @@ func (l *fetchLoop) countDemand() (wanted, perKey int) {
 		return wanted, perHandler
 	}
 	return wanted, store.MaxBatch
-}
-
-// isRenewalBehind reports whether leases may expire because they could not be renewed. The loop must not fetch then: it would take events
-// from its own handlers. If the error ends the run, the next fetch must return it.
-func (l *fetchLoop) isRenewalBehind() bool {
-	err := l.leases.RenewalError()
-	return err != nil && !l.from.endsRun(err) && l.leases.Len() > 0
 }
 
 // fetchAndDispatch leases events, passes them on, and schedules the next fetch. It returns only an error that ends the run. Pace is the circuit

@@ -1,6 +1,7 @@
 package redisstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,12 +54,6 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 	if err != nil {
 		return nil, store.FetchReport{}, err
 	}
-	err = g.fetches.unreturned.Release(ctx, func(ctx context.Context, releases []store.Settlement) ([]error, error) {
-		return rs.Settle(ctx, store.SettleRequest{Stream: r.Stream, Group: r.Group, Settlements: releases})
-	})
-	if err != nil {
-		return nil, store.FetchReport{}, err
-	}
 	if r.Alone {
 		r.Max = 1
 	}
@@ -66,7 +61,8 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 	order := storekit.NewFetch(r, storekit.Group{Partitions: len(g.keys)}, time.Time{}).Order(g.fetches.count.Add(1))
 	err = f.run(ctx, order)
 	if f.hasChangedGroup() {
-		err = nil // the caller must learn of the change. The next fetch will return the error if it lasts
+		f.report.Err = err // the caller must get what the fetch has changed
+		err = nil
 	}
 	if len(f.deliveries) == 0 { // then it has seen all partitions
 		rs.hubs.NoteCursors(r.Stream, r.Group, f.positions)
@@ -77,13 +73,14 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 // fetch is a fetch under way.
 type fetch struct {
 	*redisStore
-	group      *group
-	request    store.FetchRequest
-	token      uint64
-	deliveries []*rheo.Delivery
-	bytes      int // of the events, as Redis has them
-	report     store.FetchReport
-	positions  int64 // the sum of the group's positions in the partitions that the fetch is done with; see NoteCursors
+	group       *group
+	request     store.FetchRequest
+	token       uint64
+	deliveries  []*rheo.Delivery
+	bytes       int // of the events, as Redis has them
+	report      store.FetchReport
+	positions   int64 // the sum of the group's positions in the partitions that the fetch is done with; see NoteCursors
+	unreachable error // of a partition that the fetch has postponed
 }
 
 func (f *fetch) hasChangedGroup() bool {
@@ -98,12 +95,25 @@ func (f *fetch) isFull() bool {
 // bytesLeft returns what a fetch that is not full has left of its limit in bytes, or 0 if there is none.
 func (f *fetch) bytesLeft() int { return max(0, f.request.MaxBytes-f.bytes) }
 
-// run fetches from the partitions in this order.
+// run fetches from the partitions in this order, except that it leaves the postponed ones for last.
 func (f *fetch) run(ctx context.Context, order []int) error {
+	first, postponed := f.splitPostponed(order)
+	err := f.fetchInOrder(ctx, first)
+	if err == nil && !f.hasChangedGroup() {
+		err = f.fetchInOrder(ctx, postponed)
+	}
+	return cmp.Or(err, f.unreachable)
+}
+
+func (f *fetch) fetchInOrder(ctx context.Context, order []int) error {
+	order, err := f.releaseUnreturned(ctx, order)
+	if err != nil {
+		return err
+	}
 	if len(order) <= 2*maxSequential { // asking first would save few round trips
 		return f.fetchFrom(ctx, order)
 	}
-	err := f.fetchFrom(ctx, order[:maxSequential])
+	err = f.fetchFrom(ctx, order[:maxSequential])
 	if err != nil || f.isFull() {
 		return err
 	}
@@ -114,25 +124,51 @@ func (f *fetch) run(ctx context.Context, order []int) error {
 	return f.fetchFrom(ctx, withEvents)
 }
 
+// releaseUnreturned releases the leases of earlier fetches whose reply was lost. It returns the reachable partitions.
+func (f *fetch) releaseUnreturned(ctx context.Context, partitions []int) ([]int, error) {
+	settle := func(ctx context.Context, releases []store.Settlement) ([]error, error) {
+		return f.Settle(ctx, store.SettleRequest{Stream: f.request.Stream, Group: f.request.Group, Settlements: releases})
+	}
+	reachable := partitions[:0]
+	for _, p := range partitions {
+		began := time.Now()
+		err := f.group.fetches.partitions[p].unreturned.Release(ctx, settle)
+		if err == nil {
+			reachable = append(reachable, p)
+		} else if !f.postponeIfUnreachable(p, began, err) || ctx.Err() != nil {
+			return nil, err
+		}
+	}
+	return reachable, nil
+}
+
 // fetchFrom goes from partition to partition until the fetch has as many events as it needs.
 func (f *fetch) fetchFrom(ctx context.Context, partitions []int) error {
 	for _, p := range partitions {
 		if f.isFull() {
 			return nil
 		}
-		next, err := f.leaseEvents(ctx, p, nil)
-		var s *selection
-		for err == nil && next != nil && !f.isFull() {
-			s, err = f.selectEvents(ctx, p, next, countAhead(s, next))
-			if err == nil {
-				next, err = f.leaseEvents(ctx, p, s)
-			}
-		}
-		if err != nil {
+		began := time.Now()
+		err := f.fetchPartition(ctx, p)
+		if err == nil {
+			f.group.fetches.partitions[p].postponedUntil.Store(nil)
+		} else if !f.postponeIfUnreachable(p, began, err) || ctx.Err() != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (f *fetch) fetchPartition(ctx context.Context, partition int) error {
+	next, err := f.leaseEvents(ctx, partition, nil)
+	var s *selection
+	for err == nil && next != nil && !f.isFull() {
+		s, err = f.selectEvents(ctx, partition, next, countAhead(s, next))
+		if err == nil {
+			next, err = f.leaseEvents(ctx, partition, s)
+		}
+	}
+	return err
 }
 
 // leaseEvents leases events of one partition. Selected has the new events that the filter of the group selects, if the group has a filter. If
@@ -183,7 +219,7 @@ func (f *fetch) noteLostReply(partition int) {
 	for _, d := range f.deliveries {
 		isReturned[d.Lease.ID] = true
 	}
-	f.group.fetches.unreturned.Add(func(ctx context.Context) (leases []store.Lease, _ error) {
+	f.group.fetches.partitions[partition].unreturned.Add(func(ctx context.Context) (leases []store.Lease, _ error) {
 		keys := []string{f.group.keys[partition].log}
 		reply, err := f.runScript(ctx, readOnly, listLeasedScript, keys, f.group.name, f.request.Consumer, f.token)
 		for _, sequence := range leadingIntegers(reply) {
@@ -204,13 +240,18 @@ func (f *fetch) findPartitions(ctx context.Context, partitions []int) ([]int, er
 		k := &f.group.keys[p]
 		calls[i] = newCall(mayFetchScript, []string{k.meta, k.state}, testTime, formatBool(f.request.Alone))
 	}
-	if _, err := f.runOnGroup(ctx, readOnly, f.group, partitions, calls...); err != nil {
+	began := time.Now()
+	_, err := f.runOnGroup(ctx, readOnly, f.group, partitions, calls...)
+	if err != nil && (ctx.Err() != nil || !f.isPartialOutage(err)) {
 		return nil, err
 	}
 	var found []int
 	for i, c := range calls {
+		if f.postponeIfUnreachable(partitions[i], began, c.err) {
+			continue
+		}
 		position, _ := c.reply.(int64)
-		if position < 0 { // the script's MAY_FETCH
+		if c.err != nil || position < 0 { // the script's MAY_FETCH; a fetch explains any other error
 			found = append(found, partitions[i])
 		} else {
 			f.positions += position

@@ -46,7 +46,12 @@ type group struct {
 type fetchMemory struct {
 	count      atomic.Uint64 // says at which partition the next fetch begins
 	eventBytes atomic.Int64  // the highest mean size of the events in a page that the last selection has read
-	unreturned storeparts.UnreturnedLeases
+	partitions []partitionMemory
+}
+
+type partitionMemory struct {
+	unreturned     storeparts.UnreturnedLeases
+	postponedUntil atomic.Pointer[time.Time] // see unreachable.go
 }
 
 type groupName struct{ stream, group string }
@@ -164,7 +169,8 @@ func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, rec
 	if record.Deletion != "" {
 		return nil, storekit.ErrNoGroup
 	}
-	g := &group{stream: s, name: name, record: record, keys: make([]groupKeys, len(s.partitions)), fetches: new(fetchMemory)}
+	g := &group{stream: s, name: name, record: record, keys: make([]groupKeys, len(s.partitions))}
+	g.fetches = &fetchMemory{partitions: make([]partitionMemory, len(g.keys))}
 	g.identity = identityOf(record.CreatedAt)
 	g.filter = digestFilter(&record.Config.Filter)
 	var err error
@@ -172,7 +178,7 @@ func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, rec
 		return nil, err
 	}
 	g.fetches.count.Store(rand.Uint64N(1 << 32)) // so that processes which start together begin at different partitions
-	if cached, ok := rs.groups.Load(groupName{s.name, name}); ok {
+	if cached, ok := rs.groups.Load(groupName{s.name, name}); ok && len(cached.(*group).keys) == len(g.keys) {
 		g.fetches = cached.(*group).fetches
 	}
 	for p := range g.keys {

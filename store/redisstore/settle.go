@@ -120,10 +120,17 @@ func (rs *redisStore) changeLeases(
 		calls[i] = newCall(&split[i])
 		partitions[i] = split[i].partition
 	}
-	if succeeded, err := rs.runOnGroup(ctx, mayChange, g, partitions, calls...); err != nil {
+	succeeded, err := rs.runOnGroup(ctx, mayChange, g, partitions, calls...)
+	if err != nil && (succeeded == 0 || !rs.isPartialOutage(err)) {
 		return nil, errorAfter(succeeded, err)
 	}
 	for i, c := range calls {
+		if c.err != nil { // the leases on the other masters of a cluster still count
+			for _, l := range split[i].leases {
+				results[l.item] = c.err
+			}
+			continue
+		}
 		if !split[i].readRefusals(c.reply, results) {
 			return nil, c.script.unexpectedReply()
 		}

@@ -49,6 +49,8 @@ type Lease struct {
 	mu       sync.Mutex // guards the next fields, and each change of state, tx and inbox
 	begun    time.Time  // when a handler or caller got the event
 	contexts contexts
+
+	isRenewalBehind atomic.Bool // its last renewal has failed
 }
 
 // Permit lets a handler begin with an event while the group has limits.

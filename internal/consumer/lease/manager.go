@@ -176,6 +176,17 @@ func (m *Manager) RenewalError() error {
 	return nil
 }
 
+// FindUnrenewed returns the partitions with a lease whose last renewal has failed.
+func (m *Manager) FindUnrenewed() map[int]bool {
+	partitions := make(map[int]bool)
+	for _, l := range m.List() {
+		if l.isRenewalBehind.Load() {
+			partitions[l.Event.Partition] = true
+		}
+	}
+	return partitions
+}
+
 // removeLeases removes leases that were settled, lost or left to expire.
 func (m *Manager) removeLeases(leases []*Lease) {
 	m.remove(leases)

@@ -118,9 +118,7 @@ func (r *renewer) renewAll(ctx context.Context, all []*Lease) (failures int) {
 	}
 	r.failure.Store(&failure)
 	failures = r.Renewals.Record(ctx, failure)
-	if failures == 0 {
-		timing.TrySend(r.Room) // wakes the fetch loop, which pauses while renewals fail
-	}
+	timing.TrySend(r.Room) // wakes the fetch loop, which leaves out the partitions whose renewals fail
 	return failures
 }
 
@@ -132,10 +130,12 @@ func (r *renewer) renewLeases(ctx context.Context, leases []*Lease) (failure err
 		l := leases[i]
 		switch {
 		case err == nil:
+			l.isRenewalBehind.Store(false)
 		case errors.Is(err, store.ErrGivenUp): // release it now if no handler has begun, and otherwise cancel the handler
 			r.leases.ReleaseUnstarted(leases[i : i+1])
 			l.endContexts(err)
 		case !errkind.IsLost(err):
+			l.isRenewalBehind.Store(true)
 			failure = cmp.Or(failure, err)
 		case l.hasBegunTx(), l.IsDecided(): // this process's own transaction or outcome may have ended the lease; settling it will tell
 		default:

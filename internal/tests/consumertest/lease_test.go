@@ -3,6 +3,7 @@ package consumertest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/store"
 )
 
 // blocked is a handler that works until its context ends, or for the time most.
@@ -197,5 +199,31 @@ func TestSettleAfterExpiry(t *testing.T) {
 		if lag := b.lag(); lag != 0 || len(slices.Compact(seen.events())) != 1 {
 			b.t.Errorf("lag %d, handled %v", lag, seen.events())
 		}
+	})
+}
+
+func TestFailingRenewalsStopOnlyTheirPartition(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 2, rheo.GroupConfig{}, func(b *testbed) {
+		reconnect := b.store.Inject(faultstore.FailLeases(func(l store.Lease) error {
+			if l.Partition == 0 {
+				return rheo.ErrUnavailable
+			}
+			return nil
+		}), faultstore.Renew, faultstore.Settle)
+		seen := newCalls()
+		run := b.start(seen.of(nil), nil)
+		b.appendTo(0, "unreachable")
+		b.pass(time.Minute)
+		b.appendTo(1, "reachable")
+		b.pass(time.Minute)
+		got := fmt.Sprint(seen.events())
+		if got != "[unreachable/1 reachable/1]" {
+			t.Errorf("calls %s, want each event once", got)
+		}
+		reconnect()
+		b.pass(time.Minute)
+		b.expectLag(0)
+		run.stop()
 	})
 }
