@@ -123,11 +123,11 @@ func (f *failures) offer(l *lease.Lease, peers int) bool {
 	return true
 }
 
-// isHandingOver reports whether the peers may not have polled since the last handover.
+// isHandingOver reports whether the peers still have their head start after the last handover.
 func (f *failures) isHandingOver() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return time.Since(f.handedOverAt) < headStart/2
+	return time.Since(f.handedOverAt) < headStart
 }
 
 // countPeers returns how many other processes could take the events of this run. That is none for a run with its own
