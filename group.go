@@ -59,7 +59,7 @@ type GroupConfig struct {
 	MaxRetryDelay time.Duration `json:"max_retry_delay"`
 	// Filter selects the events that the group gets. All others are finished at once, which costs next to nothing. If you change the filter,
 	// the new one applies to the events that the group has not passed yet. You can replace a filter, but not remove it: to get all events
-	// again, set the condition sequence > 0. Default: all events.
+	// again, set the condition sequence > 0. [FilterFor] derives a filter from your handlers. Default: all events.
 	//
 	// Handlers get only what their own program has asked for. If another program has stored a wider filter, the further
 	// events are retried for it, as [Route] does with an unknown type. A filter of an operator applies to all programs.

@@ -147,7 +147,8 @@ func Codec[T any](encode func(T) ([]byte, error), decode func(payload []byte) (T
 // Name returns the name that new events get.
 func (t *Type[T]) Name() string { return t.name }
 
-// Names returns the name of the type, and those of the older types that it upgrades. Use it for [Filter].Types.
+// Names returns the name of the type, and those of the older types that it upgrades. Use it for [Filter].Types in a query.
+// For the filter of a group, prefer [FilterFor].
 func (t *Type[T]) Names() []string {
 	names := make([]string, len(t.readers))
 	for i := range t.readers {
@@ -194,7 +195,7 @@ func (t *Type[T]) findReader(name string) *typeReader[T] {
 	return nil
 }
 
-// TypeHandler handles the events of one type. Pass it to [Route].
+// TypeHandler handles the events of one type. Pass it to [Route] and [FilterFor].
 type TypeHandler struct {
 	name     string
 	handlers map[string]Handler // by this name, and by the older ones
@@ -216,10 +217,11 @@ func (t *Type[T]) Handle(handle func(ctx context.Context, d *Delivery, payload T
 
 // HandleWith is like [Type.Handle], for a handler that takes a payload already, such as one that runs in a transaction:
 //
-//	Placed.HandleWith(pgstore.HandlePgxTx(pool, writeInvoice))
+//	Placed.HandleWith(inbox.HandleSQLTx(db, writeInvoice))
 //
 // If the handler is built on [HandleJSON] or [HandleDecoded], it gets the payload that this type has decoded and upgraded. If it takes
-// another Go type than T, each event fails with [ErrInvalid].
+// another Go type than T, each event fails with [ErrInvalid]. On a SQL store, prefer [Type.Handle] with [InTx], where that
+// mistake does not compile.
 func (t *Type[T]) HandleWith(handler Handler) TypeHandler {
 	return t.Handle(func(ctx context.Context, d *Delivery, payload T) error {
 		withPayload := *d
@@ -260,6 +262,30 @@ func Route(handlers ...TypeHandler) Handler {
 	}
 	maps.Copy(all, own)
 	return HandleTypes(all)
+}
+
+// FilterFor returns a filter that selects the types of the handlers, including the older types that they upgrade. With
+// [OtherTypes], or without any handler, it selects all events.
+//
+//	handlers := []rheo.TypeHandler{Placed.Handle(bill), Refunded.Handle(refund)}
+//	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Filter: rheo.FilterFor(handlers...), Revision: 1})
+//	...
+//	consumer := rheo.NewConsumer(billing, rheo.Route(handlers...), nil)
+//
+// A group skips the events that its filter excludes, and a wider filter does not bring them back. Deploy the consumer of
+// a new type before its producer, and raise [GroupConfig].Revision whenever the types change. Without a revision, an old
+// process that restarts during a deploy would restore the old filter.
+func FilterFor(handlers ...TypeHandler) Filter {
+	var names []string
+	for _, h := range handlers {
+		names = slices.AppendSeq(names, maps.Keys(h.handlers))
+	}
+	if len(names) == 0 || slices.Contains(names, otherTypes) {
+		// An empty filter would leave the group's stored filter in place.
+		return Filter{Where: []Condition{{Field: "sequence", Op: ">", Value: 0}}}
+	}
+	slices.Sort(names)
+	return Filter{Types: slices.Compact(names)}
 }
 
 // failWith returns a handler for a mistake in the program. Its events are retried, so they are still there when it has been fixed.
