@@ -25,7 +25,7 @@
 //
 // Idempotent appends: an event whose ID its partition remembers is not stored again. See [Stream.Append].
 //
-// Exactly-once effects in your transaction: [AckTx] commits the writes of a handler together with its acknowledgement, and
+// Exactly-once effects in your transaction: [InTx] commits the writes of a handler together with its acknowledgement, and
 // [Stream.AppendTx] commits an event together with your data. Both need a store with transactions. If you replay an event, its
 // handler runs and commits again.
 //

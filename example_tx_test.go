@@ -29,19 +29,15 @@ func ExampleStream_AppendTx() {
 		log.Fatal(err)
 	}
 
-	tx, err := db.BeginTx(ctx, nil)
+	txs := rheo.NewTransactor(db, db.BeginTx, nil)
+	err = txs.Run(ctx, func(tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ('alice', 12)"); err != nil {
+			return err
+		}
+		placed := rheo.Event{Type: "order.placed", Key: "alice", Payload: rheo.JSON(Order{Total: 12})}
+		return orders.AppendTx(ctx, txs.Tx(tx), placed)
+	})
 	if err != nil {
-		log.Fatal(err)
-	}
-	defer tx.Rollback() //nolint:errcheck // does nothing after the commit
-	if _, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ('alice', 12)"); err != nil {
-		log.Fatal(err)
-	}
-	placed := rheo.Event{Type: "order.placed", Key: "alice", Payload: rheo.JSON(Order{Total: 12})}
-	if err := orders.AppendTx(ctx, sqlitestore.SQLTx(tx), placed); err != nil {
-		log.Fatal(err)
-	}
-	if err := tx.Commit(); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -1,9 +1,6 @@
 package rheo
 
 import (
-	"log/slog"
-
-	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/testhook"
@@ -14,21 +11,9 @@ import (
 
 func init() {
 	storehook.CommitsAfter = func(delivery any) int64 { return delivery.(*Delivery).held.CommitsAfter() }
-	storehook.HandlerOf = func(delivery any) dbpool.Handler {
-		d := delivery.(*Delivery)
-		if d == nil || d.held == nil {
-			return dbpool.Handler{Logger: slog.Default(), Meter: new(dbpool.Meter)}
-		}
-		run := consumer.RunOf(d.held)
-		return dbpool.Handler{Logger: groupOf(run).stream.client.logger, Meter: &run.Pool}
-	}
-	storehook.StoreOf = func(delivery any) (any, error) {
-		d := delivery.(*Delivery)
-		if d == nil || d.held == nil {
-			return nil, invalidf("delivery", "has no lease; pass a delivery that your handler or Receive got")
-		}
-		return groupOf(consumer.RunOf(d.held)).stream.client.store.innermost(), nil
-	}
+	storehook.HandlerOf = func(delivery any) dbpool.Handler { return delivery.(*Delivery).describeHandler() }
+	storehook.StoreOf = func(delivery any) (any, error) { return delivery.(*Delivery).findStore() }
+	storehook.ResultAfterRollback = resultAfterRollback
 	// The compiler does not check these two signatures. diagnosis/reader.go asserts them, and panics if they differ.
 	storehook.PendingAfter = (*Group).pendingEventsAfter
 	storehook.NextScheduled = (*Client).findNextScheduled

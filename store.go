@@ -10,8 +10,8 @@ import (
 // This file is the contract between the client and a store. A store implements Store, and gains further features
 // through small optional interfaces. docs/guides/own-store.md lists them all.
 
-// Tx is your own database transaction, in the form that [Stream.AppendTx] and [AckTx] need. The package of your store makes
-// one, for example pgstore.PgxTx or sqlitestore.SQLTx.
+// Tx is your own database transaction, in the form that [Stream.AppendTx] and [AckTx] need. Get one from a
+// [Transactor], or from the package of your store, as with mongostore.SessionTx.
 type Tx interface {
 	// Bind returns a store whose Streams, Append and Settle run in the transaction. If it is a [Scheduler], so do Schedule, Unschedule
 	// and FindIDs. Rheo calls no other method of it. Bind returns [ErrUnsupported] if the transaction belongs to another kind of

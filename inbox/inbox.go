@@ -1,5 +1,5 @@
 // Package inbox makes the effect of an event in your SQL database happen exactly once, if the events are in another place: in Redis, in
-// files, or in another database. If they are in the same database, you do not need this package; use SQLTx of your store's package.
+// files, or in another database. If they are in the same database, you do not need this package; use [rheo.InTx].
 //
 //	err := inbox.EnsureTable(ctx, db)
 //	...
@@ -42,6 +42,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -110,6 +111,13 @@ func removeBefore(ctx context.Context, db *sql.DB, before time.Time) (int64, err
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	known := new(knownDialect)
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
+		kind, err := known.find(ctx, db)
+		if err != nil {
+			return fmt.Errorf("rheo: note the event in the table rheo_inbox: %w", err)
+		}
+		if kind == sqlite {
+			dbpool.TakeTurns(db)
+		}
 		return storekit.RunHandlerTx(ctx, db, d, func(tx *sql.Tx) error {
 			if err := rheo.AckTx(ctx, inboxTx{tx, known}, d); err != nil {
 				return err

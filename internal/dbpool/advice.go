@@ -29,7 +29,8 @@ func (l *Limiter) reportWait(ctx context.Context, h Handler, pool Pool, since ti
 		h.Meter.addWait(time.Since(since), Shortage{Size: pool.Size, NeededSize: neededSize, Setting: pool.Setting})
 	}
 	if mustWarn {
-		h.Logger.LogAttrs(ctx, slog.LevelWarn, "handlers wait for connections, because the pool is too small; raise its size, or lower Concurrency",
+		h.Logger.LogAttrs(ctx, slog.LevelWarn, "handlers wait for connections, which is normal during a backlog; if the lag keeps growing, "+
+			"size the pool for transactions per second times their duration, up to needed_size",
 			slog.Int("pool_size", pool.Size), slog.Int("needed_size", neededSize), slog.String("setting", pool.Setting))
 	}
 }

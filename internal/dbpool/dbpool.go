@@ -6,6 +6,7 @@
 //
 // limiter.go has that semaphore, advice.go the warning, and meter.go what the heartbeat reports. This file has the description of a pool, which
 // each store makes for its driver, and the error of a full pool. docs/reference/errors.md quotes the text of that error.
+// tx.go runs a handler's transaction, and turns.go shares SQLite's write lock with the application.
 package dbpool
 
 import (

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,6 +28,8 @@ type Limiter struct {
 	waiting   []chan struct{} // each is closed when its handler has got a slot
 	grantedAt time.Time       // when a handler has last got a slot
 	advisor   advisor
+
+	turns atomic.Pointer[turns] // nil unless the database is SQLite
 }
 
 // Begin waits for a slot, and then calls beginTx, which takes a connection. If Begin returns no error, call release after the transaction has
@@ -39,13 +42,17 @@ func (l *Limiter) Begin(ctx context.Context, h Handler, describePool func() Pool
 		}
 		pool = describePool()
 	}
+	defer func() {
+		if release == nil { // beginTx has failed or panicked
+			l.freeSlot()
+		}
+	}()
 	askedAt := time.Now()
 	err = beginTx()
 	if pool.isFull() { // other code uses the pool, too, so beginTx has waited in spite of the slot
 		l.reportWait(ctx, h, pool, askedAt)
 	}
 	if err != nil {
-		l.freeSlot()
 		return nil, cmp.Or(describePool().ExplainTimeout(ctx), err)
 	}
 	beganAt := time.Now()

@@ -14,6 +14,9 @@ var CommitsAfter func(delivery any) (sequence int64)
 // HandlerOf returns where the handler of a *rheo.Delivery reports its waits for connections.
 var HandlerOf func(delivery any) dbpool.Handler
 
+// ResultAfterRollback implements storekit.RefuseContinue.
+var ResultAfterRollback func(err error) error
+
 // PendingAfter is a function like rheo.Group.Pending that begins after a partition and a sequence, for package diagnosis.
 var PendingAfter any
 

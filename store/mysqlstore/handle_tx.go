@@ -19,7 +19,9 @@ import (
 //
 // All handlers on a pool together leave one of its connections free, and the log says if they wait for connections.
 //
-// Do not commit or roll back in handle. For other libraries or a [rheo.BatchHandler], call [rheo.AckTx] yourself.
+// Do not commit or roll back in handle.
+//
+// Prefer [rheo.InTx], which does the same for any SQL library and lets the compiler check the payload of a [rheo.Type].
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
 		return storekit.RunHandlerTx(ctx, db, d, func(tx *sql.Tx) error {
@@ -54,4 +56,9 @@ func (l *lastWrite) writeLedger(ctx context.Context, db *sql.DB) error {
 		form = oneByOne
 	}
 	return l.group.writeLocked(ctx, l.tx, form, l.write)
+}
+
+// BindSQL implements [storeparts.SQLBinder].
+func (m *mysqlStore) BindSQL(tx rheo.SQLExecutor) (rheo.Store, error) {
+	return SQLTx(tx).Bind(&Store{mysql: m})
 }

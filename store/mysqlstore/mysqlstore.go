@@ -10,9 +10,9 @@
 //
 // # Transactions
 //
-// You can append and acknowledge events in your own transaction:
+// You can append and acknowledge events in your own transaction, with a [rheo.Transactor]:
 //
-//	err = orders.AppendTx(ctx, mysqlstore.SQLTx(tx), placed)
+//	err = orders.AppendTx(ctx, txs.Tx(tx), placed)
 //
 // The guide docs/guides/mysql.md is about the settings of your pool and server, and about what to watch in the database.
 //
@@ -104,6 +104,7 @@ type backend interface {
 	rheo.Store
 	rheo.Reorderer
 	storeparts.DocumentKeeper
+	storeparts.SQLBinder
 	store.HeartbeatKeeper
 	rheo.LastDeadLetterReader
 	rheo.Surveyor

@@ -31,6 +31,8 @@ import (
 //
 // If a call returns [rheo.ErrUnavailable] or [rheo.ErrRefused], roll back. After a deadlock MySQL has ended your transaction, and would
 // commit each later statement by itself.
+//
+// If you have a [rheo.Transactor], prefer its method Tx, which does the same on every SQL store.
 func SQLTx(tx SQLExecutor) rheo.Tx { return sqlTx{tx: tx} }
 
 // SQLExecutor runs statements in your transaction. It must also have the method Commit, so that a database is not mistaken for a

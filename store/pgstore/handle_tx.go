@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -16,8 +17,8 @@ import (
 	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// These handlers begin a transaction, run your function in it, and acknowledge the event in it. HandlePgxTx also saves
-// a round trip: it sends the acknowledgement together with COMMIT. The commit fails if another consumer has got the event.
+// These handlers begin a transaction, run your function in it, and acknowledge the event in it. With pgx they also save
+// a round trip, by sending the acknowledgement together with COMMIT. The commit fails if another consumer has got the event.
 
 // HandleSQLTx returns a handler that runs handle in a transaction, and acknowledges the event in it. So what handle changes in your
 // database happens exactly once, although an event can be delivered twice. Like [rheo.HandleJSON], it decodes the payload first.
@@ -29,34 +30,78 @@ import (
 //
 // All handlers on a pool together leave one of its connections free, and the log says if they wait for connections.
 //
-// Do not commit or roll back in handle. For other libraries or a [rheo.BatchHandler], call [rheo.AckTx] yourself.
+// Do not commit or roll back in handle.
+//
+// Prefer [rheo.InTx], which does the same for any SQL library and lets the compiler check the payload of a [rheo.Type].
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
 	return storekit.HandleSQLTx(db, func(tx *sql.Tx) rheo.Tx { return SQLTx(tx) }, handle)
 }
 
 // HandlePgxTx is like [HandleSQLTx], for a transaction of pgx.
+//
+// Prefer [rheo.InTx] with [NewTransactor], which does the same and lets the compiler check the payload of a [rheo.Type].
 func HandlePgxTx[T any](pool *pgxpool.Pool, handle func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
-	return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, payload T) error {
-		own, err := storeOf(d)
-		if err != nil {
+	return rheo.HandleJSON(rheo.InTx(NewTransactor(pool), handle))
+}
+
+// NewTransactor returns a [rheo.Transactor] for a pgx pool, which must connect to the store's database.
+//
+//	txs := pgstore.NewTransactor(pool)
+//	handler := rheo.Route(Placed.Handle(rheo.InTx(txs, bill)))
+//
+// For database/sql and the libraries that are built on it, use [rheo.NewTransactor].
+func NewTransactor(pool *pgxpool.Pool) rheo.Transactor[pgx.Tx] { return pgxTransactor{pool} }
+
+type pgxTransactor struct{ pool *pgxpool.Pool }
+
+// Tx implements [rheo.Transactor].
+func (pgxTransactor) Tx(tx pgx.Tx) rheo.Tx { return PgxTx(tx) }
+
+// Run implements [rheo.Transactor].
+func (t pgxTransactor) Run(ctx context.Context, work func(pgx.Tx) error, deliveries ...*rheo.Delivery) error {
+	switch {
+	case t.pool == nil:
+		return fmt.Errorf("%w: the pool must not be nil", rheo.ErrInvalid)
+	case len(deliveries) == 0:
+		return pgx.BeginFunc(ctx, t.pool, work)
+	case len(deliveries) == 1:
+		return t.runForOne(ctx, work, deliveries[0])
+	}
+	return t.runHandler(ctx, deliveries[0], pgx.TxOptions{}, work, func(tx pgx.Tx) error {
+		if err := rheo.AckTx(ctx, PgxTx(tx), deliveries...); err != nil {
 			return err
 		}
-		commit, err := own.commitStatements(ctx, d)
-		if err != nil {
-			return err
-		}
-		tx, release, err := beginHandlerTx(ctx, pool, d, pgx.TxOptions{CommitQuery: commit})
-		if err != nil {
-			return err
-		}
-		defer release()
-		defer func() { _ = tx.Rollback(ctx) }() // does nothing after the commit
-		if err := handle(ctx, tx, d, payload); err != nil {
-			return storekit.RefuseContinue(err)
-		}
+		return tx.Commit(ctx)
+	})
+}
+
+// runForOne sends the acknowledgement together with the commit.
+func (t pgxTransactor) runForOne(ctx context.Context, work func(pgx.Tx) error, d *rheo.Delivery) error {
+	own, err := storeOf(d)
+	if err != nil {
+		return err
+	}
+	commit, err := own.commitStatements(ctx, d)
+	if err != nil {
+		return err
+	}
+	return t.runHandler(ctx, d, pgx.TxOptions{CommitQuery: commit}, work, func(tx pgx.Tx) error {
 		end := &handlerEnd{txStore: &txStore{pgStore: own}, tx: tx}
 		return cmp.Or(rheo.AckTx(ctx, end, d), end.unanswered)
 	})
+}
+
+func (t pgxTransactor) runHandler(ctx context.Context, d *rheo.Delivery, options pgx.TxOptions, work, commit func(pgx.Tx) error) error {
+	tx, release, err := beginHandlerTx(ctx, t.pool, d, options)
+	if err != nil {
+		return err
+	}
+	defer release()
+	defer func() { _ = tx.Rollback(ctx) }() // does nothing after the commit
+	if err := work(tx); err != nil {
+		return storekit.RefuseContinue(err)
+	}
+	return commit(tx)
 }
 
 // storeOf returns the store that a delivery has come from.
@@ -85,7 +130,7 @@ func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (strin
 	return g.rows.commitStatements(key, storeparts.CommitsAfter(d)), nil
 }
 
-// handlerEnd is the store for the last call in the transaction of [HandlePgxTx]. Its Settle acknowledges the event and commits, in one round trip.
+// handlerEnd is the store for the last call in the transaction of runForOne. Its Settle acknowledges the event and commits, in one round trip.
 type handlerEnd struct {
 	*txStore   // only for txError; it has no querier
 	tx         pgx.Tx
@@ -110,4 +155,9 @@ func (h *handlerEnd) Settle(ctx context.Context, _ store.SettleRequest) ([]error
 	default:
 		return nil, h.txError(ctx, err)
 	}
+}
+
+// BindSQL implements [storeparts.SQLBinder].
+func (p *pgStore) BindSQL(tx rheo.SQLExecutor) (rheo.Store, error) {
+	return SQLTx(tx).Bind(&Store{store: p})
 }

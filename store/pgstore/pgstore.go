@@ -9,9 +9,9 @@
 //
 // # Transactions
 //
-// You can append and acknowledge events in your own transaction:
+// You can append and acknowledge events in your own transaction, with a [rheo.Transactor]:
 //
-//	err = orders.AppendTx(ctx, pgstore.PgxTx(tx), placed)
+//	err = orders.AppendTx(ctx, txs.Tx(tx), placed)
 //
 // The guide docs/guides/postgres.md is about poolers, and about what to watch in the database.
 //
@@ -154,6 +154,7 @@ type backend interface {
 	rheo.Store
 	rheo.Reorderer
 	storeparts.DocumentKeeper
+	storeparts.SQLBinder
 	store.HeartbeatKeeper
 	store.LimitKeeper
 	rheo.Scheduler

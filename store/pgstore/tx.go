@@ -24,6 +24,8 @@ import (
 //
 // AckTx locks nothing that others need, either. If another consumer gets the event before the commit, the commit fails. This holds at each
 // isolation level. At REPEATABLE READ or SERIALIZABLE, begin the transaction after you have got the event, or it cannot see the lease.
+//
+// If you use [NewTransactor], its method Tx does the same.
 func PgxTx(tx pgx.Tx) rheo.Tx {
 	var err error
 	if tx == nil {
@@ -39,6 +41,8 @@ func PgxTx(tx pgx.Tx) rheo.Tx {
 //	pgstore.SQLTx(tx.Tx)                 // bun
 //
 // It works with the drivers of pgx and lib/pq. The store itself needs pgx: see [New] and [NewSQL].
+//
+// If you have a [rheo.Transactor], prefer its method Tx, which does the same on every SQL store.
 func SQLTx(tx SQLExecutor) rheo.Tx {
 	return userTx{querier: sqlQuerier{tx}, err: storekit.CheckSQLTx(tx)}
 }

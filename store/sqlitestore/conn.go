@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/sqliteerr"
 )
 
 // All statements of the store go through a session. It knows them by name, keeps them prepared, and waits if another
@@ -106,7 +108,7 @@ func (s *session) waitForLock(ctx context.Context, statement func() error) error
 		if err == nil {
 			return nil
 		}
-		if !isLocked(err) || time.Since(start) >= s.lockTimeout {
+		if !sqliteerr.IsLocked(err) || time.Since(start) >= s.lockTimeout {
 			return s.explainStatement(ctx, err)
 		}
 		if err := wait.sleep(ctx); err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/sqliteerr"
 )
 
 // These errors have the same fields and methods as those of the drivers.
@@ -29,6 +30,7 @@ func (e textError) Error() string         { return "x" }
 
 func TestResultCode(t *testing.T) {
 	t.Parallel()
+	const busySnapshot = codeBusy | 2<<8
 	tests := []struct {
 		err    error
 		code   int
@@ -36,20 +38,20 @@ func TestResultCode(t *testing.T) {
 		locked bool
 	}{
 		{err: &moderncError{codeBusy}, code: codeBusy, known: true, locked: true},
-		{err: &moderncError{codeBusySnapshot}, code: codeBusySnapshot, known: true},
+		{err: &moderncError{busySnapshot}, code: busySnapshot, known: true},
 		{err: fmt.Errorf("w: %w", &moderncError{codeIOErr | 3<<8}), code: codeIOErr | 3<<8, known: true},
 		{err: &ncrucesError{codeLocked}, code: codeLocked, known: true, locked: true},
 		{err: fmt.Errorf("w: %w", mattnError{Code: codeFull}), code: codeFull, known: true},
-		{err: mattnError{Code: codeBusy, ExtendedCode: codeBusySnapshot}, code: codeBusySnapshot, known: true},
+		{err: mattnError{Code: codeBusy, ExtendedCode: busySnapshot}, code: busySnapshot, known: true},
 		{err: fmt.Errorf("w: %w", mattnError{Code: codeBusy, ExtendedCode: codeBusy}), code: codeBusy, known: true, locked: true},
 		{err: textError{"5"}},
 		{err: context.Canceled},
 		{err: nil},
 	}
 	for _, tt := range tests {
-		code, known := resultCode(tt.err)
-		if code != tt.code || known != tt.known || isLocked(tt.err) != tt.locked {
-			t.Errorf("%#v: code %d, %t, locked %t", tt.err, code, known, isLocked(tt.err))
+		code, known := sqliteerr.Code(tt.err)
+		if code != tt.code || known != tt.known || sqliteerr.IsLocked(tt.err) != tt.locked {
+			t.Errorf("%#v: code %d, %t, locked %t", tt.err, code, known, sqliteerr.IsLocked(tt.err))
 		}
 	}
 }

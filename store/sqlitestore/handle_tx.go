@@ -5,7 +5,6 @@ import (
 	"database/sql"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // HandleSQLTx returns a handler that runs handle in a transaction, and acknowledges the event in it. So what handle changes in your
@@ -16,9 +15,19 @@ import (
 // To publish events that depend on the same commit, pass SQLTx(tx) to [rheo.Stream.AppendTx]. If handle returns an error, or if another
 // consumer has got the event meanwhile, everything rolls back. The error means the same as that of any [rheo.Handler].
 //
-// All handlers on a pool together leave one of its connections free, and the log says if they wait for connections.
+// The handlers on a pool run one at a time, and pause regularly during a backlog so that your application can write too.
 //
 // Do not commit or roll back in handle. SQLite has one writer at a time, so handle should be short; see [SQLTx].
+//
+// Prefer [rheo.InTx], which does the same for any SQL library and lets the compiler check the payload of a [rheo.Type].
 func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, payload T) error) rheo.Handler {
-	return storekit.HandleSQLTx(db, func(tx *sql.Tx) rheo.Tx { return SQLTx(tx) }, handle)
+	return rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(db, db.BeginTx, nil), handle))
 }
+
+// BindSQL implements [storeparts.SQLBinder].
+func (s *sqliteStore) BindSQL(tx rheo.SQLExecutor) (rheo.Store, error) {
+	return SQLTx(tx).Bind(&Store{sqlite: s})
+}
+
+// SingleWriter implements [dbpool.SingleWriter].
+func (*sqliteStore) SingleWriter() {}

@@ -14,14 +14,15 @@
 //
 // # Transactions
 //
-// You can append and acknowledge events in your own transaction:
+// You can append and acknowledge events in your own transaction, with a [rheo.Transactor]:
 //
-//	err = orders.AppendTx(ctx, sqlitestore.SQLTx(tx), placed)
+//	err = orders.AppendTx(ctx, txs.Tx(tx), placed)
 //
 // # Several processes
 //
 // Processes on one machine can share the database file. SQLite has one writer at a time, so the store waits for the lock until
-// the context of the call ends. You never get SQLITE_BUSY.
+// the context of the call ends. Its calls never return SQLITE_BUSY. Your own statements need a busy timeout, and
+// the handlers of [rheo.InTx] leave the lock to them regularly.
 //
 // # Databases in memory
 //
@@ -66,6 +67,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
@@ -83,7 +85,8 @@ type Options struct {
 	// PollInterval is the time after which consumers look for new events even if there was no notification. Default: 1s.
 	PollInterval time.Duration
 	// WatchInterval is how often the store looks whether another process has appended events. While a consumer runs, this uses
-	// one connection of your pool. -1 turns it off, and then consumers find those events after PollInterval. Default: 10ms.
+	// one connection of your pool. While no events arrive, the store polls up to 25 times less often.
+	// -1 turns it off, and then consumers find those events after PollInterval. Default: 10ms.
 	WatchInterval time.Duration
 	// Logger receives a warning for each setting of the database that can break a promise. Default: [slog.Default].
 	Logger *slog.Logger
@@ -126,6 +129,8 @@ type backend interface {
 	rheo.Store
 	rheo.Reorderer
 	storeparts.DocumentKeeper
+	storeparts.SQLBinder
+	dbpool.SingleWriter
 	store.HeartbeatKeeper
 	rheo.LastDeadLetterReader
 	store.LimitKeeper
@@ -153,7 +158,10 @@ func New(db *sql.DB, options *Options) *Store {
 		session: &session{queryer: db, texts: texts, prepares: true, lockTimeout: math.MaxInt64},
 		write:   newWriter(db, texts, life, files).write,
 		files:   files,
-		watcher: &watcher{db: db, texts: texts, life: life, interval: o.WatchInterval, failures: storekit.NewListenerLog(o.Logger)},
+		watcher: &watcher{
+			db: db, texts: texts, life: life, interval: o.WatchInterval,
+			failures: storekit.NewListenerLog(o.Logger), active: make(chan struct{}, 1),
+		},
 	}
 	s.Engine = delivery.New(s.findDelivery)
 	s.EditDocument = s.editDocument

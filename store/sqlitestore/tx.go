@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/sqliteerr"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -29,6 +30,8 @@ import (
 // BeginTx waits for the lock. Without _txlock=immediate, a transaction that reads first may find at its first write that another
 // connection has written meanwhile. Then it can never write. The call returns [rheo.ErrUnavailable], and you must roll back and begin
 // again.
+//
+// If you have a [rheo.Transactor], prefer its method Tx, which does the same on every SQL store.
 func SQLTx(tx SQLExecutor) rheo.Tx { return sqlTx{tx} }
 
 // SQLExecutor runs statements in your transaction. It must also have the method Commit, so that a database is not mistaken for a
@@ -83,6 +86,7 @@ func (s *sqliteStore) writeInTx(ctx context.Context, change func(ctx context.Con
 	if _, err := s.session.exec(ctx, "savepoint"); err != nil {
 		return err
 	}
+	s.watcher.endBackoff() // only a poll notices your commit
 	tx := newTransaction(s.session, nil)
 	err := change(ctx, tx)
 	if err == nil {
@@ -111,7 +115,7 @@ func (s *session) checkTxIsOpen(ctx context.Context) error {
 		rollback(context.WithoutCancel(ctx), s)
 		return storekit.ErrRolledBack
 	}
-	if code, known := resultCode(err); known && code&0xff != codeError {
+	if code, known := sqliteerr.Code(err); known && code&0xff != codeError {
 		return explainError(ctx, err)
 	}
 	return nil

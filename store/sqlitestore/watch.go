@@ -14,7 +14,7 @@ import (
 
 // SQLite cannot notify other processes. But PRAGMA data_version changes with each commit of another connection, and
 // costs almost nothing. So the store asks for it every 10 ms, and only after a change reads which streams have new
-// events.
+// events. The longer the streams have been quiet, the less often it asks.
 
 // watcher sends hints to consumers of this process when there may be something to fetch. The store reports the changes of this
 // process to it. To find the changes of other processes, it looks at the database at short intervals, on a connection that it
@@ -25,6 +25,7 @@ type watcher struct {
 	life     *storekit.Lifetime
 	interval time.Duration
 	failures *storekit.FailureLog
+	active   chan struct{} // receives a value when the backoff should end
 
 	mu          sync.Mutex
 	streams     map[string]*watchedStream
@@ -56,6 +57,7 @@ func (w *watcher) watchStream(name string) (hints <-chan struct{}, stop func()) 
 		s = &watchedStream{others: notRead}
 		w.streams[name] = s
 		w.added = true
+		w.endBackoff()
 	}
 	s.watchers++
 	w.startPolling()
@@ -135,6 +137,7 @@ func (w *watcher) borrowAndPoll(ctx context.Context, handlers *dbpool.Limiter) e
 // that. It returns nil when handlers have all other connections of the pool, because their leases need the last one.
 func (w *watcher) pollOnConn(ctx context.Context, s *session, handlers *dbpool.Limiter) error {
 	known := int64(-1)
+	activeAt := time.Now()
 	for !handlers.IsExhausted() {
 		var version int64
 		if _, err := s.queryRow(ctx, "data-version", []any{&version}); err != nil {
@@ -147,11 +150,39 @@ func (w *watcher) pollOnConn(ctx context.Context, s *session, handlers *dbpool.L
 			known = version
 		}
 		w.failures.NoteSuccess(ctx)
-		if err := sleep(ctx, w.interval); err != nil {
+		select {
+		case <-w.active:
+			activeAt = time.Now()
+		default:
+		}
+		if err := w.awaitPoll(ctx, time.Since(activeAt)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// awaitPoll waits for the interval, and longer if the streams have been quiet. The extra wait is a small fraction of
+// the quiet time, so a steady trickle of events does not notice it.
+func (w *watcher) awaitPoll(ctx context.Context, quietFor time.Duration) error {
+	const maxIntervals, fraction = 25, 32
+	if extra := min(quietFor/fraction, maxIntervals*w.interval) - w.interval; extra > 0 {
+		select {
+		case <-time.After(extra):
+		case <-w.active:
+			w.endBackoff() // passes the signal on to pollOnConn
+		case <-ctx.Done():
+		}
+	}
+	return sleep(ctx, w.interval)
+}
+
+// endBackoff makes the watcher poll at its full rate again.
+func (w *watcher) endBackoff() {
+	select {
+	case w.active <- struct{}{}:
+	default:
+	}
 }
 
 // takeAdded returns the field added and resets it.
@@ -190,6 +221,7 @@ func (w *watcher) noteOthers(name string, others int64) {
 	}
 	w.mu.Unlock()
 	if changed {
+		w.endBackoff()
 		s.hub.Wake()
 	}
 }

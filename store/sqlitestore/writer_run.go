@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/sqliteerr"
 )
 
 // This file is the goroutine that writes. It borrows a connection of your pool, and repeats: take the write lock, run
@@ -46,7 +47,7 @@ func (w *writer) connect(ctx context.Context) (*sql.Conn, error) {
 		if err == nil {
 			return conn, nil
 		}
-		if !isLocked(err) || !w.hasWaiting() || wait.sleep(ctx) != nil {
+		if !sqliteerr.IsLocked(err) || !w.hasWaiting() || wait.sleep(ctx) != nil {
 			return nil, explainError(ctx, err)
 		}
 	}
@@ -197,7 +198,7 @@ func (w *writer) beginTransaction(ctx context.Context, s *session) (begun bool, 
 		if err == nil {
 			return true, nil
 		}
-		if !isLocked(err) {
+		if !sqliteerr.IsLocked(err) {
 			return false, explainError(ctx, err)
 		}
 		w.lockedAt = time.Now()
@@ -235,7 +236,7 @@ func commit(ctx context.Context, s *session) error {
 		switch {
 		case err == nil:
 			return nil
-		case !isLocked(err):
+		case !sqliteerr.IsLocked(err):
 			return explainCommit(err)
 		case time.Since(start) > patience:
 			return explainError(ctx, err) // the transaction is still open and will be rolled back
@@ -250,6 +251,6 @@ func rollback(ctx context.Context, s *session) bool {
 	if err == nil {
 		return true
 	}
-	code, known := resultCode(err)
+	code, known := sqliteerr.Code(err)
 	return known && code&0xff == codeError // SQLite has already rolled it back
 }

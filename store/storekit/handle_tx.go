@@ -3,7 +3,6 @@ package storekit
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 
 	"github.com/rheo-go/rheo"
@@ -36,17 +35,8 @@ func HandleSQLTx[T any](
 // RunHandlerTx is [RunSQLTx] for the handler of a delivery. All such handlers on a pool together leave one connection free, so that their
 // leases can be renewed. If they wait for connections, the client logs the size of the pool that would do.
 func RunHandlerTx(ctx context.Context, db *sql.DB, d *rheo.Delivery, run func(tx *sql.Tx) error) error {
-	describe := func() dbpool.Pool { return dbpool.DescribeSQL(db) }
-	var tx *sql.Tx
-	release, err := dbpool.LimiterOf(db).Begin(ctx, storehook.HandlerOf(d), describe, func() (err error) {
-		tx, err = db.BeginTx(ctx, nil)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	defer release()
-	return runAndCommit(tx, run)
+	begin := func() (*sql.Tx, error) { return db.BeginTx(ctx, nil) }
+	return dbpool.RunHandlerTx(ctx, db, storehook.HandlerOf(d), begin, func(tx *sql.Tx) error { return RefuseContinue(run(tx)) })
 }
 
 // RunSQLTx calls run in a transaction, and commits if it returns no error.
@@ -55,30 +45,13 @@ func RunSQLTx(ctx context.Context, db *sql.DB, run func(tx *sql.Tx) error) error
 	if err != nil {
 		return err
 	}
-	return runAndCommit(tx, run)
-}
-
-func runAndCommit(tx *sql.Tx, run func(tx *sql.Tx) error) error {
-	defer func() { _ = tx.Rollback() }() // does nothing after the commit
-	if err := run(tx); err != nil {
-		return RefuseContinue(err)
-	}
-	return tx.Commit()
+	return dbpool.RunAndCommit(tx, func(tx *sql.Tx) error { return RefuseContinue(run(tx)) })
 }
 
 // RefuseContinue returns the result of a handler whose transaction is rolled back because of err. That is err, unless it is [rheo.Continue]: the
 // next step would then skip the work that was rolled back. So the event is rejected.
-func RefuseContinue(err error) error {
-	var asked interface{ Progress() (string, bool) }
-	if !errors.As(err, &asked) {
-		return err
-	}
-	if _, continues := asked.Progress(); !continues {
-		return err
-	}
-	return rheo.Reject(fmt.Errorf("%w: Continue rolls back the transaction of this handler; use a plain handler that commits each step, "+
-		"and returns Continue after the commit", rheo.ErrInvalid))
-}
+// For the same reason, [rheo.BatchErrors] becomes one error for the whole batch.
+func RefuseContinue(err error) error { return storehook.ResultAfterRollback(err) }
 
 // CheckSQLTx returns [rheo.ErrInvalid] if tx is not a transaction of database/sql, or if it would change the statements of a store.
 func CheckSQLTx(tx any) error {

@@ -143,6 +143,9 @@ func runUntilCleanup(t *testing.T, consumer *rheo.Consumer) {
 func TestHandlersLeaveOneConnectionFree(t *testing.T) {
 	t.Parallel()
 	for name, open := range smallPools {
+		if name == "SQLite" {
+			continue // its handlers run one at a time; see TestHandlersTakeTurnsOnSQLite
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var log logText

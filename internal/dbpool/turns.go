@@ -1,0 +1,128 @@
+package dbpool
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/sqliteerr"
+)
+
+// SQLite has one write lock and no queue for it. A connection that finds the lock taken sleeps for up to 100 ms and
+// tries again, until its busy timeout runs out. Handlers that work through a backlog retake the lock within
+// microseconds, so the application's writes would almost never find it free, and would fail with SQLITE_BUSY.
+//
+// The handlers on a SQLite pool therefore queue here, and while they are busy they leave regular gaps that are longer
+// than SQLite's longest sleep. The gaps follow the wall clock, so that all processes on the machine leave the same ones.
+
+const (
+	// longestSleep is the longest time between two tries of SQLite's busy handler.
+	longestSleep = 100 * time.Millisecond
+	// One gap per period costs a backlog less than a fifth of its speed, and gives a write six chances within the usual
+	// busy timeout of five seconds.
+	gap    = 150 * time.Millisecond
+	period = 800 * time.Millisecond
+	// retryDelay is the wait after SQLITE_BUSY. A BEGIN that takes longer has probably waited for the lock.
+	retryDelay = 5 * time.Millisecond
+)
+
+// SingleWriter marks a store whose database needs [TakeTurns].
+type SingleWriter interface {
+	SingleWriter()
+}
+
+// TakeTurns makes the handlers on a SQLite pool take turns from now on.
+func TakeTurns(db *sql.DB) {
+	limiter := LimiterOf(db)
+	if limiter.turns.Load() == nil {
+		limiter.turns.CompareAndSwap(nil, &turns{current: make(chan struct{}, 1)})
+	}
+}
+
+// turns is the queue of handlers on one pool. Waiting here is not reported, because a larger pool would not help.
+type turns struct {
+	current chan struct{} // is full during a turn, and guards the fields below
+
+	periodStart time.Time
+	busy        time.Duration // how long handlers have held or awaited the lock in this period
+	busyUntil   time.Time
+}
+
+// beginFunc begins a transaction. The caller must call release after it has ended.
+type beginFunc func() (tx Tx, release func(), err error)
+
+// run calls begin and then finish, which must end the transaction, when it is the handler's turn.
+func (t *turns) run(ctx context.Context, begin beginFunc, finish func() error) error {
+	select {
+	case t.current <- struct{}{}:
+		defer func() { <-t.current }()
+	case <-ctx.Done():
+		return newLockWaitError(ctx)
+	}
+	release, err := t.takeLock(ctx, begin)
+	if err != nil {
+		return err
+	}
+	defer release()
+	defer t.addBusyTime(time.Now())
+	return finish()
+}
+
+// takeLock begins a transaction outside a gap. It outlasts the busy timeout, so that a backlog in another process does
+// not cost the event an attempt.
+func (t *turns) takeLock(ctx context.Context, begin beginFunc) (func(), error) {
+	for ctx.Err() == nil {
+		if t.startPeriod() {
+			sleep(ctx, gap-time.Since(t.busyUntil))
+		}
+		askedAt := time.Now()
+		tx, release, err := begin()
+		if sqliteerr.IsLocked(err) {
+			sleep(ctx, retryDelay)
+			t.addBusyTime(askedAt)
+			continue
+		}
+		t.addBusyTime(askedAt)
+		if err != nil || time.Since(askedAt) < retryDelay || !t.startPeriod() {
+			return release, err
+		}
+		// The lock became free because another process is leaving a gap, part of which has already passed. The jitter
+		// gives each process a chance to be the first one back.
+		_ = tx.Rollback() // the transaction is empty
+		release()
+		sleep(ctx, longestSleep-rand.N(longestSleep/2))
+	}
+	return nil, newLockWaitError(ctx)
+}
+
+// startPeriod moves on to the clock's period, and reports whether that must start with a gap. None is needed if the
+// handlers left the lock free half of the time anyway, so a light load is never delayed.
+func (t *turns) startPeriod() (needsGap bool) {
+	start := time.Now().Truncate(period)
+	if start.Equal(t.periodStart) {
+		return false
+	}
+	needsGap = t.busy > period/2
+	t.periodStart = start
+	t.busy = 0
+	return needsGap
+}
+
+func (t *turns) addBusyTime(since time.Time) {
+	t.busyUntil = time.Now()
+	t.busy += t.busyUntil.Sub(since)
+}
+
+func newLockWaitError(ctx context.Context) error {
+	return fmt.Errorf("the handler was still waiting for SQLite's write lock; keep all transactions short: %w", ctx.Err())
+}
+
+// sleep returns early if ctx is cancelled.
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

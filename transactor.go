@@ -1,0 +1,93 @@
+package rheo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/dbpool"
+)
+
+// Transactor runs transactions of your database library, whose transaction type is X. Create one when your program
+// starts, with [NewTransactor] for a library that is built on database/sql, or with pgstore.NewTransactor for pgx.
+// Then use it to handle events with [InTx], and to publish them:
+//
+//	err := txs.Run(ctx, func(tx *gorm.DB) error {
+//		if err := tx.Create(&order).Error; err != nil {
+//			return err
+//		}
+//		return orders.AppendTx(ctx, txs.Tx(tx), Placed.New(order.Customer, order))
+//	})
+//
+// A Transactor is safe for concurrent use.
+type Transactor[X any] interface {
+	// Run calls work in a new transaction. It commits if work returns nil, and rolls back if work returns an error or
+	// panics. Do not commit or roll back in work.
+	//
+	// If you pass deliveries, Run acknowledges them in the transaction and protects the pool, as [InTx] does. Use that
+	// in a [BatchHandler], with a [Receiver], or in a handler that has slow work to do before its transaction. Any error
+	// from work, including [BatchErrors], applies to all of the deliveries.
+	Run(ctx context.Context, work func(tx X) error, deliveries ...*Delivery) error
+
+	// Tx converts a transaction for [Stream.AppendTx], [Stream.ScheduleTx] and [Stream.CancelTx]. It accepts any
+	// transaction on the store's database, including one that you began yourself.
+	Tx(tx X) Tx
+}
+
+// InTx makes handle run in a transaction that also acknowledges the event, so that its changes to your database take
+// effect exactly once even if the event is redelivered. Pass the result to [Type.Handle], which lets the compiler check
+// the payload's type, or to [HandleJSON]:
+//
+//	func bill(ctx context.Context, tx *gorm.DB, d *rheo.Delivery, order Order) error
+//
+//	handler := rheo.Route(Placed.Handle(rheo.InTx(txs, bill)))
+//
+// The transaction rolls back if handle returns an error or panics, or if another consumer has taken over the event.
+// Errors mean the same as in any [Handler], except that [Continue] rejects the event, because its step was rolled back.
+//
+// Together, the handlers on a pool leave one connection free, which their consumers need to renew leases. On SQLite
+// they run one at a time, and pause regularly during a backlog so that your application can write too.
+func InTx[X, T any](
+	txs Transactor[X], handle func(ctx context.Context, tx X, d *Delivery, payload T) error,
+) func(ctx context.Context, d *Delivery, payload T) error {
+	return func(ctx context.Context, d *Delivery, payload T) error {
+		return txs.Run(ctx, func(tx X) error { return handle(ctx, tx, d, payload) }, d)
+	}
+}
+
+// resultAfterRollback returns the result of a handler whose transaction is rolled back because of err. It replaces the
+// two results that report part of the work as done, because the consumer would skip that part.
+func resultAfterRollback(err error) error {
+	var each BatchErrors
+	if errors.As(err, &each) {
+		return fmt.Errorf("%w: BatchErrors rolls back the whole batch; return a plain error from a transaction: %s", ErrInvalid, err.Error())
+	}
+	var outcome *consumer.OutcomeError
+	if !errors.As(err, &outcome) {
+		return err
+	}
+	if _, continues := outcome.Progress(); !continues {
+		return err
+	}
+	return Reject(fmt.Errorf("%w: Continue rolls back the transaction of this handler; use a plain handler that commits each step, "+
+		"and returns Continue after the commit", ErrInvalid))
+}
+
+// findStore returns the store that the delivery came from, without its wrappers.
+func (d *Delivery) findStore() (Store, error) {
+	if d == nil || d.held == nil {
+		return nil, invalidf("delivery", "has no lease; pass a delivery that your handler or Receive got")
+	}
+	return groupOf(consumer.RunOf(d.held)).stream.client.store.innermost(), nil
+}
+
+// describeHandler returns where the delivery's handler reports its waits for connections.
+func (d *Delivery) describeHandler() dbpool.Handler {
+	if d == nil || d.held == nil {
+		return dbpool.Handler{Logger: slog.Default(), Meter: new(dbpool.Meter)}
+	}
+	run := consumer.RunOf(d.held)
+	return dbpool.Handler{Logger: groupOf(run).stream.client.logger, Meter: &run.Pool}
+}

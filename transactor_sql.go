@@ -1,0 +1,145 @@
+package rheo
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/rheo-go/rheo/internal/dbpool"
+)
+
+// This file implements Transactor for the libraries that are built on database/sql. It contains no SQL, because the
+// store of the stream or delivery binds each transaction. That lets one program run on any of the SQL stores.
+
+// SQLExecutor is the database/sql transaction inside your library's transaction, usually a [*sql.Tx]. It must also have
+// the methods Commit and Rollback, so that a pool is not mistaken for a transaction.
+type SQLExecutor interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	PrepareContext(ctx context.Context, query string) (*sql.Stmt, error)
+}
+
+// NewTransactor returns a [Transactor] for database/sql, or for a library that is built on it. The function begin
+// starts a transaction on pool, and unwrap returns the database/sql transaction inside it. If X already behaves like
+// a [*sql.Tx], unwrap can be nil:
+//
+//	txs := rheo.NewTransactor(db, db.BeginTx, nil)     // database/sql, sqlc
+//	txs := rheo.NewTransactor(db.DB, db.BeginTxx, nil) // sqlx
+//
+// With bun:
+//
+//	txs := rheo.NewTransactor(db.DB, db.BeginTx, func(tx bun.Tx) rheo.SQLExecutor { return tx.Tx })
+//
+// With GORM, where pool is the result of db.DB():
+//
+//	begin := func(ctx context.Context, options *sql.TxOptions) (*gorm.DB, error) {
+//		tx := db.WithContext(ctx).Begin(options)
+//		return tx, tx.Error
+//	}
+//	txs := rheo.NewTransactor(pool, begin, func(tx *gorm.DB) rheo.SQLExecutor { return tx.Statement.ConnPool })
+//
+// Rheo calls begin with nil options. To choose an isolation level, write a begin function that passes its own.
+//
+// The pool must connect to the store's own PostgreSQL, MySQL or SQLite database. With any other store, publishing and
+// acknowledging return [ErrUnsupported]; use package inbox there.
+func NewTransactor[X any](
+	pool *sql.DB, begin func(ctx context.Context, options *sql.TxOptions) (X, error), unwrap func(tx X) SQLExecutor,
+) Transactor[X] {
+	if unwrap == nil {
+		unwrap = func(tx X) SQLExecutor {
+			executor, _ := any(tx).(SQLExecutor) // checkUnwrapped reports a mismatch
+			return executor
+		}
+	}
+	return &sqlTransactor[X]{pool: pool, begin: begin, unwrap: unwrap}
+}
+
+type sqlTransactor[X any] struct {
+	pool   *sql.DB
+	begin  func(context.Context, *sql.TxOptions) (X, error)
+	unwrap func(X) SQLExecutor
+}
+
+// Tx implements [Transactor].
+func (t *sqlTransactor[X]) Tx(tx X) Tx { return sqlTx{t.unwrap(tx)} }
+
+// Run implements [Transactor].
+func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveries ...*Delivery) error {
+	if t.pool == nil || t.begin == nil {
+		return fmt.Errorf("rheo: %w", invalidf("NewTransactor", "needs a pool and a begin function, but one of them is nil"))
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // makes database/sql roll back a transaction that unwrap could not find
+	begin := func() (libraryTx[X], error) { return t.beginTx(ctx) }
+	if len(deliveries) == 0 {
+		tx, err := begin()
+		if err != nil {
+			return err
+		}
+		return dbpool.RunAndCommit(tx, func(tx libraryTx[X]) error { return work(tx.value) })
+	}
+	s, err := deliveries[0].findStore()
+	if err != nil {
+		return fmt.Errorf("rheo: acknowledge in a transaction: %w", err)
+	}
+	if _, ok := s.(dbpool.SingleWriter); ok {
+		dbpool.TakeTurns(t.pool)
+	}
+	return dbpool.RunHandlerTx(ctx, t.pool, deliveries[0].describeHandler(), begin, func(tx libraryTx[X]) error {
+		if err := work(tx.value); err != nil {
+			return resultAfterRollback(err)
+		}
+		return AckTx(ctx, t.Tx(tx.value), deliveries...)
+	})
+}
+
+// libraryTx is a library's transaction, together with the methods that end it.
+type libraryTx[X any] struct {
+	dbpool.Tx
+	value X
+}
+
+// beginTx prefers the library's own Commit and Rollback, because they may run hooks, as bun's do.
+func (t *sqlTransactor[X]) beginTx(ctx context.Context) (libraryTx[X], error) {
+	tx, err := t.begin(ctx, nil)
+	if err != nil {
+		return libraryTx[X]{}, err
+	}
+	if own, ok := any(tx).(dbpool.Tx); ok {
+		return libraryTx[X]{own, tx}, nil
+	}
+	inner, err := checkUnwrapped(t.unwrap(tx))
+	return libraryTx[X]{inner, tx}, err
+}
+
+func checkUnwrapped(executor SQLExecutor) (dbpool.Tx, error) {
+	if executor == nil {
+		return nil, invalidf("NewTransactor", "needs an unwrap function that returns the database/sql transaction inside yours")
+	}
+	tx, ok := executor.(dbpool.Tx)
+	if !ok {
+		return nil, fmt.Errorf("%w: a %T is not a transaction; use the transaction that you began, not the database", ErrInvalid, executor)
+	}
+	return tx, nil
+}
+
+// sqlBinder is a store that can run its calls in a database/sql transaction. The stores know it as storeparts.SQLBinder.
+type sqlBinder interface {
+	BindSQL(tx SQLExecutor) (Store, error)
+}
+
+// sqlTx is a database/sql transaction for any SQL store.
+type sqlTx struct{ executor SQLExecutor }
+
+// Bind implements [Tx].
+func (t sqlTx) Bind(s Store) (Store, error) {
+	binder, ok := s.(sqlBinder)
+	if !ok {
+		return nil, fmt.Errorf("%w: a %T cannot take part in a SQL transaction; keep the events in the same database, or use package inbox",
+			ErrUnsupported, s)
+	}
+	if _, err := checkUnwrapped(t.executor); err != nil {
+		return nil, err
+	}
+	return binder.BindSQL(t.executor)
+}
