@@ -73,6 +73,16 @@ func (n *notice) countNew(types []string) int {
 	return count
 }
 
+// dropPromises removes the work that the sender says it will do, for a notice that may come from another store. What
+// remains can cause a needless fetch, but cannot make this process leave its events to the sender.
+func (n *notice) dropPromises() {
+	n.Taken = nil
+	for group, report := range n.Reports {
+		report.Share = 0
+		n.Reports[group] = report
+	}
+}
+
 // merge adds a later notice.
 func (n *notice) merge(later *notice) {
 	n.Types = addCounts(n.Types, later.Types)

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore/internal/rotation"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -19,6 +21,7 @@ import (
 type listener struct {
 	*pgStore
 	hints   <-chan struct{}
+	channel string
 	repeats []string
 }
 
@@ -39,7 +42,7 @@ func (l *listener) beginFetch() (end func(filter ...string)) {
 
 func (l *listener) isWokenBy(payloads ...string) bool {
 	for _, payload := range payloads {
-		l.repeats = l.hear(payload, l.repeats)
+		l.repeats = l.hear(&pgconn.Notification{Channel: l.channel, Payload: payload}, l.repeats)
 	}
 	synctest.Wait()
 	select {
@@ -92,6 +95,24 @@ func TestNoticeWakesOnlyThoseWhomItConcerns(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestProcessOnTheSharedChannelIsNotReliedOn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newListener(t)
+		l.channel = "rheo_wake"
+		for ticket := range uint64(50) {
+			n := notice{
+				Stream: "orders", From: ticket, Ticket: ticket, Types: map[string]int{"placed": 1}, Taken: map[string]int{"g": 1},
+				Reports: map[string]rotation.Report{"g": {Share: 10}, moversName: {Share: 1}},
+			}
+			if !l.isWokenBy(n.listPayloads()...) || !l.watches.find("orders").mover.member.IsFirst(ticket) {
+				t.Fatalf("ticket %d leaves work to a process that may belong to another store", ticket)
+			}
+			l.beginFetch()("placed")
+		}
+	})
 }
 
 func TestNoticeDuringTheFetchThatFindsANewFilter(t *testing.T) {

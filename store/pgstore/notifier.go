@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -22,6 +23,7 @@ type notifier struct {
 	merged    int                // how many notices have gone into them
 	ticket    uint64
 
+	channel  atomic.Pointer[string] // the store's channel, as the database last named it
 	probe    probe
 	failures *storekit.FailureLog
 }
@@ -132,6 +134,12 @@ func (p *pgStore) notifyChannel(ctx context.Context, notices map[string]*notice)
 	}
 	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err := p.pool.roundTrip(limited, reading, func(batch *pgx.Batch) { batch.Queue(p.sql("notify"), p.names.notifyChannel(), payloads) })
+	var channel string
+	err := p.pool.roundTrip(limited, reading, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("notify"), p.names.quoteName("pending"), payloads).QueryRow(scanRow(new(bool), &channel, nil, nil))
+	})
+	if err == nil {
+		p.notifier.channel.Store(&channel)
+	}
 	_ = p.notifier.failures.Note(ctx, err)
 }

@@ -89,12 +89,8 @@ func (p *pgStore) withSchemaLock(ctx context.Context, run func(pgx.Tx) error) er
 	const interval = 100 * time.Millisecond
 	const triesBetweenLogs = 100
 	runLocked := func(tx pgx.Tx) error {
-		var isLocked bool
-		if err := tx.QueryRow(ctx, "SELECT pg_try_advisory_xact_lock($1::bigint)", p.names.lockKey()).Scan(&isLocked); err != nil {
+		if err := p.tryLockSchema(ctx, tx); err != nil {
 			return err
-		}
-		if !isLocked {
-			return errSchemaBusy
 		}
 		return run(tx)
 	}
@@ -116,6 +112,22 @@ func (p *pgStore) withSchemaLock(ctx context.Context, run func(pgx.Tx) error) er
 			return fmt.Errorf("%w: %w", errSchemaBusy, err)
 		}
 	}
+}
+
+// tryLockSchema takes the advisory lock of the schema, or returns errSchemaBusy.
+func (p *pgStore) tryLockSchema(ctx context.Context, tx pgx.Tx) error {
+	qualified := p.names
+	if qualified.schema == "" {
+		if err := tx.QueryRow(ctx, p.sql("schema_find"), p.names.quoteName("migrations")).Scan(&qualified.schema); err != nil {
+			return err
+		}
+	}
+	var isLocked bool
+	err := tx.QueryRow(ctx, p.sql("schema_try_lock"), qualified.lockKey(), p.names.lockKey()).Scan(&isLocked)
+	if err == nil && !isLocked {
+		return errSchemaBusy
+	}
+	return err
 }
 
 var errTablesBusy = errors.New("the schema was not changed, because other transactions use its tables")

@@ -94,8 +94,9 @@ func (n names) quoteName(name string) string {
 	return pgx.Identifier{n.schema, n.prefix + name}.Sanitize()
 }
 
-// notifyChannel returns the name for LISTEN and NOTIFY. A channel belongs to no schema. All releases must agree on it.
-func (n names) notifyChannel() string {
+// sharedChannel returns the channel that earlier releases notify. Stores that differ only in their search_path share it,
+// so this release listens on it, but notifies the channel of sql/channel.sql.
+func (n names) sharedChannel() string {
 	const maxBytes = 63
 	name := n.schema + "." + n.prefix + "wake"
 	if len(name) > maxBytes {

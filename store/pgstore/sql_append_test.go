@@ -211,10 +211,11 @@ func TestSettingTurnsNotificationsOff(t *testing.T) {
 	}
 	for _, setting := range []string{"off", "on"} {
 		tx := begin(t, d.pool)
-		_, err := tx.Exec(ctx, "SELECT set_config('rheo.notify', $1, true), rheo_append($1)", setting)
-		if err := errors.Join(err, streams[setting].AppendTx(ctx, pgstore.PgxTx(tx), rheo.Event{})); err != nil {
-			t.Fatal(err)
-		}
+		failOn(t, errorOf(tx.Exec(ctx, "SELECT set_config('rheo.notify', $1, true), rheo_append($1)", setting)))
+		commit(t, tx)
+		tx = begin(t, d.pool) // PostgreSQL merges the equal notifications of one transaction
+		failOn(t, errorOf(tx.Exec(ctx, "SELECT set_config('rheo.notify', $1, true)", setting)))
+		failOn(t, streams[setting].AppendTx(ctx, pgstore.PgxTx(tx), rheo.Event{}))
 		commit(t, tx)
 	}
 	for range 2 {

@@ -27,13 +27,13 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 		return nil, 0, err
 	}
 	traffic := t.trafficOf(r.Stream)
-	channel := t.announceCommit(r.Stream, traffic)
+	mustNotify := t.announceCommit(r.Stream, traffic)
 	var isStored bool
-	if location := traffic.location.Load(); len(events) == 1 && channel == "" && location != nil {
+	if location := traffic.location.Load(); len(events) == 1 && !mustNotify && location != nil {
 		isStored, err = t.appendOne(ctx, r, &events[0], *location)
 	}
 	if err == nil && !isStored {
-		err = t.appendInPieces(ctx, r, events, channel, traffic)
+		err = t.appendInPieces(ctx, r, events, mustNotify, traffic)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -64,7 +64,7 @@ type txAppend struct {
 	Stream     string    `json:"stream"`
 	Partitions int       `json:"partitions"`
 	NewIDs     bool      `json:"new_ids"`
-	Channel    string    `json:"channel"`
+	Notify     string    `json:"notify,omitempty"` // the table that names the channel; see sql/channel.sql
 	Events     []txEvent `json:"events"`
 }
 
@@ -81,9 +81,9 @@ type txEvent struct {
 
 // appendInPieces calls appendAll once, or for each piece of a large append. If a piece fails, it takes back the earlier ones, because you may
 // still commit.
-func (t *txStore) appendInPieces(ctx context.Context, r store.AppendRequest, events []rheo.Event, channel string, traffic *txTraffic) error {
+func (t *txStore) appendInPieces(ctx context.Context, r store.AppendRequest, events []rheo.Event, mustNotify bool, traffic *txTraffic) error {
 	if countUpTo(events, maxStatementBytes) == len(events) {
-		return t.appendAll(ctx, r, events, channel, traffic)
+		return t.appendAll(ctx, r, events, mustNotify, traffic)
 	}
 	if _, err := t.querier.exec(ctx, "SAVEPOINT rheo_append"); err != nil {
 		return t.txError(ctx, err)
@@ -91,7 +91,7 @@ func (t *txStore) appendInPieces(ctx context.Context, r store.AppendRequest, eve
 	var err error
 	for rest := events; len(rest) > 0 && err == nil; {
 		n := countUpTo(rest, pieceBytes)
-		err = t.appendAll(ctx, r, rest[:n], channel, traffic)
+		err = t.appendAll(ctx, r, rest[:n], mustNotify, traffic)
 		rest = rest[n:]
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
@@ -112,8 +112,11 @@ func countUpTo(events []rheo.Event, bytes int) int {
 	return n
 }
 
-func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events []rheo.Event, channel string, traffic *txTraffic) error {
-	request := txAppend{r.Stream, r.Partitions, r.NewIDs, channel, make([]txEvent, len(events))}
+func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events []rheo.Event, mustNotify bool, traffic *txTraffic) error {
+	request := txAppend{Stream: r.Stream, Partitions: r.Partitions, NewIDs: r.NewIDs, Events: make([]txEvent, len(events))}
+	if mustNotify {
+		request.Notify = t.names.quoteName("pending")
+	}
 	for i := range events {
 		e := &events[i]
 		request.Events[i] = txEvent{i, e.Timestamp, e.Partition, e.ID, e.Key, e.Type, e.Metadata, string(e.Payload)}
@@ -156,10 +159,10 @@ func (p *pgStore) trafficOf(stream string) *txTraffic {
 // busyNoticeInterval is how often a process says that its transactions do not notify.
 const busyNoticeInterval = 100 * time.Millisecond
 
-// announceCommit makes the movers look for the events that a transaction is about to append. In a quiet stream, it returns the channel that
-// the transaction must notify. PostgreSQL commits such transactions one after the other, so in a busy stream it returns "". Then the movers
+// announceCommit makes the movers look for the events that a transaction is about to append. In a quiet stream, it reports that
+// the transaction must notify. PostgreSQL commits such transactions one after the other, so in a busy stream it returns false. Then the movers
 // get a hint from outside the transaction from time to time, and keep looking.
-func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (channel string) {
+func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (mustNotify bool) {
 	now := time.Now()
 	isBusy := traffic.pace.Add(now)
 	hintedAt := traffic.hintedAt.Load()
@@ -167,9 +170,9 @@ func (p *pgStore) announceCommit(stream string, traffic *txTraffic) (channel str
 	case p.options.WithoutNotify:
 		p.hintMover(stream)
 	case !isBusy:
-		return p.names.notifyChannel()
+		return true
 	case (hintedAt == nil || now.Sub(*hintedAt) > busyNoticeInterval) && traffic.hintedAt.CompareAndSwap(hintedAt, &now):
 		p.announce(&notice{Stream: stream, IsBusy: true})
 	}
-	return ""
+	return false
 }

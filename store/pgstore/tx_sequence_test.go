@@ -211,7 +211,7 @@ type notifyCounter struct {
 }
 
 func (c *notifyCounter) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	if strings.Contains(fmt.Sprint(args...), "rheo_wake") {
+	if strings.Contains(fmt.Sprint(args...), `"notify"`) {
 		c.notifying++
 	}
 	return c.Tx.Query(ctx, sql, args...)

@@ -32,12 +32,15 @@ func (p *pgStore) startListener() {
 // callTimeout limits what the store does between calls, so that a silent server does not stop it.
 const callTimeout = 3 * time.Second
 
-// receiveNotifications listens on a connection of its own until that is lost. Consumers poll meanwhile.
+// receiveNotifications listens on a connection of its own until that is lost, or until the channel changes because
+// a restore has recreated the tables. Consumers poll meanwhile.
 func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.FailureLog) error {
-	listen, err := p.listenStatement(ctx)
+	channel, err := p.findChannel(ctx)
 	if err != nil {
 		return err
 	}
+	p.notifier.channel.Store(&channel)
+	listen := p.listenStatement(channel)
 	conn, closeConn, err := p.connectListener(ctx)
 	if err != nil {
 		return err
@@ -49,7 +52,7 @@ func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.F
 	failures.NoteSuccess(ctx)
 	p.watches.wakeAll() // there may have been notifications before
 	var repeats []string
-	for {
+	for *p.notifier.channel.Load() == channel {
 		n, err := waitForNotification(ctx, conn)
 		if err != nil {
 			return err
@@ -60,8 +63,9 @@ func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.F
 			}
 			continue
 		}
-		repeats = p.hear(n.Payload, repeats)
+		repeats = p.hear(n, repeats)
 	}
+	return nil
 }
 
 func (p *pgStore) connectListener(ctx context.Context) (conn *pgx.Conn, closeConn func(), err error) {
@@ -86,7 +90,8 @@ func (p *pgStore) connectListener(ctx context.Context) (conn *pgx.Conn, closeCon
 
 // hear passes a notification on to those whom it concerns. It returns the plain hints that will repeat it, for the next
 // call. PostgreSQL delivers the notifications of a transaction in order, and none of another between them.
-func (p *pgStore) hear(payload string, repeats []string) []string {
+func (p *pgStore) hear(notification *pgconn.Notification, repeats []string) []string {
+	payload := notification.Payload
 	if len(repeats) > 0 && repeats[0] == payload {
 		return repeats[1:]
 	}
@@ -95,6 +100,9 @@ func (p *pgStore) hear(payload string, repeats []string) []string {
 	if !isNotice || json.Unmarshal([]byte(encoded), &n) != nil {
 		p.hearPlainHint(payload)
 		return nil
+	}
+	if notification.Channel == p.names.sharedChannel() {
+		n.dropPromises()
 	}
 	w := p.watches.find(n.Stream)
 	if w != nil && n.From != p.id {
@@ -118,16 +126,20 @@ func (p *pgStore) hearPlainHint(payload string) {
 	}
 }
 
-// listenStatement listens on two channels. The SQL function that appends has its own, because it cannot know Options.Prefix.
-func (p *pgStore) listenStatement(ctx context.Context) (string, error) {
+// findChannel returns the name of the store's own channel.
+func (p *pgStore) findChannel(ctx context.Context) (channel string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	var channel string
-	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("append_channel"), p.names.quoteName("pending")).QueryRow(func(row pgx.Row) error { return row.Scan(&channel) })
+	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
+		batch.Queue(p.sql("channel"), p.names.quoteName("pending")).QueryRow(scanRow(new(bool), &channel))
 	})
-	listen := "LISTEN " + pgx.Identifier{p.names.notifyChannel()}.Sanitize() + "; LISTEN " + pgx.Identifier{channel}.Sanitize()
-	return p.sql("check_primary") + "; " + listen, err // a former primary would stay silent forever
+	return channel, err
+}
+
+// listenStatement listens on the store's own channel, and on the one that earlier releases notify.
+func (p *pgStore) listenStatement(channel string) string {
+	listen := "LISTEN " + pgx.Identifier{p.names.sharedChannel()}.Sanitize() + "; LISTEN " + pgx.Identifier{channel}.Sanitize()
+	return p.sql("check_primary") + "; " + listen // a former primary would stay silent forever
 }
 
 func startListening(ctx context.Context, conn *pgx.Conn, listen string) error {

@@ -7,7 +7,7 @@
 
 WITH request AS MATERIALIZED (
     SELECT s.id AS stream_id, s.ctid::text AS location, r.*
-    FROM jsonb_to_record($1::text::jsonb) AS r(stream text, partitions integer, new_ids boolean, channel text, events jsonb)
+    FROM jsonb_to_record($1::text::jsonb) AS r(stream text, partitions integer, new_ids boolean, notify regclass, events jsonb)
     JOIN {streams} s ON s.name = r.stream AND r.partitions IN (0, s.partitions)
     WHERE pg_current_xact_id() IS NOT NULL
 ), input AS MATERIALIZED (
@@ -27,6 +27,7 @@ WITH request AS MATERIALIZED (
     ORDER BY i.number
 )
 SELECT r.location, c.id IS NOT NULL, coalesce(c.partition, 0), coalesce(c.id, ''),
-       CASE WHEN r.channel <> '' AND c.id IS NULL AND {may_notify}() THEN pg_notify(r.channel, 'p:' || r.stream) IS NULL ELSE false END
+       CASE WHEN r.notify IS NOT NULL AND c.id IS NULL AND {may_notify}()
+            THEN pg_notify('rheo_' || r.notify::oid, 'p:' || r.stream) IS NULL ELSE false END
 FROM request r
 LEFT JOIN conflict c ON true

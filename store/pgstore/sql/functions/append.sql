@@ -4,7 +4,7 @@
 --
 -- Users call it from SQL and from triggers, so its parameters are public. It must check events and choose partitions as
 -- Go does (sql_append_test.go). The transaction must have its ID before the event gets its serial; see raise_moved.
--- sql/append_channel.sql must compute the same channel.
+-- sql/channel.sql must compute the same channel.
 CREATE OR REPLACE FUNCTION {append}(
     stream text, type text DEFAULT NULL, key text DEFAULT NULL, payload jsonb DEFAULT NULL, id text DEFAULT NULL, metadata jsonb DEFAULT NULL,
     at timestamptz DEFAULT '-infinity', name text DEFAULT NULL

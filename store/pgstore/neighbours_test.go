@@ -1,0 +1,81 @@
+package pgstore_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/store/pgstore"
+)
+
+// These tests check the names that belong to the whole database: channels and advisory locks.
+
+func TestStoreNotifiesOnlyItsOwnChannel(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	d := newDatabase(t, pgstore.Options{})
+	listener, err := pgx.Connect(ctx, d.url)
+	failOn(t, err)
+	defer func() { _ = listener.Close(ctx) }()
+	own := queryValue[string](t, d.pool, "SELECT 'rheo_' || 'rheo_pending'::regclass::oid")
+	failOn(t, errorOf(listener.Exec(ctx, "LISTEN rheo_wake; LISTEN "+own))) // as earlier releases do
+	orders := d.createStream(t, "orders", 1)
+	d.commitEvents(t, orders, rheo.Event{})
+	failOn(t, errorOf(orders.Append(ctx, rheo.Event{})))
+	for missing := map[string]bool{"p": true, "n": true, "e": true}; len(missing) > 0; {
+		n, err := listener.WaitForNotification(ctx)
+		failOn(t, err)
+		if n.Channel != own {
+			t.Fatalf("%s was sent on the channel %s, which other stores share", n.Payload, n.Channel)
+		}
+		kind, _, _ := strings.Cut(n.Payload, ":")
+		delete(missing, kind)
+	}
+}
+
+func TestListenerFollowsRecreatedTables(t *testing.T) {
+	t.Parallel()
+	tier.Ordinary(t)
+	d := newDatabase(t, pgstore.Options{Prefix: "events.rheo_"})
+	hints, stop := d.store.Notify("orders")
+	defer stop()
+	waitForHint(t, "the start of listening", hints)
+	runSQL(t, d.url, "DROP SCHEMA events CASCADE")
+	failOn(t, d.store.EnsureSchema(t.Context()))
+	failOn(t, errorOf(d.createStream(t, "orders", 1).Append(t.Context(), rheo.Event{})))
+	waitUntil(t, "it listens on the new channel", func() bool {
+		runSQL(t, d.url, `NOTIFY "events.rheo_wake"`) // ends the listener's wait early
+		return queryValue[bool](t, d.pool, `SELECT count(*) > 0 FROM pg_stat_activity
+			WHERE query LIKE '%LISTEN "rheo_' || 'events.rheo_pending'::regclass::oid || '"'`)
+	})
+}
+
+func TestMigrationDoesNotWaitForAnotherSchema(t *testing.T) {
+	t.Parallel()
+	tier.Ordinary(t)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	url := testservers.Postgres(t).Database(t)
+	runSQL(t, url, "CREATE SCHEMA acme; CREATE SCHEMA globex; CREATE TABLE acme.rheo_migrations (version integer)")
+	pool := newPool(t, url, useSearchPath("globex"))
+	blocker := begin(t, pool)
+	failOn(t, errorOf(blocker.Exec(ctx, "LOCK acme.rheo_migrations IN SHARE MODE")))
+	blocked := newStore(t, newPool(t, url, useSearchPath("acme")), pgstore.Options{})
+	result := make(chan error, 1)
+	go func() { result <- blocked.EnsureSchema(ctx) }()
+
+	waitUntil(t, "the first store keeps earlier releases out with a shared lock", func() bool {
+		return queryValue[bool](t, pool, `SELECT count(*) > 0 FROM pg_locks l JOIN pg_database d ON d.oid = l.database
+			WHERE d.datname = current_database() AND l.locktype = 'advisory' AND l.mode = 'ShareLock'
+			  AND int8send(l.classid::bigint << 32 | l.objid::bigint) = substr(sha256('rheo schema .rheo_'), 1, 8)`)
+	})
+	failOn(t, newStore(t, pool, pgstore.Options{}).EnsureSchema(ctx))
+	commit(t, blocker)
+	failOn(t, <-result)
+}
