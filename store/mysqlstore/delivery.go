@@ -156,7 +156,7 @@ func (g *group) querySnapshot(
 // Settle implements [rheo.Store]. After this process has added many dead letters, it describes the group, which saves their count.
 // Otherwise the next reader would have to count them all.
 func (m *mysqlStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
-	results, err := m.Engine.Settle(ctx, r)
+	results, err := m.settleUnlocked(ctx, r)
 	if err != nil {
 		return results, err
 	}

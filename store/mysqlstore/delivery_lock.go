@@ -34,7 +34,7 @@ func (g *groupStorage) Lock(ctx context.Context, q *delivery.Query, plan deliver
 	}
 	w, err := g.lockAndWrite(ctx, form, q, plan, g.group.planLocked)
 	if errors.Is(err, errAcknowledged) { // that is rare, so the first try saves a round trip
-		w, err = g.lockAndWrite(ctx, form, q, plan, g.group.planWithNotes)
+		w, err = g.lockAndWrite(ctx, form, q, plan, g.group.planWithoutWaiting)
 	}
 	g.wakeAfter(w, err)
 	return err
@@ -78,7 +78,7 @@ func (g *group) changeLocked(ctx context.Context, tx *session, q *delivery.Query
 	if err != nil {
 		return err
 	}
-	w, err := g.planWithNotes(ctx, tx, q, s, plan)
+	w, err := g.planWithNotes(ctx, tx, q, s, plan, g.waitForRows)
 	if err != nil {
 		return err
 	}

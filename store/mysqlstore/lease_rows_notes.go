@@ -85,14 +85,16 @@ func (g *group) readAskedRows(ctx context.Context, conn *session, q *delivery.Qu
 
 // planWithNotes is like planLocked, but its write cannot fail with errAcknowledged. It locks the rows of the leases that
 // the plan takes away, and plans again if some are acknowledged.
-func (g *group) planWithNotes(ctx context.Context, tx *session, q *delivery.Query, s delivery.Snapshot, plan delivery.Plan) (*delivery.Write, error) {
+func (g *group) planWithNotes(
+	ctx context.Context, tx *session, q *delivery.Query, s delivery.Snapshot, plan delivery.Plan, lock rowLocker,
+) (*delivery.Write, error) {
 	noted := make(map[leaseRow]bool)
 	for {
 		w, err := g.planLocked(ctx, tx, q, s, plan)
 		if err != nil || w == nil {
 			return nil, err
 		}
-		rows, err := g.lockLeaseRows(ctx, tx, "lock-lease-rows", compareLeases(w.Changes).taken)
+		rows, err := lock(ctx, tx, compareLeases(w.Changes).taken)
 		if err != nil {
 			return nil, err
 		}
@@ -144,19 +146,13 @@ func (g *group) prepareExpired(ctx context.Context, tx *session, r *delivery.Row
 			expired = appendLeases(expired, &run, r.Partition)
 		}
 	}
-	existing, err := g.readLeaseRows(ctx, tx, expired)
-	if err != nil {
-		return err
-	}
-	free, err := g.lockLeaseRows(ctx, tx, "lock-free-lease-rows", existing)
+	free, locked, err := g.lockFreeRows(ctx, tx, expired)
 	if err != nil {
 		return err
 	}
 	r.Notes = append(r.Notes, notesOf(free, r.Partition)...)
-	slices.SortFunc(existing, compareIDs)
-	slices.SortFunc(free, compareIDs)
 	var busy []ledger.Ref
-	for _, row := range subtractLeases(existing, free) {
+	for _, row := range locked {
 		busy = append(busy, row.ref())
 	}
 	l.Renew(busy, now.Add(openTxExtension).UnixMicro())

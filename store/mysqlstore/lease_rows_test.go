@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -262,20 +264,38 @@ func (p *process) commitBeside(level sql.IsolationLevel, leases []store.Lease, l
 	return tx.Commit() == nil
 }
 
-func TestTakerWaitsForTheCommit(t *testing.T) {
+// If a call waited for the open transactions, the test would never end.
+func TestSettlementLeavesOutLockedLeases(t *testing.T) {
+	tier.Ordinary(t)
 	forEachForm(t, allForms, func(t *testing.T, dsn string) {
 		t.Helper()
-		p := newProcess(t, dsn, nil)
-		p.appendTo(0)
-		leases := p.fetchLeases(1)
-		tx := beginTx(t, p.db)
-		noError(t, p.ackInTx(tx, leases))
-		result := make(chan error, 1)
-		go func() { result <- p.settleIn(p.store, store.Release, leases) }()
-		p.waitForStatement("rheo_limits", "")
-		noError(t, tx.Commit())
-		checkError(t, <-result, rheo.ErrStaleLease, "")
-		checkEqual(t, "unfinished events", p.describeGroup().Unfinished, 0)
+		clock := storetest.NewClock()
+		p := newProcess(t, dsn, &mysqlstore.Options{Clock: clock})
+		p.appendTo(0, 0, 0, 0)
+		leases := p.fetchLeases(4)
+		late := beginTx(t, p.db)
+		noError(t, p.ackInTx(late, leases[:1]))
+		lost := beginTx(t, p.db)
+		noError(t, p.ackInTx(lost, leases[2:3]))
+
+		checkError(t, p.settleIn(p.store, store.Release, leases[:1]), rheo.ErrStaleLease, "open transaction")
+		results, err := p.store.Settle(t.Context(), store.SettleRequest{Stream: "orders", Group: "g", Settlements: []store.Settlement{
+			{Lease: leases[0], Outcome: store.Retry, InTx: true},
+			{Lease: leases[1], Outcome: store.Acknowledge},
+			{Lease: leases[2], Outcome: store.Reject, InTx: true},
+			{Lease: leases[3], Outcome: store.Acknowledge, After: 3},
+		}})
+		noError(t, err)
+		for i, want := range []error{storeparts.ErrLeaseLocked, nil, storeparts.ErrLeaseLocked, store.ErrEarlierOpen} {
+			if !errors.Is(results[i], want) {
+				t.Errorf("result %d is %v, want %v", i, results[i], want)
+			}
+		}
+
+		noError(t, errors.Join(late.Commit(), lost.Rollback()))
+		clock.Advance(2 * time.Hour)
+		checkEqual(t, "the first redelivered event", p.fetchLeases(2)[0].Sequence, 3)
+		checkEqual(t, "unfinished events", p.describeGroup().Unfinished, 2)
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 // This file makes the lease rows (lease_rows.go) follow their ledger. It compares the leases before and after a change,
 // so it need not know whether that is a fetch, a settlement, a seek or an erasure.
 
-// errAcknowledged ends a write that would take away a lease whose transaction has committed.
+// errAcknowledged ends a write that would take away a lease whose transaction has committed or is still open.
 var errAcknowledged = fmt.Errorf("a transaction has acknowledged an event meanwhile: %w", errOutdated)
 
 // storedLedger describes a ledger as the database has it. It is the field Own of a [delivery.Row].
@@ -126,7 +126,7 @@ func (g *group) listLeaseChanges(m *mysqlStore, changes []*delivery.Change) (ste
 	const rowBytes = 80
 	leases := compareLeases(changes)
 	for some := range slices.Chunk(leases.taken, maxListed) {
-		steps = append(steps, newCheck(m.newStatement("any-acknowledged", g.givenLeaseRows(m, some)), 0, errAcknowledged))
+		steps = append(steps, newCheck(m.newStatement("any-acknowledged-or-locked", g.givenLeaseRows(m, some), len(some)), 0, errAcknowledged))
 	}
 	for some := range slices.Chunk(leases.removed, maxListed) {
 		steps = append(steps, step{statement: m.newStatement("remove-lease-rows", g.givenLeaseRows(m, some))})

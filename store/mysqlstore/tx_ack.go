@@ -170,7 +170,7 @@ func (a *txAck) explainRefusals(ctx context.Context) ([]error, error) {
 	for i, item := range a.items {
 		wanted[i] = item.leaseRow
 	}
-	rows, err := a.group.lockLeaseRows(ctx, a.tx, "lock-lease-rows", wanted)
+	rows, err := a.group.waitForRows(ctx, a.tx, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -227,12 +227,12 @@ func (s *txStorage) Lock(ctx context.Context, q *delivery.Query, plan delivery.P
 	if err != nil {
 		return err
 	}
-	earlier, err := s.group.lockLeaseRows(ctx, s.tx, "lock-lease-rows", s.earlier)
+	earlier, err := s.group.waitForRows(ctx, s.tx, s.earlier)
 	if err != nil {
 		return err
 	}
 	addNotes(locked.Rows, earlier)
-	w, err := s.group.planWithNotes(ctx, s.tx, q, locked, plan)
+	w, err := s.group.planWithNotes(ctx, s.tx, q, locked, plan, s.group.waitForRows)
 	if err != nil {
 		return err
 	}

@@ -79,9 +79,9 @@ func (s *Settlement) takeAnswer(err error) {
 }
 
 // mustRelease reports whether the store has refused a settlement but keeps the lease, until this process releases the event.
-// Either the earlier event (Settlement.after) is not finished, or this event was given up.
+// The earlier event (Settlement.after) is not finished, this event was given up, or its transaction is still open.
 func mustRelease(err error) bool {
-	return errors.Is(err, store.ErrEarlierOpen) || errors.Is(err, store.ErrGivenUp)
+	return errors.Is(err, store.ErrEarlierOpen) || errors.Is(err, store.ErrGivenUp) || errors.Is(err, errkind.ErrLocked)
 }
 
 // releaseInstead returns what takes the place of a settlement that the store has refused. The release spares the event the wait for its lease to

@@ -23,9 +23,11 @@ SELECT r.id, r.version, r.expires FROM $1 LIMIT 1000000 FOR UPDATE;
 -- name: lock-free-lease-rows
 SELECT r.id, r.version, r.expires FROM $1 FOR UPDATE SKIP LOCKED;
 
--- name: any-acknowledged
--- With the condition inside, READ COMMITTED would unlock the rows that do not meet it.
-(SELECT MAX(r.expires) AS state FROM $1 FOR UPDATE) found_rows WHERE state > 0;
+-- name: any-acknowledged-or-locked
+-- With the condition inside, READ COMMITTED would unlock the rows that do not meet it. $2 is the number of given rows.
+-- If fewer are free, a read without locks tells the locked rows from the missing ones.
+(SELECT MAX(r.expires) AS state, COUNT(*) AS free_rows FROM $1 FOR UPDATE SKIP LOCKED) found_rows
+WHERE state > 0 OR free_rows < $2 AND free_rows < (SELECT COUNT(*) FROM $1);
 
 -- name: lease-rows-between
 group_id = $1 AND id BETWEEN $2 AND $3;

@@ -1,0 +1,103 @@
+package mysqlstore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/delivery"
+)
+
+// If a connection is lost between AckTx and the commit, the server can keep the lease row locked for hours. A retry
+// that waited for the row while holding the ledger would stall the whole partition, so a settlement leaves such a lease
+// out. The lease then expires, and fetches extend it until the transaction ends (prepareExpired).
+
+// rowLocker locks the lease rows with the IDs of wanted, and returns them as they are now.
+type rowLocker func(ctx context.Context, tx *session, wanted []leaseRow) ([]leaseRow, error)
+
+// lockedRowsError lists the lease rows that other transactions have locked.
+type lockedRowsError struct{ rows []leaseRow }
+
+func (e *lockedRowsError) Error() string { return "an open transaction has locked a lease; try again" }
+
+func (e *lockedRowsError) Unwrap() error { return rheo.ErrUnavailable }
+
+func (e *lockedRowsError) hasLease(lease *store.Lease) bool {
+	_, found := slices.BinarySearchFunc(e.rows, leaseRow{id: leaseRowID(lease.Partition, lease.Sequence)}, compareIDs)
+	return found
+}
+
+// waitForRows is the rowLocker of repairs and of your transactions.
+func (g *group) waitForRows(ctx context.Context, tx *session, wanted []leaseRow) ([]leaseRow, error) {
+	return g.lockLeaseRows(ctx, tx, "lock-lease-rows", wanted)
+}
+
+// tryLockRows is a rowLocker that returns a lockedRowsError instead of waiting.
+func (g *group) tryLockRows(ctx context.Context, tx *session, wanted []leaseRow) ([]leaseRow, error) {
+	free, locked, err := g.lockFreeRows(ctx, tx, wanted)
+	if len(locked) > 0 {
+		return nil, &lockedRowsError{locked}
+	}
+	return free, err
+}
+
+// lockFreeRows locks the wanted rows that no other transaction has locked. Both results are ascending.
+func (g *group) lockFreeRows(ctx context.Context, tx *session, wanted []leaseRow) (free, locked []leaseRow, err error) {
+	existing, err := g.readLeaseRows(ctx, tx, wanted)
+	if err != nil {
+		return nil, nil, err
+	}
+	free, err = g.lockLeaseRows(ctx, tx, "lock-free-lease-rows", existing)
+	if err != nil {
+		return nil, nil, err
+	}
+	slices.SortFunc(existing, compareIDs)
+	slices.SortFunc(free, compareIDs)
+	return free, subtractLeases(existing, free), nil
+}
+
+// planWithoutWaiting is planWithNotes for fetches and settlements.
+func (g *group) planWithoutWaiting(ctx context.Context, tx *session, q *delivery.Query, s delivery.Snapshot, plan delivery.Plan) (*delivery.Write, error) {
+	return g.planWithNotes(ctx, tx, q, s, plan, g.tryLockRows)
+}
+
+// settleUnlocked settles all leases except those that stay locked. It tries a few times, because a handler's rollback
+// may reach the server just after its retry. It holds no lock between the tries.
+func (m *mysqlStore) settleUnlocked(ctx context.Context, r store.SettleRequest) ([]error, error) {
+	const longestDelay = 160 * time.Millisecond
+	for delay := 10 * time.Millisecond; ; delay *= 4 {
+		results, err := m.Engine.Settle(ctx, r)
+		var locked *lockedRowsError
+		if !errors.As(err, &locked) || errors.Is(err, rheo.ErrAmbiguous) {
+			return results, err
+		}
+		if delay > longestDelay {
+			return m.settleOthers(ctx, r, locked)
+		}
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return nil, storeError(ctx, ctx.Err(), reading)
+		}
+	}
+}
+
+// settleOthers refuses the locked leases of a request, and settles the rest.
+func (m *mysqlStore) settleOthers(ctx context.Context, r store.SettleRequest, locked *lockedRowsError) ([]error, error) {
+	all := r.Settlements
+	r.Settlements = slices.DeleteFunc(slices.Clone(all), func(s store.Settlement) bool { return locked.hasLease(&s.Lease) })
+	results, err := m.Engine.Settle(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	for i := range all {
+		if locked.hasLease(&all[i].Lease) {
+			results = slices.Insert(results, i, storeparts.ErrLeaseLocked)
+		}
+	}
+	return results, nil
+}
