@@ -33,8 +33,8 @@ func TestCutOff(t *testing.T) {
 	config.Caller = open(cutPool)
 	config.Other = open(db)
 	config.CountRecords = func(ctx context.Context) (n int, err error) {
-		var counts []string
-		for _, table := range []string{"events", "keys", "kept", "ledgers", "waiting", "rejected", "scheduled", "limits", "time_marks"} {
+		counts := []string{"(SELECT count(*) FROM rheo_limits WHERE group_id <> -2)"} // those rows belong to no stream
+		for _, table := range []string{"events", "keys", "kept", "ledgers", "waiting", "rejected", "scheduled", "time_marks"} {
 			counts = append(counts, "(SELECT count(*) FROM rheo_"+table+")")
 		}
 		err = db.QueryRowContext(ctx, "SELECT "+strings.Join(counts, " + ")).Scan(&n)

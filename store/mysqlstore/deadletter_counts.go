@@ -122,6 +122,10 @@ func (m *mysqlStore) saveLetterCount(ctx context.Context, r *progressRow) error 
 	if err != nil {
 		return err
 	}
+	free, err := queryRows(ctx, m.pool, scanNumber, "free-stream", s.id)
+	if err != nil || len(free) == 0 { // a reader, such as a starting process, must not wait for a repair
+		return err
+	}
 	return m.changeStream(ctx, s, func(q *session) error {
 		states, err := queryRows(ctx, q, func(rows *sql.Rows, s *letterState) error {
 			return rows.Scan(s.scanTargets()...)

@@ -105,6 +105,9 @@ func storeError(ctx context.Context, err error, does intent) error {
 		return storekit.UnknownError("MySQL", true, err)
 	case ctx.Err() != nil:
 		return fmt.Errorf("the context ended before MySQL answered: %w", ctx.Err())
+	case errors.Is(err, mysql.ErrInvalidConn): // the driver does not say which of the two it was
+		return fmt.Errorf("%w: MySQL did not answer: readTimeout has expired, for example during a wait for a lock, or the connection was lost: %w",
+			rheo.ErrUnavailable, err)
 	}
 	return fmt.Errorf("%w: cannot reach MySQL: %w", rheo.ErrUnavailable, err)
 }

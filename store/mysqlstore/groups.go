@@ -136,6 +136,20 @@ func (m *mysqlStore) EnsureGroup(ctx context.Context, streamName, name string, w
 	if err != nil {
 		return err
 	}
+	edit := settings.EnsureGroup(ctx, wanted)
+	existing, err := s.readGroupRow(ctx, m.pool, name)
+	if err != nil && !errors.Is(err, storekit.ErrNoGroup) {
+		return err
+	}
+	if existing != nil { // look first, because a repair of any group keeps the stream locked
+		edited, err := edit(existing.config)
+		if err != nil {
+			return err
+		}
+		if edited.Document() == existing.config.Document() {
+			return m.Confirm(ctx, streamName)
+		}
+	}
 	return m.changeStream(ctx, s, func(q *session) error {
 		row, err := s.readGroupRow(ctx, q, name)
 		if errors.Is(err, storekit.ErrNoGroup) {
@@ -144,7 +158,7 @@ func (m *mysqlStore) EnsureGroup(ctx context.Context, streamName, name string, w
 		if err != nil {
 			return err
 		}
-		return q.editGroupRow(ctx, row, settings.EnsureGroup(ctx, wanted))
+		return q.editGroupRow(ctx, row, edit)
 	})
 }
 

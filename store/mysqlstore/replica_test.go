@@ -25,7 +25,8 @@ func TestRepeatedCallsChangeARow(t *testing.T) {
 			return tx.Commit()
 		},
 	} {
-		const state = "SELECT CONCAT(SUM(changes), ' ', (SELECT COUNT(*) FROM rheo_pending)) FROM rheo_streams"
+		const state = "SELECT CONCAT(SUM(changes), ' ', (SELECT COUNT(*) FROM rheo_pending), ' ', " +
+			"(SELECT COALESCE(SUM(version), 0) FROM rheo_limits WHERE group_id = -2)) FROM rheo_streams"
 		noError(t, call())
 		before := queryValue[string](t, p.db, state)
 		noError(t, call())

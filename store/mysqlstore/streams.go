@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -147,12 +148,14 @@ func (m *mysqlStore) changeStream(ctx context.Context, s *stream, change func(*s
 }
 
 // Confirm implements [store.Confirmer]. With semi-synchronous replication, a commit can be visible while it waits for a replica. Only a
-// transaction that has changed a row waits, too.
-func (m *mysqlStore) Confirm(ctx context.Context, stream string) error {
+// transaction that has changed a row waits, too. Confirm changes one of a few rows that serve no other purpose, so that
+// it never waits for a repair or a trim.
+func (m *mysqlStore) Confirm(ctx context.Context, _ string) error {
+	const rows = 64
 	if err := m.beginCall(ctx); err != nil {
 		return err
 	}
-	_, err := m.pool.exec(ctx, "touch-stream", stream)
+	_, err := m.pool.exec(ctx, "confirm", 1+rand.N(rows))
 	return err
 }
 

@@ -28,3 +28,7 @@ DELETE FROM {limits} WHERE group_id = $1 ORDER BY id LIMIT $2;
 -- name: save-heartbeat
 INSERT INTO {limits} (group_id, id, version, expires, value) VALUES $1
 ON DUPLICATE KEY UPDATE version = VALUES(version), expires = VALUES(expires), value = VALUES(value);
+
+-- name: confirm
+-- The smallest write, for Confirm in streams.go. The ID 0 belongs to switch.sql.
+INSERT INTO {limits} (group_id, id, version, expires, value) VALUES (-2, $1, 1, 0, x'') ON DUPLICATE KEY UPDATE version = version + 1;

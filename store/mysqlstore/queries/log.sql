@@ -24,8 +24,8 @@ UPDATE {streams} SET config = $3, changes = changes + 1 WHERE id = $1 AND config
 -- Other nodes of a Galera cluster notice a change, but no SELECT FOR UPDATE.
 UPDATE {streams} SET changes = changes + 1 WHERE id = $1;
 
--- name: touch-stream
-UPDATE {streams} SET changes = changes + 1 WHERE name = $1;
+-- name: free-stream
+SELECT id FROM {streams} WHERE id = $1 FOR UPDATE SKIP LOCKED;
 
 -- name: streams
 SELECT s.id, s.name, s.config, s.created_at, p.first_seq, p.last_seq, p.part = 0 AND EXISTS (SELECT 1 FROM {pending} w WHERE w.stream_id = s.id)
