@@ -114,13 +114,17 @@ func inPartitions(q *delivery.Query) clause {
 // lockLedgers locks the ledgers in a transaction that has begun, and returns them. It reads them with the lock, because the transaction may
 // have an old snapshot.
 func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue, q *delivery.Query) (s delivery.Snapshot, err error) {
+	var isInTx bool
 	rows, err := queryRows(ctx, tx, func(rows *sql.Rows, r *delivery.Row) error {
-		err := rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded)
+		err := rows.Scan(&r.Partition, &r.Version, &r.Cursor, &r.Encoded, &isInTx)
 		describeStored(r)
 		return err
 	}, "lock-ledgers", g.lockedLedgers(tx.store, queue, q.Partitions))
 	if err != nil || len(rows) < len(q.Partitions) {
 		return s, cmp.Or(err, storekit.ErrNoGroup)
+	}
+	if len(rows) > 0 && !isInTx {
+		return s, errTxEnded
 	}
 	if q.WithConfig || q.WithBounds { // in another statement, because the first read without a lock may make the snapshot of the transaction
 		query := func(read clause) ([]snapshotRow, error) { return queryStatement(ctx, tx, scanSnapshotRow, read) }

@@ -324,3 +324,22 @@ func TestCommitBetweenTheStatementsOfATaker(t *testing.T) {
 		checkEqual(t, fmt.Sprint("the lease is lost with a commit before trip ", stop), errors.Is(err, rheo.ErrStaleLease), hasCommitted.Load())
 	}
 }
+
+func TestAckTxFailsAfterTheServerHasRolledBack(t *testing.T) {
+	p := newProcess(t, newDatabase(t), nil)
+	if !queryValue[bool](t, p.db, "SELECT VERSION() LIKE '%MariaDB%'") {
+		t.Skip("MySQL cannot tell whether a transaction is open")
+	}
+	for _, layout := range []mysqlstore.Layout{mysqlstore.Rows, mysqlstore.Ledgers} {
+		p.switchTo(layout)
+		for n := 1; n <= 2; n++ {
+			p.appendTo(make([]int, n)...)
+			leases := p.fetchLeases(n)
+			tx := beginTx(t, p.db)
+			execSQL(t, tx, "ROLLBACK") // as a deadlock does
+			checkError(t, p.ackInTx(tx, leases), rheo.ErrUnavailable, "deadlock")
+			checkEqual(t, "unfinished events", p.describeGroup().Unfinished, int64(n))
+			p.commitAck(leases...)
+		}
+	}
+}

@@ -30,7 +30,7 @@ import (
 // consumers of the same group and partition wait.
 //
 // If a call returns [rheo.ErrUnavailable] or [rheo.ErrRefused], roll back. After a deadlock MySQL has ended your transaction, and would
-// commit each later statement by itself.
+// commit each later statement by itself. On MariaDB, AckTx notices this and fails.
 //
 // If you have a [rheo.Transactor], prefer its method Tx, which does the same on every SQL store.
 func SQLTx(tx SQLExecutor) rheo.Tx { return sqlTx{tx: tx} }

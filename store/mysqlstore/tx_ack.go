@@ -19,6 +19,9 @@ import (
 // errNeedsLedger means that the lease rows cannot decide about a request. They are unchanged.
 var errNeedsLedger = errors.New("the acknowledgement needs the ledger")
 
+var errTxEnded = fmt.Errorf("%w: the server has already ended the transaction, probably after a deadlock; "+
+	"check the error of each statement, roll back, and try again", rheo.ErrUnavailable)
+
 // Settle implements [rheo.Store].
 func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
 	if slices.ContainsFunc(r.Settlements, func(s store.Settlement) bool { return s.Outcome != store.Acknowledge }) {
@@ -192,6 +195,8 @@ func (a *txAck) explainRefusals(ctx context.Context) ([]error, error) {
 	for _, item := range a.items {
 		row := stored[item.id]
 		switch {
+		case row.claim == item.claim && row.state == rowOpen: // the update has no other reason to leave it out
+			return nil, errTxEnded
 		case row.claim == item.claim && row.state == rowGivenUp:
 			results[item.index] = storekit.ErrGivenUp
 		case row.claim != item.claim || row.state != a.state || isAccepted[item.id]:

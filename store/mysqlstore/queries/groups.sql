@@ -74,7 +74,8 @@ WHERE l.group_id = $2 AND (l.part = 0 OR $4);
 COALESCE((SELECT SUM(cursor_seq) FROM {ledgers} WHERE group_id = $1), 0);
 
 -- name: lock-ledgers
-SELECT l.part, l.version, l.cursor_seq, l.ledger FROM $1;
+-- For the last column, see acknowledge-one.
+SELECT l.part, l.version, l.cursor_seq, l.ledger, TRUE /*M! AND @@in_transaction */ AS is_in_tx FROM $1;
 
 -- name: locked-ledgers
 -- $2 selects the partitions. With WHERE part IN (...), the server may lock all rows of the group, and the gaps beside them.

@@ -51,10 +51,12 @@ SELECT id, version, expires FROM {limits} FORCE INDEX (PRIMARY) WHERE group_id =
 DELETE r FROM {limits} r FORCE INDEX (PRIMARY) WHERE group_id = $1;
 
 -- name: acknowledge-one
-UPDATE {limits} FORCE INDEX (PRIMARY) SET expires = $4 WHERE group_id = $1 AND id = $2 AND version = $3 AND expires = 0;
+-- After a deadlock has rolled your transaction back, the update would commit by itself. Only MariaDB can tell, and only
+-- MariaDB runs the text of these comments.
+UPDATE {limits} FORCE INDEX (PRIMARY) SET expires = $4 WHERE group_id = $1 AND id = $2 AND version = $3 AND expires = 0 /*M! AND @@in_transaction */;
 
 -- name: acknowledge-many
-UPDATE $1 SET r.expires = $2 WHERE r.version = given.claim AND r.expires = 0;
+UPDATE $1 SET r.expires = $2 WHERE r.version = given.claim AND r.expires = 0 /*M! AND @@in_transaction */;
 
 -- name: id-and-claim
 SELECT $1 AS id, $2 AS claim;
