@@ -24,12 +24,24 @@ func (s *Store) Inspect(ctx context.Context) ([]store.Defect, error) {
 	if err != nil {
 		return nil, err
 	}
-	var defects []store.Defect
+	defects := listVersionDefects(s.mysql.server.Load().version, s.mysql.options.Prefix)
 	for _, view := range views {
 		defects = append(defects, describeBadView(view))
 	}
 	due, err := s.mysql.findDueSwitch(ctx)
 	return append(defects, due...), err
+}
+
+// listVersionDefects warns about a server that is supported, but too old for the lag view.
+func listVersionDefects(version, prefix string) []store.Defect {
+	if !isOlder(version, 8, 0, 28) {
+		return nil
+	}
+	return []store.Defect{{
+		Severity: store.SeverityWarning,
+		Text:     "Querying the view " + prefix + "lag may crash MySQL " + version + ".",
+		Remedy:   "Upgrade to 8.0.28 or later. Until then, use rheo lag or the metrics, which do not read the view.",
+	}}
 }
 
 func describeBadView(view string) store.Defect {

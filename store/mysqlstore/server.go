@@ -19,6 +19,7 @@ import (
 
 // server has what statements must know about the server.
 type server struct {
+	version      string
 	maxStatement int    // in bytes
 	prefix       string // changes settings for the statement that follows it
 	hints        string // do the same on MySQL, which has no such prefix
@@ -81,7 +82,7 @@ func newServer(settings map[string]string) (*server, error) {
 		return nil, fmt.Errorf("%w: cannot read the setting max_allowed_packet: %w", rheo.ErrRefused, err)
 	}
 	const reserve = 1024 // for the protocol
-	s := &server{maxStatement: packet - reserve, isSerializable: level == "SERIALIZABLE"}
+	s := &server{version: settings["version"], maxStatement: packet - reserve, isSerializable: level == "SERIALIZABLE"}
 	isMariaDB := strings.Contains(settings["version"], "MariaDB")
 	// In the mode ORACLE, blocks have another syntax. Galera has its own ways to repeat the statements of a block after a conflict.
 	if isMariaDB && settings["wsrep_on"] != "ON" && !strings.Contains(settings["sql_mode"], "ORACLE") {
@@ -119,16 +120,21 @@ func chooseOverrides(settings map[string]string) ([]string, error) {
 
 func checkVersion(version string) error {
 	oldest := []int{8, 0, 16}
-	found := make([]int, 3)
 	if strings.Contains(version, "MariaDB") {
 		oldest = []int{10, 6, 0}
 	}
-	_, err := fmt.Sscanf(version, "%d.%d.%d", &found[0], &found[1], &found[2])
 	// TiDB and Vitess speak the protocol of MySQL, but have their own transactions and AUTO_INCREMENT.
-	if err != nil || slices.Compare(found, oldest) < 0 || strings.Contains(version, "TiDB") || strings.Contains(version, "Vitess") {
+	if isOlder(version, oldest...) || strings.Contains(version, "TiDB") || strings.Contains(version, "Vitess") {
 		return fmt.Errorf("%w: the server has the version %q; use MySQL 8.0.16 or MariaDB 10.6, or later", rheo.ErrRefused, version)
 	}
 	return nil
+}
+
+// isOlder reports whether a version such as "8.0.19-log" is below the given one, or cannot be read.
+func isOlder(version string, than ...int) bool {
+	found := make([]int, 3)
+	_, err := fmt.Sscanf(version, "%d.%d.%d", &found[0], &found[1], &found[2])
+	return err != nil || slices.Compare(found, than) < 0
 }
 
 var firstKeyword = regexp.MustCompile(`^\(*(SELECT|INSERT|UPDATE|DELETE)\b`)

@@ -36,3 +36,12 @@ func TestEachStatementWaitsForGalera(t *testing.T) {
 		t.Errorf("got %+v, %v", s, err)
 	}
 }
+
+func TestOldMySQLGetsAWarningAboutTheLagView(t *testing.T) {
+	for version, want := range map[string]int{"8.0.16": 1, "8.0.27-log": 1, "8.0.28": 0, "8.4.2": 0, "10.6.0-MariaDB": 0} {
+		found := listVersionDefects(version, "shop_")
+		if len(found) != want || want > 0 && !strings.Contains(found[0].Text, "shop_lag") {
+			t.Errorf("%s: got %+v, want %d warnings", version, found, want)
+		}
+	}
+}

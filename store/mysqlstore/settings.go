@@ -3,6 +3,7 @@ package mysqlstore
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"strconv"
 
 	"github.com/rheo-go/rheo/store/storekit"
@@ -54,6 +55,7 @@ func listOverrides(settings map[string]string) (assignments []string) {
 // refuses these settings, and any other logs them when your program starts.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	found, err := s.mysql.findBadSettings(ctx)
+	found = slices.DeleteFunc(found, func(s storekit.BadSetting) bool { return s.IsTolerated }) // Inspect reports these
 	return storekit.Texts(found), err
 }
 
@@ -72,6 +74,9 @@ func (m *mysqlStore) findBadSettings(ctx context.Context) (found []storekit.BadS
 		found = append(found, storekit.BadSetting{
 			Text: "max_allowed_packet is " + settings["max_allowed_packet"] + ": large events cannot be stored; set it to 16M or more",
 		})
+	}
+	for _, defect := range listVersionDefects(settings["version"], m.options.Prefix) {
+		found = append(found, storekit.BadSetting{Text: defect.String(), IsTolerated: true})
 	}
 	return found, nil
 }
