@@ -53,6 +53,13 @@ func leaseRowID(partition int, sequence int64) int64 {
 	return int64(partition)<<sequenceBits | sequence
 }
 
+// newEndMarker returns a row that follows all lease rows of a partition, and belongs to no lease. MariaDB ends a range
+// scan only at a row that it can see. Without the marker, each scan would run through all the deleted rows that a dump
+// keeps in the next partitions and groups. A seek or a switch removes the marker, and the next fetch adds it again.
+func newEndMarker(partition int) leaseRow {
+	return leaseRow{id: leaseRowID(partition, 1<<sequenceBits-1)}
+}
+
 func (r leaseRow) partition() int { return int(r.id >> sequenceBits) }
 
 func (r leaseRow) ref() ledger.Ref {

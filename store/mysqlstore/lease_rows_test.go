@@ -43,7 +43,7 @@ func (p *process) finishTx(leases ...store.Lease) {
 
 func (p *process) countLeaseRows() int {
 	p.tb.Helper()
-	return queryValue[int](p.tb, p.db, "SELECT COUNT(*) FROM rheo_limits WHERE group_id < -2")
+	return queryValue[int](p.tb, p.db, "SELECT COUNT(*) FROM rheo_limits WHERE group_id < -2 AND version <> 0") // without the end markers
 }
 
 func (p *process) describeGroup() rheo.GroupInfo {
@@ -341,5 +341,38 @@ func TestAckTxFailsAfterTheServerHasRolledBack(t *testing.T) {
 			checkEqual(t, "unfinished events", p.describeGroup().Unfinished, int64(n))
 			p.commitAck(leases...)
 		}
+	}
+}
+
+// The counter of pages belongs to the whole server, so the test takes the cheapest of several events.
+func TestAckTxCostsTheSameDuringADump(t *testing.T) {
+	tier.Ordinary(t)
+	p := newProcess(t, newDatabase(t), nil)
+	handle := func(partition, events int) {
+		p.appendTo(slices.Repeat([]int{partition}, events)...)
+		leases := p.fetchLeases(events)
+		p.commitAck(leases...)
+		p.finishTx(leases...)
+	}
+	countPages := func() int64 {
+		const show = "SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_read_requests'"
+		var costs []int64
+		for range 20 {
+			before := sumStatus(t, p.db, show)
+			handle(0, 2)
+			costs = append(costs, sumStatus(t, p.db, show)-before)
+		}
+		return slices.Min(costs)
+	}
+	execSQL(t, p.beginAt(sql.LevelRepeatableRead), "SELECT COUNT(*) FROM rheo_limits")
+	handle(1, 1000) // gives the indexes their second level
+	early := countPages()
+	for range 12 {
+		handle(1, 1000)
+	}
+	late := countPages()
+	t.Logf("pages for a batch: %d at first, %d after 12,000 events", early, late)
+	if late > early*5/4 {
+		t.Error("the cost has grown by more than a quarter")
 	}
 }

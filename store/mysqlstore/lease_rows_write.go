@@ -131,11 +131,16 @@ func (g *group) listLeaseChanges(m *mysqlStore, changes []*delivery.Change) (ste
 	for some := range slices.Chunk(leases.removed, maxListed) {
 		steps = append(steps, step{statement: m.newStatement("remove-lease-rows", g.givenLeaseRows(m, some))})
 	}
+	g.forecast.noteRows(len(leases.added))
+	if len(leases.added) > 0 && g.forecast.usesRows() {
+		for _, c := range changes {
+			leases.added = append(leases.added, newEndMarker(c.Partition))
+		}
+	}
 	added := make([]clause, len(leases.added))
 	for i, r := range leases.added {
 		added[i] = newRow(-g.id, r.id, r.claim, r.state, "")
 	}
-	g.forecast.noteRows(len(added))
 	return slices.Concat(steps, g.listStateChanges(m, leases.givenUp, rowGivenUp), m.listRowInserts("add-lease-rows", added, rowBytes))
 }
 
