@@ -2,6 +2,7 @@ package kvstore
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -69,6 +70,13 @@ func (k *kvStore) changeGroup(ctx context.Context, streamName, name string, chan
 
 // EnsureGroup implements [rheo.Store].
 func (k *kvStore) EnsureGroup(ctx context.Context, streamName, name string, wanted rheo.GroupConfig, after []int64) error {
+	isUnchanged, err := withGroup(ctx, k.db.View, streamName, name, func(g *group) (bool, error) { // an update waits for other writers
+		edited, err := settings.EnsureGroup(ctx, wanted)(g.Config)
+		return err == nil && edited.Document() == g.Config.Document(), err
+	})
+	if isUnchanged || err != nil && !errors.Is(err, rheo.ErrNotFound) {
+		return err
+	}
 	return k.runUpdate(ctx, func(t *transaction) (err error) {
 		s, found := t.findStream(streamName)
 		if !found {

@@ -228,3 +228,13 @@ func TestInterruptedDeletionLeavesNoKeys(t *testing.T) {
 		t.Errorf("%d keys are left", len(db.data))
 	}
 }
+
+func TestUnchangedStartOnlyReads(t *testing.T) {
+	t.Parallel()
+	db, s, _ := fillStore(t, 1)
+	db.byHand(func() { db.commitErr = errDisk })
+	orders, err := rheo.New(s, nil).EnsureStream(t.Context(), "orders", nil)
+	expectError(t, err, nil)
+	_, err = orders.EnsureGroup(t.Context(), "billing", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	expectError(t, err, nil)
+}

@@ -2,6 +2,7 @@ package kvstore
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"time"
 
@@ -62,6 +63,13 @@ func (s *stream) identity() string { return storekit.Identity(s.CreatedAt, s.Pre
 
 // EnsureStream implements [rheo.Store].
 func (k *kvStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {
+	isUnchanged, err := withStream(ctx, k.db.View, name, func(s *stream) (bool, error) { // an update waits for other writers
+		edited, err := s.Config.Ensure(ctx, wanted)
+		return err == nil && edited.Document() == s.Config.Document(), err
+	})
+	if isUnchanged || err != nil && !errors.Is(err, rheo.ErrNotFound) {
+		return err
+	}
 	return k.runUpdate(ctx, func(t *transaction) (err error) {
 		s, found := t.findStream(name)
 		stored := s.Config

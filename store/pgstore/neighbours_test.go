@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
@@ -13,7 +14,7 @@ import (
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-// These tests check the names that belong to the whole database: channels and advisory locks.
+// These tests check that another store, or a stuck transaction, does not hold up its neighbours.
 
 func TestStoreNotifiesOnlyItsOwnChannel(t *testing.T) {
 	t.Parallel()
@@ -79,3 +80,17 @@ func TestMigrationDoesNotWaitForAnotherSchema(t *testing.T) {
 	commit(t, blocker)
 	failOn(t, <-result)
 }
+
+func TestUnchangedStartWaitsForNoLock(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, pgstore.Options{})
+	d.createStream(t, "orders", 1, "g")
+	impatient := openDatabase(t, d.url, pgstore.Options{}, refuseLockWaits)
+	repair := begin(t, d.pool)
+	defer func() { _ = repair.Rollback(t.Context()) }()
+	failOn(t, errorOf(repair.Exec(t.Context(), `UPDATE rheo_streams SET config = config; UPDATE rheo_groups SET config = config;
+		SELECT FROM rheo_partitions, rheo_ledgers, rheo_cursors FOR UPDATE`)))
+	impatient.createStream(t, "orders", 1, "g")
+}
+
+func refuseLockWaits(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["lock_timeout"] = "5s" }

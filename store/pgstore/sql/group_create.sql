@@ -11,6 +11,7 @@ WITH created AS (
         SELECT coalesce(to_timestamp($5::bigint / 1000000) + ($5::bigint % 1000000) * interval '1 microsecond', clock_timestamp()) AS now
     ) t
     WHERE s.id = $1::bigint AND s.name = $2::text
+      AND NOT EXISTS (SELECT FROM {groups} g WHERE g.stream_id = s.id AND g.name = $3::text) -- ON CONFLICT would wait for an open update
     ON CONFLICT DO NOTHING
     RETURNING id
 )

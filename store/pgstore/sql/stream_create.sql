@@ -4,8 +4,9 @@
 
 WITH created AS (
     INSERT INTO {streams} (id, name, partitions, config, created_at) OVERRIDING SYSTEM VALUE
-    VALUES ($5::bigint, $1::text, $2::integer, $3::text::jsonb,
-            coalesce(to_timestamp($4::bigint / 1000000) + ($4::bigint % 1000000) * interval '1 microsecond', clock_timestamp()))
+    SELECT $5::bigint, $1::text, $2::integer, $3::text::jsonb,
+           coalesce(to_timestamp($4::bigint / 1000000) + ($4::bigint % 1000000) * interval '1 microsecond', clock_timestamp())
+    WHERE NOT EXISTS (SELECT FROM {streams} s WHERE s.name = $1::text) -- ON CONFLICT would wait for an open update
     ON CONFLICT DO NOTHING
     RETURNING id, CASE WHEN (config ->> 'index_keys')::boolean THEN id END AS indexed_stream
 )
