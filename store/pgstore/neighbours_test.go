@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -11,7 +12,9 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
+	"github.com/rheo-go/rheo/store/storetest"
 )
 
 // These tests check that another store, or a stuck transaction, does not hold up its neighbours.
@@ -94,3 +97,35 @@ func TestUnchangedStartWaitsForNoLock(t *testing.T) {
 }
 
 func refuseLockWaits(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["lock_timeout"] = "5s" }
+
+func TestSettlementLeavesOutLockedLeases(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	clock := storetest.NewClock()
+	d := openDatabase(t, testservers.Postgres(t).Database(t), pgstore.Options{Clock: clock}, refuseLockWaits)
+	failOn(t, errorOf(d.createStream(t, "orders", 1, "g").Append(ctx, numberedEvents(3)...)))
+	leased := d.mustFetch(t, "orders", "g", 3)
+	stuck := begin(t, d.pool)
+	bound, err := pgstore.PgxTx(stuck).Bind(d.store)
+	failOn(t, err)
+	r := store.SettleRequest{Stream: "orders", Group: "g", Settlements: []store.Settlement{{Lease: leased[0].Lease, Outcome: store.Acknowledge}}}
+	failOn(t, joinErrors(bound.Settle(ctx, r)))
+	failOn(t, errorOf(stuck.Exec(ctx, "SET CONSTRAINTS ALL IMMEDIATE")))
+
+	failOn(t, d.renew(ctx, time.Minute, leased...))
+	r.Settlements = []store.Settlement{
+		{Lease: leased[0].Lease, Outcome: store.Reject, InTx: true},
+		{Lease: leased[1].Lease, Outcome: store.Acknowledge, After: 1},
+		{Lease: leased[2].Lease, Outcome: store.Retry},
+	}
+	results, err := d.store.Settle(ctx, r)
+	failOn(t, err)
+	checkError(t, "the locked lease", results[0], rheo.ErrStaleLease, "open transaction")
+	checkError(t, "the event that must follow it", results[1], store.ErrEarlierOpen)
+	failOn(t, results[2])
+
+	clock.Advance(time.Hour)
+	failOn(t, d.acknowledge(ctx, d.mustFetch(t, "orders", "g", 2)...))
+	failOn(t, stuck.Rollback(ctx))
+	d.mustFetch(t, "orders", "g", 1)
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -96,12 +97,15 @@ const problemNoCursor = "no cursor"
 //   - lost: the caller no longer has the lease.
 //   - early: an earlier event that must be finished first is not.
 //   - given up: an operator has ordered the leased event to become a dead letter.
-var leaseProblems = map[string]error{"lost": storekit.ErrLeaseLost, "early": storekit.ErrEarlierOpen, "given up": storekit.ErrGivenUp}
+//   - locked: an open transaction is acknowledging the event.
+var leaseProblems = map[string]error{
+	"lost": storekit.ErrLeaseLost, "early": storekit.ErrEarlierOpen, "given up": storekit.ErrGivenUp, "locked": storeparts.ErrLeaseLocked,
+}
 
-// refuse sets the result of a lease. It ignores a key that is not in the list.
+// refuse sets the result of a lease, unless it has one. It ignores a key that is not in the list.
 func (l *leaseList) refuse(key leaseKey, problem string) {
 	i, found := slices.BinarySearchFunc(l.items, key, func(item leaseItem, key leaseKey) int { return item.compare(key) })
-	if found {
+	if found && l.results[l.items[i].index] == nil {
 		l.results[l.items[i].index] = leaseProblems[problem]
 	}
 }

@@ -23,6 +23,7 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET j
 DECLARE
     request       {fetch_request} := jsonb_populate_record(NULL::{fetch_request}, request_json);
     test_time     CONSTANT bigint := request.now;
+    lock_seed     CONSTANT bigint := $n${cursors}$n$::regclass::bigint << 16; -- a copy of the schema has the same group IDs
     settings      jsonb;
     work          record;
     progress      {cursors};
@@ -57,7 +58,7 @@ BEGIN
             WHERE newest.group_id = of_group AND newest.partition BETWEEN partitions[1] AND partitions[1]
             ORDER BY newest.partition DESC LIMIT 1)
           AND CASE WHEN {is_live}(stored, log.last_sequence, request, request.max_events)
-                   THEN pg_try_advisory_xact_lock(hashint8extended(of_group, stored.partition + 1)) END
+                   THEN pg_try_advisory_xact_lock(hashint8extended(of_group, lock_seed + stored.partition)) END
         FOR UPDATE OF stored SKIP LOCKED;
         IF FOUND THEN
             last_sequence := work.last_sequence;
@@ -110,8 +111,8 @@ BEGIN
         -- would wake them all, and each would write. So they wait for an advisory lock, and then look again.
         may_wait := NOT has_waited;
         has_waited := true;
-        IF may_wait AND NOT pg_try_advisory_xact_lock(hashint8extended(of_group, progress.partition + 1)) THEN
-            PERFORM pg_advisory_xact_lock(hashint8extended(of_group, progress.partition + 1));
+        IF may_wait AND NOT pg_try_advisory_xact_lock(hashint8extended(of_group, lock_seed + progress.partition)) THEN
+            PERFORM pg_advisory_xact_lock(hashint8extended(of_group, lock_seed + progress.partition));
             request.now := {store_time}(test_time);
             SELECT * INTO work FROM {cursors_with_work}(
                 request.stream_id, of_group, request.ordering, ARRAY[progress.partition], request.now, {due_by}(request));

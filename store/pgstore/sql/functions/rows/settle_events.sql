@@ -12,6 +12,10 @@
 -- need, too. To unlock it soon, their commit is asynchronous. The caller must then commit a second transaction that
 -- waits for the disk.
 --
+-- While it holds the cursor, it refuses a lease that another transaction has locked, because waiting would stall the
+-- partition. That happens with a prepared transaction, or after SET CONSTRAINTS ALL IMMEDIATE. The problem "locked" is
+-- followed by a second row with "early", because earlier releases take a problem that they do not know for a success.
+--
 -- Locks: the cursor, unless all are acknowledgements; then the leases by ascending sequence.
 CREATE OR REPLACE FUNCTION {settle_events}(
     of_group bigint, in_partition integer, test_time bigint, sequences bigint[], claims bigint[], afters bigint[],
@@ -19,21 +23,31 @@ CREATE OR REPLACE FUNCTION {settle_events}(
 RETURNS TABLE (refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
-    only_acks CONSTANT boolean := outcomes IS NULL;
-    progress  {cursors};
-    early     bigint[] := '{}';
-    ended     {in_flight}[];
+    only_acks   CONSTANT boolean := outcomes IS NULL;
+    progress    {cursors};
+    free        bigint[] := sequences; -- those whose leases no other transaction has locked
+    free_claims bigint[] := claims;    -- with null for the others
+    early       bigint[] := '{}';
+    ended       {in_flight}[];
 BEGIN
     IF NOT only_acks THEN
         progress := {lock_cursor}(of_group, in_partition, may_wait => true);
         PERFORM set_config('synchronous_commit', 'off', true);
+        free := ARRAY(
+            SELECT lease.sequence FROM {in_flight} lease
+            WHERE lease.sequence = ANY (sequences) AND lease.group_id = of_group AND lease.partition = in_partition
+            FOR UPDATE SKIP LOCKED);
+    END IF;
+    IF cardinality(free) < cardinality(sequences) THEN
+        free_claims := ARRAY(
+            SELECT CASE WHEN item.sequence IN (SELECT unnest(free)) THEN item.claim END FROM unnest(sequences, claims) AS item(sequence, claim));
     END IF;
     IF afters IS NOT NULL THEN
-        early := {find_early}(of_group, in_partition, sequences, claims, afters, outcomes);
+        early := {find_early}(of_group, in_partition, sequences, free_claims, afters, outcomes);
     END IF;
     WITH deleted AS (
         DELETE FROM {in_flight} lease
-        WHERE lease.sequence = ANY (sequences) AND lease.group_id = of_group AND lease.partition = in_partition AND lease.sequence <> ALL (early)
+        WHERE lease.sequence = ANY (free) AND lease.group_id = of_group AND lease.partition = in_partition AND lease.sequence <> ALL (early)
           -- The claim must match. IS TRUE keeps this test from becoming a join, so that the DELETE walks the primary key in ascending order.
           AND ((lease.sequence, lease.claim) IN (SELECT * FROM unnest(sequences, claims))) IS TRUE
           -- An event that an operator has given up cannot be acknowledged.
@@ -49,7 +63,10 @@ BEGIN
     IF cardinality(ended) = cardinality(sequences) THEN
         RETURN;
     END IF;
-    RETURN QUERY SELECT * FROM {explain_refusals}(of_group, in_partition, sequences, claims, ended);
+    RETURN QUERY
+    SELECT refusal.refused, refusal.refused_claim,
+           unnest(CASE WHEN refusal.problem = 'early' AND refusal.refused <> ALL (free) THEN ARRAY['locked', 'early'] ELSE ARRAY[refusal.problem] END)
+    FROM {explain_refusals}(of_group, in_partition, sequences, claims, ended) refusal;
 END $$;
 
 CALL {set_search_path}($n${settle_events}$n$);

@@ -1,0 +1,215 @@
+-- Changed functions. Their files in sql/functions say what they do.
+
+CREATE OR REPLACE FUNCTION {lease_events}(
+    of_group bigint, partitions integer[], config_hash bigint, request_json jsonb, duration bigint,
+    OUT is_in_rows boolean, OUT new_config text, OUT new_hash bigint,
+    OUT leased integer, OUT must_repeat boolean, OUT left_over bigint, OUT visited integer[], OUT last_sequences bigint[],
+    OUT skipped bigint, OUT missed bigint, OUT deleted bigint, OUT key_waits boolean, OUT suspect_due boolean, OUT dead text)
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    request       {fetch_request} := jsonb_populate_record(NULL::{fetch_request}, request_json);
+    test_time     CONSTANT bigint := request.now;
+    lock_seed     CONSTANT bigint := $n${cursors}$n$::regclass::bigint << 16; -- a copy of the schema has the same group IDs
+    settings      jsonb;
+    work          record;
+    progress      {cursors};
+    last_sequence bigint;
+    may_wait      boolean;
+    has_waited    boolean := false;
+    deadline      timestamptz; -- for passing events that the filter excludes
+    shortcut      record;
+    part          record;
+    dead_events   {queued}[];
+    ignored       text;        -- an assignment costs less than PERFORM
+BEGIN
+    leased := 0;
+    must_repeat := false;
+    left_over := 0;
+    skipped := 0;
+    missed := 0;
+    deleted := 0;
+    key_waits := false;
+    suspect_due := false;
+    IF current_setting('transaction_read_only') = 'on' THEN -- fail on a former primary, where nothing would ever be due
+        PERFORM FROM {cursors} WHERE false FOR UPDATE;
+    END IF;
+
+    -- The usual fetch has one partition with a few new events, and nobody else at its cursor. It locks that first, so
+    -- one look at the settings suffices: they are newer than the lock and than each event that it passes.
+    IF cardinality(partitions) = 1 THEN
+        SELECT stored AS progress, log.last_sequence INTO work
+        FROM {cursors} stored, {find_partition}(request.stream_id, partitions[1]) log
+        WHERE stored.group_id + 0 = of_group AND stored.partition + 0 = partitions[1] AND stored.ctid = ( -- see save_cursor
+            SELECT newest.ctid FROM {cursors} newest
+            WHERE newest.group_id = of_group AND newest.partition BETWEEN partitions[1] AND partitions[1]
+            ORDER BY newest.partition DESC LIMIT 1)
+          AND CASE WHEN {is_live}(stored, log.last_sequence, request, request.max_events)
+                   THEN pg_try_advisory_xact_lock(hashint8extended(of_group, lock_seed + stored.partition)) END
+        FOR UPDATE OF stored SKIP LOCKED;
+        IF FOUND THEN
+            last_sequence := work.last_sequence;
+            ignored := set_config('synchronous_commit', 'off', true);
+        END IF;
+    END IF;
+
+    -- A group that is being deleted has no name. "|| ''" keeps that test from using the index on names.
+    SELECT g.config, g.stream_id INTO settings, request.stream_id FROM {groups} g
+    WHERE g.id = of_group AND g.name || '' IS NOT NULL AND g.in_rows;
+    is_in_rows := FOUND;
+    new_hash := jsonb_hash_extended(settings, 0);
+    IF NOT is_in_rows OR new_hash IS DISTINCT FROM config_hash THEN
+        new_config := settings;
+        RETURN;
+    END IF;
+    request.now := {store_time}(test_time);
+    IF (settings ->> 'paused_until')::bigint > request.now THEN
+        RETURN;
+    END IF;
+    IF last_sequence IS NOT NULL THEN
+        shortcut := {lease_live}(work.progress, last_sequence, request, request.now + duration);
+        IF shortcut.leased IS NOT NULL THEN
+            leased := shortcut.leased;
+            skipped := shortcut.skipped;
+            visited := partitions;
+            last_sequences := ARRAY[last_sequence];
+            RETURN;
+        END IF;
+    END IF;
+
+    FOR work IN
+        SELECT * FROM {cursors_with_work}(request.stream_id, of_group, request.ordering, partitions, request.now, {due_by}(request))
+    LOOP
+        progress := work.progress;
+        last_sequence := work.last_sequence;
+        visited := visited || progress.partition;
+        last_sequences := last_sequences || last_sequence;
+        -- A fetch of no events is never full: it queues events for rate limits.
+        IF (leased > 0 AND leased = request.max_events) OR (skipped > {few_events}() AND clock_timestamp() > deadline) THEN
+            left_over := left_over + greatest(last_sequence - progress.cursor, 1);
+            EXIT;
+        END IF;
+        IF progress.cursor >= last_sequence AND {waits_for_keys}(progress, last_sequence, request) THEN
+            key_waits := true;
+            CONTINUE;
+        END IF;
+
+        -- One append can wake many processes, and most come too late. If they waited for the cursor's row, each change
+        -- would wake them all, and each would write. So they wait for an advisory lock, and then look again.
+        may_wait := NOT has_waited;
+        has_waited := true;
+        IF may_wait AND NOT pg_try_advisory_xact_lock(hashint8extended(of_group, lock_seed + progress.partition)) THEN
+            PERFORM pg_advisory_xact_lock(hashint8extended(of_group, lock_seed + progress.partition));
+            request.now := {store_time}(test_time);
+            SELECT * INTO work FROM {cursors_with_work}(
+                request.stream_id, of_group, request.ordering, ARRAY[progress.partition], request.now, {due_by}(request));
+            CONTINUE WHEN NOT FOUND;
+            last_sequence := work.last_sequence;
+            IF {waits_for_keys}(work.progress, last_sequence, request) THEN
+                key_waits := true;
+                CONTINUE;
+            END IF;
+        END IF;
+        progress := {lock_cursor}(of_group, progress.partition, may_wait);
+        IF progress.group_id IS NULL THEN -- somebody else has the lock, and may leave events
+            must_repeat := must_repeat OR leased = 0;
+            left_over := left_over + 1;
+            CONTINUE;
+        END IF;
+
+        IF request.expires IS NULL THEN -- leases begin with the first lock, so that the wait does not shorten them
+            request.now := {store_time}(test_time);
+            request.expires := request.now + duration;
+            deadline := CASE WHEN test_time IS NULL THEN clock_timestamp() + interval '100 ms' END;
+            ignored := set_config('synchronous_commit', 'off', true); -- a lost lease costs only another delivery
+        END IF;
+        IF {is_live}(progress, last_sequence, request, request.max_events - leased) THEN
+            shortcut := {lease_live}(progress, last_sequence, request, request.expires);
+            IF shortcut.leased IS NOT NULL THEN
+                leased := leased + shortcut.leased;
+                skipped := skipped + shortcut.skipped;
+                CONTINUE;
+            END IF;
+        END IF;
+        part := {lease_in_partition}(progress, last_sequence, request, request.max_events - leased, deadline);
+        leased := leased + part.leased;
+        must_repeat := must_repeat OR part.must_repeat;
+        left_over := left_over + part.left_over;
+        skipped := skipped + part.skipped;
+        missed := missed + part.missed;
+        deleted := deleted + part.deleted;
+        key_waits := key_waits OR part.key_waits;
+        suspect_due := suspect_due OR part.suspect_due;
+        dead_events := dead_events || part.dead;
+    END LOOP;
+
+    -- Each statement above has had a newer snapshot than the check of the settings. It may have seen an event that was
+    -- appended after a change of the filter, and must not pass that by the old one. The caller repeats the call.
+    -- Consumers often write holds and announced, which no fetch depends on.
+    IF request.expires IS NOT NULL THEN
+        PERFORM FROM {groups} g
+        WHERE g.id = of_group AND (g.config = settings OR g.config - ARRAY['holds', 'announced'] = settings - ARRAY['holds', 'announced']);
+        IF NOT FOUND THEN
+            RAISE 'the settings of the group have changed during the fetch' USING ERRCODE = 'serialization_failure';
+        END IF;
+    END IF;
+    IF dead_events IS NOT NULL THEN
+        dead := {describe_dead}(dead_events);
+    END IF;
+END $$;
+
+CALL {set_search_path}($n${lease_events}$n$);
+
+CREATE OR REPLACE FUNCTION {settle_events}(
+    of_group bigint, in_partition integer, test_time bigint, sequences bigint[], claims bigint[], afters bigint[],
+    outcomes text[], delays bigint[], reasons text[], held_flags boolean[])
+RETURNS TABLE (refused bigint, refused_claim bigint, problem text) LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    only_acks   CONSTANT boolean := outcomes IS NULL;
+    progress    {cursors};
+    free        bigint[] := sequences; -- those whose leases no other transaction has locked
+    free_claims bigint[] := claims;    -- with null for the others
+    early       bigint[] := '{}';
+    ended       {in_flight}[];
+BEGIN
+    IF NOT only_acks THEN
+        progress := {lock_cursor}(of_group, in_partition, may_wait => true);
+        PERFORM set_config('synchronous_commit', 'off', true);
+        free := ARRAY(
+            SELECT lease.sequence FROM {in_flight} lease
+            WHERE lease.sequence = ANY (sequences) AND lease.group_id = of_group AND lease.partition = in_partition
+            FOR UPDATE SKIP LOCKED);
+    END IF;
+    IF cardinality(free) < cardinality(sequences) THEN
+        free_claims := ARRAY(
+            SELECT CASE WHEN item.sequence IN (SELECT unnest(free)) THEN item.claim END FROM unnest(sequences, claims) AS item(sequence, claim));
+    END IF;
+    IF afters IS NOT NULL THEN
+        early := {find_early}(of_group, in_partition, sequences, free_claims, afters, outcomes);
+    END IF;
+    WITH deleted AS (
+        DELETE FROM {in_flight} lease
+        WHERE lease.sequence = ANY (free) AND lease.group_id = of_group AND lease.partition = in_partition AND lease.sequence <> ALL (early)
+          -- The claim must match. IS TRUE keeps this test from becoming a join, so that the DELETE walks the primary key in ascending order.
+          AND ((lease.sequence, lease.claim) IN (SELECT * FROM unnest(sequences, claims))) IS TRUE
+          -- An event that an operator has given up cannot be acknowledged.
+          AND (NOT lease.is_given_up OR (lease.sequence, lease.claim) IN (
+              SELECT settlement.sequence, settlement.claim FROM unnest(sequences, claims, outcomes) AS settlement(sequence, claim, outcome)
+              WHERE settlement.outcome <> 'acknowledge'))
+        RETURNING lease
+    )
+    SELECT array_agg(deleted.lease) INTO ended FROM deleted;
+    IF NOT only_acks AND ended IS NOT NULL THEN
+        PERFORM {return_events}(progress, {store_time}(test_time), ended, sequences, claims, outcomes, delays, reasons, held_flags);
+    END IF;
+    IF cardinality(ended) = cardinality(sequences) THEN
+        RETURN;
+    END IF;
+    RETURN QUERY
+    SELECT refusal.refused, refusal.refused_claim,
+           unnest(CASE WHEN refusal.problem = 'early' AND refusal.refused <> ALL (free) THEN ARRAY['locked', 'early'] ELSE ARRAY[refusal.problem] END)
+    FROM {explain_refusals}(of_group, in_partition, sequences, claims, ended) refusal;
+END $$;
+
+CALL {set_search_path}($n${settle_events}$n$);
