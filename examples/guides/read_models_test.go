@@ -13,7 +13,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheotest"
-	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 func listOrder(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, order Order) error {
@@ -104,9 +103,10 @@ func newListShop(t *testing.T) *listShop {
 
 	list, err := orders.EnsureGroup(ctx, "list", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
 	must(t, err)
-	handler := rheo.Route(Placed.HandleWith(sqlitestore.HandleSQLTx(db, listOrder)))
+	txs := rheo.NewTransactor(db, db.BeginTx, nil)
+	handler := rheo.Route(Placed.Handle(rheo.InTx(txs, listOrder)))
 
-	v2 := rheo.Route(PlacedV2.HandleWith(sqlitestore.HandleSQLTx(db, listOrderV2)))
+	v2 := rheo.Route(PlacedV2.Handle(rheo.InTx(txs, listOrderV2)))
 	return &listShop{db: db, client: client, orders: orders, list: list, v1: handler, v2: v2}
 }
 
@@ -115,14 +115,13 @@ func (s *listShop) place(t *testing.T, group *rheo.Group, id string) {
 	t.Helper()
 	ctx, db, orders, list := t.Context(), s.db, s.orders, group
 	order := Order{ID: id, Customer: "alice", Total: 1}
-	tx, err := db.BeginTx(ctx, nil)
-	must(t, err)
+	txs := rheo.NewTransactor(db, db.BeginTx, nil)
 
 	placed := Placed.New(order.Customer, order)
 	placed.ID = order.ID + "/placed"
-	err = orders.AppendTx(ctx, sqlitestore.SQLTx(tx), placed)
-	must(t, err)
-	err = tx.Commit()
+	err := txs.Run(ctx, func(tx *sql.Tx) error {
+		return orders.AppendTx(ctx, txs.Tx(tx), placed)
+	})
 	must(t, err)
 	err = list.Wait(ctx, placed)
 	must(t, err)

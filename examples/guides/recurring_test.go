@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,30 +18,34 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheotest"
 	"github.com/rheo-go/rheo/store/memstore"
-	"github.com/rheo-go/rheo/store/sqlitestore"
 	"github.com/rheo-go/rheo/store/sqlitestore/sqlitestoretest"
 )
 
-func signUp(ctx context.Context, tx *sql.Tx, users *rheo.Stream, customer string) error {
+type shopService struct {
+	txs                  rheo.Transactor[*sql.Tx]
+	users, orders, mails *rheo.Stream
+}
+
+func (s *shopService) signUp(ctx context.Context, tx *sql.Tx, customer string) error {
 	if _, err := tx.ExecContext(ctx, "INSERT INTO customers (name, needs_reminder) VALUES (?, TRUE)", customer); err != nil {
 		return err
 	}
-	return users.ScheduleTx(ctx, sqlitestore.SQLTx(tx), rheo.ScheduledEvent{
+	return s.users.ScheduleTx(ctx, s.txs.Tx(tx), rheo.ScheduledEvent{
 		At:    time.Now().Add(72 * time.Hour),
 		Name:  "reminder",
 		Event: rheo.Event{Type: "reminder.due", Key: customer},
 	})
 }
 
-func confirmAddress(ctx context.Context, tx *sql.Tx, users *rheo.Stream, customer string) error {
+func (s *shopService) confirmAddress(ctx context.Context, tx *sql.Tx, customer string) error {
 	if _, err := tx.ExecContext(ctx, "UPDATE customers SET needs_reminder = FALSE WHERE name = ?", customer); err != nil {
 		return err
 	}
-	_, err := users.CancelTx(ctx, sqlitestore.SQLTx(tx), customer, "reminder")
+	_, err := s.users.CancelTx(ctx, s.txs.Tx(tx), customer, "reminder")
 	return err
 }
 
-func remindOnce(ctx context.Context, tx *sql.Tx, mails *rheo.Stream, d *rheo.Delivery) error {
+func (s *shopService) remindOnce(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, _ struct{}) error {
 	result, err := tx.ExecContext(ctx, "UPDATE customers SET needs_reminder = FALSE WHERE name = ? AND needs_reminder", d.Key)
 	if err != nil {
 		return err
@@ -51,7 +54,7 @@ func remindOnce(ctx context.Context, tx *sql.Tx, mails *rheo.Stream, d *rheo.Del
 	if err != nil || changed == 0 {
 		return err
 	}
-	return mails.AppendTx(ctx, sqlitestore.SQLTx(tx), rheo.Event{Type: "reminder.requested", Key: d.Key}.CausedBy(d.Event))
+	return s.mails.AppendTx(ctx, s.txs.Tx(tx), rheo.Event{Type: "reminder.requested", Key: d.Key}.CausedBy(d.Event))
 }
 
 type Payment struct {
@@ -63,18 +66,18 @@ var (
 	DeadlinePassed = rheo.NewType[struct{}]("order.deadline_passed")
 )
 
-func openOrder(ctx context.Context, tx *sql.Tx, orders *rheo.Stream, orderID string) error {
+func (s *shopService) openOrder(ctx context.Context, tx *sql.Tx, orderID string) error {
 	if _, err := tx.ExecContext(ctx, "INSERT INTO orders (id, state) VALUES (?, 'open')", orderID); err != nil {
 		return err
 	}
-	return orders.ScheduleTx(ctx, sqlitestore.SQLTx(tx), rheo.ScheduledEvent{
+	return s.orders.ScheduleTx(ctx, s.txs.Tx(tx), rheo.ScheduledEvent{
 		At:    time.Now().Add(30 * time.Minute),
 		Event: DeadlinePassed.New(orderID, struct{}{}),
 	})
 }
 
-func publishPayment(ctx context.Context, orders *rheo.Stream, orderID string, payment Payment) error {
-	_, err := orders.Append(ctx, Paid.New(orderID, payment))
+func (s *shopService) publishPayment(ctx context.Context, orderID string, payment Payment) error {
+	_, err := s.orders.Append(ctx, Paid.New(orderID, payment))
 	return err
 }
 
@@ -126,10 +129,11 @@ func openShop(t *testing.T, streams ...string) (*sql.DB, *rheo.Client) {
 func TestReminder(t *testing.T) {
 	db, client := openShop(t, "users")
 	users := client.Stream("users")
+	s := &shopService{txs: rheo.NewTransactor(db, db.BeginTx, nil), users: users}
 	for customer, end := range map[string]func(*sql.Tx) error{"alice": (*sql.Tx).Commit, "bob": (*sql.Tx).Rollback} {
 		tx, err := db.BeginTx(t.Context(), nil)
 		must(t, err)
-		must(t, signUp(t.Context(), tx, users, customer))
+		must(t, s.signUp(t.Context(), tx, customer))
 		must(t, end(tx))
 	}
 	rheotest.Advance(t, client, time.Hour)
@@ -165,17 +169,16 @@ func consumeAndReplay(t *testing.T, group *rheo.Group, handler rheo.Handler, che
 func TestReminderWithAConsumerThatIsBehind(t *testing.T) {
 	db, client := openShop(t, "users", "mails")
 	ctx, users, mails := t.Context(), client.Stream("users"), client.Stream("mails")
+	s := &shopService{txs: rheo.NewTransactor(db, db.BeginTx, nil), users: users, mails: mails}
 	for _, customer := range []string{"early", "late", "never"} {
-		commit(t, db, func(tx *sql.Tx) error { return signUp(ctx, tx, users, customer) })
+		commit(t, db, func(tx *sql.Tx) error { return s.signUp(ctx, tx, customer) })
 	}
-	commit(t, db, func(tx *sql.Tx) error { return confirmAddress(ctx, tx, users, "early") })
+	commit(t, db, func(tx *sql.Tx) error { return s.confirmAddress(ctx, tx, "early") })
 	rheotest.Advance(t, client, 72*time.Hour)
-	commit(t, db, func(tx *sql.Tx) error { return confirmAddress(ctx, tx, users, "late") })
+	commit(t, db, func(tx *sql.Tx) error { return s.confirmAddress(ctx, tx, "late") })
 	expect(t, len(listIDs(t, users)), "2")
 
-	handler := sqlitestore.HandleSQLTx(db, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, _ struct{}) error {
-		return remindOnce(ctx, tx, mails, d)
-	})
+	handler := rheo.HandleJSON(rheo.InTx(s.txs, s.remindOnce))
 	consumeAndReplay(t, newGroup(t, users, "reminders"), handler, func() {
 		expect(t, rheotest.RequireAppended(t, mails, rheo.Filter{}).Key, "never")
 	})
@@ -184,23 +187,26 @@ func TestReminderWithAConsumerThatIsBehind(t *testing.T) {
 func TestPaymentTimeoutWithAConsumerThatIsBehind(t *testing.T) {
 	db, client := openShop(t, "orders")
 	ctx, orders := t.Context(), client.Stream("orders")
-	checkout, err := orders.EnsureGroup(ctx, "checkout", &rheo.GroupConfig{
-		Filter:      rheo.Filter{Types: slices.Concat(Paid.Names(), DeadlinePassed.Names())},
+	s := &shopService{txs: rheo.NewTransactor(db, db.BeginTx, nil), orders: orders}
+	handlers := []rheo.TypeHandler{
+		Paid.Handle(rheo.InTx(s.txs, markPaid)),
+		DeadlinePassed.Handle(rheo.InTx(s.txs, markExpired)),
+	}
+	checkout, err := s.orders.EnsureGroup(ctx, "checkout", &rheo.GroupConfig{
+		Filter:      rheo.FilterFor(handlers...),
+		Revision:    1, // raise it when you add or remove a handler
 		Ordering:    rheo.OrderingKey,
-		MaxAttempts: -1, // so that a deadline never passes a payment whose handler fails
+		MaxAttempts: -1, // so that a deadline never overtakes a payment whose handler fails
 	})
 	must(t, err)
-	handler := rheo.Route(
-		Paid.HandleWith(sqlitestore.HandleSQLTx(db, markPaid)),
-		DeadlinePassed.HandleWith(sqlitestore.HandleSQLTx(db, markExpired)),
-	)
+	handler := rheo.Route(handlers...)
 
 	for _, id := range []string{"in time", "late", "never"} {
-		commit(t, db, func(tx *sql.Tx) error { return openOrder(ctx, tx, orders, id) })
+		commit(t, db, func(tx *sql.Tx) error { return s.openOrder(ctx, tx, id) })
 	}
-	must(t, publishPayment(ctx, orders, "in time", Payment{Cents: 1}))
+	must(t, s.publishPayment(ctx, "in time", Payment{Cents: 1}))
 	rheotest.Advance(t, client, 30*time.Minute)
-	must(t, publishPayment(ctx, orders, "late", Payment{Cents: 1}))
+	must(t, s.publishPayment(ctx, "late", Payment{Cents: 1}))
 
 	hasFailed := false
 	failOnce := func(ctx context.Context, d *rheo.Delivery) error { // the deadline must wait for the retry

@@ -42,7 +42,7 @@ func TestReplayDay(t *testing.T) {
 }
 
 func followOrders(ctx context.Context, orders *rheo.Stream, show func(rheo.Event)) error {
-	at := rheo.End // Tail moves it past each event; save it to continue later
+	at := rheo.End // Tail advances this position; save it to resume later
 	for event, err := range orders.Tail(ctx, rheo.Filter{}, &at) {
 		if err != nil {
 			return err

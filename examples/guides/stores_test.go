@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"log"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -42,7 +43,7 @@ func TestFiles(t *testing.T) {
 }
 
 func TestSQLite(t *testing.T) {
-	statements := readStatements(t, "sqlite.md")
+	statements := readStatements(t, "guides/sqlite.md")
 	t.Chdir(t.TempDir())
 	ctx := t.Context()
 
@@ -121,25 +122,25 @@ func TestPostgres(t *testing.T) {
 	must(t, pool.QueryRow(ctx, "SELECT array_agg(id) FROM orders JOIN invoices ON order_id = id").Scan(&invoiced))
 	expect(t, invoiced, "[o-2]")
 
-	for _, statement := range readStatements(t, "postgres.md") {
+	for _, statement := range slices.Concat(readStatements(t, "guides/postgres.md"), readStatements(t, "reference/postgres.md")) {
 		_, err := pool.Exec(ctx, statement)
 		must(t, err)
 	}
 }
 
-// readStatements returns the blocks of SQL of a guide.
-func readStatements(t *testing.T, guide string) []string {
+// readStatements returns the SQL blocks of a page below docs.
+func readStatements(t *testing.T, page string) []string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/guides/" + guide)
+	text, err := os.ReadFile("../../docs/" + page)
 	must(t, err)
 	var statements []string
-	for _, block := range docpages.Parse(guide, string(text)).Blocks {
+	for _, block := range docpages.Parse(page, string(text)).Blocks {
 		if block.Language == "sql" {
 			statements = append(statements, block.Text)
 		}
 	}
 	if len(statements) == 0 {
-		t.Fatalf("%s has no SQL", guide)
+		t.Fatalf("%s has no SQL", page)
 	}
 	return statements
 }

@@ -18,8 +18,8 @@ import (
 
 type StepDone struct{ Step string }
 
-func joinSteps(shipments *rheo.Stream) func(context.Context, pgx.Tx, *rheo.Delivery, StepDone) error {
-	return func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, done StepDone) error {
+func joinSteps(txs rheo.Transactor[pgx.Tx], shipments *rheo.Stream) rheo.Handler {
+	record := func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, done StepDone) error {
 		inserted, err := tx.Exec(ctx, "INSERT INTO steps (order_id, step) VALUES ($1, $2) ON CONFLICT DO NOTHING", d.Key, done.Step)
 		if err != nil || inserted.RowsAffected() == 0 {
 			return err // a step that is reported again changes nothing
@@ -29,8 +29,9 @@ func joinSteps(shipments *rheo.Stream) func(context.Context, pgx.Tx, *rheo.Deliv
 			return err
 		}
 		ready := rheo.Event{ID: d.Key + "/ready", Type: "order.ready", Key: d.Key}
-		return shipments.AppendTx(ctx, pgstore.PgxTx(tx), ready.CausedBy(d.Event))
+		return shipments.AppendTx(ctx, txs.Tx(tx), ready.CausedBy(d.Event))
 	}
+	return rheo.HandleJSON(rheo.InTx(txs, record))
 }
 
 func TestFanIn(t *testing.T) {
@@ -44,7 +45,7 @@ func TestFanIn(t *testing.T) {
 	must(t, err)
 	join, err := results.EnsureGroup(ctx, "join", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
 	must(t, err)
-	handler := pgstore.HandlePgxTx(pool, joinSteps(shipments))
+	handler := joinSteps(pgstore.NewTransactor(pool), shipments)
 	for order, steps := range map[string][]string{"o-1": {"paid", "packed", "paid", "checked"}, "o-2": {"paid", "paid", "packed"}} {
 		for _, step := range steps {
 			must(t, appendPatiently(ctx, results, rheo.Event{Key: order, Payload: rheo.JSON(StepDone{Step: step})}))
