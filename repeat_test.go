@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // loadZones returns all zones of the database that comes with Go, by their names. Names with the same rules share a zone.
@@ -72,6 +73,7 @@ func TestCalendarExamples(t *testing.T) {
 }
 
 func TestCalendarInEveryZone(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	zones := loadZones(t)
 	if len(zones) < 400 {

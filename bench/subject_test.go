@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestSubjects checks that the subjects do the work that is measured: they deliver each event once, with any number of callers.
@@ -61,7 +62,7 @@ func checkCycle(t *testing.T, subject Subject, w Workload) {
 func testedSubjects(tb testing.TB) []Subject {
 	tb.Helper()
 	subjects := append(Subjects(), SQLiteSubjects()...)
-	if testing.Short() {
+	if !tier.IsLong() {
 		return subjects
 	}
 	at := func(url string) Server { return func(context.Context) (string, error) { return url, nil } }
@@ -82,7 +83,7 @@ func TestBacklogAndHistory(t *testing.T) {
 
 func TestLatency(t *testing.T) {
 	subjects := []Subject{Memory(), SQLite{Driver: Mattn}}
-	if !testing.Short() {
+	if tier.IsLong() {
 		subjects = testedSubjects(t)
 	}
 	for _, subject := range subjects {

@@ -7,12 +7,14 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/incidents"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 var shownFinding = regexp.MustCompile(`class="severity (\w+)" data-cause="(\w+)"`)
 
 // TestIncidents checks that the overview and the page of the group name the cause of each incident first.
 func TestIncidents(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, incident := range incidents.All() {
 		t.Run(incident.Name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // openPage is a page that stays open.
@@ -85,6 +86,7 @@ func TestClose(t *testing.T) {
 
 // TestOpenPages checks that fifty open pages call the store no more often than one.
 func TestOpenPages(t *testing.T) {
+	tier.Ordinary(t)
 	withDashboard(t, func(b *testbed) {
 		b.fill()
 		paths := []string{

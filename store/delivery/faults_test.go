@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -34,6 +35,7 @@ var groups = map[string]rheo.GroupConfig{
 
 // TestFaultAtEachCall plays one scene again and again, with a fault at the first call of the storage, at the second, and so on.
 func TestFaultAtEachCall(t *testing.T) {
+	tier.Ordinary(t)
 	for kind := range kinds {
 		for group, config := range groups {
 			for name, fault := range faults {

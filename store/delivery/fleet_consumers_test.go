@@ -3,7 +3,6 @@ package delivery_test
 import (
 	"cmp"
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/memstore"
@@ -22,8 +22,6 @@ import (
 
 // The engine and the consumer share the work of spacing calls. So this file runs real consumers against the simulated
 // database of fleet_test.go.
-
-var overloads = flag.Uint64("overloads", 4, "how many fleets TestOverloadOnlySlowsDown tries")
 
 // simulatedStore delivers from a simulated database, and keeps all else in memory. It is polled.
 type simulatedStore struct {
@@ -127,6 +125,7 @@ func (f *fleet) runConsumers(t *testing.T, handlerTime, duration time.Duration) 
 
 // Twenty processes get 500 events a second for handlers of 100 ms, with order per key and a filter.
 func TestFleetOnOneLedger(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, f := range []fleet{
 		{name: "locks", partitions: 1, keys: 10_000},
@@ -170,9 +169,10 @@ func TestBusyFleetStaysCaughtUp(t *testing.T) {
 
 // Commits are so slow that the processes ask for many more than a ledger can take.
 func TestOverloadOnlySlowsDown(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const ms = time.Millisecond
-	for seed := range *overloads {
+	for seed := range tier.Size[uint64](2, 200) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		f := fleet{
 			processes: []int{8, 20, 20}[random.IntN(3)], partitions: []int{1, 1, 4}[random.IntN(3)], ordering: rheo.OrderingNone,

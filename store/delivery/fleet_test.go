@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -49,6 +50,7 @@ const (
 )
 
 func TestSimulatedFleet(t *testing.T) {
+	tier.Ordinary(t)
 	for _, f := range []fleet{
 		{name: "cached ledgers", processes: 1, loops: 1, partitions: 1, ordering: rheo.OrderingNone, isFast: true, leastPerSecond: 360},
 		{name: "late keys", processes: 1, loops: 1, partitions: 4, ordering: rheo.OrderingKey, keys: 1000, isFast: true, leastPerSecond: 360},

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // The blocks and the pages of bbolt are one copy each. It makes another one whenever it must map more of the file, so the best of three
 // appends counts. The test is not parallel, because it counts the allocations of the whole process.
 func TestLargeAppendMakesTwoCopies(t *testing.T) {
+	tier.Ordinary(t)
 	s := newStore(t, 1, rheo.GroupConfig{})
 	const rounds, count, size = 3, 9, 1 << 20
 	events := make([]rheo.Event, rounds*count)

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/filestore"
 )
 
 // If most of the file is free, it becomes small when it is opened. Everything else is as before, also what only the lease log has.
 func TestFileBecomesSmall(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const batch, batches = 1000, 30
 	s := newStore(t, 1, rheo.GroupConfig{})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -13,7 +14,9 @@ import (
 
 func config() storetest.Config {
 	return storetest.Config{
-		UnlimitedWaiting: true,
+		UnlimitedWaiting: !testing.Short(),
+		Groups:           tier.Topics(),
+		Scale:            tier.Pick(0.1, 1, 1),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return filestore.New(t.TempDir(), &filestore.Options{Clock: clock})

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/filestore"
 	"go.etcd.io/bbolt"
@@ -36,10 +37,11 @@ func createBolt(t *testing.T, path string) {
 // TestDamagedDatabase damages a database in many ways and reads everything in it, in processes of their own. Each time there must
 // be an error that names the file, or everything must be there as before.
 func TestDamagedDatabase(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const processes = 4
 	each := 50
-	if testing.Short() {
+	if !tier.IsLong() {
 		each = 15
 	}
 	s := newStore(t, manyPartitions, rheo.GroupConfig{})

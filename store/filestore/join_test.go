@@ -20,6 +20,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -32,6 +33,7 @@ type toolStore struct {
 }
 
 func TestConformanceThroughSocket(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	open := func(t *testing.T, dir string, clock storekit.Clock) rheo.Store {
 		t.Helper()
@@ -39,7 +41,7 @@ func TestConformanceThroughSocket(t *testing.T) {
 	}
 	storetest.Run(t, storetest.Config{
 		Scale:            0.1,
-		UnlimitedWaiting: true,
+		UnlimitedWaiting: tier.IsLong(),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return open(t, makeShortDir(t), clock)

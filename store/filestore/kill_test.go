@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/filestore"
 )
 
@@ -20,7 +21,7 @@ import (
 func TestKill(t *testing.T) {
 	t.Parallel()
 	stores, kills := 2, 110
-	if testing.Short() {
+	if !tier.IsLong() {
 		stores, kills = 1, 15
 	}
 	for i := range stores {

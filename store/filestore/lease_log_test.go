@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/filestore"
 	"go.etcd.io/bbolt"
@@ -70,6 +71,7 @@ func TestLeasesAfterClose(t *testing.T) {
 
 // If the lease log is damaged somewhere, only the leases after that place are lost.
 func TestTornLeaseLog(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{})
 	s.fill(0, 4)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -197,6 +198,7 @@ func TestLostRowsAreNoticed(t *testing.T) {
 
 // A copy of a group replays its open events, which may be more than a ledger holds.
 func TestReplayMakesRoom(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const n = ledger.DefaultMaxRuns + 500
 	s := newStore(t, 1, rheo.GroupConfig{})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storetest"
 )
@@ -114,6 +115,7 @@ func TestIdleTrimWritesNothing(t *testing.T) {
 
 // If a stream has a limit, the file does not grow.
 func TestFileDoesNotGrow(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newStore(t, 1, rheo.GroupConfig{})
 	size := func() int64 {

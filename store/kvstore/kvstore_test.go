@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/kvstore"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -104,6 +105,7 @@ func TestModelWithRepeatedTransactions(t *testing.T) {
 }
 
 func TestDataChangedByHand(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	var db *faultyDB
 	storetest.Run(t, storetest.Config{

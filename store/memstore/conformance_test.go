@@ -6,6 +6,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/memstore"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -14,9 +15,14 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func config() storetest.Config {
-	return storetest.Config{UnlimitedWaiting: true, Open: func(_ *testing.T, clock storekit.Clock) rheo.Store {
-		return memstore.New(&memstore.Options{Clock: clock})
-	}}
+	return storetest.Config{
+		UnlimitedWaiting: !testing.Short(),
+		Groups:           tier.Topics(),
+		Scale:            tier.Pick(0.1, 1, 1),
+		Open: func(_ *testing.T, clock storekit.Clock) rheo.Store {
+			return memstore.New(&memstore.Options{Clock: clock})
+		},
+	}
 }
 
 func TestConformance(t *testing.T) {

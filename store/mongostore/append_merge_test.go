@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -147,6 +148,7 @@ func TestMergeDoesNotPassADeletion(t *testing.T) {
 }
 
 func TestLargeAppendGoesPartitionByPartition(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
 	s.create(t, "s", 2)

@@ -15,6 +15,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -322,6 +323,7 @@ func TestConflictInOnePartition(t *testing.T) {
 
 // TestLargeBatchWithPayloadIndex appends events whose hashes do not fit into the document.
 func TestLargeBatchWithPayloadIndex(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{PayloadIndex: true})
 	s.create(t, "s", 1)

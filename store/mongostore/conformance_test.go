@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -32,7 +33,8 @@ func newConfig(t *testing.T, o mongostore.Options) storetest.Config {
 		return s
 	}
 	return storetest.Config{
-		UnlimitedWaiting: true,
+		UnlimitedWaiting: !testing.Short(),
+		Groups:           tier.Topics(),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return open(shared.borrowPrefix(t, o), clock)

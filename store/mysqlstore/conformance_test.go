@@ -2,7 +2,6 @@ package mysqlstore_test
 
 import (
 	"database/sql"
-	"flag"
 	"fmt"
 	"strings"
 	"sync"
@@ -10,12 +9,11 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/storetest"
 )
-
-var wholeSuite = flag.Bool("whole", false, "run the whole conformance suite with each connection string, and on Galera")
 
 // dataTables has all tables except the list of migrations.
 var dataTables = []string{"streams", "partitions", "events", "keys", "kept", "pending", "groups", "ledgers", "ledger_queues", "rejected", "rejected_counts", "deleted", "scheduled", "time_marks", "limits", "waiting"}
@@ -67,7 +65,9 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 		return open(others[int(joined.Add(1))%len(others)], prefix.(string), clock)
 	}
 	return storetest.Config{
-		UnlimitedWaiting: true,
+		UnlimitedWaiting: !testing.Short(),
+		Groups:           tier.Topics(),
+		Scale:            tier.Pick(0.1, 1, 1),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			return open(db, schemas.borrow(t), clock)
@@ -120,13 +120,13 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 	}
 }
 
-// runGroups runs these groups of cases, or everything with the flag -whole.
+// runGroups runs these groups of cases, or everything in the long tier.
 func runGroups(t *testing.T, config storetest.Config, groups ...string) {
 	t.Helper()
-	if *wholeSuite {
+	if tier.IsLong() {
 		storetest.RunModel(t, config)
 	} else {
-		config.Groups, config.Scale = groups, 0.3
+		config.Groups, config.Scale = groups, 0.1
 	}
 	storetest.Run(t, config)
 }
@@ -146,6 +146,7 @@ var connectionStrings = map[string]string{
 }
 
 func TestConformanceWithConnectionStrings(t *testing.T) {
+	tier.Ordinary(t)
 	for name, parameters := range connectionStrings {
 		t.Run(name, func(t *testing.T) {
 			runGroups(t, newSuite(true, openPool(t, newDatabase(t)+parameters)), "json", "erase", "due", "sharing", "transactions")

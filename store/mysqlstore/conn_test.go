@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -115,6 +116,7 @@ func TestErrorsTellTheTruth(t *testing.T) {
 }
 
 func TestLargeEvents(t *testing.T) {
+	tier.Ordinary(t)
 	p := newProcess(t, newDatabase(t), nil)
 	limit := queryValue[int](t, p.db, "SELECT @@max_allowed_packet")
 	ofSize := func(size int) rheo.Event { return rheo.Event{Payload: []byte(`"` + strings.Repeat("x", size) + `"`)} }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )
@@ -34,6 +35,7 @@ var (
 )
 
 func TestConformanceWithoutBlocks(t *testing.T) {
+	tier.Ordinary(t)
 	for name, parameters := range map[string]string{"semicolons": withSemicolons, "one by one": oneByOne} {
 		t.Run(name, func(t *testing.T) {
 			runGroups(t, newSuite(false, openPool(t, newDatabase(t)+parameters)), "append", "index", "schedule", "settle", "sharing")
@@ -106,6 +108,7 @@ func TestNoAppendHoldsItsPartitionAcrossTheNetwork(t *testing.T) {
 }
 
 func TestLargeAppend(t *testing.T) {
+	tier.Ordinary(t)
 	forEachForm(t, allForms, func(t *testing.T, dsn string) {
 		t.Helper()
 		p := newProcess(t, dsn, nil)
@@ -190,6 +193,7 @@ func TestRoundTripsOneByOne(t *testing.T) {
 }
 
 func TestLargeAppendIsAScriptOnlyBesideOtherWriters(t *testing.T) {
+	tier.Ordinary(t)
 	dsn := newDatabase(t)
 	p, proxy := newProxiedProcess(t, dsn)
 	countTrips := func() int64 {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -29,6 +30,7 @@ func newProcessWithLedgers(t *testing.T, dsn string, options *mysqlstore.Options
 
 // The layouts differ only in what concerns transactions.
 func TestConformanceWithLedgers(t *testing.T) {
+	tier.Ordinary(t)
 	config := newSuite(false, openPool(t, newDatabase(t)))
 	open := config.Open
 	config.Open = func(t *testing.T, clock storekit.Clock) rheo.Store {

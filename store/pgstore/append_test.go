@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -92,6 +93,7 @@ func TestNoAppendHoldsItsPartitionAcrossTheNetwork(t *testing.T) {
 }
 
 func TestLargeAppend(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	d := newDatabase(t, pgstore.Options{})
@@ -125,6 +127,7 @@ func TestLargeAppend(t *testing.T) {
 }
 
 func TestLargeAppendInATransaction(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ctx := t.Context()
 	d := newDatabase(t, pgstore.Options{})

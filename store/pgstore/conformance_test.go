@@ -13,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -128,7 +129,8 @@ func testConformance(
 		return open(prefix.(string), clock)
 	}
 	config := storetest.Config{
-		UnlimitedWaiting: true,
+		UnlimitedWaiting: !testing.Short(),
+		Scale:            tier.Pick(0.1, 1, 1),
 		Groups:           groups,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
@@ -178,22 +180,27 @@ func testConformance(
 			}
 		},
 	}
+	if len(groups) > 0 || layout == pgstore.Ledgers { // the main run has tried the large cases
+		config.Scale = tier.Size(0.1, 1)
+	}
 	storetest.Run(t, config)
 	storetest.RunModel(t, config)
 }
 
 func TestConformance(t *testing.T) {
-	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, pgstore.Rows, beginPgxTx)
+	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, pgstore.Rows, beginPgxTx, tier.Topics()...)
 }
 
 // The groups of earlier releases keep their ledgers until somebody switches them. The log is the same for both.
 func TestConformanceOnLedgers(t *testing.T) {
-	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, pgstore.Ledgers, beginPgxTx)
+	tier.Ordinary(t)
+	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, pgstore.Ledgers, beginPgxTx, tier.Topics()...)
 }
 
 // With the simple protocol, pgx writes the arguments into the statement. This changes nothing in how Rheo works, so the test runs the cases
 // that have special arguments. The model makes every other call.
 func TestConformanceSimpleProtocol(t *testing.T) {
+	tier.Ordinary(t)
 	pool := newPool(t, testservers.Postgres(t).Database(t), useSimpleProtocol)
 	testConformance(t, pool, pgstore.Options{}, pgstore.Rows, beginSQLTx, "log", "json", "query", "input", "filters", "notify", "transactions")
 }

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
 // The time of a redrive must grow with the number of dead letters, not with its square: that would take minutes here.
 func TestRedriveManyDeadLetters(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	d := newDatabase(t, pgstore.Options{})
 	orders := d.createStream(t, "orders", 1, "g")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -71,8 +72,20 @@ type database struct {
 // newDatabase creates a database for the test.
 func newDatabase(tb testing.TB, o pgstore.Options) *database {
 	tb.Helper()
-	return openDatabase(tb, testservers.Postgres(tb).Database(tb), o, nil)
+	tier.Ordinary(tb)
+	if o.Prefix != "" {
+		return openDatabase(tb, testservers.Postgres(tb).Database(tb), o, nil)
+	}
+	return openDatabase(tb, migrated.Database(tb), o, nil)
 }
+
+// migrated has the default schema, which is much cheaper to copy than to create.
+var migrated = testservers.PostgresTemplate{Prepare: func(tb testing.TB, url string) {
+	tb.Helper()
+	d := openDatabase(tb, url, pgstore.Options{}, nil)
+	_ = d.store.Close()
+	d.pool.Close()
+}}
 
 func openDatabase(tb testing.TB, url string, o pgstore.Options, adjust func(*pgxpool.Config)) *database {
 	tb.Helper()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
@@ -173,6 +174,7 @@ func TestMigrationPassesRightsOn(t *testing.T) {
 
 // Each export must be importable, so both sides refuse the same characters. Earlier versions have stored all that unicode.IsPrint accepts.
 func TestSQLAndGoAcceptTheSameNames(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
 	orders := d.createStream(t, "orders", 1)

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -68,6 +69,7 @@ func (d *database) measureStep(t *testing.T, stream string) cost {
 }
 
 func TestMovingAnEventCostsTheSame(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
 	runSQL(t, d.url, "ALTER TABLE rheo_events SET (autovacuum_enabled = false); ALTER TABLE rheo_pending SET (autovacuum_enabled = false)")

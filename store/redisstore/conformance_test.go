@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/redisstore"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -29,7 +30,9 @@ func suiteConfig(client redis.UniversalClient, o redisstore.Options) storetest.C
 		return open(prefix.(string), clock)
 	}
 	return storetest.Config{
-		UnlimitedWaiting: true,
+		UnlimitedWaiting: !testing.Short(),
+		Groups:           tier.Topics(),
+		Scale:            tier.Pick(0.1, 1, 1),
 		Open:             func(_ *testing.T, clock storekit.Clock) rheo.Store { return open(newPrefix(), clock) },
 		BackUp: func(t *testing.T, s rheo.Store, _ storekit.Clock) func() rheo.Store {
 			t.Helper()
@@ -78,6 +81,7 @@ func TestConformance(t *testing.T) {
 
 // The option changes only how a process hears of events, so the test runs the cases about that.
 func TestConformanceWithoutBlockingReads(t *testing.T) {
+	tier.Ordinary(t)
 	config := suiteConfig(newClient(t, testservers.Redis(t).URL()), redisstore.Options{WithoutBlockingReads: true})
 	config.Groups = []string{"notify", "sharing"}
 	storetest.Run(t, config)
@@ -88,6 +92,7 @@ func TestConformanceWithoutBlockingReads(t *testing.T) {
 func TestConformanceOnACluster(t *testing.T) {
 	config := suiteConfig(newClusterClient(t, testservers.RedisCluster(t)), redisstore.Options{})
 	config.Groups = []string{"log", "append", "query", "groups", "fairness", "retention", "deletion", "input", "notify", "due", "sharing"}
+	config.Scale = tier.Size(0.1, 1)
 	storetest.Run(t, config)
 	storetest.RunModel(t, config)
 }

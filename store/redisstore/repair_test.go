@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 
 // A replay of more events than one run of the script reopens needs several runs.
 func TestLargeReplay(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	const events = 7000
 	var odd []store.Range

@@ -12,6 +12,9 @@ import (
 // must work then, too. So the group "crowded" runs the cases of other groups once more, on a [crowdedStore]. The case "seek/all leases end"
 // becomes "crowded/seek - all leases end".
 
+// With -short, one crowded case in crowdedSample runs.
+const crowdedSample = 8
+
 // crowdedGroups are the groups whose cases run in a crowded partition, too.
 var crowdedGroups = []string{"replay", "seek", "deadletters", "pending", "give-up", "progress", "missing", "restore", "retention", "erase", "transactions"}
 

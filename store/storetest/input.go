@@ -45,8 +45,8 @@ func (s *subject) checkInputs(inputs []invalidInput) {
 	before := s.describeAll()
 	for _, in := range inputs {
 		s.checkInvalid(in.what, in.call(s.Context()), in.field)
-		equal(s, "everything after "+in.what, s.describeAll(), before)
 	}
+	equal(s, "everything after the invalid calls", s.describeAll(), before)
 	stream, err := s.client.EnsureStream(s.Context(), "afterwards", nil)
 	s.noError(err)
 	_, err = stream.Append(s.Context(), newEvent("e1"))

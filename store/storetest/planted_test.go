@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/storetest"
 )
 
@@ -233,6 +234,7 @@ var plantedBugs = map[string]string{
 
 // Each bug must make its case fail. Each case runs in a process of its own, because it may fail with a panic or hang.
 func TestPlantedBugs(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	if os.Getenv(bugVariable) != "" {
 		t.Skip("this process runs one case with a bug")

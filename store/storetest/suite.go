@@ -129,6 +129,8 @@ func addNeed(a ability, cases []testCase) []testCase {
 }
 
 // Run checks all promises, as subtests named group/case. It returns when they have ended.
+//
+// With -short, it runs only a sample of the group "crowded", which repeats other cases among many waiting events.
 func Run(t *testing.T, c Config) {
 	t.Helper()
 	groups := allGroups()
@@ -140,7 +142,10 @@ func Run(t *testing.T, c Config) {
 	}
 	for _, g := range groups {
 		t.Run(g.name, func(t *testing.T) {
-			for _, tc := range g.cases {
+			for i, tc := range g.cases {
+				if g.name == "crowded" && testing.Short() && i%crowdedSample != 0 {
+					continue
+				}
 				t.Run(tc.name, func(t *testing.T) {
 					if !c.Serial {
 						t.Parallel()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo/bench"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testservers.Main(m)) }
@@ -80,7 +81,7 @@ func TestSets(t *testing.T) {
 }
 
 func TestServerOfTests(t *testing.T) {
-	if testing.Short() {
+	if !tier.IsLong() {
 		return // it starts one
 	}
 	var out bytes.Buffer

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // Each of ten steps fails twice.
@@ -61,6 +62,7 @@ func TestLastAttemptOfStepsWaitsLong(t *testing.T) {
 }
 
 func TestUnlimitedAttemptsKeepUnknownEvents(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, handler := range []rheo.Handler{
 		rheo.HandleTypes(nil),

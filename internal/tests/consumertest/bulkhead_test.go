@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // slowService takes long for the events whose ID begins with "slow", and then returns err.
@@ -109,6 +110,7 @@ func TestSlowCallsLeaveHandlers(t *testing.T) {
 }
 
 func TestSlowWorkGetsNineTenths(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for handlers, want := range map[int]int{1: 1, 2: 1, 10: 9, 25: 22} {
 		for _, takes := range []time.Duration{3 * time.Second, 20 * time.Second} {

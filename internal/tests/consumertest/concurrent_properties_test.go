@@ -3,7 +3,6 @@ package consumertest
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"math"
@@ -17,9 +16,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
-
-var concurrencySeeds = flag.Uint64("concurrency-seeds", 4, "the number of seeds in TestConcurrencyProperties")
 
 const (
 	noLimit   = math.MaxInt
@@ -299,13 +297,14 @@ func (f *placesFleet) runSteps(processes, steps int) {
 // TestConcurrencyProperties checks that no more calls run than MaxConcurrent allows, that each event is handled and keys
 // stay in order, and that a backlog uses the limit. Processes are stopped, killed and cut off, and the limits change.
 func TestConcurrencyProperties(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	first, err := strconv.ParseUint(os.Getenv("RHEO_TEST_SEED"), 10, 64)
 	if err != nil {
 		first = 1
 	}
 	kinds := []string{"consumer", "batches", "drain", "receiver"}
-	for seed := first; seed < first+*concurrencySeeds; seed++ {
+	for seed := first; seed < first+tier.Size[uint64](4, 300); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -14,6 +14,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/rates/ratestate"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -58,6 +59,7 @@ func (c *calls) expectWorking(b *testbed, when string, want int) {
 }
 
 func TestBacklogUsesMaxConcurrentAcrossNetwork(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, c := range []struct{ limit, processes, handlers int }{{1, 3, 10}, {5, 20, 10}, {5, 5, 1}, {12, 3, 10}} {
 		withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: c.limit, Ordering: rheo.OrderingKey}, func(b *testbed) {

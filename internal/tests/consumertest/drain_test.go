@@ -12,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func failIfNamedBad(_ context.Context, d *rheo.Delivery) error {
@@ -116,6 +117,7 @@ func TestDrainEndsWhileEverythingFails(t *testing.T) {
 
 // The bad events open the circuit breaker, and open it again when they are woken together with healthy ones.
 func TestDrainGetsPastManyFailures(t *testing.T) {
+	tier.Ordinary(t)
 	for _, tt := range []struct{ partitions, bad, healthy int }{{1, 50, 500}, {1, 200, 600}, {4, 100, 300}} {
 		withConfig(t, tt.partitions, rheo.GroupConfig{}, func(b *testbed) {
 			b.append(numbered("bad", tt.bad)...)
@@ -161,6 +163,7 @@ func TestDrainEndsGracefullyAtItsDeadline(t *testing.T) {
 // Each handled event appends two more, so the log never ends. The drain must end all the same, and finish each event of its start that does
 // not wait behind a bad one.
 func TestDrainFinishesItsEventsAmongNewOnes(t *testing.T) {
+	tier.Ordinary(t)
 	orderings := []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition}
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 0))

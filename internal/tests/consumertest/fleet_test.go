@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -95,6 +96,7 @@ func (b *testbed) startFleet(processes int, holdTime time.Duration, handler rheo
 
 // The partition serves 50 calls a second. With the events of 100 ms in each, twenty processes would handle 300 events a second.
 func TestCallsBecomeLargerUnderContention(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	withPlainStore(t, func(b *testbed) {
 		for i := range 4 {

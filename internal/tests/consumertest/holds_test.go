@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/observe"
 )
 
@@ -159,6 +160,7 @@ func TestKeyThatIsGone(t *testing.T) {
 
 // If everything fails and there are only a few keys, the events still do not become dead letters.
 func TestOutageWithFewKeys(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, good := range []int{0, 1} { // events that succeed before a hold ends
 		withGroup(t, func(b *testbed) {

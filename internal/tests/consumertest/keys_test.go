@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 var inKeyOrder = rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: 1000, MinRetryDelay: time.Millisecond, MaxRetryDelay: time.Second}
@@ -166,6 +167,7 @@ func TestReceiversKeepKeysInOrder(t *testing.T) {
 
 // The handler of one key is a thousand times slower than the others. The other keys hardly notice.
 func TestSlowKeyStopsNobody(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	var durations []time.Duration
 	for _, slow := range []time.Duration{time.Millisecond, time.Second} {

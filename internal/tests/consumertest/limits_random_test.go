@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -20,10 +19,9 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/rates"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
-
-var limitSeeds = flag.Uint64("limit-seeds", 24, "the number of seeds in TestLimitProperties")
 
 const (
 	wholeGroup = "*" // as a key of keyCalls
@@ -360,12 +358,13 @@ func (f *limitedFleet) takeStep() {
 // TestLimitProperties checks the four properties of package limiter, and the burst. Several processes with slow calls and slow handlers are
 // stopped and killed, while an operator pauses, resumes, and sets rates from one an hour to 1,000 a second.
 func TestLimitProperties(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	first, err := strconv.ParseUint(os.Getenv("RHEO_TEST_SEED"), 10, 64)
 	if err != nil {
 		first = 1
 	}
-	for seed := first; seed < first+*limitSeeds; seed++ {
+	for seed := first; seed < first+tier.Size[uint64](8, 100); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -156,6 +156,7 @@ func (b *testbed) runFleet(count int, withKills bool, handler rheo.Handler) {
 }
 
 func TestProcessesShareRates(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	keys := []string{"ann", "bob", "cid", "dan"}
 	tests := []struct {
@@ -206,6 +207,7 @@ func TestProcessesShareRates(t *testing.T) {
 
 // If all processes came for the same free time of the group, most of their swaps would fail, and be repeated.
 func TestProcessesDoNotAllCompeteForARate(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{Rate: perSecond(10)}, func(b *testbed) {
 		b.store.Inject(faultstore.Delay(10 * time.Millisecond))
@@ -221,6 +223,7 @@ func TestProcessesDoNotAllCompeteForARate(t *testing.T) {
 }
 
 func TestSmallCustomerPassesBacklog(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, config := range []rheo.GroupConfig{
 		{Rate: perSecond(1)},
@@ -455,12 +458,11 @@ func TestRateChangesWithinSeconds(t *testing.T) {
 	}
 }
 
-var ratedKeys = flag.Int("rated-keys", 5000, "the number of keys in TestKeysWithRateLeaveNothingBehind")
-
 func TestKeysWithRateLeaveNothingBehind(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	withConfig(t, 2, rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1, Per: time.Minute}}, func(b *testbed) {
-		keys := *ratedKeys
+		keys := tier.Size(2000, 5000)
 		countRecords := func() int {
 			records, _, err := b.inner.ReadLimits(b.t.Context(), store.ReadLimitsRequest{LimitGroup: store.LimitGroup{Stream: "stream", Group: "group"}, Latest: 2 * keys})
 			b.must(err)
@@ -490,6 +492,7 @@ func (b *testbed) expectRecords(when string, want int) {
 }
 
 func TestShortRunsRemoveRecords(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{RatePerKey: perSecond(1)}, func(b *testbed) {
 		for _, prefix := range []string{"first", "second", "third"} {
@@ -504,6 +507,7 @@ func TestShortRunsRemoveRecords(t *testing.T) {
 }
 
 func TestRemovedRateLeavesOnlyPauses(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1, Per: time.Hour}}, func(b *testbed) {
 		const paused = 1100 // more than a page

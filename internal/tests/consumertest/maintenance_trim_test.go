@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -155,6 +156,7 @@ func TestOneProcessRemovesOldEvents(t *testing.T) {
 
 // A turn for each of the small streams takes 30 seconds in all.
 func TestSmallStreamsDoNotHoldUpABusyOne(t *testing.T) {
+	tier.Ordinary(t)
 	withLimitedStream(t, func(s *limitedStream) {
 		client, _ := s.startProcess(s.Context(), 500*time.Millisecond)
 		small := make([]*rheo.Stream, 60)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/observe"
 )
 
@@ -23,6 +24,7 @@ func (b *testbed) appendRegularly(partitions int, most time.Duration) {
 
 // While a service is down, no event becomes a dead letter. Soon after the end, everything is done.
 func TestOutages(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	type scene struct {
 		partitions int
@@ -113,6 +115,7 @@ func (b *testbed) expectNoPause(fails func(d *rheo.Delivery) bool, options *rheo
 
 // A consumer does not pause if only some events fail.
 func TestNoPause(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for name, fails := range map[string]func(d *rheo.Delivery) bool{
 		"30% fail":               func(*rheo.Delivery) bool { return rand.IntN(100) < 30 },
@@ -130,6 +133,7 @@ func TestNoPause(t *testing.T) {
 
 // Many bad events in a row stop the others only for a short time. In the end they become dead letters.
 func TestManyBadEvents(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, healthy := range []int{500, 0} {
 		withGroup(t, func(b *testbed) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 )
@@ -98,6 +99,7 @@ func TestGuiltyEventsOfTwoProcesses(t *testing.T) {
 
 // A process that is killed with thousands of leases costs no event an attempt, and others go on when the leases have ended.
 func TestKilledProcess(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, config := range []rheo.GroupConfig{{}, {MaxAttempts: 1}} {
 		for kills := 1; kills <= 2; kills++ {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -58,6 +59,7 @@ func (s *limitedStream) info() rheo.StreamInfo {
 }
 
 func TestPausedKeyDoesNotStopRetention(t *testing.T) {
+	tier.Ordinary(t)
 	withLimitedStream(t, func(s *limitedStream) {
 		group, _ := s.startWithPause()
 		for range 25 {
@@ -81,6 +83,7 @@ func TestPausedKeyDoesNotStopRetention(t *testing.T) {
 }
 
 func TestTrimmerListsABacklogSeldom(t *testing.T) {
+	tier.Ordinary(t)
 	withLimitedStream(t, func(s *limitedStream) {
 		_, own := s.startWithPause()
 		for range 5 {
@@ -127,6 +130,7 @@ func (s *limitedStream) leaveOpen(group string, isOpen func(sequence int64) bool
 }
 
 func TestTrimPassesABurstThatIsLongerThanAList(t *testing.T) {
+	tier.Ordinary(t)
 	withLimitedStream(t, func(s *limitedStream) {
 		const burst = store.MaxBatch + 500
 		s.must(s.stream.Group("group").Delete(s.Context()))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -191,6 +192,7 @@ func TestReasonOfPanic(t *testing.T) {
 
 // Quick handlers would begin hundreds of events within 100 ms. But the consumer holds no more than 16 MiB and one fetch.
 func TestLargeEventsStayInTheStore(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, batches := range []bool{false, true} {
 		withPlainStore(t, func(b *testbed) { // for PostgreSQL, so few events are no backlog, and it prefetches none

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -93,6 +94,7 @@ func (s *troubledService) expectInTime(t *testing.T) {
 // Healthy events are handled within a minute, whatever fails in front of them. Failing calls stay few, and all is done two minutes after the
 // trouble, also if every process is restarted during it, and just before its end.
 func TestTroublesWithRestarts(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	ownKeys := withKeys("old", troubleBacklog)
 	for name, trouble := range map[string]trouble{
@@ -337,6 +339,7 @@ func TestWakeIsRepeated(t *testing.T) {
 
 // Bad events are held back with all others during an outage. Afterwards they are single failures again, and use up their attempts at their own pace.
 func TestBadEventsAfterOutage(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, bad := range []int{12, 60} {
 		config := rheo.GroupConfig{Ordering: rheo.OrderingKey, MinRetryDelay: 10 * time.Millisecond, MaxRetryDelay: time.Second}

@@ -13,14 +13,12 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testservers.Main(m)) }
 
-var (
-	sizesFlag = flag.String("sizes", "", "the sizes to begin with, and the only ones that grow, as in 'events=500000,dead letters=10000'")
-	wholeFlag = flag.Bool("whole", false, "run the commands, the pages and the large events on every store, cross all states, and also measure the calls that may grow")
-)
+var sizesFlag = flag.String("sizes", "", "the sizes to begin with, and the only ones that grow, as in 'events=500000,dead letters=10000'")
 
 // The stores run one after the other, because all of them have the same heap.
 func TestCostsStayFlat(t *testing.T) {
@@ -103,7 +101,7 @@ func (c comparison) measureAll(s *shop) map[string]cost {
 		}
 	}
 	calls := libraryCalls()
-	if s.storeName == "postgresql" || *wholeFlag {
+	if s.storeName == "postgresql" || tier.IsLong() {
 		calls = allCalls()
 	}
 	for _, call := range calls {
@@ -128,7 +126,7 @@ func (c comparison) measureAll(s *shop) map[string]cost {
 
 // needsMeasuring saves the time for calls that may grow in every way. Later sizes then have no cost to compare with, either.
 func (c comparison) needsMeasuring(name, store string) bool {
-	if c.before == nil || *wholeFlag || *sizesFlag != "" {
+	if c.before == nil || tier.IsLong() || *sizesFlag != "" {
 		return true
 	}
 	_, isKnown := c.before[name]

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -25,7 +26,7 @@ const (
 
 func TestLargeEvents(t *testing.T) {
 	stores := []string{"redis", "sqlite"}
-	if *wholeFlag {
+	if tier.IsLong() {
 		stores = slices.Sorted(maps.Keys(databases))
 	}
 	for _, name := range stores {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
@@ -37,9 +38,9 @@ const (
 	oldSnapshot   groupState = "snapshot"
 )
 
-// listCrossings returns a few crossings that have all states, or with -whole each one.
+// listCrossings returns a few crossings that have all states, or in the long tier each one.
 func listCrossings() [][]groupState {
-	if !*wholeFlag {
+	if !tier.IsLong() {
 		return [][]groupState{
 			{retries, expiredLeases, oldSnapshot},
 			{hotOrderedKey, longHandler, expiredLeases, oldSnapshot},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/tests/simulation"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 var (
@@ -17,6 +18,7 @@ var (
 // If there are enough handlers for the first attempts, the circuit breaker must not make healthy events wait much
 // longer than they would without it. One incident in a hundred may miss that.
 func TestHealthyEventsGoOn(t *testing.T) {
+	tier.Ordinary(t)
 	var with, without []simulation.Result
 	missed := 0
 	for seed := *firstSeed; len(with) < *incidents; seed++ {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/storetest"
@@ -15,14 +16,16 @@ import (
 // TestConformance runs the suite with each driver and with each journal mode.
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	both := []setting{mattnWAL, moderncDel}
-	if raceEnabled { // it makes modernc.org/sqlite too slow
-		both = []setting{mattnWAL}
-	}
-	for _, s := range both {
+	for _, s := range []setting{mattnWAL, moderncDel} {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			config := conformance(s)
+			if s == moderncDel { // the faster driver tries the large cases
+				tier.Ordinary(t)
+				tier.NoRace(t)
+				config.Scale = tier.Size(0.1, 1)
+				config.UnlimitedWaiting = tier.IsLong()
+			}
 			storetest.Run(t, config)
 			storetest.RunModel(t, config)
 		})
@@ -49,7 +52,9 @@ func conformance(s setting) storetest.Config {
 		return d.(database)
 	}
 	return storetest.Config{
-		UnlimitedWaiting: true,
+		UnlimitedWaiting: !testing.Short(),
+		Groups:           tier.Topics(),
+		Scale:            tier.Pick(0.1, 1, 1),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
 			path := newPath(t)

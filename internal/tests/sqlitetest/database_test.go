@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
@@ -58,7 +59,7 @@ var (
 
 // settings returns all settings. The race detector makes modernc.org/sqlite too slow, so there it leaves that out.
 func settings() []setting {
-	if raceEnabled {
+	if tier.Race {
 		return []setting{mattnWAL, mattnDelete}
 	}
 	return []setting{mattnWAL, mattnDelete, moderncWAL, moderncDel}
@@ -86,6 +87,9 @@ func (s setting) openPool(path string) (*sql.DB, error) {
 
 func (s setting) open(tb testing.TB, path string) *sql.DB {
 	tb.Helper()
+	if s.driver == "sqlite" {
+		tier.NoRace(tb)
+	}
 	db, err := s.openPool(path)
 	if err != nil {
 		tb.Fatal(err)

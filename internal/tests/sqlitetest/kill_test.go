@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -142,7 +143,7 @@ func (r *record) add(t *testing.T, line string) {
 func TestKill(t *testing.T) {
 	t.Parallel()
 	kills := 30
-	if raceEnabled || testing.Short() {
+	if tier.Race || testing.Short() {
 		kills = 10
 	}
 	for _, s := range settings() {

@@ -1,8 +1,6 @@
-//go:build !nomattn
-
 package sqlitetest_test
 
-import "github.com/mattn/go-sqlite3" // its C code takes a minute to compile, so make test leaves it to make test-all
+import "github.com/mattn/go-sqlite3"
 
 var (
 	mattnDriver   = &sqlite3.SQLiteDriver{}

@@ -1,5 +1,5 @@
-//go:build !mattnonly
+//go:build !race
 
 package sqlitetest_test
 
-import _ "modernc.org/sqlite" // it takes a minute to compile for the race detector, so CI leaves it out there
+import _ "modernc.org/sqlite" // the race detector makes it too slow, both to compile and to run

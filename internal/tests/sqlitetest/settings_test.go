@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 // openWith returns a pool with one connection, which has run the statement.
 func openWith(t *testing.T, path, statement string) *sql.DB {
 	t.Helper()
+	tier.NoRace(t)
 	db, err := sql.Open("sqlite", path)
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 	"github.com/rheo-go/rheo/store/sqlitestore"
@@ -286,6 +287,7 @@ func TestSettleInTx(t *testing.T) {
 
 // TestOneConnection uses a database in memory, whose pool has only one connection.
 func TestOneConnection(t *testing.T) {
+	tier.NoRace(t)
 	t.Parallel()
 	for _, driver := range []string{"sqlite3", "sqlite"} {
 		t.Run(driver, func(t *testing.T) {

@@ -8,6 +8,8 @@
 //		goleak.VerifyTestMain(testservers.Main(m))
 //	}
 //
+// With -short, a test is skipped if it needs a pooler, a cluster, or a server of its own other than Redis, because those start slowly.
+//
 // What was started ends with the test process, however that ends: a small
 // shell beside each server waits for a pipe from here to close, and then kills
 // the server and removes its directory.

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // Galera returns the three nodes of a MariaDB cluster for one test. The test may kill a node, but cannot restart it.
 func Galera(tb testing.TB) []*MySQLServer {
 	tb.Helper()
+	tier.Ordinary(tb)
 	provider, err := findProgram("libgalera_smm.so", "/usr/lib/galera", "/usr/lib64/galera*")
 	if err != nil {
 		skipOrFail(tb, err)

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 var errNoMongo = errors.New("MongoDB is not installed: run make servers, put mongod on the PATH, or set RHEO_TEST_MONGO_URL")
@@ -50,6 +52,7 @@ func OwnMongoSet(tb testing.TB, members int, args ...string) MongoSet {
 
 func ownNamedSet(tb testing.TB, name string, members int, args ...string) MongoSet {
 	tb.Helper()
+	tier.Ordinary(tb)
 	set, err := startMongoSet(tb.Context(), name, members, args...)
 	checkMongo(tb, err)
 	for _, member := range set {
@@ -61,6 +64,7 @@ func ownNamedSet(tb testing.TB, name string, members int, args ...string) MongoS
 // SingleMongo returns a server that belongs to no replica set, so it has no transactions. The test has it for itself.
 func SingleMongo(tb testing.TB, args ...string) *MongoServer {
 	tb.Helper()
+	tier.Ordinary(tb)
 	m, err := startMongo(tb.Context(), args...)
 	checkMongo(tb, err)
 	tb.Cleanup(m.Kill)

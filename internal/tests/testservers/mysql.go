@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // MySQLServer is a server of MariaDB or MySQL with its data. Its user root has no password.
@@ -40,6 +42,7 @@ func MySQL(tb testing.TB) *MySQLServer {
 // OwnMySQL returns a server for one test, which may kill it. The settings are options of its command line.
 func OwnMySQL(tb testing.TB, settings ...string) *MySQLServer {
 	tb.Helper()
+	tier.Ordinary(tb)
 	s, err := startMySQL(tb.Context(), settings)
 	if err != nil {
 		skipOrFail(tb, err)

@@ -8,12 +8,15 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // PgBouncer starts a pooler in transaction mode before the database, for one
 // test, and returns the URL that leads through it.
 func PgBouncer(tb testing.TB, database string) string {
 	tb.Helper()
+	tier.Ordinary(tb)
 	through, err := startPgBouncer(tb, database)
 	if err != nil {
 		skipOrFail(tb, fmt.Errorf("cannot start PgBouncer: %w", err))

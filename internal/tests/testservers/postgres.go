@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // Cluster is a PostgreSQL server with its data.
@@ -43,6 +45,7 @@ func Postgres(tb testing.TB) *Cluster {
 // OwnPostgres returns a cluster for one test, which may kill it. Settings such as "fsync=on" replace the usual ones.
 func OwnPostgres(tb testing.TB, settings ...string) *Cluster {
 	tb.Helper()
+	tier.Ordinary(tb)
 	c, err := createCluster(tb.Context(), settings...)
 	if err != nil {
 		skipOrFail(tb, fmt.Errorf("cannot start PostgreSQL: %w", err))

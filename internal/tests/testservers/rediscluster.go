@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // RedisNodes is a Redis Cluster.
@@ -30,6 +32,7 @@ var sharedNodes sharedServer[*RedisNodes]
 // its servers, separated by commas.
 func RedisCluster(tb testing.TB) *RedisNodes {
 	tb.Helper()
+	tier.Ordinary(tb)
 	if given := os.Getenv("RHEO_TEST_REDIS_CLUSTER_URL"); given != "" {
 		given = strings.TrimPrefix(given, "redis+cluster://")
 		return &RedisNodes{given: strings.Split(given, ",")}
@@ -45,6 +48,7 @@ func RedisCluster(tb testing.TB) *RedisNodes {
 // that many replicas.
 func OwnRedisCluster(tb testing.TB, replicas int, settings ...string) *RedisNodes {
 	tb.Helper()
+	tier.Ordinary(tb)
 	c, err := newRedisCluster(tb.Context(), replicas, settings...)
 	if err != nil {
 		skipOrFail(tb, fmt.Errorf("cannot start Redis Cluster: %w", err))

@@ -40,3 +40,31 @@ func Size[T any](small, full T) T {
 	}
 	return small
 }
+
+// Pick is like [Size], with a separate value for the quick tier.
+func Pick[T any](quick, ordinary, long T) T {
+	if testing.Short() {
+		return quick
+	}
+	return Size(ordinary, long)
+}
+
+// NoRace skips the test under the race detector. Call it in a test that makes one call at a time, where the detector costs a lot and can
+// find nothing.
+func NoRace(tb testing.TB) {
+	tb.Helper()
+	if Race {
+		tb.Skip("not in this tier: run it without -race")
+	}
+}
+
+// Topics returns the Groups of a store's conformance suite: all of them, or under the race detector those that make concurrent calls.
+func Topics() []string {
+	if !Race {
+		return nil
+	}
+	return []string{
+		"append", "settings", "heartbeats", "fencing", "fairness", "held", "limits", "wait", "drain", "trace", "give-up", "progress",
+		"deletion", "schedule", "context", "notify", "due", "sharing", "transactions",
+	}
+}

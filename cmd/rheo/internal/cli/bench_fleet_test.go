@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func TestBenchWithProcesses(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := &shellOf{t: t, store: "sqlite:" + filepath.Join(t.TempDir(), "bench.db")}
 	flags := []string{"bench", "--processes", "4", "--handler-time", "1ms", "--events", "30", "--time", "1h"}
@@ -36,6 +39,7 @@ func TestBenchWithProcesses(t *testing.T) {
 }
 
 func TestBenchRefusesWhatNoFleetCanMeasure(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, c := range []struct{ store, flags, says string }{
 		{"memory:", "--processes 2", "belong to one process"},

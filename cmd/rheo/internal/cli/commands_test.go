@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // TestMeasure appends the feed twice, consumes it with two groups, and compares a query with its own search.
@@ -288,6 +290,7 @@ func TestTail(t *testing.T) {
 }
 
 func TestBench(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := &shellOf{t: t, store: "memory:"}
 	var report benchReport
@@ -309,6 +312,7 @@ func TestBench(t *testing.T) {
 }
 
 func TestBenchOfStore(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	onEach(t, func(s *shellOf) {
 		kind, _, _ := strings.Cut(s.store, ":")

@@ -19,6 +19,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/docpages"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/filestore"
 )
 
@@ -35,6 +36,7 @@ var docCommandsNotRun = regexp.MustCompile(strings.Join([]string{
 
 // TestDocsCommandsRun runs the commands of each page in order, in a directory of its own. docs/design/repository.md has the rules.
 func TestDocsCommandsRun(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, page := range docpages.Read(t, docsRoot) {
 		commands := slices.DeleteFunc(page.Commands(), func(c docpages.Command) bool { return docCommandsNotRun.MatchString(c.Text) })

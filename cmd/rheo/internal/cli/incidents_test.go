@@ -14,6 +14,7 @@ import (
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 	"github.com/rheo-go/rheo/diagnosis"
 	"github.com/rheo-go/rheo/internal/tests/incidents"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
@@ -79,6 +80,7 @@ func (o onCall) follow(c *diagnosis.Command) {
 
 // TestIncidents checks that each command names the cause of each incident, and that the trouble ends if you follow the advice.
 func TestIncidents(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	for _, incident := range incidents.All() {
 		t.Run(incident.Name, func(t *testing.T) {

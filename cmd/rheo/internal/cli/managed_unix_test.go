@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mysqlstore/mysqlstoretest"
 	"github.com/rheo-go/rheo/store/pgstore/pgstoretest"
 	"github.com/rheo-go/rheo/store/sqlitestore"
@@ -19,6 +20,7 @@ import (
 
 // A team runs all its migrations on the pool of a test kit, which has Rheo's tables already.
 func TestPrintedSchemaRunsInTheKits(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	check := func(t *testing.T, client *rheo.Client, err error) {
 		t.Helper()
@@ -52,6 +54,7 @@ func TestPrintedSchemaRunsInTheKits(t *testing.T) {
 }
 
 func TestPrintedSchemaCompletesAnOlderPostgres(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newPostgres(t)
 	all := s.ok("migrate", "--print")
@@ -62,6 +65,7 @@ func TestPrintedSchemaCompletesAnOlderPostgres(t *testing.T) {
 }
 
 func TestPrintedSchemaRefusesAnOlderSQLite(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newSQLite(t)
 	_, db := s.sqliteFile()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func TestPrintAfterAVersion(t *testing.T) {
@@ -40,6 +41,7 @@ func TestPrintAfterAVersion(t *testing.T) {
 
 // By default psql commits each statement by itself, and goes on after an error.
 func TestPrintedUpgradeGivesWayToADump(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	server := testservers.Postgres(t)
 	s := &shellOf{t: t, store: server.Database(t)}
@@ -76,6 +78,7 @@ func TestPrintedUpgradeGivesWayToADump(t *testing.T) {
 
 // The count of the dead letters can take long, so the migrations before it must have freed their locks.
 func TestPrintedUpgradeCommitsAroundTheCount(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	server := testservers.Postgres(t)
 	s := &shellOf{t: t, store: server.Database(t)}

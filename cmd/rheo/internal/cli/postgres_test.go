@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // newPostgres returns a shell for a new database without a schema.
@@ -208,6 +209,7 @@ func TestHostileNames(t *testing.T) {
 }
 
 func TestPostgresMigrate(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	s := newPostgres(t)
 	const indexes = "SELECT count(*) FROM pg_class WHERE relname = 'rheo_events_payload'"

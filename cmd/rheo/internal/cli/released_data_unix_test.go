@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -27,6 +28,7 @@ import (
 var recordData = flag.String("record-data", "", "write the data of the present code into this folder of testdata/released")
 
 func TestReleasedData(t *testing.T) {
+	tier.Ordinary(t)
 	t.Parallel()
 	releases, _ := filepath.Glob("testdata/released/*")
 	if *recordData != "" {

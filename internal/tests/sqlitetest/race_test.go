@@ -1,5 +1,0 @@
-//go:build race
-
-package sqlitetest_test
-
-const raceEnabled = true
