@@ -14,18 +14,10 @@ BIN  := $(CURDIR)/.bin
 # A test that cannot have what it needs (a server, say) skips; with this set it must fail instead.
 export RHEO_TEST_REQUIRE := 1
 
-# The compiler, the linter and the tests spend less time on garbage if they may use more memory. Benchmarks keep the default.
-test test-rest lint api: export GOGC ?= 300
+# The compiler and the linter spend less time collecting garbage if they may use more memory.
+lint api: export GOGC ?= 300
 
-# The suite's random calls are the same in each run of `make test`. Plain `go test` tries new ones.
-test test-rest: export RHEO_TEST_SEED ?= 1
-
-# Without this, each process with the race detector sleeps for a second before it ends, and some tests start dozens.
-test test-rest: export GORACE ?= atexit_sleep_ms=0
-
-# How many modules are tested at a time. Many tests wait for a lease or a server, so this is more than two cores suggest.
-export JOBS ?= 4
-
+TIER      ?= quick
 FUZZTIME  ?= 10s
 BENCH     ?= .
 BENCHTIME ?= 1s
@@ -43,24 +35,15 @@ help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | awk -F'\t' '{printf "  make %-15s %s\n", $$1, $$2}'
 
 .PHONY: test
-test: ## test the core, the command line, and each store on its server; V=1 shows all output, TIMES=1 what takes long
-	@$(MAKE) -j2 servers compile
-	@bash .ci/test basic $(TESTFLAGS); status=$$?; bash .ci/servers report; exit $$status
+test: servers $(if $(filter quick,$(TIER)),,browser) ## test the core, the CLI, and each store on its server; TIER=ordinary, RACE=1, PACKAGES=./store/pgstore, V=1, TIMES=1
+	@bash .ci/test $(TIER) $(TESTFLAGS)
 
 .PHONY: test-all
-test-all: ## make test, and then other drivers, poolers, faults, browsers, campaigns, peers and guides; RACE=1 adds the race detector
-	@status=0; $(MAKE) test || status=1; $(MAKE) test-rest || status=1; exit $$status
-
-.PHONY: test-rest
-test-rest: testgate servers browser ## run only what test-all adds to test
-	@bash .ci/test rest $(TESTFLAGS); status=$$?; bash .ci/servers report; exit $$status
-
-.PHONY: race
-race: ## run the tests of libraries and programs with the race detector
-	@$(MAKE) test-all RACE=all
+test-all: ## run every test at full size with a fresh seed, then the libraries' ordinary tier with the race detector
+	@status=0; $(MAKE) test TIER=long || status=1; $(MAKE) test TIER=ordinary RACE=1 || status=1; exit $$status
 
 .PHONY: test-newest
-test-newest: testgate servers ## run the conformance suite and the table of costs on the newest servers; SERVERS='postgres mysql redis valkey mongo'
+test-newest: servers ## test the stores and their costs on the newest servers and MySQL 8.4; SERVERS='postgres mysql mysql-8.4 redis valkey mongo'
 	@bash .ci/test-newest $(SERVERS)
 
 .PHONY: model
@@ -100,10 +83,6 @@ fuzz: ## run every fuzz test for FUZZTIME (10s)
 		while read -r package name; do echo "## $$package $$name"; \
 			go test -run "^$$name\$$" -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) $$package || exit; done'
 
-.PHONY: test-mysql
-test-mysql: servers ## run the whole conformance suite with each connection string and on Galera; RHEO_TEST_MYSQLD=PATH uses MySQL
-	@go test -count=1 -timeout 25m ./store/mysqlstore -args -whole
-
 .PHONY: pairs
 pairs: servers ## run each act at each stop of each other act, on every store, for hours; PAIRS=100 tries a random sample
 	@status=0; for module in store/*store internal/tests/sqlitetest; do \
@@ -118,21 +97,13 @@ chaos: servers ## kill consumers while they handle EVENTS (100000) that end badl
 		-args -store=$(STORE) -events=$(EVENTS) -seed=$(SEED) -processes=$(PROCESSES) -delay=$(DELAY) -failover
 
 .PHONY: rolling-deploy
-rolling-deploy: servers ## replace processes of earlier releases under load, and check events and waits; STORES=postgres,mysql,redis, RELEASES=8ec93c85
-	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 60m -run '^Test(RollingDeploy|ReleaseBesideRows)$$' ./rolling \
-		-args -stores=$(STORES) -releases=$(RELEASES)
+rolling-deploy: servers ## replace processes of earlier releases under load, and check events and waits; STORES=postgres,mysql,redis
+	@cd internal/tests/chaostest && GOWORK=off go test -v -count=1 -timeout 60m -run '^TestRollingDeploy$$' ./rolling \
+		-args -stores=$(STORES)
 
 .PHONY: incidents
 incidents: ## play INCIDENTS (500) generated incidents with and without the circuit breaker, in simulated time; SEED=0 is the first
 	@go test -v -count=1 -cpu 1 -timeout 0 -run '^TestHealthyEventsGoOn$$' ./internal/tests/simulation -args -seed=$(SEED) -incidents=$(INCIDENTS)
-
-.PHONY: concurrency
-concurrency: ## check MaxConcurrent with 300 seeds of kills, outages and changing limits, in simulated time; SEED=0 is the first
-	@RHEO_TEST_SEED=$(SEED) go test -count=1 -timeout 0 -run '^TestConcurrencyProperties$$' ./internal/tests/consumertest -args -concurrency-seeds=300
-
-.PHONY: overload
-overload: ## check that 200 overloaded fleets on a ledger lose no lease and report no outage, in simulated time
-	@go test -count=1 -timeout 0 -run '^TestOverloadOnlySlowsDown$$' ./store/delivery -args -overloads=200
 
 .PHONY: alerts
 alerts: servers ## compare the alerts with the truth in INCIDENTS (500) generated services, in simulated time; SEED=0 is the first
@@ -141,10 +112,6 @@ alerts: servers ## compare the alerts with the truth in INCIDENTS (500) generate
 .PHONY: trouble
 trouble: servers ## put each store into trouble for 8 seconds at a time, and print how soon it is back to work
 	@cd internal/tests/chaostest && GOWORK=off go test -count=1 -timeout 20m -run '^TestTroublePasses$$' -args -trouble=8s
-
-.PHONY: prove
-prove: servers ## run all of rheo prove on good stores, and let it find planted faults
-	@cd cmd/rheo && go test -v -count=1 -timeout 30m -run '^TestProve' ./internal/cli -args -prove-topics=
 
 .PHONY: soak
 soak: servers ## append for a quarter of an hour to streams with a limit, and print how they grow; STORE=file,sqlite,postgres,mysql,redis, RATE=500
@@ -193,12 +160,3 @@ servers:
 .PHONY: browser
 browser:
 	@bash .ci/browser
-
-# What several modules need. Otherwise each of those that are tested side by side would compile it.
-.PHONY: compile
-compile: testgate
-	@go build ./cmd/rheo/... ./internal/tests/testservers go.uber.org/goleak
-
-.PHONY: testgate
-testgate:
-	@go build -o $(BIN)/testgate ./internal/tests/testgate

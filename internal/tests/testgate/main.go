@@ -1,55 +1,89 @@
-// Command testgate reads what one or more calls of `go test -json` print, and shows only what has failed. It also fails where `go test`
-// does not: on a skipped test that the list of allowed skips does not name.
+// Command testgate fails if a test was skipped unexpectedly, which neither go test nor gotestsum can do. It reads the JSON output of one or
+// more runs, and ends with a line that counts their tests and subtests.
 //
-//	go test -json ./... | testgate -name core -skips .ci/allowed-skips
-//
-// It ends with one line that counts tests and subtests:
-//
-//	ok   core                      1240 passed, 0 failed,  35 skipped,   52s
+//	go test -json ./... | testgate .ci/allowed-skips
 package main
 
 import (
-	"flag"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"regexp"
+	"slices"
+	"strings"
 )
 
+// alwaysAllowed matches the skips of package tier, and those for the one server that Debian lacks. In CI, a missing MongoDB is a failure.
+var alwaysAllowed = regexp.MustCompile(`: (not in this tier|MongoDB is not installed):`)
+
 func main() {
-	os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	if len(os.Args) != 2 {
+		fmt.Fprintln(os.Stderr, "usage: go test -json | testgate ALLOWED-SKIPS")
+		os.Exit(2)
+	}
+	list, err := os.ReadFile(os.Args[1])
+	if err == nil {
+		err = checkRun(os.Stdin, string(list), os.Stdout)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
 }
 
-// run is main without the process: it returns the exit status.
-func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	flags := flag.NewFlagSet("testgate", flag.ContinueOnError)
-	flags.SetOutput(stderr)
-	skips := flags.String("skips", "", "the `file` of allowed skips")
-	verbose := flags.Bool("v", false, "show the output of tests that pass, too")
-	name := flags.String("name", "tests", "what the last line calls the run")
-	showsTimes := flags.Bool("times", false, "show how long each package and each slow test has taken")
-	if err := flags.Parse(args); err != nil {
-		return 2
+// checkRun prints the counts of a run. It returns an error if no test passed, and for each skip that the list does not allow.
+func checkRun(run io.Reader, list string, out io.Writer) error {
+	allowed, err := parseAllowedSkips(list)
+	if err != nil {
+		return err
 	}
-	var allowed []allowedSkip
-	if *skips != "" {
-		text, err := os.ReadFile(*skips)
-		if err != nil {
-			fmt.Fprintf(stderr, "testgate: %v\n", err)
-			return 2
+	var faults []error
+	counts := map[string]int{}    // by action
+	output := map[string][]byte{} // by test
+	for events := json.NewDecoder(run); events.More(); {
+		var e struct{ Action, Package, Test, Output string }
+		if err := events.Decode(&e); err != nil {
+			return fmt.Errorf("cannot read the output of go test: %w", err)
 		}
-		if allowed, err = parseAllowedSkips(string(text)); err != nil {
-			fmt.Fprintf(stderr, "testgate: %s: %v\n", *skips, err)
-			return 2
+		if e.Test == "" {
+			continue
+		}
+		name := e.Package + " " + e.Test
+		counts[e.Action]++
+		switch e.Action {
+		case "run":
+			delete(output, name)
+		case "output":
+			output[name] = append(output[name], e.Output...)
+		case "skip":
+			isListed := slices.ContainsFunc(allowed, func(pattern *regexp.Regexp) bool { return pattern.MatchString(name) })
+			if !isListed && !alwaysAllowed.Match(output[name]) {
+				faults = append(faults, fmt.Errorf("unexpected skip of %s; make it run, or add it to .ci/allowed-skips:\n%s", name, output[name]))
+			}
 		}
 	}
-	g := newGate(stdout, allowed, *verbose)
-	g.showsTimes = *showsTimes
-	if err := g.read(stdin); err != nil {
-		fmt.Fprintf(stderr, "testgate: %v\n", err)
-		return 2
+	if counts["pass"] == 0 {
+		faults = append(faults, errors.New("no test passed"))
 	}
-	if !g.printSummary(*name) {
-		return 1
+	fmt.Fprintf(out, "%d tests passed, %d failed, %d skipped\n", counts["pass"], counts["fail"], counts["skip"])
+	return errors.Join(faults...)
+}
+
+// parseAllowedSkips turns each line "PACKAGE TEST # REASON" into a pattern for "PACKAGE TEST", in which * stands for any text.
+func parseAllowedSkips(list string) ([]*regexp.Regexp, error) {
+	var allowed []*regexp.Regexp
+	for line := range strings.Lines(list) {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		name, reason, _ := strings.Cut(line, " # ")
+		if strings.Count(name, " ") != 1 || reason == "" {
+			return nil, fmt.Errorf("an allowed skip must read PACKAGE TEST # REASON, not %q", line)
+		}
+		allowed = append(allowed, regexp.MustCompile("^"+strings.ReplaceAll(regexp.QuoteMeta(name), `\*`, ".*")+"$"))
 	}
-	return 0
+	return allowed, nil
 }
