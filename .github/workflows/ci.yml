@@ -1,0 +1,21 @@
+name: CI
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the pins name earlier commits
+      - uses: ./.github/actions/setup
+      # The maintainer who lands a pull request moves the pins.
+      - run: bash .ci/run ${{ github.event_name == 'pull_request' && '--skip-pins' || '' }}
