@@ -40,8 +40,9 @@ func TestMaxInFlightAndConcurrency(t *testing.T) {
 			seen := newCalls()
 			most := int64(0)
 			run := b.start(seen.of(newBlocked(test.work).handle), &rheo.ConsumerOptions{Concurrency: test.concurrency, MaxInFlight: test.inFlight})
+			time.Sleep(250 * time.Millisecond) // look between two calls, when no acknowledgement is waiting for its batch
 			for range 500 {
-				time.Sleep(501 * time.Millisecond)
+				time.Sleep(500 * time.Millisecond)
 				most = max(most, b.info().InFlight)
 			}
 			run.stop()
