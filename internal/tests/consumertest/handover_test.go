@@ -13,7 +13,8 @@ import (
 
 func failAlways(context.Context, *rheo.Delivery) error { return errHandler }
 
-// With as many attempts as processes, one healthy process is enough to finish every event.
+// With as many attempts as processes, one healthy process is enough to finish every event. The failures are too few to
+// open a circuit, after which the breaker decides when an event returns.
 func TestRetriesGoToOtherProcesses(t *testing.T) {
 	t.Parallel()
 	orderings := []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition}
@@ -21,7 +22,7 @@ func TestRetriesGoToOtherProcesses(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		broken := 1 + random.IntN(2)
 		config := rheo.GroupConfig{MaxAttempts: broken + 1, Ordering: orderings[seed%3]}
-		withStore(t, likePostgres, 1, config, func(b *testbed) {
+		withStore(t, likePostgres, 4, config, func(b *testbed) {
 			var runs []*running
 			for range broken {
 				runs = append(runs, b.startAnother(failAlways, nil))
@@ -53,7 +54,7 @@ func TestRetriesContinueWithoutHealthyPeer(t *testing.T) {
 		"alone": {func(*testbed, rheo.Handler) []*running { return nil }, 1010 * time.Millisecond},
 		"the peer fails too": {func(b *testbed, failing rheo.Handler) []*running {
 			return []*running{b.startAnother(failing, nil)}
-		}, 2100 * time.Millisecond},
+		}, 4100 * time.Millisecond},
 		"the peer is full": {func(b *testbed, _ rheo.Handler) []*running {
 			b.append("long")
 			long := func(context.Context, *rheo.Delivery) error {
@@ -115,7 +116,6 @@ func TestBrokenProcessYieldsLimits(t *testing.T) {
 			}, nil)
 			b.pass(5 * time.Minute)
 			stopAll([]*running{broken, healthy})
-			t.Log(name, finished.Load())
 			if finished.Load() < 110 {
 				t.Errorf("%s: the healthy process finished %d events, want at least 110", name, finished.Load())
 			}
