@@ -232,11 +232,11 @@ func TestSharedFetchSeesTheBacklog(t *testing.T) {
 func TestFetchesReceiveACommitOnce(t *testing.T) {
 	t.Parallel()
 	const events = 100
-	for _, size := range []int{1 << 20, 3 << 20, 10 << 20} {
+	for size, partitions := range map[int]int{1 << 20: 1, 3 << 20: 1, 10 << 20: 1, 12 << 20: 4} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			t.Parallel()
 			writer := newProcess(t, mongostore.Options{})
-			writer.create(t, "orders", 1, "g")
+			writer.create(t, "orders", partitions, "g")
 			batch := make([]rheo.Event, events)
 			for i := range batch {
 				batch[i].Payload = rheo.JSON(strings.Repeat("x", size/events))
@@ -248,7 +248,7 @@ func TestFetchesReceiveACommitOnce(t *testing.T) {
 			s := writer.newNeighbor(t)
 			var received atomic.Int64
 			s.proxy.watchReplies(func(body bson.Raw) { received.Add(int64(len(body))) })
-			for range 4 {
+			for range 4 * partitions {
 				deliveries, err := s.tryFetch(t.Context(), "orders", 1)
 				if err != nil || len(deliveries) != 1 {
 					t.Fatalf("fetched %d events, %v", len(deliveries), err)

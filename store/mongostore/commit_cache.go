@@ -23,9 +23,9 @@ type partitionName struct {
 	partition int
 }
 
-// maxCacheSize limits the cache, in bytes. A larger commit stays as the only entry, because the larger a commit is, the
-// more fetches need it (TestFetchesReceiveACommitOnce).
-const maxCacheSize = 8 << 20
+// maxCacheSize limits the cache, in bytes. It holds two of the server's largest replies, because fetches take the
+// partitions in turn, and would otherwise evict each commit just before they need it again (TestFetchesReceiveACommitOnce).
+const maxCacheSize = 32 << 20
 
 func compareFirst(c *commit, first int64) int { return cmp.Compare(c.First, first) }
 
