@@ -102,7 +102,13 @@ func (p Plan) LeasesNothing() bool { return p.Turns != nil && p.Turns.PerKey == 
 
 // BeginWithin returns the time within which fetched events should begin, so that the deadlines from admit.go are met. It returns false if there are no limits.
 func (m *Limiter) BeginWithin() (time.Duration, bool) {
-	return min(m.rule.Lateness()/2, 250*time.Millisecond), m.IsLimited()
+	const (
+		usual = 250 * time.Millisecond
+		// The next fetch begins when half of the events are left, and that half must outlast it even if it is twice as slow.
+		fetches = 4
+	)
+	prefetch := max(usual, fetches*m.config.FetchTime())
+	return min(prefetch, m.rule.Lateness()/2), m.IsLimited()
 }
 
 // PlanFetch returns how many of the wanted events may be fetched now. The handlers can take perKey of one key.
@@ -170,7 +176,7 @@ func (m *Limiter) NoteFetch(plan Plan, began time.Time, leased int, report *stor
 	m.lastFetch.at = time.Now()
 	m.lastFetch.isOrdered = report.Ordering == "partition"
 	mustLookAhead := leased < plan.Max || m.rule.Rate.Events > 0 || m.hasMaxConcurrent() // otherwise a full fetch gets to the other keys by itself
-	m.lastFetch.hasMore = report.Skipped > 0 && mustLookAhead                            // Skipped is not 0 if the fetch has left new events unqueued
+	m.lastFetch.hasMore = report.Skipped > 0 && !report.LeavesNothing && mustLookAhead   // Skipped is not 0 if the fetch has left new events unqueued
 	if leased > 0 {
 		m.setStatus(true, began) // a paused group delivers nothing (begin.go)
 	}

@@ -39,6 +39,8 @@ import (
 type Config struct {
 	// FetchAfter plans a fetch, because an event may be due after the delay.
 	FetchAfter func(delay time.Duration)
+	// FetchTime returns how long recent fetches have taken.
+	FetchTime func() time.Duration
 	// ReadStatus asks the store about the group. It also tells Places the limit.
 	ReadStatus func(ctx context.Context) (isPaused, hasLimits bool, err error)
 	// OpenKeys makes the store deliver keys again that a fetch has told it to skip (closed.go), and plans a fetch.

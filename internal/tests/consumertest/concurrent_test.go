@@ -75,6 +75,24 @@ func TestBacklogUsesMaxConcurrentAcrossNetwork(t *testing.T) {
 	}
 }
 
+// On MongoDB, a fetch from the queues of keys needs a dozen round trips.
+func TestBacklogUsesMaxConcurrentDespiteSlowFetches(t *testing.T) {
+	t.Parallel()
+	for _, processes := range []int{1, 3} {
+		withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 5, Ordering: rheo.OrderingKey}, func(b *testbed) {
+			b.slowFetch(300 * time.Millisecond)
+			b.appendFor(6, numbered("customer", 200)...)
+			handled := newCalls()
+			defer b.startProcesses(processes, handled.of(callOf(100*time.Millisecond)), nil)()
+			b.pass(20 * time.Second)
+			calls := len(handled.list())
+			if calls < 850 {
+				t.Errorf("%d processes made %d of 1000 possible calls", processes, calls)
+			}
+		})
+	}
+}
+
 func TestKeysTakeTurnsUnderMaxConcurrent(t *testing.T) {
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 2}, func(b *testbed) {
