@@ -116,7 +116,7 @@ func (l *fetchLoop) fetchAndDispatch(ctx context.Context, plan limiter.Plan, pac
 	case fetched.isEmpty:
 		l.schedule.becomeIdle(began)
 		l.isolation.noteIdle()
-	case fetched.report.LeavesNothing && l.drain == nil: // a drain needs the empty fetch
+	case fetched.report.LeavesNothing && l.notifications != nil && l.drain == nil: // a drain needs the empty fetch
 		// Without this, a live event costs two fetches (TestFetchThatLeavesNothingIsNotRepeated).
 		l.schedule.becomeIdle(began)
 	}

@@ -81,6 +81,7 @@ func (f *fetch) finishBatch(ctx context.Context, b *batch) ([]*rheo.Delivery, er
 	if len(others) == 0 {
 		return deliveries, nil
 	}
+	f.withWork = nil // these events, or the next ones of their keys, become due
 	_, err := f.settleUnreturned(ctx, others)
 	if err != nil && len(deliveries) == 0 {
 		return nil, err

@@ -48,6 +48,7 @@ type claim struct {
 	// What it has done. After the write, other calls may change the ledger, so these fields have all that is needed of it.
 	claimed     ledger.Claimed
 	cursorAfter int64
+	isExhausted bool // no event is new or due any more
 
 	claimDeliveries // filled when the batch reads the events
 }
@@ -217,6 +218,7 @@ func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c 
 	}
 	plan.Took(c.Partition, c.claimed)
 	c.cursorAfter = c.Ledger.Cursor()
+	c.isExhausted = c.cursorAfter >= c.Last && c.Ledger.Due() > s.now.UnixMicro()
 	c.Rejected = c.claimed.Dead // the new dead letters
 	c.isChanged = c.isChanged || c.claimed.Changed()
 	if c.claimed.Unselected > 0 { // the cursor has passed filtered-out events, which nobody reads, so the store must check that the log has them
@@ -266,6 +268,7 @@ func (f *fetch) keepWritten(s *step, a attempt) found {
 	}
 	f.report.KeyWaits = f.report.KeyWaits || b.plan.Report().KeyWaits // an event waits for its busy key; also counts for unchanged ledgers
 	b.endStep(s)
+	f.noteExhausted(b.claims)
 	for _, c := range b.claims {
 		storekit.AddClaimed(f.report, c.Partition, c.claimed)
 		if len(c.claimed.Spans) > 0 {

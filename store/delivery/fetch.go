@@ -56,6 +56,7 @@ type fetch struct {
 	passes   int // how many have ended without a result
 	left     eventsLeft
 	keysRead keptKeys
+	withWork partitionsWithWork
 	plannedLeases
 }
 
@@ -93,6 +94,8 @@ func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Deliv
 		}
 		f.request.Max = g.sizes.LimitCount(r)
 		deliveries, err := f.fetchDeliveries(ctx)
+		hasProgress := len(deliveries) > 0 || report.Skipped > 0
+		report.LeavesNothing = err == nil && hasProgress && f.leavesNothing()
 		if errors.Is(err, rheo.ErrAmbiguous) {
 			g.unreturned.Add(f.listPlannedLeases)
 		}
@@ -137,6 +140,7 @@ func (f *fetch) leaseEvents(ctx context.Context) (*batch, error) {
 	f.start = partitions[f.fetchCount.Add(1)%uint64(len(partitions))]
 	for ; ctx.Err() == nil; f.passes++ {
 		clear(f.keysRead)
+		f.withWork = nil
 		result, err := f.runPass(ctx, f.chooseStrategy(), partitions)
 		if err != nil || result.hasProgress() || !result.isIncomplete {
 			f.isIdle.Store(!result.hasProgress())

@@ -40,6 +40,9 @@ func (f *fetch) claimPolled(ctx context.Context, partitions []int) (result found
 			f.reportIfShorter(&p.Rows[i], p.began) // tells the consumer if the partition has lost events at its end
 		}
 		f.notePolled(p.Rows)
+		if !result.isIncomplete { // otherwise the partitions of an earlier poll still have work
+			f.withWork = listWork(&p)
+		}
 		next, err := f.claimRows(ctx, &p)
 		result = result.then(next)
 		if err != nil || result.hasProgress() || !p.More { // More: partitions that the poll has left out may have work, too

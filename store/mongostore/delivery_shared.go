@@ -71,6 +71,7 @@ func (m *mongoStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.D
 	if f.storage != nil && (report.IsShared || len(deliveries) > 0) {
 		f.storage.isShared.Store(report.IsShared)
 	}
+	report.LeavesNothing = report.LeavesNothing && m.isWatching.Load() // only a notification would end the wait
 	m.hubs.NoteFetch(&r, len(deliveries), &report, err)
 	return deliveries, report, err
 }

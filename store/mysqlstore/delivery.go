@@ -36,6 +36,7 @@ type groupStorage struct {
 // Fetch implements [rheo.Store].
 func (m *mysqlStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	deliveries, report, err := m.Engine.Fetch(ctx, r)
+	report.LeavesNothing = report.LeavesNothing && m.options.WatchInterval >= 0 // only a notification would end the wait
 	m.watcher.hubs.NoteFetch(&r, len(deliveries), &report, err)
 	return deliveries, report, err
 }

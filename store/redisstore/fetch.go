@@ -61,6 +61,7 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 	order := storekit.NewFetch(r, storekit.Group{Partitions: len(g.keys)}, time.Time{}).Order(g.fetches.count.Add(1))
 	err = f.run(ctx, order)
 	if f.hasChangedGroup() {
+		f.reportLeftOver(len(order))
 		f.report.Err = err // the caller must get what the fetch has changed
 		err = nil
 	}
@@ -81,6 +82,7 @@ type fetch struct {
 	report      store.FetchReport
 	positions   int64 // the sum of the group's positions in the partitions that the fetch is done with; see NoteCursors
 	unreachable error // of a partition that the fetch has postponed
+	left        leftOver
 }
 
 func (f *fetch) hasChangedGroup() bool {
@@ -209,6 +211,7 @@ func (f *fetch) leaseEvents(ctx context.Context, partition int, selected *select
 	if next == nil {
 		f.positions += reply.position
 	}
+	f.left.noteReply(&reply, next == nil)
 	return next, f.addDeliveries(partition, &reply, selected)
 }
 
@@ -255,6 +258,7 @@ func (f *fetch) findPartitions(ctx context.Context, partitions []int) ([]int, er
 			found = append(found, partitions[i])
 		} else {
 			f.positions += position
+			f.left.visited++
 		}
 	}
 	return found, nil

@@ -1,0 +1,33 @@
+package redisstore_test
+
+import (
+	"testing"
+
+	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/redisstore"
+)
+
+func TestFetchReportsWhatItLeaves(t *testing.T) {
+	t.Parallel()
+	s := newSubject(t, redisstore.Options{})
+	s.createStream(t, "orders", 1, "all", "none")
+	s.appendEvents(t, newEvents(500)...)
+
+	filtered := fetchRequest("none", 10)
+	filtered.Where = []store.Predicate{{Field: "type", Op: "in", Values: []any{"other"}}}
+	for _, step := range []struct {
+		name                      string
+		request                   store.FetchRequest
+		isCaughtUp, leavesNothing bool
+	}{
+		{"in a backlog", fetchRequest("all", 10), false, false},
+		{"near the end", fetchRequest("all", 480), true, false},
+		{"at the end", fetchRequest("all", 20), true, true},
+		{"after skipping to the end", filtered, true, true},
+	} {
+		_, report, err := s.Fetch(t.Context(), step.request)
+		if err != nil || report.IsCaughtUp != step.isCaughtUp || report.LeavesNothing != step.leavesNothing {
+			t.Errorf("%s: report %+v, %v", step.name, report, err)
+		}
+	}
+}
