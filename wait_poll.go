@@ -189,9 +189,14 @@ func (g *Group) lookOnce(ctx context.Context, waiters []*waiter) error {
 		ctx = store.AllowPending(ctx)
 	}
 	// By its second look, the group has usually reached the events of a waiter, unless its filter excludes them.
-	// The mark makes pgstore wake the consumers, so that they skip such events now.
+	// The consumers of this client are woken to skip such events now. The mark makes pgstore wake those of others, too.
 	if slices.ContainsFunc(waiters, isAtSecondLook) {
 		ctx = storehook.MarkAwaited(ctx)
+		for _, r := range g.stream.client.listRuns() {
+			if r.Name == g.storeName() {
+				r.SkipNow()
+			}
+		}
 	}
 	info, err := g.readInfo(ctx)
 	if err != nil {

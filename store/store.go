@@ -38,6 +38,9 @@ type Capabilities struct {
 	MarksErased bool `json:"-"`
 	// ForgetsIDs is true if FindIDs may miss an old event that the log still has. A trace then also searches the log.
 	ForgetsIDs bool `json:"-"`
+	// NotifiesByType is true if the store's [GroupNotifier] wakes a group only for the event types of its filter. Otherwise
+	// a client with several groups reads the new events to find out which groups want them.
+	NotifiesByType bool `json:"-"`
 }
 
 // Guarantees are the promises that differ between stores.

@@ -277,6 +277,8 @@ func (p *pgStore) Capabilities() store.Capabilities {
 		Mechanisms: mechanisms,
 		Timing:     store.Timing{PollInterval: p.options.PollInterval},
 
+		NotifiesByType: true,
+
 		RecordsChanges: true,
 		WakesHeld:      true,
 		StopsHandlers:  true,

@@ -9,11 +9,12 @@ import (
 
 // runtimeImports says which other packages of the consumer's runtime each of them may import. All are below internal.
 var runtimeImports = map[string][]string{
-	"consumer":  {"breaker", "limiter", "semaphore", "lease", "circuits", "suspects", "ratestate", "rates", "timing"},
+	"consumer":  {"selective", "breaker", "limiter", "semaphore", "lease", "circuits", "suspects", "ratestate", "rates", "timing"},
 	"breaker":   {"lease", "circuits", "timing"},
 	"limiter":   {"lease", "ratestate", "semaphore", "rates", "timing"},
 	"lease":     {"timing"},
 	"circuits":  {"timing"},
+	"selective": {"timing"},
 	"suspects":  nil,
 	"ratestate": {"semaphore", "rates"},
 	"semaphore": {"rates"},

@@ -1,0 +1,164 @@
+// Package selective wakes a group only for the events that its filter selects.
+//
+// On most stores, a notification says only that a stream has changed. If twenty groups each want another event type, every
+// event would cause twenty fetches, of which nineteen only skip it. So a client reads the new events once for all of them
+// (reader.go), and a group that skips most events ignores notifications until that read has found one for it. Its polls
+// continue, and skip the other events in one step.
+//
+// This affects only latency and cost, because the store decides what a fetch returns. When in doubt, a group is woken.
+package selective
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+
+	"github.com/rheo-go/rheo/internal/timing"
+	"github.com/rheo-go/rheo/store"
+)
+
+const (
+	// A group is selective if it has recently skipped more than skippedPerLeased events for each one that it has leased,
+	// and at least minSkipped. Other groups would gain too little to make up for the latency of the shared read.
+	skippedPerLeased = 3
+	minSkipped       = 8
+	// recentEvents is about how many events count as recent.
+	recentEvents = 64
+)
+
+// Streams has the subscriptions of one client. The zero value is ready, and safe for concurrent use.
+type Streams struct {
+	mu     sync.Mutex // also guards the fields of each stream
+	byName map[string]*stream
+}
+
+type stream struct {
+	subscriptions int
+	filters       map[*Subscription][]store.Predicate // of those that rely on the reader
+	stopReader    func()                              // nil while there are no filters
+}
+
+// Subscription tells one fetch loop whether a notification is worth a fetch. Only that loop may call its methods. A nil
+// Subscription wants all notifications.
+type Subscription struct {
+	streams *Streams
+	stream  *stream
+	name    string
+	log     Log
+	wake    chan<- struct{}
+
+	skipped, leased int64 // by recent fetches
+	usesReader      bool
+	hasMatch        atomic.Bool // the reader has found an event for the group since its last fetch began
+}
+
+// Subscribe adds a consumer of a stream. Wake receives a value when WantsNotifications becomes true. Call Close afterwards.
+func (all *Streams) Subscribe(name string, log Log, wake chan<- struct{}) *Subscription {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.byName == nil {
+		all.byName = make(map[string]*stream)
+	}
+	if all.byName[name] == nil {
+		all.byName[name] = &stream{filters: make(map[*Subscription][]store.Predicate)}
+	}
+	all.byName[name].subscriptions++
+	return &Subscription{streams: all, stream: all.byName[name], name: name, log: log, wake: wake}
+}
+
+// Close ends the subscription.
+func (s *Subscription) Close() {
+	if s == nil {
+		return
+	}
+	s.leaveReader()
+	s.streams.mu.Lock()
+	defer s.streams.mu.Unlock()
+	s.stream.subscriptions--
+	if s.stream.subscriptions == 0 {
+		delete(s.streams.byName, s.name)
+	}
+}
+
+// WantsNotifications reports whether the group may have a new event.
+func (s *Subscription) WantsNotifications() bool {
+	return s == nil || !s.usesReader || s.hasMatch.Load()
+}
+
+// BeginFetch takes the group's filter before each fetch. That fetch finds the events up to now, and the reader the later ones.
+func (s *Subscription) BeginFetch(ctx context.Context, filter []store.Predicate) {
+	if s == nil {
+		return
+	}
+	s.hasMatch.Store(false)
+	isSelective := len(filter) > 0 && s.skipped >= minSkipped && s.skipped > skippedPerLeased*s.leased
+	if isSelective && s.hasOtherGroups() {
+		s.joinReader(ctx, filter)
+	} else {
+		s.leaveReader()
+	}
+}
+
+// EndFetch takes the result of a fetch.
+func (s *Subscription) EndFetch(leased int, report *store.FetchReport) {
+	if s == nil {
+		return
+	}
+	s.leased += int64(leased)
+	s.skipped += report.Skipped
+	for s.leased+s.skipped > recentEvents {
+		s.leased /= 2
+		s.skipped /= 2
+	}
+	if report.KeyWaits { // the fetch has left an event, which the reader will not report again
+		s.hasMatch.Store(true)
+	}
+}
+
+func (s *Subscription) hasOtherGroups() bool {
+	s.streams.mu.Lock()
+	defer s.streams.mu.Unlock()
+	return s.stream.subscriptions > 1
+}
+
+// joinReader starts the stream's reader, unless another subscription has done so.
+func (s *Subscription) joinReader(ctx context.Context, filter []store.Predicate) {
+	s.usesReader = true
+	s.streams.mu.Lock()
+	defer s.streams.mu.Unlock()
+	s.stream.filters[s] = filter
+	if s.stream.stopReader == nil {
+		s.stream.stopReader = startReader(ctx, s.log, s.wakeMatching)
+	}
+}
+
+// leaveReader stops the reader, and waits for it, if no other subscription uses it.
+func (s *Subscription) leaveReader() {
+	if !s.usesReader {
+		return
+	}
+	s.usesReader = false
+	stop := func() {}
+	s.streams.mu.Lock()
+	delete(s.stream.filters, s)
+	if len(s.stream.filters) == 0 {
+		stop = s.stream.stopReader
+		s.stream.stopReader = nil
+	}
+	s.streams.mu.Unlock()
+	stop()
+}
+
+// wakeMatching wakes all subscriptions of the stream whose filter matches. The reader calls it.
+func (s *Subscription) wakeMatching(matches Matcher) {
+	s.streams.mu.Lock()
+	filters := maps.Clone(s.stream.filters)
+	s.streams.mu.Unlock()
+	for other, filter := range filters {
+		if matches(filter) {
+			other.hasMatch.Store(true)
+			timing.TrySend(other.wake)
+		}
+	}
+}
