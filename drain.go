@@ -150,7 +150,7 @@ func (s *Stream) trimWithTimeouts(ctx context.Context) error {
 
 // countWaiting also works after ctx is cancelled, for 5 more seconds.
 func (c *Consumer) countWaiting(ctx context.Context, calls *consumer.DrainCalls) (waiting int64, err error) {
-	// Drain and docs/guides/deploy.md promise 17 seconds: these 5, the 9 of Run, and the 3 of recordDrain.
+	// Drain and docs/reference/deployment.md promise 17 seconds: these 5, the 9 of Run, and the 3 of recordDrain.
 	const lastTime = 5 * time.Second
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

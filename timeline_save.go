@@ -20,7 +20,7 @@ import (
 // The result tells the caller that a last heartbeat is worth trying. It is false if the timeline could not be read,
 // also on a store that keeps none.
 func (c *Client) recordDrain(r *consumer.Run) (hasReachedStore bool) {
-	// This is a part of the 17 seconds that Drain and docs/guides/deploy.md promise.
+	// This is a part of the 17 seconds that Drain and docs/reference/deployment.md promise.
 	const longestWait = 3 * time.Second
 	ctx, cancel := context.WithTimeout(context.Background(), longestWait) //nolint:forbidigo // the context of the drain has ended
 	defer cancel()

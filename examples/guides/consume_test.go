@@ -11,8 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheotest"
 )
@@ -30,7 +28,8 @@ func runBilling(ctx context.Context, orders *rheo.Stream) error {
 	if err != nil {
 		return err
 	}
-	return rheo.NewConsumer(billing, rheo.HandleJSON(billOrder), nil).Run(ctx)
+	handler := rheo.Route(Placed.Handle(billOrder), Refunded.Handle(refundOrder))
+	return rheo.NewConsumer(billing, handler, nil).Run(ctx)
 }
 
 func TestRunBilling(t *testing.T) {
@@ -43,12 +42,15 @@ func TestRunBilling(t *testing.T) {
 
 func TestFilterOfGroup(t *testing.T) {
 	ctx, orders := t.Context(), newOrders(t, 12)
-	refunds, err := orders.EnsureGroup(ctx, "refunds", &rheo.GroupConfig{
-		Filter: rheo.Filter{Types: Refunded.Names()},
+	handlers := []rheo.TypeHandler{Placed.Handle(billOrder), Refunded.Handle(refundOrder)}
+	handler := rheo.Route(handlers...)
+	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{
+		Filter:   rheo.FilterFor(handlers...),
+		Revision: 1, // raise this whenever you add or remove a type
 	})
 	must(t, err)
-	must(t, appendPatiently(ctx, orders, rheo.Event{Type: "order.refunded"}))
-	expect(t, rheotest.Consume(t, refunds, finishEvent), "[acknowledge]")
+	must(t, appendPatiently(ctx, orders, rheo.Event{Type: "order.viewed"}))
+	expect(t, rheotest.Consume(t, billing, handler), "[acknowledge]")
 }
 
 func TestOrderOfKey(t *testing.T) {
@@ -113,21 +115,21 @@ func TestBatches(t *testing.T) {
 	})
 }
 
-func runAll(ctx context.Context, consumers ...*rheo.Consumer) error {
-	all, ctx := errgroup.WithContext(ctx)
-	for _, consumer := range consumers {
-		all.Go(func() error { return consumer.Run(ctx) })
-	}
-	return all.Wait()
-}
-
-func TestOneErrorStopsAll(t *testing.T) {
-	orders := newOrders(t)
-	err := runAll(t.Context(),
-		rheo.NewConsumer(newGroup(t, orders, "billing"), finishEvent, nil), rheo.NewConsumer(orders.Group("missing"), finishEvent, nil))
-	if !errors.Is(err, rheo.ErrNotFound) {
-		t.Errorf("runAll: %v", err)
-	}
+func TestSeveralGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := endAfter(t, time.Minute)
+		orders := newOrders(t, 12)
+		billing := newGroup(t, orders, "billing")
+		emails := newGroup(t, orders, "emails")
+		billingHandler, emailHandler := finishEvent, finishEvent
+		err := rheo.RunAll(ctx,
+			rheo.NewConsumer(billing, billingHandler, nil),
+			rheo.NewConsumer(emails, emailHandler, nil),
+		)
+		must(t, err)
+		expectProgress(t, billing, "0 unfinished, 0 dead")
+		expectProgress(t, emails, "0 unfinished, 0 dead")
+	})
 }
 
 func runJob(ctx context.Context, consumer *rheo.Consumer) error {

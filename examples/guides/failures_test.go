@@ -5,11 +5,38 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheotest"
 )
+
+func TestChangeRetryPolicy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, orders := t.Context(), newOrders(t, 12)
+		handlers := []rheo.TypeHandler{
+			Placed.Handle(func(context.Context, *rheo.Delivery, Order) error { return errors.New("down") }),
+		}
+		_, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingKey, Revision: 1})
+		must(t, err)
+
+		billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{
+			Ordering:      rheo.OrderingKey,
+			Filter:        rheo.FilterFor(handlers...),
+			MaxAttempts:   10,
+			MinRetryDelay: 5 * time.Second,
+			MaxRetryDelay: 10 * time.Minute,
+			Revision:      2, // was 1
+		})
+		must(t, err)
+
+		start := time.Now()
+		expect(t, len(rheotest.Consume(t, billing, rheo.Route(handlers...))), "10")
+		expect(t, time.Since(start).Round(30*time.Minute), "30m0s")
+		expectProgress(t, billing, "0 unfinished, 1 dead")
+	})
+}
 
 func TestOutcomes(t *testing.T) {
 	errNoCustomer, errTooManyRequests := errors.New("no such customer"), errors.New("too many requests")

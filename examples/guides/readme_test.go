@@ -15,25 +15,28 @@ import (
 )
 
 func commitOrder(ctx context.Context, pool *pgxpool.Pool, orders *rheo.Stream, order Order) error {
-	err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, "INSERT INTO orders VALUES ($1, $2)", order.ID, order.Total); err != nil {
+	txs := pgstore.NewTransactor(pool)
+	err := txs.Run(ctx, func(tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, "INSERT INTO orders VALUES ($1, $2)", order.ID, order.Total)
+		if err != nil {
 			return err
 		}
-		return orders.AppendTx(ctx, pgstore.PgxTx(tx), rheo.Event{Key: order.Customer, Payload: rheo.JSON(order)})
+		placed := rheo.Event{Key: order.Customer, Payload: rheo.JSON(order)}
+		return orders.AppendTx(ctx, txs.Tx(tx), placed)
 	})
 	return err
 }
 
-func billInOrder(ctx context.Context, pool *pgxpool.Pool, orders *rheo.Stream) error {
+func billInOrder(ctx context.Context, txs rheo.Transactor[pgx.Tx], orders *rheo.Stream) error {
 	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
 	if err != nil {
 		return err
 	}
-	handler := pgstore.HandlePgxTx(pool, func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, order Order) error {
-		_, err := tx.Exec(ctx, "UPDATE accounts SET owed = owed + $1 WHERE customer = $2", order.Total, d.Key)
+	bill := rheo.InTx(txs, func(ctx context.Context, tx pgx.Tx, d *rheo.Delivery, order Order) error {
+		_, err := tx.Exec(ctx, "UPDATE accounts SET owed = owed + $1 WHERE id = $2", order.Total, d.Key)
 		return err // an error is retried, and only this customer's events wait
 	})
-	return rheo.NewConsumer(billing, handler, nil).Run(ctx)
+	return rheo.NewConsumer(billing, rheo.HandleJSON(bill), nil).Run(ctx)
 }
 
 func TestReasonForRheo(t *testing.T) {
@@ -43,13 +46,13 @@ func TestReasonForRheo(t *testing.T) {
 	defer running.Wait()
 	defer stop()
 	_, err := pool.Exec(ctx, `CREATE TABLE orders (id text PRIMARY KEY, total int);
-		CREATE TABLE accounts AS SELECT 'alice' AS customer, 0 AS owed`)
+		CREATE TABLE accounts AS SELECT 'alice' AS id, 0 AS owed`)
 	must(t, err)
 	orders, err := client.EnsureStream(ctx, "orders", nil)
 	must(t, err)
 	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
 	must(t, err)
-	running.Go(func() { expect(t, billInOrder(ctx, pool, orders), "<nil>") })
+	running.Go(func() { expect(t, billInOrder(ctx, pgstore.NewTransactor(pool), orders), "<nil>") })
 
 	must(t, commitOrder(ctx, pool, orders, Order{ID: "o-1", Customer: "alice", Total: 12}))
 	must(t, commitOrder(ctx, pool, orders, Order{ID: "o-2", Customer: "alice", Total: 30}))

@@ -8,13 +8,11 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/rheotest"
-	"github.com/rheo-go/rheo/store/pgstore/pgstoretest"
 )
 
 func TestNegativeTotal(t *testing.T) {
-	event := rheo.Event{Payload: rheo.JSON(Order{Total: -1})}
+	event := Placed.New("alice", Order{Total: -1})
 	result := rheotest.Handle(t, rheo.HandleJSON(billOrder), event)
 	if result.String() != "reject: the total is negative" {
 		t.Errorf("got %q", result)
@@ -58,23 +56,31 @@ func TestSixHoursOfOutage(t *testing.T) {
 	})
 }
 
-func testDatabaseURL(t *testing.T) string {
-	t.Helper()
-	return testservers.Postgres(t).Database(t)
-}
+func TestMovedReminder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		reminders := rheotest.New(t, "reminders").Stream("reminders")
+		remindAt := func(at time.Time) { // replaces the event with the same key and name
+			_, err := reminders.Schedule(t.Context(), rheo.ScheduledEvent{
+				At: at, Name: "payment", Event: rheo.Event{Type: "reminder.due", Key: "alice"},
+			})
+			must(t, err)
+		}
+		countDueAt := func(at time.Time) int {
+			time.Sleep(time.Until(at))
+			_, err := reminders.AppendDue(t.Context()) // in production, consumers do this
+			must(t, err)
+			return len(rheotest.Events(t, reminders, rheo.Filter{}))
+		}
+		oldDate := time.Now().Add(3 * day)
+		newDate := time.Now().Add(5 * day)
 
-func TestOutbox(t *testing.T) {
-	t.Parallel()
-	client, pool := pgstoretest.New(t, testDatabaseURL(t), "orders")
-	if _, err := pool.Exec(t.Context(), "CREATE TABLE orders (id text); CREATE TABLE invoices (order_id text UNIQUE)"); err != nil {
-		t.Fatal(err)
-	}
-	orders := client.Stream("orders")
-	if err := placeOrder(t.Context(), pool, orders, Order{ID: "o-1", Customer: "alice"}); err != nil {
-		t.Fatal(err)
-	}
-	placed := rheotest.RequireAppended(t, orders, rheo.Filter{})
-	if result := rheotest.HandleIn(t, client, writeInvoice(pool), placed); result.Err != nil {
-		t.Fatal(result)
-	}
+		remindAt(oldDate)
+		time.Sleep(day)
+		remindAt(newDate)
+
+		if countDueAt(oldDate) != 0 || countDueAt(newDate) != 1 {
+			t.Error("want one reminder, on the new date")
+		}
+	})
 }

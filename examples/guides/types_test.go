@@ -9,7 +9,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheotest"
-	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 type Refund struct {
@@ -103,7 +102,8 @@ func TestTypeInATransaction(t *testing.T) {
 	orders := client.Stream("orders")
 	must(t, appendPatiently(t.Context(), orders, Placed.New("alice", Order{Total: 12}), PlacedV2.New("alice", OrderV2{Cents: 34})))
 
-	handler := rheo.Route(PlacedV2.HandleWith(sqlitestore.HandleSQLTx(db, writeInvoiceRow)))
+	txs := rheo.NewTransactor(db, db.BeginTx, nil)
+	handler := rheo.Route(PlacedV2.Handle(rheo.InTx(txs, writeInvoiceRow)))
 
 	expect(t, rheotest.Consume(t, newGroup(t, orders, "billing"), handler), "[acknowledge acknowledge]")
 	var cents int

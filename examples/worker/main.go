@@ -1,4 +1,5 @@
-// Worker handles orders in Kubernetes. It finishes its work when the pod is stopped, and has a health endpoint.
+// Worker is the service that the numbered guides in docs/README.md build. It takes orders over HTTP and bills them in
+// transactions, in order for each customer.
 //
 //	DATABASE_URL=postgres://localhost/shop go run ./worker
 package main
@@ -6,7 +7,7 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"encoding/json"
 	"log"
 	"net/http"
 	"os"
@@ -14,68 +15,92 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheohttp"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
-type Order struct{ ID, Total int }
-
-var (
-	Placed    = rheo.NewType[Order]("order.placed")
-	Cancelled = rheo.NewType[Order]("order.cancelled")
-)
-
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, os.Getenv("DATABASE_URL")); err != nil {
+	server := &http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), ":8080"), ReadHeaderTimeout: 5 * time.Second}
+	if err := run(ctx, os.Getenv("DATABASE_URL"), server); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, url string) error {
-	pool, err := pgxpool.New(ctx, url)
+func run(ctx context.Context, url string, server *http.Server) error {
+	pool, err := openPool(ctx, url, 12) // for Rheo and the handlers
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	store := pgstore.New(pool, nil)
+	store := pgstore.New(pool, &pgstore.Options{Prefix: "events.rheo_"})
 	defer store.Close()
 	if err := store.EnsureSchema(ctx); err != nil {
 		return err
 	}
-	client := rheo.New(store, &rheo.Options{ProcessName: os.Getenv("POD_NAME")})
-	orders, err := client.EnsureStream(ctx, "orders", &rheo.StreamConfig{MaxAge: 7 * 24 * time.Hour, Revision: 1})
+	client := rheo.New(store, nil)
+
+	requestPool, err := openPool(ctx, url, 10) // for your HTTP requests
 	if err != nil {
 		return err
 	}
-	billing, err := orders.EnsureGroup(ctx, "billing", &rheo.GroupConfig{MaxAttempts: 20, Revision: 1})
+	defer requestPool.Close()
+	if _, err := requestPool.Exec(ctx, schema); err != nil { // or use your migration tool
+		return err
+	}
+
+	orders, err := client.EnsureStream(ctx, "orders", &rheo.StreamConfig{
+		MaxAge:   30 * 24 * time.Hour,
+		Revision: 1,
+	})
 	if err != nil {
 		return err
 	}
-	handler := rheo.Route(Placed.Handle(billOrder), Cancelled.Handle(refundOrder))
-	consumer := rheo.NewConsumer(billing, handler, &rheo.ConsumerOptions{Concurrency: 20, HandlerTimeout: 15 * time.Second})
+	billing, err := newBilling(ctx, pgstore.NewTransactor(pool), orders)
+	if err != nil {
+		return err
+	}
 
 	mux := http.NewServeMux()
+	mux.Handle("POST /orders", postOrder(pgstore.NewTransactor(requestPool), orders))
 	mux.Handle("GET /readyz", rheohttp.NewReadinessHandler(client))
-	server := &http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), ":8080"), Handler: mux, ReadHeaderTimeout: time.Second}
-	defer server.Close()
-	go func() { log.Print(server.ListenAndServe()) }()
-	return consumer.Run(ctx)
+	server.Handler = mux
+
+	tasks, ctx := errgroup.WithContext(ctx)
+	tasks.Go(func() error { return rheo.RunAll(ctx, billing) }) // list all your consumers here
+	tasks.Go(func() error { return serve(ctx, server) })
+	return tasks.Wait()
 }
 
-func billOrder(_ context.Context, d *rheo.Delivery, order Order) error {
-	if order.Total < 0 {
-		return rheo.Reject(fmt.Errorf("order %d has a negative total", order.ID))
+func postOrder(txs rheo.Transactor[pgx.Tx], orders *rheo.Stream) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var order Order
+		if err := json.NewDecoder(r.Body).Decode(&order); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		if err := placeOrder(r.Context(), txs, orders, order); err != nil {
+			log.Print(err)
+			http.Error(w, "cannot place the order", http.StatusInternalServerError)
+		}
 	}
-	log.Printf("bill %s: %d", d.Key, order.Total)
-	return nil
 }
 
-func refundOrder(_ context.Context, d *rheo.Delivery, order Order) error {
-	log.Printf("refund %s: %d", d.Key, order.Total)
-	return nil
+// serve runs the server until ctx is cancelled, and then lets its requests finish.
+func serve(ctx context.Context, server *http.Server) error {
+	failed := make(chan error, 1)
+	go func() { failed <- server.ListenAndServe() }()
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
+	defer cancel()
+	return server.Shutdown(ctx)
 }

@@ -24,7 +24,7 @@ func TestSetUp(t *testing.T) {
 			return err
 		}
 		observer := rheootel.New(&rheootel.Options{
-			MeterProvider: metric.NewMeterProvider(metric.WithReader(exporter)),
+			MeterProvider: metric.NewMeterProvider(metric.WithReader(exporter), metric.WithCardinalityLimit(100_000)),
 		})
 		client := rheo.New(store, &rheo.Options{Observer: observer})
 
