@@ -122,6 +122,14 @@ soak: servers ## append for a quarter of an hour to streams with a limit, and pr
 screenshots: browser ## check every page of the dashboard in light and dark, wide and narrow, and save pictures in .screenshots
 	@cd internal/tests/browsertest && GOWORK=off go test -count=1 -timeout 25m -skip TestPostgres . -args -screenshots=$(CURDIR)/.screenshots
 
+.PHONY: docs
+docs: docs/.vitepress/node_modules/.package-lock.json ## build the documentation site in docs/.vitepress/dist; needs Node.js 20
+	@npm --prefix docs/.vitepress run --silent build
+	@echo "To read it, run: npm --prefix docs/.vitepress run preview"
+
+docs/.vitepress/node_modules/.package-lock.json: docs/.vitepress/package-lock.json
+	@npm --prefix docs/.vitepress ci --ignore-scripts --no-audit --no-fund
+
 .PHONY: demo
 demo: ## take the tour on real events
 	@go run ./cmd/rheo/tour
