@@ -3,6 +3,7 @@ package mongostore_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"os"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -13,29 +14,50 @@ import (
 	"github.com/rheo-go/rheo/store/mongostore"
 )
 
+// Publish an event and handle it. To run this program, set MONGO_URL to a scratch server, such as
+// mongodb://localhost.
 func Example() {
-	run := func(ctx context.Context) error {
-		client, err := mongo.Connect(options.Client().ApplyURI(os.Getenv("MONGO_URL")))
-		if err != nil {
-			return err
-		}
-		defer func() { _ = client.Disconnect(context.WithoutCancel(ctx)) }()
-		store := mongostore.New(client.Database("shop"), nil)
-		defer store.Close()
-		if err := store.EnsureSchema(ctx); err != nil {
-			return err
-		}
-		orders, err := rheo.New(store, nil).EnsureStream(ctx, "orders", &rheo.StreamConfig{Partitions: 8})
-		if err != nil {
-			return err
-		}
-		_, err = orders.Append(ctx, rheo.Event{Key: "alice", Type: "order.placed"})
-		return err
+	ctx := context.Background()
+	mongoClient, err := mongo.Connect(options.Client().ApplyURI(os.Getenv("MONGO_URL")))
+	if err != nil {
+		log.Fatal(err)
 	}
-	_ = run
+	defer func() { _ = mongoClient.Disconnect(ctx) }()
+	store := mongostore.New(mongoClient.Database("shop"), nil)
+	defer store.Close()
+	if err := store.EnsureSchema(ctx); err != nil {
+		log.Fatal(err)
+	}
+
+	orders, err := rheo.New(store, nil).EnsureStream(ctx, "orders", nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	billing, err := orders.EnsureGroup(ctx, "billing", nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	type Order struct {
+		Total int `json:"total"`
+	}
+	placed := rheo.NewType[Order]("order.placed")
+	if _, err := orders.Append(ctx, placed.New("alice", Order{Total: 12})); err != nil {
+		log.Fatal(err)
+	}
+
+	bill := func(_ context.Context, d *rheo.Delivery, order Order) error {
+		fmt.Printf("bill %s: %d\n", d.Key, order.Total)
+		return nil
+	}
+	consumer := rheo.NewConsumer(billing, rheo.Route(placed.Handle(bill)), nil)
+	// Drain returns once it has handled the waiting events. A service would call Run instead.
+	if _, err := consumer.Drain(ctx); err != nil {
+		log.Fatal(err)
+	}
 }
 
-// An order and its event are committed together. If another transaction is faster, the driver repeats this one.
+// An order and its event are committed together. If there is a write conflict, the driver retries the transaction.
 func ExampleSessionTx() {
 	placeOrder := func(ctx context.Context, session *mongo.Session, collection *mongo.Collection, orders *rheo.Stream, id string) error {
 		_, err := session.WithTransaction(ctx, func(ctx context.Context) (any, error) {
@@ -50,7 +72,8 @@ func ExampleSessionTx() {
 	_ = placeOrder
 }
 
-// A handler writes an invoice and acknowledges the event in the same transaction. So there is exactly one invoice for each order.
+// A handler writes an invoice and acknowledges the event in the same transaction, so each order gets exactly one
+// invoice.
 func ExampleHandleSessionTx() {
 	type order struct {
 		Total int `json:"total"`

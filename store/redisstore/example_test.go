@@ -2,7 +2,10 @@ package redisstore_test
 
 import (
 	"context"
+	"fmt"
+	"log"
 	"log/slog"
+	"os"
 
 	"github.com/redis/go-redis/v9"
 
@@ -10,22 +13,45 @@ import (
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 
+// Publish an event and handle it. To run this program, set REDIS_URL to a scratch server, such as
+// redis://localhost:6379.
 func Example() {
-	run := func(ctx context.Context) error {
-		rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"})
-		defer rdb.Close()
-		store := redisstore.New(rdb, nil)
-		defer store.Close()
-
-		client := rheo.New(store, nil)
-		orders, err := client.EnsureStream(ctx, "orders", &rheo.StreamConfig{Partitions: 8})
-		if err != nil {
-			return err
-		}
-		_, err = orders.Append(ctx, rheo.Event{Type: "order.placed", Key: "alice"})
-		return err
+	ctx := context.Background()
+	options, err := redis.ParseURL(os.Getenv("REDIS_URL"))
+	if err != nil {
+		log.Fatal(err)
 	}
-	_ = run
+	rdb := redis.NewClient(options)
+	defer rdb.Close()
+	store := redisstore.New(rdb, nil)
+	defer store.Close()
+
+	orders, err := rheo.New(store, nil).EnsureStream(ctx, "orders", nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	billing, err := orders.EnsureGroup(ctx, "billing", nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	type Order struct {
+		Total int `json:"total"`
+	}
+	placed := rheo.NewType[Order]("order.placed")
+	if _, err := orders.Append(ctx, placed.New("alice", Order{Total: 12})); err != nil {
+		log.Fatal(err)
+	}
+
+	bill := func(_ context.Context, d *rheo.Delivery, order Order) error {
+		fmt.Printf("bill %s: %d\n", d.Key, order.Total)
+		return nil
+	}
+	consumer := rheo.NewConsumer(billing, rheo.Route(placed.Handle(bill)), nil)
+	// Drain returns once it has handled the waiting events. A service would call Run instead.
+	if _, err := consumer.Drain(ctx); err != nil {
+		log.Fatal(err)
+	}
 }
 
 // On a cluster, the partitions of a stream are spread over its masters.
@@ -37,7 +63,7 @@ func ExampleNew_cluster() {
 	_ = open
 }
 
-// When your program starts, it can log which settings of the server may lose events.
+// At startup, log any server settings that could cause events to be lost.
 func ExampleStore_Advise() {
 	start := func(ctx context.Context, store *redisstore.Store) error {
 		advice, err := store.Advise(ctx)
